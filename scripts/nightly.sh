@@ -19,7 +19,7 @@
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   security    Java and Python with tokens that expire often, also on a cluster; the schema registry; Compose's variants as local processes
 #   console     the web console with 10,000 streams and 10,000 segments, and the screenshot of the docs
-#   upgrade     a rolling upgrade of a cluster from the last release, which it builds from git
+#   upgrade     a rolling upgrade of a cluster from the last release, which it builds from git; its streams of 7,000 epochs
 #   compose     the Docker image from source, and the clusters of the Compose files (skipped where no engine runs)
 #   kubernetes  the pods of the Kubernetes manifests as local processes (needs root)
 #   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
@@ -142,6 +142,7 @@ night_upgrade() {
         "$older/scripts/build.sh" release millrace
     fi
     OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/cluster/moves_test.py" RollingUpgradeTest
+    OLDER_MILLRACE=$older/build/release/bin/millrace HISTORY_EPOCHS=7000 python3 -B "$system/server/history_test.py"
 }
 night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/packaging/compose_test.py" -v; }
 night_kubernetes() {

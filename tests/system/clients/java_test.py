@@ -134,6 +134,10 @@ class JavaTest(JavaCases):
     def test_truncation(self):
         self.case("truncations")
 
+    def test_idle_clients_across_dropped_epochs(self):
+        self.store.options += ("--epochs-before-head", "1")
+        self.case("dropped_epochs", histories=False)
+
     def test_retention(self):
         self.case("retentions", "subscribers")
 

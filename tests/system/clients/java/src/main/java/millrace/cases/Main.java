@@ -16,6 +16,7 @@ public final class Main {
             Map.entry("ends", new Ends()),
             Map.entry("scales", new Scales()),
             Map.entry("truncations", new Truncations()),
+            Map.entry("dropped_epochs", new DroppedEpochs()),
             Map.entry("retentions", new Retentions()),
             Map.entry("revisions", new Revisions()),
             Map.entry("byte_streams", new ByteStreams()),

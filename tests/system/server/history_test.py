@@ -1,0 +1,131 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Streams that have scaled many times: dropped epochs, and clients that were idle meanwhile.
+
+HISTORY_EPOCHS sets how often they scale. With OLDER_MILLRACE, a released executable writes a history too.
+"""
+
+import itertools
+import json
+import os
+import subprocess
+import unittest
+
+from lib.harness import Server, SystemTest, run, spawn, wait_for
+from lib.raw_calls import OK, Http2, field, fields
+
+EPOCHS = int(os.environ.get("HISTORY_EPOCHS", "70"))
+OLDER = os.environ.get("OLDER_MILLRACE")
+STREAM = field(1, "s") + field(2, "old")
+FORGETFUL = ("--epochs-before-head", "1")
+FREE_PORTS = ("--controller-port", "0", "--segmentstore-port", "0", "--http-port", "0")
+LATE = {b"%d late" % key for key in range(40)}
+
+
+class HistoryTest(SystemTest):
+    def cli(self, *arguments, stdin=b"", **options):
+        return run(*arguments, controller=self.at.controller, stdin=stdin, **options)
+
+    def create(self):
+        """Creates a stream whose first segment, of epoch 1, outlives all later epochs."""
+        self.done(self.cli("scope", "create", "s"))
+        self.done(self.cli("stream", "create", "s/old"))
+        self.done(self.cli("stream", "scale", "s/old", "--seal", "0", "--ranges", "0-0.25,0.25-1"))
+        self.age(1)
+
+    def age(self, epochs):
+        """Splits and merges the keys from 0.25 on."""
+        calls = Http2(self.at.controller)
+        self.addCleanup(calls.close)
+        for _ in range(epochs):
+            ranges = [fields(one) for one in fields(calls.call("getCurrentSegments", STREAM).message)[1]][1:]
+            borders = (0.25, 1.0) if len(ranges) > 1 else (0.25, 0.5, 1.0)
+            request = field(1, STREAM) + b"".join(field(2, fields(one[1][0])[2][0]) for one in ranges)
+            request += b"".join(field(3, field(1, low) + field(2, high)) for low, high in itertools.pairwise(borders))
+            reply = calls.call("scale", request)
+            self.assertEqual((reply.status, fields(reply.message)[1]), (OK, []), reply)
+            check = field(1, STREAM) + field(2, fields(reply.message)[3][0])
+            wait_for(lambda check=check: fields(calls.call("checkScale", check).message)[1], "the scale", pause_s=0.001)
+
+    def kept_epochs(self):
+        shown = json.loads(self.done(self.cli("stream", "epochs", "s/old", "--output", "json")).out)
+        return [epoch["epoch"] for epoch in shown["epochs"]]
+
+    def assert_history_is_short(self):
+        kept = self.kept_epochs()
+        self.assertEqual(kept, list(range((EPOCHS + 1) // 64 * 64, EPOCHS + 3)))
+
+    def events(self, *options):
+        return self.done(self.cli("read", "s/old", *options)).out.splitlines()
+
+    def idle_writer(self, **options):
+        writer = spawn("write", "s/old", "--key-field", "1", controller=self.at.controller, stdin=subprocess.PIPE, **options)
+        self.addCleanup(writer.wait)
+        self.addCleanup(writer.kill)
+        writer.stdin.write(b"".join(b"%d early\n" % key for key in range(40)))
+        writer.stdin.flush()
+        wait_for(lambda: len(self.events()) == 40, "the first events")
+        return writer
+
+    def finish(self, writer):
+        writer.communicate(b"\n".join(LATE) + b"\n", timeout=60)
+        self.assertEqual(writer.returncode, 0)
+        self.assertCountEqual(self.events(), LATE)
+
+    def test_idle_clients_across_dropped_epochs(self):
+        self.at = self.server(*FORGETFUL)
+        self.create()
+        writer = self.idle_writer()
+        self.events("--save-position", self.path("early"))
+        self.done(self.cli("group", "create", "s/idle", "old", "--from", "tail"))
+        self.age(EPOCHS)
+        self.done(self.cli("stream", "truncate", "s/old", "--at", "tail"))
+        self.assert_history_is_short()
+        self.finish(writer)
+        self.at.kill()
+        self.at.start()
+
+        self.refused(self.cli("read", "s/old", "--from", "@" + self.path("early")), 1, "truncated so long ago")
+        self.refused(self.cli("read", "s/old", "--group", "idle"), 1, "truncated so long ago")
+        self.done(self.cli("group", "reset", "s/idle", "--to", "head"))
+        self.assertEqual(set(self.events("--group", "idle")), LATE)
+        self.assertCountEqual(self.events("--from", "2001-01-01T00:00:00Z"), LATE)
+        history = json.loads(self.at.get("/api/v1/streams/s/old/history")[1])
+        self.assertIn(1 << 32 | 1, [int(segment["id"]) for segment in history["segments"]])
+
+        self.done(self.cli("stream", "delete", "s/old", "--seal"))
+        self.done(self.cli("stream", "create", "s/old"))
+        self.assertIn("earlier stream", self.cli("read", "s/old", "--from", "@" + self.path("early")).err)
+
+    def test_a_refused_scale_names_its_reason(self):
+        self.at = self.server()
+        self.done(self.cli("scope", "create", "s"))
+        self.done(self.cli("stream", "create", "s/old", "--segments", "2"))
+        calls = Http2(self.at.controller)
+        self.addCleanup(calls.close)
+        reply = calls.call("scale", field(1, STREAM) + field(2, 0) + field(2, 1) + field(3, field(2, 1.0)))
+        self.assertIn(b"the stream's minimum is 2", fields(reply.message)[1000][0])
+
+    @unittest.skipUnless(OLDER, "needs OLDER_MILLRACE")
+    def test_the_history_of_a_release_is_shed(self):
+        self.at = Server(self.path("data"))
+        self.addCleanup(self.at.close)
+        newer, self.at.executable = self.at.executable, OLDER
+        self.at.start()
+        self.create()
+        writer = self.idle_writer(executable=OLDER)
+        self.age(EPOCHS)
+        self.done(self.cli("stream", "truncate", "s/old", "--at", "tail"))
+        self.assertEqual(len(self.kept_epochs()), EPOCHS + 3)
+        self.assertEqual(self.at.terminate(), 0)
+
+        self.at.executable, self.at.options = newer, FORGETFUL
+        self.at.start().logged("the metadata that earlier versions left is removed")
+        self.assert_history_is_short()
+        self.finish(writer)
+        self.assertEqual(self.at.terminate(), 0)
+        refusal = run("standalone", "--data-dir", self.path("data"), *FREE_PORTS, executable=OLDER)
+        self.refused(refusal, 1, "format")
+
+
+if __name__ == "__main__":
+    unittest.main()
