@@ -20,6 +20,8 @@ constexpr std::chrono::milliseconds kTransferLimit{600'000};
 
 Error given_up() { return {ErrorCode::kClosed, "the long-term storage is closing"}; }
 
+bool has_system_bundle() { return curl_version_info(CURLVERSION_NOW)->cainfo != nullptr; }
+
 std::string part_of(CURLU* url, CURLUPart part, unsigned flags = 0) {
     char* text = nullptr;
     if (curl_url_get(url, part, &text, flags) != CURLUE_OK) return {};
@@ -170,10 +172,9 @@ Result<HttpReply> Http::perform(void* handle, const HttpRequest& request) {
         set(CURLOPT_POSTFIELDS, request.body.empty() ? "" : as_text(request.body).data());
     }
     if (!request.may_use_proxy) set(CURLOPT_PROXY, "");
-    if (!ca_bundle_.empty()) {
-        set(CURLOPT_CAINFO, ca_bundle_.c_str());
-        set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));
-    }
+    if (!ca_bundle_.empty()) set(CURLOPT_CAINFO, ca_bundle_.c_str());
+    // With a directory of authorities, libcurl parses the whole bundle again for each connection.
+    if (!ca_bundle_.empty() || has_system_bundle()) set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));
     set(CURLOPT_NOSIGNAL, 1L);
     // Otherwise a request that ends early would still wait for a name server that hangs.
     set(CURLOPT_QUICK_EXIT, 1L);
