@@ -2,7 +2,7 @@
 #
 # client: the C++ client library: event writer, event reader, stream manager; public headers in include/millrace.
 millrace_library(client
-  SOURCES access/connector.cc access/login.cc access/tokens.cc batch/batch.cc bytes/byte_reader.cc
+  SOURCES access/connector.cc access/login.cc access/profile.cc access/tokens.cc batch/batch.cc bytes/byte_reader.cc
     bytes/byte_segment.cc bytes/byte_writer.cc client.cc control/controller_client.cc control/controller_list.cc
     control/controllers.cc group/balance.cc group/calls.cc group/codec.cc group/config.cc group/duties.cc group/feed.cc
     group/frontier.cc group/group_admin.cc group/group_manager.cc group/inbox.cc group/leases.cc
@@ -18,7 +18,7 @@ millrace_library(client
     transaction/transaction_id.cc transaction/transactional_writer.cc writer/block.cc writer/event_writer.cc
     writer/large_event.cc writer/segment_writer.cc writer/staging.cc writer/successor_finder.cc writer/time_notes.cc
     writer/writer_core.cc writer/writer_time.cc
-  USES base runtime runtime_asio model wire transport rpc rpc_grpc proto tls)
+  USES base config runtime runtime_asio model wire transport rpc rpc_grpc proto tls)
 target_include_directories(millrace_client PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 if(NOT MILLRACE_SANITIZER)
   add_subdirectory(package)
@@ -36,7 +36,7 @@ if(TARGET millrace_client_reader_test)
   target_compile_definitions(millrace_client_reader_test PRIVATE MILLRACE_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 endif()
 millrace_test(client_access
-  SOURCES access/login_test.cc access/tokens_test.cc
+  SOURCES access/login_test.cc access/profile_test.cc access/tokens_test.cc
   USES client client_testing sim)
 millrace_test(client_failover
   SOURCES control/controller_list_test.cc failover_test.cc

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// consumer CONTROLLER SCOPE/STREAM POSITION_FILE [SECONDS]: prints events, starting at the position saved in the file,
-// or else at the head. It stops at the end of a sealed stream, or when no event has arrived for SECONDS (default 2). It
-// saves the position after printing, so a consumer that is killed in between repeats some events but skips none.
+// consumer CONTROLLER|PROFILE SCOPE/STREAM POSITION_FILE [SECONDS]: prints events, starting at the position saved in
+// the file, or else at the head. It stops at the end of a sealed stream, or when no event has arrived for SECONDS
+// (default 2). It saves the position after printing, so a consumer that is killed in between repeats some events but
+// skips none.
 #include <millrace/client.h>
 
 #include <chrono>
@@ -12,6 +13,8 @@
 #include <fstream>
 #include <iostream>
 #include <string>
+
+#include "connect.h"
 
 namespace {
 
@@ -33,14 +36,14 @@ bool save(const std::string& path, const millrace::Position& position) {
 
 int main(int argc, char** argv) {
     if (argc != 4 && argc != 5) {
-        std::cerr << "usage: consumer CONTROLLER SCOPE/STREAM POSITION_FILE [SECONDS]" << std::endl;
+        std::cerr << "usage: consumer CONTROLLER|PROFILE SCOPE/STREAM POSITION_FILE [SECONDS]" << std::endl;
         return 2;
     }
     const std::string position_file = argv[3];
     const std::chrono::seconds max_wait{argc == 5 ? std::atoi(argv[4]) : 2};
     const auto stream = millrace::StreamName::parse(argv[2]);
     if (!stream) return fail("the stream", stream.error());
-    const auto client = millrace::Client::create({.controller = argv[1]});
+    const auto client = connect_to(argv[1]);
     if (!client) return fail("the client", client.error());
 
     millrace::ReaderOptions options;

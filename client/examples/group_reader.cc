@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// group_reader CONTROLLER SCOPE/STREAM GROUP: prints this process's share of a stream until the stream is sealed and
-// the group has read all of it. Start several; if you kill one, the others take over its segments.
+// group_reader CONTROLLER|PROFILE SCOPE/STREAM GROUP: prints this process's share of a stream until the stream is
+// sealed and the group has read all of it. Start several; if you kill one, the others take over its segments.
 #include <millrace/client.h>
 
 #include <chrono>
 #include <iostream>
+
+#include "connect.h"
 
 namespace {
 
@@ -16,7 +18,7 @@ millrace::Result<void> flush_output() {
 
 millrace::Result<void> print_share(const char* controller, const char* stream_name, const char* group_name) {
     MR_TRY(const auto stream, millrace::StreamName::parse(stream_name));
-    MR_TRY(const auto client, millrace::Client::create({.controller = controller}));
+    MR_TRY(const auto client, connect_to(controller));
     const millrace::GroupName group{stream.scope, group_name};
     MR_TRY_VOID(client->groups().create(group, {.streams = {{stream}}}));
     // The reader flushes before it stores a position, so a crash repeats events but never skips one.
@@ -40,7 +42,7 @@ millrace::Result<void> print_share(const char* controller, const char* stream_na
 
 int main(int argc, char** argv) {
     if (argc != 4) {
-        std::cerr << "usage: group_reader CONTROLLER SCOPE/STREAM GROUP" << std::endl;
+        std::cerr << "usage: group_reader CONTROLLER|PROFILE SCOPE/STREAM GROUP" << std::endl;
         return 2;
     }
     const auto done = print_share(argv[1], argv[2], argv[3]);

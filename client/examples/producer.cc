@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// producer CONTROLLER SCOPE/STREAM: each line of stdin becomes an event whose key is the line's first word. Creates the
-// scope and the stream if they do not exist. Exit code 0 means that every line is durable.
+// producer CONTROLLER|PROFILE SCOPE/STREAM: each line of stdin becomes an event whose key is the line's first word.
+// Creates the scope and the stream if they do not exist. Exit code 0 means that every line is durable.
 #include <millrace/client.h>
 
 #include <atomic>
 #include <cstdint>
 #include <iostream>
 #include <string>
+
+#include "connect.h"
 
 namespace {
 
@@ -20,16 +22,19 @@ int fail(const std::string& what, const millrace::Error& error) {
 
 int main(int argc, char** argv) {
     if (argc != 3) {
-        std::cerr << "usage: producer CONTROLLER SCOPE/STREAM < LINES" << std::endl;
+        std::cerr << "usage: producer CONTROLLER|PROFILE SCOPE/STREAM < LINES" << std::endl;
         return 2;
     }
     const auto stream = millrace::StreamName::parse(argv[2]);
     if (!stream) return fail("the stream", stream.error());
-    const auto client = millrace::Client::create({.controller = argv[1]});
+    const auto client = connect_to(argv[1]);
     if (!client) return fail("the client", client.error());
 
     millrace::StreamManager& streams = (*client)->streams();
-    if (const auto made = streams.create_scope(stream->scope); !made) return fail("making the scope", made.error());
+    // Only administrators may create scopes. Other users work in one that exists.
+    const auto scope = streams.create_scope(stream->scope);
+    if (!scope && !scope.error().is(millrace::ErrorCode::kPermissionDenied))
+        return fail("making the scope", scope.error());
     if (const auto made = streams.create_stream(*stream, {.min_segments = 4}); !made) {
         return fail("making the stream", made.error());
     }

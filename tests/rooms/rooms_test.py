@@ -96,6 +96,8 @@ OUTSIDE = [
             "cli/",
             "server/os/",
             "tests/sim/",
+            # A program reads its profile before it has a client, and so before any runtime exists.
+            "client/access/profile.cc",
         ),
     ),
 ]
@@ -117,11 +119,24 @@ CALLS = [
     (r"\bstd::(random_device|mt19937|default_random_engine)|\bs?rand\(", ("common/runtime/asio/",)),
     (
         r"\b(std::getenv|secure_getenv)\b",
-        ("cli/", "server/os/", "common/config/", "tests/sim/", "segmentstore/storage/s3/aws_settings.cc"),
+        (
+            "cli/",
+            "server/os/",
+            "common/config/",
+            "tests/sim/",
+            "segmentstore/storage/s3/aws_settings.cc",
+            "client/access/profile.cc",
+        ),
     ),
     (
         r"\bf(re)?open\(|\bstd::[io]?fstream\b",
-        ("common/runtime/asio/", "cli/", "server/os/", "segmentstore/storage/s3/aws_settings.cc"),
+        (
+            "common/runtime/asio/",
+            "cli/",
+            "server/os/",
+            "segmentstore/storage/s3/aws_settings.cc",
+            "client/access/profile.cc",
+        ),
     ),
 ]
 # Separate projects, which use only an installed Millrace.
