@@ -55,6 +55,7 @@ class ManifestsTest(SystemTest):
         # Most objects are the same in all of them.
         self.validate(NEWEST, *{each.strip() for text in (*texts, trial) for each in text.split("\n---\n")})
         self.assertNotIn("affinity", trial)
+        self.assertNotIn("ReadWriteMany", trial)
         self.assertIn("storageClassName: nfs", trial)
         self.assertEqual(objects_in(trial)["StatefulSet", "millrace"]["spec"]["replicas"], 4)
         for text in (texts[2], trial):
