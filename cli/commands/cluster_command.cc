@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace cluster status, move, drain, undrain, remove, wait-healthy, set and finish-upgrade
+// millrace cluster status, move, drain, undrain, remove, wait-healthy, set, trust-disks and finish-upgrade
 #include <charconv>
 #include <memory>
 #include <optional>
@@ -190,6 +190,20 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
     set.add_option("VALUE", arguments->value, "The setting's new value")
         ->required()
         ->check(CLI::IsMember({"built-in", "bookkeeper", "both"}));
+
+    CLI::App& trust = add_cluster_command(
+        commands, line, "trust-disks", "Accept the loss of recent events after all disks were copied or restored",
+        "A node cannot know whether a disk that was copied after a crash has all its events. If too many nodes have "
+        "this\n"
+        "doubt, containers stay unavailable. This command ends the doubt of all running nodes, and waits until every\n"
+        "container is served. Events that are on none of the disks are then lost for good.\n"
+        "Examples:\n"
+        "  millrace cluster trust-disks",
+        [&line, arguments] {
+            return make_cluster_change(line, *arguments, {.kind = ClusterChange::kTrustDisks},
+                                       cluster::serving_obstacles);
+        });
+    add_wait_options(trust, *arguments);
 
     add_cluster_command(
         commands, line, "finish-upgrade", "Enable the new features after all nodes have been upgraded",

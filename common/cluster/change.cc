@@ -118,6 +118,21 @@ Result<void> finish_upgrade(ClusterState& state) {
     return ok();
 }
 
+Result<void> trust_disks(ClusterState& state) {
+    if (state.settings.level < kThirdLevel) {
+        return not_allowed(
+            "trusting all disks needs feature level 3. Run 'millrace cluster finish-upgrade' first, or restart each "
+            "node with --trust-disk");
+    }
+    for (const auto& [id, address] : state.map.known) {
+        if (state.member(id) != nullptr) continue;
+        return not_allowed(node_name(id) + " is gone, and its disk may have the newest events. Start it, or run " +
+                           "'millrace cluster remove " + std::to_string(id) + "'");
+    }
+    ++state.settings.trust_calls;
+    return ok();
+}
+
 Result<void> apply_to(ClusterState& state, const Change& change, std::size_t apache_bookies) {
     switch (change.kind) {
         case Change::Kind::kMove:
@@ -133,6 +148,8 @@ Result<void> apply_to(ClusterState& state, const Change& change, std::size_t apa
             return change_log(state, change.log, apache_bookies);
         case Change::Kind::kFinishUpgrade:
             return finish_upgrade(state);
+        case Change::Kind::kTrustDisks:
+            return trust_disks(state);
         case Change::Kind::kRollCall:
             break;
     }
@@ -162,6 +179,8 @@ std::string describe(const Change& change) {
             return "the log is set to " + std::string{to_string(change.log)};
         case Change::Kind::kFinishUpgrade:
             return "the upgrade is finished";
+        case Change::Kind::kTrustDisks:
+            return "the running nodes vouch for their disks again";
         case Change::Kind::kRollCall:
             break;
     }

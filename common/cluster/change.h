@@ -17,7 +17,16 @@ inline constexpr std::string_view kChangeMethod = "/millrace.Cluster/change";
 
 struct Change {
     // The numbers are those of records::ClusterChange::Kind, which also describes them.
-    enum class Kind : std::uint8_t { kMove = 1, kDrain, kUndrain, kRemove, kSetLog, kFinishUpgrade, kRollCall };
+    enum class Kind : std::uint8_t {
+        kMove = 1,
+        kDrain,
+        kUndrain,
+        kRemove,
+        kSetLog,
+        kFinishUpgrade,
+        kRollCall,
+        kTrustDisks = 11
+    };
 
     Kind kind = Kind::kRollCall;
     NodeId node = kNoNode;

@@ -10,8 +10,12 @@ namespace millrace::cluster {
 
 using metadata::SessionState;
 
-View::View(Runtime runtime, metadata::Sessions& sessions, std::uint32_t containers)
-    : runtime_{runtime}, sessions_{sessions}, containers_{containers}, session_{sessions.current()} {
+View::View(Runtime runtime, metadata::Sessions& sessions, std::uint32_t containers, std::string cluster)
+    : runtime_{runtime},
+      sessions_{sessions},
+      containers_{containers},
+      cluster_{std::move(cluster)},
+      session_{sessions.current()} {
     state_.map = empty_map();
     gate_.spawn(runtime_.executor, [this] { return follow(); });
 }

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "common/cluster/state.h"
+#include "common/cluster/strangers.h"
 #include "common/metadata/sessions.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/runtime.h"
@@ -25,8 +26,12 @@ public:
     // wait() completes at least this often, so its callers need no timers of their own.
     static constexpr std::chrono::milliseconds kTick{250};
 
-    // `sessions` has a session and outlives the view. The znode /cluster exists.
-    View(Runtime runtime, metadata::Sessions& sessions, std::uint32_t containers);
+    // `sessions` has a session and outlives the view. The znode /cluster exists. `cluster` is its id, in hex.
+    View(Runtime runtime, metadata::Sessions& sessions, std::uint32_t containers, std::string cluster = "");
+
+    // The name by which a node proves itself to the others (docs/formats/peers.md).
+    std::string name_of(NodeId node) const { return "node " + std::to_string(node) + " of cluster " + cluster_; }
+    Strangers& strangers() const { return strangers_; }
 
     // Pointers into the state are valid until the caller's next co_await.
     const ClusterState& state() const { return state_; }
@@ -72,11 +77,13 @@ private:
     const Runtime runtime_;
     metadata::Sessions& sessions_;
     const std::uint32_t containers_;
+    const std::string cluster_;
     std::shared_ptr<metadata::MetadataStore> session_;
     std::shared_ptr<Watches> watches_ = std::make_shared<Watches>();
     std::set<std::string> listed_;  // paths of registrations
     ClusterState reading_;          // becomes state_ at the end of a round
     ClusterState state_;
+    mutable Strangers strangers_{runtime_.clock, state_};
     std::optional<MonotonicTime> current_since_;
     std::string error_ = "the state of the cluster is not read yet";
     std::uint64_t syncs_begun_ = 0;

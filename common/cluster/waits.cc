@@ -51,6 +51,11 @@ Obstacles health_obstacles(const Status& status) {
     return all;
 }
 
+Obstacles serving_obstacles(const Status& status) {
+    if (status.unserved() == 0) return {};
+    return {"no node serves " + counted(status.unserved(), "container")};
+}
+
 Obstacles roll_call_obstacles(const Status& status, std::uint64_t roll_call) {
     Obstacles all;
     for (const Status::Node& node : status.nodes) {

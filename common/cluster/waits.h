@@ -21,5 +21,7 @@ Obstacles roll_call_obstacles(const Status& status, std::uint64_t roll_call);
 Obstacles move_obstacles(const Status& status, ContainerId container, NodeId node);
 // The node has no container, and its bookie is empty if other bookies can replace it.
 Obstacles drain_obstacles(const Status& status, NodeId node);
+// Empty once every container is served.
+Obstacles serving_obstacles(const Status& status);
 
 }  // namespace millrace::cluster

@@ -1,10 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/transport/hello.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
 namespace millrace::transport {
+
+namespace {
+
+constexpr std::size_t kVersionsBytes = 8;
+constexpr std::string_view kNameMark = "MRN1";
+constexpr std::size_t kNameBytesMax = 128;
+
+}  // namespace
 
 Result<void> check_compatible(const wire::Hello& peer) {
     if (peer.low_version <= kOurHello.high_version && peer.high_version >= kOurHello.low_version) return ok();
@@ -19,6 +28,35 @@ Result<void> answer_hello(Connection& connection, const wire::Hello& peer) {
     wire::encode(kOurHello, bytes);
     connection.send(std::move(bytes));
     return check_compatible(peer);
+}
+
+ByteBuffer encode_named_hello(std::string_view name) {
+    ByteBuffer frame;
+    BigEndianWriter out{frame};
+    out.i32(static_cast<std::int32_t>(wire::Hello::kType));
+    out.i32(static_cast<std::int32_t>(kVersionsBytes + kNameMark.size() + name.size()));
+    out.i32(kOurHello.high_version);
+    out.i32(kOurHello.low_version);
+    out.bytes(as_bytes(kNameMark));
+    out.bytes(as_bytes(name));
+    return frame;
+}
+
+std::string name_in_hello(ByteView payload) {
+    const std::string_view rest = as_text(payload).substr(std::min(payload.size(), kVersionsBytes));
+    if (!rest.starts_with(kNameMark)) return "";
+    std::string name{rest.substr(kNameMark.size(), kNameBytesMax)};
+    std::ranges::replace_if(name, [](char c) { return c < ' ' || c > '~'; }, '?');
+    return name;
+}
+
+Result<void> answer_named_hello(Connection& connection, ByteView payload, std::string_view own_name) {
+    connection.send(encode_named_hello(own_name));
+    BigEndianReader versions{payload};
+    MR_TRY_VOID(check_compatible({.high_version = versions.i32(), .low_version = versions.i32()}));
+    const std::string wanted = name_in_hello(payload);
+    if (wanted == own_name) return ok();
+    return Error{ErrorCode::kWrongHost, "it wants " + wanted + ", but this is " + std::string{own_name}};
 }
 
 }  // namespace millrace::transport

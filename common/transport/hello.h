@@ -5,6 +5,9 @@
 // Thread rule: the connection's executor.
 #pragma once
 
+#include <string>
+#include <string_view>
+
 #include "common/base/result.h"
 #include "common/transport/connection.h"
 #include "common/wire/messages.h"
@@ -19,5 +22,13 @@ Result<void> check_compatible(const wire::Hello& peer);
 
 // The server's part: answers a Hello. After an error, call close_after_drain() so that the peer gets the answer.
 Result<void> answer_hello(Connection& connection, const wire::Hello& peer);
+
+// Between the nodes of a cluster, a Hello also has a name (docs/formats/peers.md): first that of the wanted node, and
+// in the answer that of the node which answers. Other programs ignore it. Returns a whole frame.
+ByteBuffer encode_named_hello(std::string_view name);
+// Empty if the Hello has none.
+std::string name_in_hello(ByteView payload);
+// Like answer_hello(), for a Hello that has a name. kWrongHost: the peer wants another node.
+Result<void> answer_named_hello(Connection& connection, ByteView payload, std::string_view own_name);
 
 }  // namespace millrace::transport

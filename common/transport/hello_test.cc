@@ -42,5 +42,22 @@ TEST(AnswerHello, AnswersAlsoWhomItCannotServe) {
     });
 }
 
+TEST(NamedHello, IsRefusedByEveryOtherNode) {
+    testing::run([](Runtime runtime) -> Task<void> {
+        Greeting greeting{runtime};
+        const ByteBuffer frame = encode_named_hello("n1");
+        EXPECT_EQ(to_hex(frame.view()), "ffffff810000000e00000010000000054d524e316e31");
+        const ByteView payload = frame.view().subspan(wire::kFrameHeaderBytes);
+        EXPECT_TRUE(answer_named_hello(greeting.connection, payload, "n1"));
+        const auto refused = answer_named_hello(greeting.connection, payload, "n2");
+        EXPECT_TRUE(!refused && refused.error().detail() == "it wants n1, but this is n2");
+        co_await greeting.connection.close_after_drain(Deadline::never());
+        EXPECT_EQ(to_hex(greeting.peer->taken), to_hex(frame.view()) + to_hex(encode_named_hello("n2").view()));
+        for (std::size_t bytes = 0; bytes <= 12; ++bytes) EXPECT_EQ(name_in_hello(payload.first(bytes)), "");
+        const ByteBuffer odd = encode_named_hello("\n\xff" + std::string(500, 'a'));
+        EXPECT_EQ(name_in_hello(odd.view().subspan(wire::kFrameHeaderBytes)), "??" + std::string(126, 'a'));
+    });
+}
+
 }  // namespace
 }  // namespace millrace::transport

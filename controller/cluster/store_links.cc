@@ -8,8 +8,11 @@
 namespace millrace::controller {
 
 struct StoreLinks::Link {
-    Link(Runtime runtime, const cluster::Member& store, const segments::TokenSource& token)
-        : node{store.id}, calls{runtime, store.data_inside, token}, probes{runtime, store.data_inside, token} {}
+    Link(Runtime runtime, const cluster::Member& store, const segments::TokenSource& token,
+         const segments::WantedStore& wanted)
+        : node{store.id},
+          calls{runtime, store.data_inside, token, wanted},
+          probes{runtime, store.data_inside, token, wanted} {}
 
     const cluster::NodeId node;
     segments::WireSegments calls;
@@ -127,7 +130,11 @@ std::shared_ptr<StoreLinks::Link> StoreLinks::link_to(cluster::NodeId node) {
     const cluster::Member* const store = view_.state().member(node);
     if (store == nullptr || !store->data) return nullptr;
     std::shared_ptr<Link>& link = links_[store->stat.created];
-    if (!link) link = std::make_shared<Link>(runtime_, *store, token_);
+    if (link) return link;
+    const auto report = [&view = view_, node](std::string finding) {
+        view.strangers().note(node, cluster::Strangers::Port::kStore, std::move(finding));
+    };
+    link = std::make_shared<Link>(runtime_, *store, token_, segments::WantedStore{view_.name_of(node), report});
     return link;
 }
 

@@ -30,8 +30,8 @@ struct WireSegments::Link {
     transport::Requests<> requests;
 };
 
-WireSegments::WireSegments(Runtime runtime, Endpoint store, TokenSource token)
-    : runtime_{runtime}, store_{std::move(store)}, token_{std::move(token)} {}
+WireSegments::WireSegments(Runtime runtime, Endpoint store, TokenSource token, WantedStore wanted)
+    : runtime_{runtime}, store_{std::move(store)}, token_{std::move(token)}, wanted_{std::move(wanted)} {}
 WireSegments::~WireSegments() = default;
 
 Task<Result<void>> WireSegments::create(std::string segment, CreateOptions options, Deadline deadline) {
@@ -142,12 +142,25 @@ Task<Result<std::shared_ptr<WireSegments::Link>>> WireSegments::link(Deadline de
 
     auto made = std::make_shared<Link>(runtime_, std::move(stream).value());
     ByteBuffer hello;
-    // Requests may follow without waiting for the store's Hello.
-    wire::encode(wire::Message{transport::kOurHello}, hello);
+    // Requests may follow without waiting for the store's Hello, because a store that is not the wanted one drops them.
+    if (wanted_.name.empty())
+        wire::encode(wire::Message{transport::kOurHello}, hello);
+    else
+        hello = transport::encode_named_hello(wanted_.name);
     made->connection.send(std::move(hello));
     link_ = made;
     gate_.spawn(runtime_.executor, [this, made]() -> Task<void> { return read_replies(made); });
     co_return made;
+}
+
+// Older versions give no name.
+Result<void> WireSegments::check_name(const std::string& name) const {
+    if (wanted_.name.empty()) return ok();
+    const bool is_other = !name.empty() && name != wanted_.name;
+    const std::string finding = is_other ? name + " answers at " + store_.to_string() + ", not " + wanted_.name : "";
+    wanted_.report(finding);
+    if (is_other) return Error{ErrorCode::kWrongHost, finding};
+    return ok();
 }
 
 Task<void> WireSegments::read_replies(std::shared_ptr<Link> link) {
@@ -165,7 +178,8 @@ Task<void> WireSegments::read_replies(std::shared_ptr<Link> link) {
                 break;
             }
             if (const auto* hello = std::get_if<wire::Hello>(&*message)) {
-                const Result<void> compatible = transport::check_compatible(*hello);
+                Result<void> compatible = transport::check_compatible(*hello);
+                if (compatible) compatible = check_name(transport::name_in_hello(frame.payload));
                 if (compatible) continue;
                 over = compatible.error();
                 break;

@@ -22,10 +22,17 @@ namespace millrace::controller::segments {
 // Returns the token for one request. It is asked each time, so a connection outlives any token.
 using TokenSource = std::function<std::string()>;
 
+// The node of a cluster that must answer. With an empty name, any store may.
+struct WantedStore {
+    std::string name;
+    // Learns of each connection who answered instead of that node; empty: the node did.
+    std::function<void(std::string finding)> report;
+};
+
 class WireSegments final : public Segments {
 public:
     // Without a source, requests carry no token.
-    WireSegments(Runtime runtime, Endpoint store, TokenSource token = {});
+    WireSegments(Runtime runtime, Endpoint store, TokenSource token = {}, WantedStore wanted = {});
     ~WireSegments() override;
 
     Task<Result<void>> create(std::string segment, CreateOptions options, Deadline deadline) override;
@@ -47,11 +54,13 @@ private:
     // Sends `message` with a fresh request id and waits for the reply to it.
     Task<Result<wire::Message>> ask(wire::Message message, Deadline deadline);
     Task<Result<std::shared_ptr<Link>>> link(Deadline deadline);
+    Result<void> check_name(const std::string& name) const;
     Task<void> read_replies(std::shared_ptr<Link> link);
 
     Runtime runtime_;
     const Endpoint store_;
     const TokenSource token_;
+    const WantedStore wanted_;
     std::shared_ptr<Link> link_;
     bool connecting_ = false;
     Signal connected_;

@@ -6,6 +6,7 @@ import dataclasses
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -27,6 +28,10 @@ SECURE_HOST = "localhost"
 def say(message: str) -> None:
     """Reports progress on stderr, because programs read stdout."""
     print(f"cluster.sh: {message}", file=sys.stderr)
+
+
+class DisksInDoubt(ClusterError):
+    """The nodes must keep running, because the operator's command goes to them."""
 
 
 class Cluster:
@@ -129,6 +134,8 @@ class Cluster:
         down = [daemon for daemon in self.daemons if not daemon.runs()]
         try:
             yield
+        except DisksInDoubt:
+            raise
         except BaseException:
             kill(down)
             raise
@@ -203,6 +210,14 @@ class Cluster:
             status = json.loads(answer.stdout)
             # A killed node stays in the list until its session expires.
             counts = [n["containers"] for n in status["nodes"] if n["id"] in numbers and n["state"] == "serving"]
+            doubts = [
+                one["sentence"] for n in status["nodes"] for one in n.get("troubles", []) if one["part"] == "doubt"
+            ]
+            if doubts and len(counts) == len(NUMBERS):
+                options = f"--controller {self.controllers}"
+                if self._state.secure:
+                    options += f" --profile {shlex.quote(str(self.admin_profile))}"
+                raise DisksInDoubt(f"the nodes run, but {doubts[0]}:\n  millrace cluster trust-disks {options}")
             if len(counts) != len(numbers) or sum(counts) != status["containers"]:
                 return False
             return not evenly or max(counts) - min(counts) <= 1

@@ -21,6 +21,7 @@ SessionOptions session_options(Shard& shard) {
     options.first_frame_limit = store.first_frame_limit;
     options.incomplete_limit = store.incomplete_limit;
     options.stall_limit = store.stall_limit;
+    options.name = store.name;
     options.tokens = store.tokens.get();
     options.is_node = store.is_node;
     options.tenants = store.limits != nullptr ? &store.limits->tenants() : nullptr;

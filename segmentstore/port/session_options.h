@@ -22,6 +22,7 @@ struct SessionOptions {
     std::chrono::nanoseconds first_frame_limit = SegmentStoreOptions::kFirstFrameLimit.initial;
     std::chrono::nanoseconds incomplete_limit = SegmentStoreOptions::kIncompleteLimit.initial;
     std::chrono::nanoseconds stall_limit = SegmentStoreOptions::kStallLimit.initial;
+    std::string name;
     const TokenVerifier* tokens = nullptr;  // null if security is off
     std::function<bool(const ByteStream&)> is_node = nullptr;
     limits::Tenants* tenants = nullptr;  // null if scopes have no limits

@@ -121,6 +121,8 @@ struct SegmentStoreOptions {
     // The loops beside the main one; they must outlive the store. The store spreads its connections over all loops.
     // With its own journal, it spreads the containers too. If null, the main loop does everything.
     const loops::OtherLoops* loops = nullptr;
+    // The store refuses a peer whose Hello asks for another name.
+    std::string name = "a standalone server";
 };
 
 class SegmentStore {

@@ -40,7 +40,7 @@ void ClusterBookies::follow() {
     for (const auto& [node, member] : view_.state().members) {
         const std::optional<cluster::BookieReport>& report = member.report.bookie;
         if (!report) continue;
-        built_in_[built_in_bookie(node)] = {*report};
+        built_in_[built_in_bookie(node)] = {node, *report};
         if (!is_allowed(true)) continue;
         is_any_short = is_any_short || report->nearly_full;
         roomy += !report->nearly_full &&
@@ -118,7 +118,16 @@ std::string ClusterBookies::host_of(const BookieId& bookie) const {
 
 Task<Result<std::shared_ptr<ledger::BookieConnection>>> ClusterBookies::connect(BookieId bookie, Deadline deadline) {
     std::shared_ptr<ledger::BookieConnection> local = connect_locally_ ? connect_locally_(bookie) : nullptr;
-    if (!local) co_return co_await listed_->connect(std::move(bookie), deadline);
+    if (!local) {
+        auto connected = co_await listed_->connect(bookie, deadline);
+        const bool is_other = !connected && connected.error().is(ErrorCode::kWrongHost);
+        if (const auto known = built_in_.find(bookie); known != built_in_.end() && (connected || is_other)) {
+            view_.strangers().note(known->second.node, cluster::Strangers::Port::kBookie,
+                                   is_other ? connected.error().detail() : "");
+        }
+        if (is_other) co_return Error{ErrorCode::kUnavailable, connected.error().detail()};
+        co_return connected;
+    }
     if (!local->is_open()) co_return Error{ErrorCode::kUnavailable, "bookie " + bookie + " has stopped"};
     co_return local;
 }

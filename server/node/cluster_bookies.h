@@ -54,6 +54,7 @@ public:
 
 private:
     struct BuiltIn {
+        cluster::NodeId node = cluster::kNoNode;
         cluster::BookieReport report;
         std::optional<MonotonicTime> gone_since{};
     };

@@ -16,12 +16,21 @@ namespace millrace::server {
 
 using cluster::NodeState;
 
+namespace {
+
+constexpr const char* kWayOutOfDoubt =
+    "a log waits for bookies whose disks were copied after a crash, rolled back or damaged. Start the nodes on their "
+    "newest disks. If these are the newest, run 'millrace cluster trust-disks', which accepts the loss of the events "
+    "that they lack";
+
+}  // namespace
+
 ClusterNode::ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc::Rpc& rpc, ClusterNodeOptions options)
     : runtime_{runtime},
       sessions_{sessions},
-      rpc_{rpc},
       options_{std::move(options)},
-      view_{runtime, sessions, options_.containers} {
+      view_{runtime, sessions, options_.containers, options_.cluster},
+      rpc_{rpc, view_, options_.id, options_.advertise, options_.advertise_inside} {
     registration_.id = options_.id;
     registration_.place = options_.place;
     registration_.report.software = options_.software;
@@ -29,6 +38,7 @@ ClusterNode::ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc:
 
 Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions options, NodeBookieOptions bookie) {
     options.store.containers = options_.containers;
+    options.store.name = view_.name_of(options_.id);
     bookie.store.password = options.records.password;
     bookie.collector.cluster = options.logs.cluster;
     bookie.collector.logs = options_.containers;
@@ -140,7 +150,10 @@ void ClusterNode::abort(Error error) {
 Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
     const Deadline max_wait = Deadline::after(runtime_.clock, kOpeningTimeout);
     while (!gate_.closed()) {
-        if (store_) follow_store();
+        if (store_)
+            follow_store();
+        else
+            registration_.report.troubles = {{"addresses", view_.strangers().trouble()}};
         registration_.report.roll_call = view_.state().settings.roll_call;
         if (ending_) {
             registration_.state = NodeState::kLeaving;
@@ -159,6 +172,11 @@ Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
 void ClusterNode::follow_store() {
     // The other bookies still make a quorum, so the node can pass its containers on before it ends.
     if (disk_failed() && !ending_) end();
+    // A call from before this start does not count, because the operator could not know this node's doubt then.
+    if (const cluster::Settings& settings = view_.state().settings; settings.level != 0 && options_.disk != nullptr) {
+        if (trust_calls_.value_or(settings.trust_calls) != settings.trust_calls) options_.disk->trust();
+        trust_calls_ = settings.trust_calls;
+    }
     cluster::NodeReport& report = registration_.report;
     report.bookie = bookie_->follow(ending_);
     registration_.containers = store_->follow_map(ending_, urgent_from_.passed(runtime_.clock));
@@ -173,9 +191,13 @@ std::vector<cluster::Trouble> ClusterNode::store_troubles() const {
     if (options_.disk != nullptr) troubles = options_.disk->troubles();
     const std::string storage = store_->storage_trouble();
     const bool cannot_heal = registration_.containers.under_replicated > 0 && !storage.empty();
+    const std::string logs = store_->store().journal_trouble();
+    const bool waits_in_doubt = logs.find("(it may have lost entries)") != std::string::npos;
     troubles.insert(troubles.end(),
                     {{"damage", store_->store().halted()},
-                     {"logs", store_->store().journal_trouble()},
+                     {"logs", logs},
+                     {"doubt", waits_in_doubt ? kWayOutOfDoubt : ""},
+                     {"addresses", view_.strangers().trouble()},
                      {"bookie", bookie_->trouble()},
                      {"long-term storage", storage},
                      {"copies", cannot_heal ? "missing copies return only when long-term storage works again" : ""}});
@@ -251,7 +273,7 @@ void ClusterNode::report(telemetry::Health& health) const {
     const std::string lack =
         status.leader == cluster::kNoNode ? "no controller runs" : containers(status.unserved(), "no node serves");
     health.degraded("cluster", view_.is_registered_here(options_.id) ? lack : "");
-    if (!registration_.data) return;
+    if (!registration_.data) return health.degraded("addresses", view_.strangers().trouble());
     for (cluster::Trouble& trouble : store_troubles()) {
         // The status has a count for this, so the registration leaves it out.
         if (trouble.part == "copies" && trouble.sentence.empty()) {

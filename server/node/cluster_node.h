@@ -20,6 +20,7 @@
 #include "segmentstore/store/load_reporter.h"
 #include "server/node/node_bookie.h"
 #include "server/node/node_metrics.h"
+#include "server/node/node_rpc.h"
 
 namespace millrace::server {
 
@@ -39,6 +40,7 @@ struct ClusterNodeOptions {
     std::chrono::nanoseconds leave_time = kLeaveTime.initial;
     std::string software{};     // the version of Millrace
     DiskGuard* disk = nullptr;  // optional; it outlives the node
+    std::string cluster{};      // the cluster's id, in hex
 };
 
 class ClusterNode {
@@ -93,10 +95,10 @@ private:
 
     const Runtime runtime_;
     metadata::KeptSessions& sessions_;
-    rpc::Rpc& rpc_;
     const ClusterNodeOptions options_;
     NodeMetrics metrics_;
     cluster::View view_;
+    NodeRpc rpc_;
     cluster::Registration registration_;
     std::optional<cluster::Membership> membership_;
     std::optional<NodeBookie> bookie_;
@@ -106,6 +108,7 @@ private:
     controller::ControllerOptions controller_options_;
     std::shared_ptr<metadata::MetadataStore> controller_session_;
     std::unique_ptr<controller::Controller> controller_;
+    std::optional<std::uint64_t> trust_calls_;  // as last seen in the settings
     bool ending_ = false;
     std::optional<Error> aborted_;
     Deadline urgent_from_ = Deadline::never();  // when half of leave_time has passed

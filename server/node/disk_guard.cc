@@ -242,6 +242,7 @@ Task<Result<void>> DiskGuard::update_record() {
     records::DiskRecord next = found.record;
     next.set_written(bookie_->written());
     next.set_stopped(journal_closed_);
+    if (trusted_) next.set_doubt(0);
     sent_sequence_ = found.record.sequence() + 1;
     MR_CO_TRY(stored_, co_await write_disk_record(store, options_.node, found, std::move(next)));
     co_return ok();
@@ -263,6 +264,12 @@ Task<Result<void>> DiskGuard::give_up_record(metadata::SettledStore& store, Stor
 Task<void> DiskGuard::watch_disk() {
     MonotonicTime saved = runtime_.clock.now();
     while (co_await pause()) {
+        if (trust_asked_ && co_await bookie_->trust()) {
+            MR_LOG_WARN("this node vouches for its ledgers again, as 'millrace cluster trust-disks' says");
+            trust_asked_ = false;
+            trusted_ = true;
+            doubt_.clear();
+        }
         const MonotonicTime begun = runtime_.clock.now();
         const bool was_slow = std::exchange(slow_, slow_ || bookie_->status().slow);
         const bool is_due = state_.sequence != stored_.record.sequence() && begun - saved >= kCompareEvery;

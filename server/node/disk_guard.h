@@ -64,6 +64,9 @@ public:
     // recorded one, which locks every copy of it out. Errors: as admit().
     Task<Result<void>> claim(bookie::Bookie& bookie);
 
+    // Lifts the present doubt within kRecordEvery, as --trust-disk does at a start.
+    void trust() { trust_asked_ = stored_.record.doubt() != 0; }
+
     // Ends an admit() or claim() that waits for ZooKeeper, with kClosed.
     void interrupt() { interrupted_ = true; }
 
@@ -106,6 +109,8 @@ private:
     std::string waiting_;
     std::string doubt_;  // reason_to_doubt() at this start
     std::string save_error_;
+    bool trust_asked_ = false;
+    bool trusted_ = false;  // the record's doubt is out of date
     bool slow_ = false;
     bool claimed_ = false;
     bool interrupted_ = false;

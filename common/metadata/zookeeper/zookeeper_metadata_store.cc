@@ -472,6 +472,7 @@ const ::ACL_vector* ZooKeeperSession::access_list(const std::string& path) const
     if (!full.starts_with(ledgers) || full.find_first_of("0123456789", ledgers.size()) != ledgers.size()) {
         return &ZOO_OPEN_ACL_UNSAFE;
     }
+    if (name_of(full).starts_with('L') && options_.hides_ledgers()) return &ZOO_CREATOR_ALL_ACL;
     static std::array<::ACL, 2> entries{{{ZOO_PERM_ALL, ZOO_AUTH_IDS}, {ZOO_PERM_READ, ZOO_ANYONE_ID_UNSAFE}}};
     static const ::ACL_vector kReadable{static_cast<std::int32_t>(entries.size()), entries.data()};
     return &kReadable;

@@ -12,6 +12,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -30,6 +31,8 @@ struct ZooKeeperOptions {
     // If not empty, the session authenticates as the user "millrace" with ZooKeeper's digest scheme, and protects the
     // nodes that it creates (docs/formats/zookeeper.md).
     std::string password{};
+    // Whether the password also hides new ledgers' nodes, which hold the ledgers' password. Apache's bookies read them.
+    std::function<bool()> hides_ledgers = [] { return false; };
     // Copies of the options share these, so a new session can begin while the name service is down.
     std::shared_ptr<KnownAddresses> known_addresses = std::make_shared<KnownAddresses>();
 };

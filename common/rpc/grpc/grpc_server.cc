@@ -383,6 +383,7 @@ Result<Request> Call::admit(Budget& budget) {
     for (const auto& [key, value] : context_.client_metadata()) {
         request.metadata.emplace(std::string{key.data(), key.size()}, std::string{value.data(), value.size()});
     }
+    request.metadata["host"] = context_.host();  // the name by which the client called this server
     return request;
 }
 

@@ -19,7 +19,7 @@ public:
         : runtime_{runtime},
           id_{options.id},
           store_{runtime, stopping_on_failure(options)},
-          port_{runtime, store_, bookkeeper::master_key(options.password), options.memory_bytes} {}
+          port_{runtime, store_, options.id, bookkeeper::master_key(options.password), options.memory_bytes} {}
 
     Task<Result<void>> start() {
         Result<void> opened = co_await store_.open();

@@ -9,6 +9,7 @@
 #include "common/base/binary.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/bookie_protocol/fields.h"
+#include "segmentstore/log/ledger/bookie_connection.h"
 
 namespace millrace::bookie {
 
@@ -78,9 +79,11 @@ struct BookiePort::Peer {
     }
 };
 
-BookiePort::BookiePort(Runtime runtime, LedgerStore& store, bookkeeper::MasterKey key, std::size_t memory_bytes)
+BookiePort::BookiePort(Runtime runtime, LedgerStore& store, BookieId id, bookkeeper::MasterKey key,
+                       std::size_t memory_bytes)
     : runtime_{runtime},
       store_{store},
+      id_{std::move(id)},
       key_{key},
       memory_{std::max(memory_bytes, bookkeeper::kFrameBytesMax + kRequestBytes)} {}
 
@@ -238,9 +241,17 @@ Task<std::vector<Bytes>> BookiePort::answer(bookkeeper::Request request) {
     bookkeeper::Response response{request.operation, request.transaction, Status::kBadRequest,
                                   request.ledger,    request.entry,       {}};
     const bool adds = request.operation == Operation::kAddEntry;
-    if ((adds || request.fence) && request.master_key != key_) {
+    const bool asks_name = request.operation == Operation::kReadEntry && request.ledger == ledger::kNameLedger &&
+                           request.master_key && !request.fence;
+    if ((adds || request.fence || asks_name) && request.master_key != key_) {
         MR_LOG_WARN("bookie refused a request with the wrong ledger password", {"ledger", request.ledger.number()});
         response.status = Status::kUnauthorized;
+    } else if (asks_name) {
+        ByteBuffer name;
+        const ledger::Entry entry{request.ledger, request.entry, ledger::kNoEntry, 0, {Bytes::copy_of(id_)}};
+        for (const Bytes& piece : ledger::encode_entry(entry)) name.append(piece);
+        response.status = Status::kOk;
+        response.body = Bytes{std::move(name)};
     } else if (adds) {
         if (const auto entry = bookkeeper::decode_entry(request.body); !entry) {
             MR_LOG_WARN("bookie refused a damaged entry", {"error", entry.error()});

@@ -23,7 +23,7 @@ public:
     // A peer that takes longer to send the rest of a large request, or to read responses, loses its connection.
     static constexpr std::chrono::seconds kStallLimit{10};
 
-    BookiePort(Runtime runtime, LedgerStore& store, bookkeeper::MasterKey key, std::size_t memory_bytes);
+    BookiePort(Runtime runtime, LedgerStore& store, BookieId id, bookkeeper::MasterKey key, std::size_t memory_bytes);
 
     Task<Result<Endpoint>> listen(Endpoint endpoint);
     // Ends the connections and takes no new ones, without waiting.
@@ -48,6 +48,7 @@ private:
 
     Runtime runtime_;
     LedgerStore& store_;
+    const BookieId id_;
     const bookkeeper::MasterKey key_;
     MemoryBudget memory_;
     std::unique_ptr<Listener> listener_;

@@ -126,7 +126,7 @@ Task<Result<Entry>> StreamConnection::read(LedgerId ledger, EntryId entry, Fence
     request.ledger = ledger;
     request.entry = entry;
     request.fence = fence == Fence::kYes;
-    if (request.fence) request.master_key = key_;
+    if (request.fence || ledger == kNameLedger) request.master_key = key_;
     MR_CO_TRY(const Response response, co_await call(std::move(request), {}));
     if (response.status != Status::kOk) co_return refusal(bookie_, response);
     auto found = bookkeeper::decode_entry(response.body);
@@ -342,6 +342,19 @@ void StreamConnection::watch() {
 }
 
 }  // namespace
+
+Task<Result<void>> check_bookie_name(std::shared_ptr<BookieConnection> connection, std::string address) {
+    const Result<Entry> answer = co_await connection->read(kNameLedger, EntryId{0}, Fence::kNo);
+    if (!answer && ends_connection(answer.error())) co_return answer.error();
+    if (!answer && !answer.error().is(ErrorCode::kPermissionDenied)) co_return ok();
+    std::string other = "a bookie of another cluster";
+    if (answer) {
+        const std::string_view name = answer->payload.empty() ? "" : as_text(answer->payload.front().view());
+        if (name == connection->bookie()) co_return ok();
+        other = "bookie " + std::string{name.substr(0, 64)};
+    }
+    co_return Error{ErrorCode::kWrongHost, other + " answers at " + address + ", not " + connection->bookie()};
+}
 
 std::shared_ptr<BookieConnection> make_bookie_connection(Runtime runtime, Gate& gate, BookieId bookie,
                                                          std::unique_ptr<ByteStream> stream,

@@ -19,6 +19,13 @@ namespace millrace::ledger {
 
 inline constexpr std::chrono::seconds kAnswerLimit{5};
 
+// A read of this ledger, which cannot exist, asks a built-in bookie for its name (docs/formats/peers.md).
+inline constexpr LedgerId kNameLedger{-1};
+
+// Succeeds unless the answer shows that the connection leads to another bookie than its own; bookies of older versions
+// give no name. Errors: kWrongHost (says who answers), kUnavailable.
+Task<Result<void>> check_bookie_name(std::shared_ptr<BookieConnection> connection, std::string address);
+
 // The caller owns `gate`, and must close the connection before the gate. After that, no stream call is running, and the
 // connection may outlive the gate and the runtime.
 std::shared_ptr<BookieConnection> make_bookie_connection(Runtime runtime, Gate& gate, BookieId bookie,

@@ -61,7 +61,10 @@ Task<Result<ConnectionPtr>> BookieWatch::connect(BookieId bookie) {
 Task<Result<void>> BookieWatch::add(ConnectionPtr connection, LedgerId ledger, EntryId entry,
                                     std::vector<Bytes> encoded) {
     const Call call{*this, connection};
-    co_return co_await connection->add(ledger, entry, std::move(encoded));
+    const Result<void> added = co_await connection->add(ledger, entry, std::move(encoded));
+    // A bookie of an older version gives no name. It shows only now that it is not the wanted one.
+    if (!added && added.error().is(ErrorCode::kPermissionDenied)) connection->close();
+    co_return added;
 }
 
 Task<Result<Entry>> BookieWatch::read(ConnectionPtr connection, LedgerId ledger, EntryId entry, Fence fence) {

@@ -57,6 +57,7 @@ private:
     };
     struct Known {
         std::shared_ptr<BookieConnection> connection;
+        std::weak_ptr<BookieConnection> unproven;
         bool connecting = false;
         std::optional<Endpoint> address;  // the last one that worked or was registered
     };
@@ -126,6 +127,9 @@ Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::connect(BookieId 
     if (!pass) co_return closed();
     for (;;) {
         Known& known = known_[bookie];  // map elements have stable addresses
+        // The bookie has moved, so the connection leads to its predecessor or to another one.
+        const std::optional<Endpoint> listed = address_book_ ? address_book_(bookie) : std::nullopt;
+        if (known.connection && listed && listed != known.address) known.connection->close();
         if (known.connection && known.connection->is_open()) co_return known.connection;
         if (!known.connecting) break;
         if (!co_await connected_.wait_until(runtime_.clock, deadline.when())) {
@@ -155,7 +159,19 @@ Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::open(BookieId boo
         auto stream = co_await network.connect(address, Deadline{limit});
         if (stream) {
             known_[bookie].address = address;
-            co_return make_bookie_connection(runtime_, gate_, bookie, std::move(*stream), key_);
+            auto connection = make_bookie_connection(runtime_, gate_, bookie, std::move(*stream), key_);
+            if (!address_book_ || !address_book_(bookie)) co_return connection;
+            known_[bookie].unproven = connection;
+            const MonotonicTime latest = std::min(deadline.when(), runtime_.clock.now() + kConnectLimit);
+            const Clock::TimerId timer =
+                runtime_.clock.schedule(latest, runtime_.executor, [connection] { connection->close(); });
+            const Result<void> named = co_await check_bookie_name(connection, address.to_string());
+            runtime_.clock.cancel(timer);
+            if (named) co_return connection;
+            connection->close();
+            if (named.error().is(ErrorCode::kWrongHost)) co_return named.error();
+            co_return Error{ErrorCode::kUnavailable,
+                            "bookie " + bookie + " at " + address.to_string() + " does not answer"};
         }
         // Logs treat a bookie that refuses TLS like one that is down, and move to others.
         if (stream.error().is(ErrorCode::kUnauthenticated)) {
@@ -206,6 +222,7 @@ Task<void> ListedBookies::close() {
     gate_.shut();
     for (auto& [id, known] : known_) {
         if (known.connection) known.connection->close();
+        if (const auto unproven = known.unproven.lock()) unproven->close();
     }
     changes_->signal.notify_all();
     connected_.notify_all();

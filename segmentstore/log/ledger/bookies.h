@@ -15,7 +15,8 @@
 
 namespace millrace::ledger {
 
-// Returns the address of a bookie that need not be looked up in BookKeeper's root.
+// Returns the address of a built-in bookie, which need not be looked up in BookKeeper's root. Such a bookie must prove
+// its name on each connection; connect() fails with kWrongHost if another one answers.
 using AddressBook = std::function<std::optional<Endpoint>(const BookieId&)>;
 // Returns the network that reaches a bookie, if that is not the runtime's.
 using NetworkBook = std::function<Network*(const BookieId&)>;

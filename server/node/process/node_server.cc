@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/node/process/node_server.h"
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -25,16 +26,6 @@ namespace {
 // Space reserved in long-term storage for operations that free space, as in a standalone server.
 constexpr std::uint64_t kStorageReserve = 96 * 1024 * 1024;
 constexpr std::uint64_t kStorageKeepFree = 64 * 1024 * 1024;
-
-metadata::KeptSessions::Open open_sessions(Runtime runtime, const metadata::ZooKeeperOptions& options) {
-    return [runtime, &options](
-               std::shared_ptr<metadata::Opening> opening) -> Task<Result<std::shared_ptr<metadata::EnsembleStore>>> {
-        MR_CO_TRY(
-            std::shared_ptr<metadata::EnsembleStore> store,
-            co_await metadata::ZooKeeperMetadataStore::open(runtime, options, Deadline::never(), std::move(opening)));
-        co_return store;
-    };
-}
 
 segmentstore::ClusterStoreOptions store_options(const NodeSettings& settings, Cluster joined, std::uint32_t id) {
     const records::ClusterSettings& shared = joined.settings;
@@ -81,6 +72,7 @@ public:
 private:
     // Joins or creates the cluster and opens the ports. Waits for ZooKeeper.
     Task<Result<void>> start();
+    Task<Result<std::shared_ptr<metadata::EnsembleStore>>> open_session(std::shared_ptr<metadata::Opening> opening);
     // Empty: the directory is new.
     Task<Result<std::optional<NodeIdentity>>> open_data_directory();
     Task<Result<Cluster>> join(std::optional<NodeIdentity> identity);
@@ -97,8 +89,9 @@ private:
     telemetry::Health& health_ = process_.health();
     metadata::ZooKeeperOptions zookeeper_;
     metadata::KeptSessions sessions_{runtime_, "ZooKeeper at " + *settings_.zookeeper,
-                                     open_sessions(runtime_, zookeeper_)};
+                                     std::bind_front(&NodeServer::open_session, this)};
     Agreement agreement_{runtime_, sessions_, security_};
+    std::string cluster_;  // its id in hex, once this node has joined
     std::uint64_t place_ = 0;
     std::optional<DiskGuard> disk_;
     std::optional<ClusterNode> node_;
@@ -133,11 +126,15 @@ Task<Result<void>> NodeServer::start() {
         MR_CO_TRY(identity, co_await open_data_directory());
     }
     MR_CO_TRY(zookeeper_, settings_.zookeeper_options());
+    zookeeper_.hides_ledgers = [this] {
+        return node_ && node_->view().state().settings.log == cluster::LogKind::kBuiltIn;
+    };
     MR_CO_TRY_VOID(co_await process_.open_http());
 
     MR_CO_TRY_VOID(co_await sessions_.start());
     if (!settings_.is_store) health_.degraded("cluster", "waits for the first segment store to make the cluster");
     MR_CO_TRY(Cluster joined, co_await join(identity));
+    cluster_ = to_hex(joined.id());
     const auto known_id = identity ? identity->node : static_cast<std::uint32_t>(*settings_.chosen_id());
     MR_CO_TRY_VOID(co_await agreement_.check(known_id, *settings_.session));
     MR_CO_TRY(const std::uint32_t id, co_await identify(joined, identity));
@@ -146,6 +143,32 @@ Task<Result<void>> NodeServer::start() {
     if (joined.storage) co_await joined.storage->keep_space(kStorageReserve, kStorageKeepFree);
     if (ending_) co_return Error{ErrorCode::kClosed, "the node stops"};
     co_return co_await start_roles(std::move(joined), id);
+}
+
+// The servers' addresses may have passed to another ensemble, with another cluster at the same path.
+Task<Result<std::shared_ptr<metadata::EnsembleStore>>> NodeServer::open_session(
+    std::shared_ptr<metadata::Opening> opening) {
+    MR_CO_TRY(
+        std::shared_ptr<metadata::EnsembleStore> store,
+        co_await metadata::ZooKeeperMetadataStore::open(runtime_, zookeeper_, Deadline::never(), std::move(opening)));
+    if (cluster_.empty()) co_return store;
+    const Result<metadata::Node> found = co_await store->get(std::string{cluster::kSettingsPath});
+    if (!found && !found.error().is(ErrorCode::kNotFound)) {
+        co_await store->close();
+        co_return found.error();
+    }
+    records::ClusterSettings settings;
+    // The disk's guard explains a ZooKeeper that has lost its data.
+    if (!found || !settings.ParseFromString(found->value) || to_hex(as_bytes(settings.cluster())) == cluster_)
+        co_return store;
+    co_await store->close();
+    const Error other{ErrorCode::kFailedPrecondition, "ZooKeeper at " + *settings_.zookeeper + " now holds cluster " +
+                                                          to_hex(as_bytes(settings.cluster())) +
+                                                          ", but this node belongs to cluster " + cluster_ +
+                                                          ". Check the servers' names and addresses"};
+    health_.stopping();
+    if (node_) node_->abort(other);
+    co_return other;
 }
 
 Task<Result<std::uint32_t>> NodeServer::identify(const Cluster& joined, std::optional<NodeIdentity> identity) {
@@ -215,7 +238,8 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
                       .stop_grace = *settings_.stop_grace,
                       .leave_time = *settings_.leave,
                       .software = kVersion,
-                      .disk = disk_ ? &*disk_ : nullptr});
+                      .disk = disk_ ? &*disk_ : nullptr,
+                      .cluster = cluster_});
     if (settings_.is_store) {
         NodeBookieOptions bookie = bookie_options(settings_, joined.settings);
         bookie.before_serving = [this](bookie::Bookie& opened) { return disk_->claim(opened); };

@@ -146,8 +146,7 @@ class RepairTest(ClusterCase):
         nodes.wait_for_status(lambda status: "disk" not in troubles(status, owner), "the doubtful ledgers to go")
         self.expect_events()
 
-    @takes_long
-    def test_the_operator_accepts_the_loss_when_all_disks_are_rolled_back(self):
+    def copy_all_disks_after_a_crash(self):
         self.prepare(containers=1)
         nodes = self.start()
         for number in (1, 2, 3):
@@ -160,6 +159,24 @@ class RepairTest(ClusterCase):
             self.wait_for_trouble(number, "disk", "(doubt ")
         status = nodes.status()
         self.assertEqual(sum(node["containers"] for node in status["nodes"]), 0)
+        return status
+
+    def test_one_command_accepts_the_risk_when_all_disks_are_copied(self):
+        self.copy_all_disks_after_a_crash()
+        self.nodes.wait_for_status(
+            lambda status: any("cluster trust-disks" in troubles(status, one).get("doubt", "") for one in (1, 2, 3)),
+            "the way out",
+        )
+        self.done(self.nodes.run("cluster", "trust-disks"))
+        self.expect_events()
+        self.nodes.wait_for_status(
+            lambda status: not any({"disk", "doubt"} & set(troubles(status, one)) for one in (1, 2, 3)), "no doubt"
+        )
+
+    @takes_long
+    def test_the_operator_accepts_the_loss_when_all_disks_are_rolled_back(self):
+        status = self.copy_all_disks_after_a_crash()
+        nodes = self.nodes
         for number in (1, 2):
             nodes.kill(number)
             nodes[number].options += ("--trust-disk", troubles(status, number)["disk"].split()[-1].rstrip(")"))

@@ -101,6 +101,15 @@ class ComposeTest(SystemTest):
 
     def test_built_in_bookies(self) -> None:
         self.survive_kills_and_down(services=4, machine=["node1"])
+        inside = (
+            "--controller",
+            f"node2:{self.variables['NODE2_CONTROLLER_PORT']}",
+            "--profile",
+            "/secrets/admin.profile",
+        )
+        self.assertEqual(
+            len(self.compose("exec", "-T", "node1", "millrace", "read", "a/b", *inside).splitlines()), 3000
+        )
         lean = "! command -v java && stat -c %s /usr/local/bin/millrace"
         size = int(self.compose("run", "--rm", "-T", "--entrypoint", "sh", "cli", "-c", lean))
         self.assertLess(size, Path(MILLRACE).stat().st_size / 2, "the executable is stripped")

@@ -14,7 +14,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from lib import ROOT
+from lib import ROOT, raw_zookeeper
 from lib.bookies import Ensemble
 from lib.harness import MILLRACE, PATIENCE_S, Server, SystemTest, connect, reserve_port, run, spawn, wait_for
 from lib.namespaces import in_own_network
@@ -357,6 +357,9 @@ class NodesTest(ClusterCase):
         self.done(nodes.run("scope", "create", "s"))
         self.done(nodes.run("stream", "create", "s/t"))
         self.done(nodes.run("write", "s/t", stdin=b"one\n"))
+        zookeeper = nodes.ensemble.zookeeper_at
+        is_hidden = {raw_zookeeper.read(zookeeper, path) is None for path in raw_zookeeper.ledgers(zookeeper)}
+        self.assertEqual(is_hidden, {nodes.log == "built-in"}, "the ledgers' nodes hold their password")
 
         foreign = Secrets(self.path("foreign"))
         joiners = []
