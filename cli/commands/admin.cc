@@ -25,6 +25,7 @@
 #include "segmentstore/inspect/store_view.h"
 #include "segmentstore/inspect/verify.h"
 #include "segmentstore/store/store_format.h"
+#include "segmentstore/tiering/history.h"
 #include "server/frontend/json_text.h"
 #include "server/os/machine.h"
 
@@ -127,7 +128,11 @@ Task<Result<void>> extents_table(Runtime, StoreView& view, const AdminArguments&
         if (container == nullptr) continue;
         for (const auto& segment : container->segments()) {
             if (segment->merged || segment->name != arguments.segment) continue;
-            for (const container::TieredExtent& extent : segment->tiered.extents()) {
+            tiering::History history{view.storage(), id};
+            MR_CO_TRY(const auto extents,
+                      co_await history.extents(segment->tiered.extents(), segment->committed.start_offset));
+            MR_CO_TRY_VOID(history.check_whole());
+            for (const container::TieredExtent& extent : extents) {
                 table.row({extent.offset, extent.length,
                            "object " + storage::ObjectName{id, extent.object.epoch, extent.object.sequence}.to_string(),
                            extent.position});
@@ -162,9 +167,11 @@ Task<Result<void>> objects_table(Runtime, StoreView& view, const AdminArguments&
         const container::Container* container = view.container(id);
         if (container == nullptr) continue;
         MR_CO_TRY(const auto names, co_await view.storage().list(id));
+        tiering::History history{view.storage(), id};
+        MR_CO_TRY(const auto all, co_await history.objects(container->objects().objects()));
         for (const storage::ObjectName& name : names) {
             const container::ObjectId object{name.epoch, name.sequence};
-            const auto* known = container->objects().find(object);
+            const auto* known = all.contains(object) ? &all.at(object) : nullptr;
             const auto looked = co_await inspect::inspect_object(view.storage(), name);
             // A running store may have removed the object meanwhile.
             if (!looked && looked.error().is(ErrorCode::kNotFound)) continue;
@@ -172,10 +179,12 @@ Task<Result<void>> objects_table(Runtime, StoreView& view, const AdminArguments&
                 table.row({name.to_string(), std::string{}, 0, 0, 0, "damaged: " + looked.error().detail()});
                 continue;
             }
-            const bool snapshot = looked->kind == tiering::ObjectKind::kSnapshot;
-            table.row({name.to_string(), std::string{snapshot ? "snapshot" : "data"}, looked->bytes,
-                       looked->footer.extents.size(), known == nullptr ? 0 : known->live_extents,
-                       state_of(known, container->anchored_snapshot() == object)});
+            constexpr const char* kKinds[] = {"", "data", "snapshot", "index", "past"};
+            // All extents of an object were in use when an index took it.
+            const bool is_member = known != nullptr && container->objects().find(object) == nullptr;
+            const std::uint64_t live = is_member ? looked->footer.extents.size() : known ? known->live_extents : 0;
+            table.row({name.to_string(), std::string{kKinds[static_cast<std::size_t>(looked->kind)]}, looked->bytes,
+                       looked->footer.extents.size(), live, state_of(known, container->anchored_snapshot() == object)});
         }
     }
     co_return ok();

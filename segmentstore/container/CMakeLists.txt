@@ -3,10 +3,11 @@
 # container: one container's segments, operation order, commit, reads, replay, on one durable log.
 millrace_library(container
   SOURCES container.cc container_merges.cc extent_loader.cc load_meter.cc log_writer.cc ownership.cc reader.cc
-    replay.cc settlement.cc
+    recall.cc replay.cc settlement.cc
   USES state tiering storage log telemetry model runtime base)
 millrace_test(container SOURCES codec_test.cc container_test.cc container_tiering_test.cc extent_loader_test.cc
           tiering_test.cc time_index_test.cc many_segments_test.cc large_appends_test.cc USES container sim)
+millrace_test(container_compaction SOURCES compaction_formats_test.cc compaction_test.cc USES container sim)
 millrace_test(container_sim
   SOURCES container_sim_test.cc testing/container_client.cc testing/container_model.cc testing/container_workload.cc testing/tiering_gaps.cc
   USES container log sim LABELS sim SANITIZER none OPTIMIZED)

@@ -122,7 +122,10 @@ void Container::give_back() {
     cache_.forget_reads(options_.id);
     mover_.leave_pace();
     // The gauges outlive the container, and another node may serve it next.
-    for (telemetry::Gauge* gauge : {&metrics_.segments, &metrics_.full, &metrics_.untiered_bytes}) gauge->set(0);
+    for (telemetry::Gauge* gauge : {&metrics_.segments, &metrics_.full, &metrics_.untiered_bytes,
+                                    &metrics_.storage_live_bytes, &metrics_.storage_dead_bytes}) {
+        gauge->set(0);
+    }
     if (std::exchange(troubled_, false)) credits_.change_troubled(false);
 }
 
@@ -216,6 +219,32 @@ InfoOutcome Container::info(std::string_view name) const {
     return outcome;
 }
 
+bool Container::must_recall(std::string_view name, std::span<const AttributeId> ids) const {
+    const auto segment = stopped_ ? nullptr : table_.find(name);
+    return segment && std::ranges::any_of(ids, [&](const AttributeId& id) { return recall_.is_needed(*segment, id); });
+}
+
+Task<Result<void>> Container::recall(std::string name, std::vector<AttributeId> ids) {
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    const auto segment = table_.find(name);
+    if (!segment) co_return ok();
+    Result<void> recalled = co_await recall_.run(segment, std::move(ids));
+    // A new owner may have removed the object.
+    if (!recalled && recalled.error().is(ErrorCode::kCorrupt)) MR_CO_TRY_VOID(co_await prove_ownership());
+    co_return recalled;
+}
+
+void Container::begin_recall(std::string name, std::vector<AttributeId> ids) {
+    gate_.spawn(executor_, [this, name = std::move(name), ids = std::move(ids)]() -> Task<void> {
+        if (!recall_.is_busy()) (void)co_await recall(name, ids);
+    });
+}
+
+Task<Result<std::vector<storage::ObjectName>>> Container::unknown_objects() {
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    co_return co_await mover_.unknown_objects();
+}
+
 SetupOutcome Container::setup_append(std::string_view name, WriterId writer) {
     SetupOutcome outcome;
     if (stopped_) return outcome;
@@ -223,6 +252,10 @@ SetupOutcome Container::setup_append(std::string_view name, WriterId writer) {
     outcome.depends_on = fact(segment ? segment->admitted.newest : Lsn{});
     if (!segment || segment->admitted.deleted) {
         outcome.status = Status::kNoSuchSegment;
+        return outcome;
+    }
+    if (recall_.lacks(*segment, writer)) {
+        outcome.status = Status::kNotRecalled;
         return outcome;
     }
     Attribute& record = segment->attributes[writer];
@@ -297,6 +330,7 @@ AttributeOutcome Container::attribute(std::string_view name, AttributeId id) con
     if (!segment) return {Status::kNoSuchSegment, fact(Lsn{})};
     const Dependency since = fact(segment->admitted.newest);
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, since};
+    if (recall_.lacks(*segment, id)) return {Status::kNotRecalled, Lsn{}};
     const auto found = segment->attributes.find(id);
     return {Status::kOk, since, found == segment->attributes.end() ? kNoAttributeValue : found->second.value};
 }
@@ -305,7 +339,7 @@ AttributeOutcome Container::set_attribute(std::string_view name, AttributeId id,
                                           std::int64_t expected) {
     if (stopped_) return {};
     const auto segment = table_.find(name);
-    if (!segment || segment->admitted.deleted) return attribute(name, id);
+    if (!segment || segment->admitted.deleted || recall_.lacks(*segment, id)) return attribute(name, id);
     const auto found = segment->attributes.find(id);
     const std::int64_t present = found == segment->attributes.end() ? kNoAttributeValue : found->second.value;
     if (segment->admitted.sealed) return {Status::kSealed, fact(segment->admitted.newest), present};
@@ -313,6 +347,7 @@ AttributeOutcome Container::set_attribute(std::string_view name, AttributeId id,
     if (const auto refused = refusal()) return {*refused, Lsn{}, present};
     segment->attributes[id].value = value;
     const Lsn lsn = admit(OperationType::kSetAttribute, segment, SetAttribute{segment->key, id, value}, {}, 0);
+    segment->attributes[id].set_at = lsn;
     return {Status::kOk, done(lsn), value};
 }
 
@@ -324,8 +359,7 @@ AttributeOutcome Container::set_policy(std::string_view name, const ScalePolicy&
 AttributeOutcome Container::offset_at(std::string_view name, std::int64_t time_ms) const {
     const InfoOutcome found = info(name);
     if (found.status != Status::kOk) return {found.status, found.depends_on};
-    const std::int64_t offset =
-        table_.find(name)->times.offset_at(time_ms, clock_.wall_now().time_since_epoch().count());
+    const std::int64_t offset = recall_.offset_at(*table_.find(name), time_ms);
     return {Status::kOk, found.depends_on, std::max(offset, found.start_offset)};
 }
 
@@ -334,7 +368,10 @@ void Container::release(WriterHandle& handle) {
     const auto record = handle.segment_->attributes.find(handle.writer_);
     if (record != handle.segment_->attributes.end() && record->second.owner == handle.owner_) {
         record->second.owner = 0;
-        if (record->second.value == kNoEventNumber) handle.segment_->attributes.erase(record);
+        // An entry without a value hides the value in a past run.
+        if (record->second.value == kNoEventNumber && table_.is_at_rest(record->second) &&
+            handle.segment_->past.empty())
+            handle.segment_->attributes.erase(record);
     }
     handle = {};
 }
@@ -428,6 +465,7 @@ Container::Counts Container::counts() const {
     counts.segments = table_.size();
     counts.windows = mover_.windows_moved();
     counts.snapshots = mover_.snapshots_anchored();
+    counts.compactions = mover_.compactor().jobs();
     return counts;
 }
 

@@ -36,6 +36,7 @@
 #include "segmentstore/container/log_writer.h"
 #include "segmentstore/container/outcomes.h"
 #include "segmentstore/container/reader.h"
+#include "segmentstore/container/recall.h"
 #include "segmentstore/container/settlement.h"
 #include "segmentstore/log/durable_log.h"
 #include "segmentstore/state/container_metrics.h"
@@ -46,11 +47,9 @@
 
 namespace millrace::container {
 
+using tiering::Ticket;
 using tiering::TieringOptions;
 using tiering::TieringStep;
-
-// Internal segments hold the store's own data. Clients cannot create one, because the name contains a space.
-constexpr bool is_internal_name(std::string_view name) { return name.starts_with("#internal "); }
 
 struct ContainerOptions {
     ContainerId id;
@@ -78,8 +77,9 @@ public:
         std::uint64_t appended_events = 0;  // committed by this process
         std::uint64_t appended_bytes = 0;
         std::size_t segments = 0;
-        std::uint64_t windows = 0;    // moved to long-term storage by this process
-        std::uint64_t snapshots = 0;  // the snapshots that this process has anchored
+        std::uint64_t windows = 0;      // moved to long-term storage by this process
+        std::uint64_t snapshots = 0;    // the snapshots that this process has anchored
+        std::uint64_t compactions = 0;  // the jobs that this process has completed
     };
 
     // `on_failed` is called once when the log fails for good: with kFenced when another owner has taken the log over,
@@ -103,6 +103,15 @@ public:
     Outcome remove(std::string_view name);
     // While the disk is full, this returns the committed state, so the outcome waits for no operation.
     InfoOutcome info(std::string_view name) const;
+
+    // Past writers and old time marks may lie in long-term storage only. Before a call that uses a writer's id or an
+    // attribute, call recall() while must_recall() holds, and do not suspend afterwards. Otherwise the call answers
+    // kNotRecalled. For offset_at(), the id is offset_at_attribute(). Internal segments need no recall of attributes.
+    bool must_recall(std::string_view name, std::span<const AttributeId> ids) const;
+    // Errors: kCorrupt (the data is lost); others are transient.
+    Task<Result<void>> recall(std::string name, std::vector<AttributeId> ids);
+    // Starts a recall without waiting for it, unless many are running.
+    void begin_recall(std::string name, std::vector<AttributeId> ids);
 
     // Sets up the writer on the segment, and invalidates its earlier handles for that segment.
     SetupOutcome setup_append(std::string_view name, WriterId writer);
@@ -187,6 +196,18 @@ public:
 
     // Frees log space: moves all untiered data to long-term storage soon, however little there is.
     void tier_now() { mover_.tier_now(); }
+    // Starts to move all that is committed now to long-term storage and a snapshot, and out of the log.
+    Ticket flush() { return mover_.flush(false); }
+    // Like flush(), and then removes all bytes that are dead now from long-term storage, without a grace.
+    Ticket erase_now() { return mover_.flush(true); }
+    // Describes the work that remains for the ticket, and what holds it up. Empty once the work is done.
+    std::string missing(const Ticket& ticket) const { return mover_.missing(ticket); }
+    // Lists the container's objects in long-term storage that it does not know, and therefore never removes. Reads all
+    // index objects. After kUnavailable, try again.
+    Task<Result<std::vector<storage::ObjectName>>> unknown_objects();
+    StoredBytes stored_bytes() const { return container::stored_bytes(table_.objects()); }
+    // Describes the last failure of compaction, or an object that it cannot read. Empty if there is neither.
+    std::string compaction_trouble() const { return mover_.compactor().trouble(); }
     // Call this after the cache's budget has shrunk, which can make a window due.
     void review_tiering() { mover_.wake(); }
     // Sets whether a disk is low on space. If so, the mover reclaims deleted data without waiting for the next window.
@@ -200,7 +221,7 @@ public:
     Counts counts() const;
     // Committed segments, sorted by key.
     std::vector<std::shared_ptr<const Segment>> segments() const { return table_.sorted_by_key(); }
-    // The objects in long-term storage, according to the committed state.
+    // The objects in long-term storage, according to the committed state, without the members of indexes.
     const ObjectTable& objects() const { return table_.objects(); }
     // The oldest log position that the container still needs.
     const LogPosition& cursor() const { return table_.cursor(); }
@@ -258,6 +279,7 @@ private:
     LoadMeter meter_{table_};
     Settlement settlement_;
     Reader reader_;
+    Recall recall_{executor_, clock_, options_.id, options_.storage, gate_};
     tiering::Mover mover_;
     std::unique_ptr<LogWriter> writer_;  // exists from recover() until close()
 

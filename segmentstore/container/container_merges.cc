@@ -77,6 +77,8 @@ MergeOutcome Container::merge(std::string_view target_name, std::string_view sou
         return {Status::kInvalidArgument, fact(newest), offset, false, problem};
     }
     if (target->admitted.sealed) return {Status::kSealed, fact(newest), offset};
+    if (std::ranges::any_of(changes, [&](const AttributeChange& change) { return recall_.lacks(*target, change.id); }))
+        return {Status::kNotRecalled, Lsn{}};
     const auto attributes = changed_attributes(*target, changes);
     if (!attributes) return {Status::kConditionFailed, fact(newest), offset};
     if (const auto refused = refusal()) return {*refused, Lsn{}};
@@ -88,6 +90,7 @@ MergeOutcome Container::merge(std::string_view target_name, std::string_view sou
     MergeSegment operation{
         target->key, offset, source->key, source->admitted.length, {attributes->begin(), attributes->end()}};
     source->admitted.newest = admit(OperationType::kMergeSegment, target, std::move(operation), {}, 0);
+    for (const auto& [id, value] : *attributes) target->attributes[id].set_at = source->admitted.newest;
     return {Status::kOk, done(source->admitted.newest), target->admitted.length};
 }
 

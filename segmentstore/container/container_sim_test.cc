@@ -47,7 +47,7 @@ TEST(ContainerWorkloadTest, GivesTheSameEventsForTheSameSeed) {
 
 TEST(ContainerWorkloadTest, ReachesWhatItIsMeantToReach) {
     std::uint64_t operations = 0, survived = 0, lost = 0, full = 0, cold = 0, windows = 0, snapshots = 0,
-                  recoveries = 0;
+                  recoveries = 0, compactions = 0;
     TieringGaps gaps;
     for (std::uint64_t seed = 200; seed < 260; ++seed) {
         ContainerWorkload workload{seed};
@@ -60,6 +60,7 @@ TEST(ContainerWorkloadTest, ReachesWhatItIsMeantToReach) {
         windows += workload.windows();
         snapshots += workload.snapshots();
         recoveries += workload.recoveries_from_snapshots();
+        compactions += workload.compactions();
         gaps += workload.gaps();
     }
     std::printf("%llu operations, unanswered: %llu survived, %llu lost; %llu full disks, %llu cold reads\n",
@@ -74,6 +75,7 @@ TEST(ContainerWorkloadTest, ReachesWhatItIsMeantToReach) {
     EXPECT_GT(windows, 100u);
     EXPECT_GT(snapshots, 50u);
     EXPECT_GT(recoveries, 50u);
+    EXPECT_GT(compactions, 50u);
     for (std::size_t step = 0; step < TieringGaps::kSteps; ++step)
         EXPECT_GT(gaps.crashed[step], 0u) << "after step " << step;
 }

@@ -5,8 +5,10 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <cstring>
 #include <map>
 
+#include "segmentstore/container/testing/compaction_checks.h"
 #include "segmentstore/container/testing/container_fixture.h"
 #include "segmentstore/container/testing/fake_storage.h"
 #include "segmentstore/container/transient.h"
@@ -31,6 +33,8 @@ protected:
         options.storage = &storage;
         options.tiering.window_bytes = std::uint64_t{2048} << random.between(0, 8);
         options.tiering.turn = {};
+        draw_compaction(random, options.tiering);
+        if (!random.one_in(5)) options.tiering.new_formats = [] { return true; };
         ASSERT_TRUE(open().ok());
     }
     void TearDown() override {
@@ -40,10 +44,34 @@ protected:
 
     std::string any_name() { return std::to_string(random.between(0, kNames)); }
 
+    void recall(const std::string& name, AttributeId id) {
+        while (container->must_recall(name, {&id, 1}))
+            ASSERT_TRUE(world.run([&] { return container->recall(name, {id}); }).ok());
+    }
+
+    // Searches the storage and the log for a sample of each append that the model has lost.
+    void expect_erased() {
+        std::string live;
+        for (const auto& [name, segment] : model) live += segment.bytes;
+        std::string kept;
+        for (const auto& [name, bytes] : storage.objects()) kept += as_text(bytes.view());
+        for (const Bytes& entry : disk.entries) kept += as_text(entry.view());
+        const auto has = [](const std::string& text, const std::string& sample) {
+            return ::memmem(text.data(), text.size(), sample.data(), sample.size()) != nullptr;
+        };
+        for (const std::string& sample : samples) EXPECT_TRUE(has(live, sample) || !has(kept, sample));
+        EXPECT_EQ(container->stored_bytes().live, live.size());
+        EXPECT_EQ(check_references(*container), "");
+    }
+
     void append_to(const std::string& name) {
         std::string data(random.between(0, random.one_in(40) ? 700'000 : 3000), ' ');
         random.fill(std::as_writable_bytes(std::span{data}));
-        ASSERT_EQ(append(container->setup_append(name, writer_id(1)).handle, ++events, data).status, Status::kOk);
+        if (data.size() >= 12) samples.push_back(data.substr(0, 12));
+        recall(name, writer_id(1));
+        SetupOutcome setup = container->setup_append(name, writer_id(1));
+        ASSERT_EQ(append(setup.handle, ++events, data).status, Status::kOk);
+        container->release(setup.handle);
         model[name].bytes += data;
     }
 
@@ -51,6 +79,7 @@ protected:
         const std::string source = any_name();
         const AttributeChange count{kMerges, AttributeChange::Rule::kAdd, 1};
         if (source < target) return;  // keeps the chains of merges short
+        recall(target, kMerges);
         const Status status = container->merge(target, source, {&count, 1}).status;
         if (!model.contains(source)) {
             ASSERT_EQ(status, Status::kNoSuchSegment);
@@ -92,11 +121,13 @@ protected:
             const std::string name = std::to_string(number);
             const InfoOutcome info = container->info(name);
             if (info.status != Status::kOk) continue;
+            recall(name, kMerges);
             found[name] = {info.start_offset, "", std::max<std::int64_t>(container->attribute(name, kMerges).value, 0)};
             if (info.length > info.start_offset)
                 found[name].bytes = read_all(info.start_offset, name, random.between(5000, 300'000));
         }
         EXPECT_EQ(container->counts().segments, found.size());
+        EXPECT_EQ(check_references(*container), "");
         return found;
     }
 
@@ -122,6 +153,7 @@ protected:
     storage::FakeStorage storage;
     Model model;
     std::int64_t events = 0;
+    std::vector<std::string> samples;
 };
 
 TEST_P(MergeWorkload, KeepsEveryByteInPlaceAndLeavesNothingBehind) {
@@ -132,6 +164,7 @@ TEST_P(MergeWorkload, KeepsEveryByteInPlaceAndLeavesNothingBehind) {
         if (random.one_in(10)) storage.hold(random.one_in(2));
         if (random.one_in(60)) storage.refuse(1, static_cast<int>(random.between(0, 2)));
         if (random.one_in(30)) container->tier_now();
+        if (random.one_in(100)) (void)container->erase_now();
         if (random.one_in(20)) crash_during_changes();
         if (random.one_in(10)) {
             ASSERT_TRUE(commits(container->admitted()));
@@ -139,6 +172,17 @@ TEST_P(MergeWorkload, KeepsEveryByteInPlaceAndLeavesNothingBehind) {
         }
     }
     storage.hold(false);
+    if (options.tiering.new_formats) {
+        ASSERT_TRUE(commits(container->admitted()));
+        if (random.one_in(2)) {
+            world.run_for(options.tiering.erase_within);
+        } else {
+            const Ticket ticket = container->erase_now();
+            ASSERT_TRUE(world.run_until([&] { return container->missing(ticket).empty(); }, 1min))
+                << container->missing(ticket);
+        }
+        expect_erased();
+    }
     world.run_for(1h);
     EXPECT_EQ(container->segments().size(), model.size()) << "tiering ends all merged sources";
     ASSERT_TRUE(crash().ok());

@@ -30,6 +30,7 @@ enum class Status : std::uint8_t {
     kConditionFailed,     // the segment's length or the attribute's value is not the expected one
     kTruncated,           // the offset is outside the segment, or was truncated
     kFull,                // the disk is full; nothing new is admitted
+    kNotRecalled,         // the attribute is in long-term storage; see Container::must_recall()
     kStopped,             // the log has failed, or the container is closing or closed
 };
 

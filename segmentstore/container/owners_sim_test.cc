@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <cstdlib>
+#include <cstring>
 
 #include "common/telemetry/log.h"
 #include "segmentstore/container/testing/owners_workload.h"
@@ -53,6 +54,7 @@ TEST(OwnersWorkloadTest, ReachesEveryGapBetweenTheStepsOfTiering) {
         sum.windows += counts.windows;
         sum.snapshots += counts.snapshots;
         sum.from_snapshots += counts.from_snapshots;
+        sum.compactions += counts.compactions;
         sum.gaps += counts.gaps;
     }
     for (std::size_t step = 0; step < TieringGaps::kSteps; ++step) {
@@ -72,6 +74,7 @@ TEST(OwnersWorkloadTest, ReachesEveryGapBetweenTheStepsOfTiering) {
     EXPECT_GT(sum.operations, 10'000u);
     EXPECT_GT(sum.lost_unanswered, 100u);
     EXPECT_GT(sum.survived_unanswered, 10u);
+    EXPECT_GT(sum.compactions, 500u);
     EXPECT_GT(sum.zombies, 50u);
     EXPECT_GT(sum.from_snapshots, 50u);
 }
@@ -122,6 +125,20 @@ TEST(OwnersMutants, ContinuingAnotherOwnersOperationIsCaught) {
 TEST(OwnersMutants, ForgettingLateObjectsIsCaught) {
     EXPECT_NE(owners_seed_that_catches("container.forget_late_objects"), 0u);
 }
+
+class CompactionMutants : public ::testing::TestWithParam<const char*> {};
+
+TEST_P(CompactionMutants, IsCaught) { EXPECT_NE(owners_seed_that_catches(GetParam()), 0u); }
+
+INSTANTIATE_TEST_SUITE_P(Owners, CompactionMutants,
+                         ::testing::Values("compaction.copy_from_extent_start", "compaction.drop_unread_index",
+                                           "compaction.erase_without_marks", "compaction.forget_changed_writer",
+                                           "compaction.index_without_looking_again", "compaction.never_erase",
+                                           "compaction.never_recall", "compaction.older_run_wins",
+                                           "compaction.overlook_cut_extent", "compaction.reader_does_not_look_again",
+                                           "compaction.snapshot_without_removals", "compaction.surprise_snapshot",
+                                           "compaction.trust_earlier_snapshot", "compaction.trust_stale_recall"),
+                         [](const auto& info) { return std::string{std::strchr(info.param, '.') + 1}; });
 
 TEST(OwnersMutants, ALogThatForgetsItsPromiseIsCaught) {
     EXPECT_NE(owners_seed_that_catches("shared_log.forget_promise"), 0u);

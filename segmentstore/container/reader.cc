@@ -4,7 +4,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/mutant.h"
+#include "common/runtime/rare.h"
 #include "segmentstore/state/entry.h"
+#include "segmentstore/state/index_page.h"
 #include "segmentstore/state/merges.h"
 
 namespace millrace::container {
@@ -190,6 +193,33 @@ Task<Result<Bytes>> Reader::load_entry(log::Index index) {
     co_return body;
 }
 
+Task<Result<Bytes>> Reader::load_tiered(const Segment& holder, std::int64_t offset, TieredExtent& extent) {
+    const TieredExtent listed = extent;
+    TieredMap page;
+    Result<Bytes> body = co_await extent_loader_.load(holder.tiered, extent);
+    while (body && extent.is_page()) {
+        MR_CO_TRY(std::vector<TieredExtent> extents, decode_page(extent, body->view()));
+        page.restore(std::move(extents), extent.end());
+        extent = *page.find(offset);
+        body = co_await extent_loader_.load(page, extent);
+    }
+    if (body) co_return body;
+    const bool is_missing = body.error().is(ErrorCode::kNotFound);
+    if (!is_missing && !body.error().is(ErrorCode::kCorrupt)) co_return body;
+    // Compaction, a merge or a truncation may have replaced the extent meanwhile. The caller then looks again.
+    const TieredExtent* const present = holder.tiered.find(offset);
+    if (present == nullptr || *present != listed) {
+        MR_PROBE("compaction.reader_overtaken");
+        if (!MR_MUTANT("compaction.reader_does_not_look_again"))
+            co_return Error{ErrorCode::kNotFound, "the bytes moved"};
+    }
+    const storage::ObjectName name{container_, extent.object.epoch, extent.object.sequence};
+    co_return Error{
+        ErrorCode::kCorrupt,
+        "data is lost: offsets " + std::to_string(extent.offset) + " to " + std::to_string(extent.end()) + ": " +
+            (is_missing ? "object " + name.to_string() + " is missing from long-term storage" : body.error().detail())};
+}
+
 Task<Result<void>> Reader::load_next(const Segment& segment, Reply& reply, bool& log_unavailable) {
     const std::size_t before = reply.bytes.size();
     // The next byte may lie in a merged source, which begins at offset `base` of the segment.
@@ -202,7 +232,7 @@ Task<Result<void>> Reader::load_next(const Segment& segment, Reply& reply, bool&
     const Segment& holder = source ? *source : segment;
     if (const TieredExtent* stored = holder.tiered.find(reply.end() - base)) {
         TieredExtent extent = *stored;
-        MR_CO_TRY(const Bytes body, co_await extent_loader_.load(holder.tiered, extent));
+        MR_CO_TRY(const Bytes body, co_await load_tiered(holder, reply.end() - base, extent));
         extent.offset += base;
         reply.use_uncopied(segment, extent, body);
         if (!reply.uncopied.empty()) co_return ok();

@@ -73,6 +73,9 @@ private:
     std::optional<ReadOutcome> overtaken(const ReadCursor& cursor) const;
     // Extends the reply from whichever source holds its next byte.
     Task<Result<void>> load_next(const Segment& segment, Reply& reply, bool& log_unavailable);
+    // Loads the byte at `offset`, which lies in `extent`. Follows pages, and sets `extent` to the one that it returns.
+    // Errors: kNotFound (the byte has moved), kCorrupt (it is lost), those of the storage.
+    Task<Result<Bytes>> load_tiered(const Segment& holder, std::int64_t offset, TieredExtent& extent);
     Task<Result<Bytes>> load_entry(log::Index index);
     void prove_while_read(const std::shared_ptr<Segment>& segment);
     void prove_for_readers();

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/crc32c.h"
+#include "segmentstore/tiering/body_object.h"
 #include "segmentstore/tiering/object_writer.h"
 
 namespace millrace::inspect {
@@ -71,6 +72,9 @@ Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storag
     MR_CO_TRY(CheckedObject object, co_await inspect_object(storage, name));
     if (object.kind == tiering::ObjectKind::kSnapshot) {
         MR_CO_TRY_VOID(co_await check_snapshot(storage, name, object.bytes));
+    }
+    if (object.kind == tiering::ObjectKind::kIndex || object.kind == tiering::ObjectKind::kPast) {
+        MR_CO_TRY_VOID(co_await tiering::read_body(storage, name, nullptr));
     }
     for (const tiering::StoredExtent& extent : object.footer.extents) {
         const Result<Bytes> bytes = co_await tiering::read_extent(storage, name, extent);

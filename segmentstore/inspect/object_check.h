@@ -24,7 +24,7 @@ struct CheckedObject {
 Task<Result<CheckedObject>> inspect_object(storage::ObjectStorage& storage, storage::ObjectName name);
 // Like inspect_object(), but verifies every byte. kCorrupt and kUnsupported name the object.
 Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storage::ObjectName name);
-// Reads and verifies a snapshot without its anchor. Empty: the object has segment data.
+// Reads and verifies a snapshot without its anchor. Empty: the object is of another kind.
 Task<Result<std::optional<container::Snapshot>>> read_snapshot(storage::ObjectStorage& storage,
                                                                storage::ObjectName name);
 

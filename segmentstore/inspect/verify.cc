@@ -10,6 +10,7 @@
 
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/store/store_format.h"
+#include "segmentstore/tiering/history.h"
 
 namespace millrace::inspect {
 
@@ -27,6 +28,7 @@ struct Reference {
     TieredExtent extent;
 };
 using References = std::map<ObjectId, std::vector<Reference>>;
+using Known = std::map<ObjectId, container::ObjectTable::Object>;
 
 class Verification {
 public:
@@ -54,25 +56,43 @@ private:
     Task<void> check_container(StoreView& view, ContainerId id) {
         const Container* container = view.container(id);
         References references;
+        std::optional<Known> known;
         if (const auto& trouble = view.trouble(id)) report_.add(*trouble);
         if (container != nullptr) {
             ++report_.containers;
             report_.log_entries += view.log(id)->next().number() - view.log(id)->first().number();
-            for (const auto& segment : container->segments()) check_segment(id, *segment, references);
+            tiering::History history{view.storage(), id};
+            for (const auto& segment : container->segments()) {
+                const auto extents =
+                    co_await history.extents(segment->tiered.extents(), segment->committed.start_offset);
+                if (extents)
+                    check_segment(id, *segment, *extents, references);
+                else
+                    report_.add(extents.error());
+            }
+            auto objects = co_await history.objects(container->objects().objects());
+            if (!objects) report_.add(objects.error());
+            for (const auto& [object, error] : history.lost()) report_.add(error);
+            // Without a lost index, its members would seem to be left over.
+            if (objects && history.lost().empty()) known = std::move(*objects);
+            for (const auto& segment : container->segments()) {
+                for (const container::PastRun& run : segment->past) past_[run.object] = segment->name;
+            }
         }
-        co_await check_objects(view.storage(), id, container, references);
+        co_await check_objects(view.storage(), id, known, references);
     }
 
     // Checks that every byte between the segment's start and end has a known location.
-    void check_segment(ContainerId id, const Segment& segment, References& references) {
+    void check_segment(ContainerId id, const Segment& segment, const std::vector<TieredExtent>& extents,
+                       References& references) {
         if (!segment.merged) ++report_.segments;
         const auto complain = [&](std::int64_t offset, std::string_view what) {
             report_.damage.push_back("segment '" + segment.name + "' of container " + to_string(id) + ": at offset " +
                                      std::to_string(offset) + " " + std::string{what});
         };
         std::int64_t covered = segment.committed.start_offset;
-        for (const TieredExtent& extent : segment.tiered.extents()) {
-            references[extent.object].push_back({segment.key.number(), segment.name, extent});
+        for (const TieredExtent& extent : extents) {
+            if (!extent.is_page()) references[extent.object].push_back({segment.key.number(), segment.name, extent});
             if (extent.end() <= covered) continue;
             if (extent.offset > covered) complain(covered, "bytes are nowhere");
             covered = extent.end();
@@ -82,8 +102,9 @@ private:
         if (segment.extents.end() < segment.committed.length) complain(segment.extents.end(), "bytes are nowhere");
     }
 
-    Task<void> check_objects(storage::ObjectStorage& storage, ContainerId id, const Container* container,
+    Task<void> check_objects(storage::ObjectStorage& storage, ContainerId id, const std::optional<Known>& known,
                              References& references) {
+        std::map<ObjectId, std::string> past = std::exchange(past_, {});
         const auto names = co_await storage.list(id);
         if (!names) {
             report_.add(names.error());
@@ -100,9 +121,15 @@ private:
                 report_.add(checked.error());
             }
             references.erase(object);
-            if (container != nullptr && container->objects().find(object) == nullptr) {
+            past.erase(object);
+            if (known && !known->contains(object)) {
                 report_.remarks.push_back("object " + name.to_string() + " is left over: nothing refers to it");
             }
+        }
+        for (const auto& [object, segment] : past) {
+            const storage::ObjectName name{id, object.epoch, object.sequence};
+            report_.damage.push_back("object " + name.to_string() + " is missing; segment '" + segment +
+                                     "' has past writers in it");
         }
         for (const auto& [object, missing] : references) {
             const storage::ObjectName name{id, object.epoch, object.sequence};
@@ -145,13 +172,14 @@ private:
         if (!format) co_return;  // already reported
         References none;
         for (std::uint32_t number = 0; number < format->containers; ++number) {
-            co_await check_objects(**storage, ContainerId{number}, nullptr, none);
+            co_await check_objects(**storage, ContainerId{number}, std::nullopt, none);
         }
     }
 
     const Runtime runtime_;
     const StorePlace place_;
     VerifyReport report_;
+    std::map<ObjectId, std::string> past_;  // the container's objects of past runs, each with one of its segments
 };
 
 }  // namespace

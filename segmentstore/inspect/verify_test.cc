@@ -57,11 +57,18 @@ protected:
         options.id = id;
         options.storage = storage;
         options.tiering.window_bytes = 64 * 1024;
+        if (compacts) {
+            options.tiering.new_formats = [] { return true; };
+            options.tiering.window_bytes = 4096;
+            options.tiering.fan_in = 2;
+            options.tiering.large_run_bytes = 1;
+            options.tiering.past_bytes = 2;
+        }
         container::Container filled{
             node.runtime().executor, node.runtime().clock, **log, credits, cache, options, [](Error) {}};
         ASSERT_TRUE(world.run([&] { return filled.recover(); }).ok());
         ASSERT_EQ(filled.create(name, {}).status, container::Status::kOk);
-        const auto setup = filled.setup_append(name, writer_id());
+        auto setup = filled.setup_append(name, writer_id());
         const std::string data(20'000, 'x');
         for (std::int64_t number = 1; number <= 5; ++number) {
             const std::vector<Bytes> pieces{Bytes::copy_of(data)};
@@ -69,7 +76,10 @@ protected:
                 filled.append(setup.handle, container::EventNumbers::of_one_append(number, 1), pieces);
             ASSERT_EQ(appended.status, container::Status::kOk);
             ASSERT_TRUE(world.run_until([&] { return filled.settled(appended.depends_on); }, 10s));
+            if (compacts) world.run_for(1s);
         }
+        filled.release(setup.handle);
+        if (compacts) world.run_for(1h);
         if (storage != nullptr) {
             ASSERT_TRUE(world.run_until([&] { return filled.counts().snapshots >= 1; }, 60s));
         }
@@ -95,9 +105,29 @@ protected:
         return {};
     }
 
+    bool compacts = false;
     sim::World world{1};
     sim::Node& node{world.add_node("store")};
 };
+
+class VerifyCompactedTest : public VerifyTest {
+protected:
+    VerifyCompactedTest() { compacts = true; }
+};
+
+TEST_F(VerifyCompactedTest, EveryObjectIsKnownAndMissedAlsoThroughAnIndex) {
+    const VerifyReport clean = report();
+    EXPECT_THAT(clean.damage, IsEmpty());
+    EXPECT_THAT(clean.remarks, IsEmpty());
+    ASSERT_EQ(clean.objects, 8u) << "five of data, an index, past writers and a snapshot";
+    for (std::size_t place = 0; place < clean.objects; ++place) {
+        const std::string file = object(place);
+        const std::string name = file.substr(std::string_view{"/data/storage/"}.size());
+        ASSERT_TRUE(world.run([&] { return node.runtime().disk.rename(file, "/data/aside"); }).ok());
+        EXPECT_THAT(report().damage, ElementsAre(HasSubstr(name)));
+        ASSERT_TRUE(world.run([&] { return node.runtime().disk.rename("/data/aside", file); }).ok());
+    }
+}
 
 TEST_F(VerifyTest, AWholeStoreIsClean) {
     const VerifyReport clean = report();

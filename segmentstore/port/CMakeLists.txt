@@ -9,6 +9,6 @@ millrace_library(port
   USES store tables container limits auth runtime transport wire telemetry model base)
 millrace_test(segmentstore
   SOURCES deleted_names_test.cc session_access_test.cc session_appends_test.cc session_containers_test.cc
-    session_test.cc session_throttle_test.cc store_test.cc takeover_test.cc
+    session_recall_test.cc session_test.cc session_throttle_test.cc store_test.cc takeover_test.cc
   USES port log_testing storage_testing runtime_asio sim)
 millrace_test(tenants SOURCES limits_test.cc shards_test.cc tokens_test.cc USES port keyvalue_testing sim LABELS sim)

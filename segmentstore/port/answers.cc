@@ -46,6 +46,8 @@ ByteBuffer error_frame(container::Status status, const Asked& asked, std::int64_
             return encoded(error_message(asked.request, asked.segment, illegal_name(asked.segment), kIllegalArgument));
         case kFull:
             return encoded(error_message(asked.request, asked.segment, kFullMessage, kUnspecifiedError));
+        case kNotRecalled:
+            return encoded(wrong_host(asked, "long-term storage does not answer"));
         case kOk:
         case kInvalidEventNumber:
         case kConditionFailed:

@@ -6,6 +6,25 @@
 
 namespace millrace::segmentstore {
 
+namespace {
+
+HeldRequests::Attributes attributes_of(const wire::Message& message) {
+    if (const auto* get = std::get_if<wire::GetSegmentAttribute>(&message))
+        return {get->segment, {{get->attribute_id.bytes}}};
+    if (const auto* update = std::get_if<wire::UpdateSegmentAttribute>(&message))
+        return {update->segment, {{update->attribute_id.bytes}}};
+    HeldRequests::Attributes attributes;
+    const auto* merge = std::get_if<wire::MergeSegments>(&message);
+    // The merge itself refuses a longer list.
+    if (merge == nullptr || merge->attribute_updates.size() > SegmentMerges::kMaxAttributeUpdates) return attributes;
+    for (const wire::AttributeUpdate& update : merge->attribute_updates)
+        attributes.ids.push_back({update.attribute_id.bytes});
+    if (!attributes.ids.empty()) attributes.segment = merge->target;
+    return attributes;
+}
+
+}  // namespace
+
 Handler::~Handler() { MR_CHECK(gate_.inside() == 0); }
 
 void Handler::start() { listed_ = shared_.handlers.insert(shared_.handlers.end(), this); }
@@ -51,8 +70,12 @@ void Handler::take(Request request) {
     const ContainerId place = request.place;
     const std::size_t bytes = request.bytes;
     const container::AdmissionCredits::Claim claim{shared_.credits, bytes};
-    if (!held_.has_to_wait(type, place)) return serve(request, false);
-    held_.hold(type, place, bytes, [this, held = std::move(request)](bool refused) mutable { serve(held, refused); });
+    HeldRequests::Attributes attributes = attributes_of(request.message);
+    if (!held_.has_to_wait(type, place) && !held_.must_recall(place, attributes.segment, attributes.ids))
+        return serve(request, false);
+    held_.hold(
+        type, place, bytes, [this, held = std::move(request)](bool refused) mutable { serve(held, refused); },
+        std::move(attributes));
 }
 
 void Handler::serve(Request& request, bool refused) {

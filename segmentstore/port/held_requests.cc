@@ -13,13 +13,24 @@ bool HeldRequests::has_to_wait(wire::FrameType type, ContainerId place) const {
     return container && !shared_.throttle.may_handle(type, *container);
 }
 
-void HeldRequests::hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer) {
-    bytes += sizeof(Request);
+bool HeldRequests::must_recall(ContainerId place, std::string_view segment,
+                               std::span<const container::AttributeId> ids) const {
+    if (ids.empty()) return false;
+    const ContainerHandle& container = shared_.containers.find(place);
+    return container && container->must_recall(segment, ids);
+}
+
+void HeldRequests::hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer,
+                        Attributes attributes) {
+    bytes += sizeof(Request) + attributes.segment.size() + attributes.ids.size() * sizeof(container::AttributeId);
     if (shared_.containers.is_opening(place) && bytes_ + bytes > bytes_max()) return answer(true);
     bytes_ += bytes;
     shared_.held_bytes += bytes;
     const auto [requests, is_first] = requests_.try_emplace(place);
-    requests->second.push_back({type, bytes, shared_.runtime.clock.now(), std::move(answer)});
+    // The recalls of a queue overlap, so that a writer of many segments waits for the storage only once.
+    if (!is_first && must_recall(place, attributes.segment, attributes.ids))
+        shared_.containers.find(place)->begin_recall(attributes.segment, attributes.ids);
+    requests->second.push_back({type, bytes, shared_.runtime.clock.now(), std::move(answer), std::move(attributes)});
     if (is_first) gate_.spawn(shared_.runtime.executor, [this, place] { return serve(place); });
 }
 
@@ -58,6 +69,18 @@ Task<std::optional<container::AdmissionCredits::Claim>> HeldRequests::wait_for_t
         if (!replies_.replies_have_room()) {
             if (!co_await replies_.room_for_replies()) co_return std::nullopt;
             continue;
+        }
+        if (must_recall(place, request.attributes.segment, request.attributes.ids)) {
+            if (request.since < storage_failed_at_) co_return std::nullopt;
+            const Result<void> recalled =
+                co_await container->recall(request.attributes.segment, request.attributes.ids);
+            if (recalled) continue;
+            if (!recalled.error().is(ErrorCode::kCorrupt)) storage_failed_at_ = clock.now();
+            if (!container->stopped()) shared_.options.report_bad_read(recalled.error());
+            // Clients would try again at once.
+            const MonotonicTime until = request.since + kThrottledCheckEvery;
+            while (!stopped_ && clock.now() < until) co_await fewer_.wait_until(clock, until);
+            co_return std::nullopt;
         }
         std::optional<container::AdmissionCredits::Claim> claim{std::in_place, shared_.credits, request.bytes};
         if (throttle.may_handle(request.type, *container)) co_return claim;

@@ -9,6 +9,9 @@
 #include <cstddef>
 #include <deque>
 #include <map>
+#include <span>
+#include <string>
+#include <vector>
 
 #include "common/base/unique_function.h"
 #include "common/runtime/gate.h"
@@ -45,13 +48,21 @@ public:
     // Called once, unless the connection ends first.
     using Answer = UniqueFunction<void(bool refused)>;
 
+    // The attributes that a request uses; see Container::must_recall().
+    struct Attributes {
+        std::string segment;
+        std::vector<container::AttributeId> ids;
+    };
+
     // The object's coroutines run in `gate`.
     HeldRequests(SessionShared& shared, ReplyRoom& replies, Gate& gate)
         : shared_{shared}, replies_{replies}, gate_{gate} {}
 
     // Whether a request must be held, either because it cannot run yet or because earlier requests are held.
     bool has_to_wait(wire::FrameType type, ContainerId place) const;
-    void hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer);
+    // Whether a request must be held until these attributes have come back from long-term storage.
+    bool must_recall(ContainerId place, std::string_view segment, std::span<const container::AttributeId> ids) const;
+    void hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer, Attributes attributes = {});
 
     bool empty() const { return requests_.empty(); }
     bool are_too_many() const { return bytes_ > bytes_max(); }
@@ -68,6 +79,7 @@ private:
         std::size_t bytes = 0;
         MonotonicTime since;
         Answer answer;
+        Attributes attributes;
     };
 
     std::size_t bytes_max() const {
@@ -86,6 +98,7 @@ private:
     Gate& gate_;
     std::map<ContainerId, std::deque<Request>> requests_;  // a queue stays, even if empty, while it is being served
     std::size_t bytes_ = 0;
+    MonotonicTime storage_failed_at_;  // the requests that were waiting then do not try a recall of their own
     bool stopped_ = false;
     Signal fewer_;
 };

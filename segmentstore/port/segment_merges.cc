@@ -11,7 +11,6 @@ namespace millrace::segmentstore {
 namespace {
 
 constexpr std::size_t kMaxTransients = 1024;
-constexpr std::size_t kMaxAttributeUpdates = 1024;
 // The reply repeats the names, and must fit into a frame.
 constexpr std::size_t kMaxSourceNamesBytes = 4 * 1024 * 1024;
 
@@ -21,9 +20,9 @@ wire::ErrorMessage cannot_merge(const Asked& asked, const std::string& why) {
 
 Result<std::vector<container::AttributeChange>> to_changes(std::span<const wire::AttributeUpdate> updates) {
     using Rule = container::AttributeChange::Rule;
-    if (updates.size() > kMaxAttributeUpdates) {
+    if (updates.size() > SegmentMerges::kMaxAttributeUpdates) {
         return Error{ErrorCode::kTooLarge,
-                     "the limit is " + std::to_string(kMaxAttributeUpdates) + " attribute updates"};
+                     "the limit is " + std::to_string(SegmentMerges::kMaxAttributeUpdates) + " attribute updates"};
     }
     std::vector<container::AttributeChange> changes;
     for (const wire::AttributeUpdate& update : updates) {

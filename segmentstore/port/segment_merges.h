@@ -15,6 +15,8 @@ namespace millrace::segmentstore {
 
 class SegmentMerges {
 public:
+    static constexpr std::size_t kMaxAttributeUpdates = 1024;
+
     SegmentMerges(SessionShared& shared, Replies& replies, LateAnswers& late)
         : shared_{shared}, replies_{replies}, late_{late} {}
 

@@ -13,9 +13,13 @@ void SegmentWriters::set_up(const std::shared_ptr<SessionWriter>& writer,
                             const std::shared_ptr<SessionWriter>& previous, const wire::SetupAppend& message) {
     if (replies_.stopped()) return;
     if (!writer->failed) writer->listed = writers_.insert(writers_.end(), writer);
-    if (!held_.has_to_wait(message.kType, writer->place)) return finish_set_up(writer, previous, message, false);
+    if (!held_.has_to_wait(message.kType, writer->place) &&
+        !held_.must_recall(writer->place, message.segment, {&message.writer_id, 1})) {
+        return finish_set_up(writer, previous, message, false);
+    }
     held_.hold(message.kType, writer->place, bytes_of(message),
-               [this, writer, previous, message](bool refused) { finish_set_up(writer, previous, message, refused); });
+               [this, writer, previous, message](bool refused) { finish_set_up(writer, previous, message, refused); },
+               {message.segment, {message.writer_id}});
 }
 
 void SegmentWriters::release(SessionWriter& writer) {
@@ -70,7 +74,7 @@ void SegmentWriters::finish_set_up(const std::shared_ptr<SessionWriter>& writer,
     }
     container::SetupOutcome outcome = writer->container->setup_append(message.segment, message.writer_id);
     writer->handle = std::move(outcome.handle);
-    if (outcome.status == container::Status::kStopped)
+    if (outcome.status == container::Status::kStopped || outcome.status == container::Status::kNotRecalled)
         return replies_.refuse_set_up(*writer, message.request_id, kStoppedMessage);
     if (writer->container->refuses() && !writer->container->committed(outcome.depends_on.lsn)) {
         return replies_.refuse_set_up(*writer, message.request_id, kFullMessage);

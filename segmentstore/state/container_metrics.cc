@@ -33,6 +33,16 @@ ContainerMetrics::ContainerMetrics(ContainerId id)
                                           "Failed attempts to move data or a snapshot to long-term storage",
                                           of_container(id))},
       untiered_bytes{telemetry::gauge("millrace_segmentstore_untiered_bytes",
-                                      "Log bytes waiting to be moved to long-term storage", of_container(id))} {}
+                                      "Log bytes waiting to be moved to long-term storage", of_container(id))},
+      storage_live_bytes{telemetry::gauge("millrace_segmentstore_storage_live_bytes",
+                                          "Bytes of events in long-term storage that can be read", of_container(id))},
+      storage_dead_bytes{telemetry::gauge("millrace_segmentstore_storage_dead_bytes",
+                                          "Bytes of deleted, truncated or rewritten events still in long-term storage",
+                                          of_container(id))},
+      compacted_bytes{telemetry::counter("millrace_segmentstore_compacted_bytes_total",
+                                         "Bytes of events that compaction has rewritten", of_container(id))},
+      compaction_failures{telemetry::counter("millrace_segmentstore_compaction_failures_total",
+                                             "Failed steps of compaction, and objects that it could not read",
+                                             of_container(id))} {}
 
 }  // namespace millrace::container

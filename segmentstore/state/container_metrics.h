@@ -22,6 +22,10 @@ struct ContainerMetrics {
     telemetry::Counter& tiered_bytes;
     telemetry::Counter& tiering_failures;
     telemetry::Gauge& untiered_bytes;  // log bytes, including entry overhead
+    telemetry::Gauge& storage_live_bytes;
+    telemetry::Gauge& storage_dead_bytes;
+    telemetry::Counter& compacted_bytes;
+    telemetry::Counter& compaction_failures;
 };
 
 }  // namespace millrace::container

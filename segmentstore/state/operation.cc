@@ -60,6 +60,19 @@ MergeSegment decode_merge(LittleEndianReader& in) {
 
 Error operation_corrupt(std::string detail) { return {ErrorCode::kCorrupt, std::move(detail)}; }
 
+std::uint8_t stored_type(const Operation& operation) {
+    const auto* planned = std::get_if<ObjectPlanned>(&operation.what);
+    if (planned != nullptr && planned->aside) return kPlannedAsideType;
+    const auto* tiered = std::get_if<WindowTiered>(&operation.what);
+    if (tiered != nullptr && tiered->side_object != ObjectId{}) return kSplitWindowType;
+    return static_cast<std::uint8_t>(operation.what.index() + 1);
+}
+
+OperationType type_of_stored(std::uint8_t type) {
+    if (type == kPlannedAsideType) return OperationType::kObjectPlanned;
+    return type == kSplitWindowType ? OperationType::kWindowTiered : static_cast<OperationType>(type);
+}
+
 }  // namespace
 
 void encode_operation(const Operation& operation, std::span<const Bytes> data, ByteBuffer& head) {
@@ -72,7 +85,7 @@ void encode_operation(const Operation& operation, std::span<const Bytes> data, B
 std::uint32_t encode_operation_head(const Operation& operation, std::size_t data_bytes, ByteBuffer& head) {
     MR_CHECK(head.empty());
     LittleEndianWriter out{head};
-    out.u8(static_cast<std::uint8_t>(operation.what.index() + 1));
+    out.u8(stored_type(operation));
     out.u32(0);  // total length
     out.u32(0);  // checksum
     out.i64(operation.wall_ms);
@@ -104,12 +117,14 @@ std::uint32_t encode_operation_head(const Operation& operation, std::size_t data
         out.i64(set->value);
     } else if (const auto* planned = std::get_if<ObjectPlanned>(&operation.what)) {
         encode_object_id(planned->object, out);
-        out.u8(planned->snapshot ? 1 : 0);
+        if (!planned->aside) out.u8(planned->snapshot ? 1 : 0);
     } else if (const auto* merge = std::get_if<MergeSegment>(&operation.what)) {
         encode_merge(*merge, out);
     } else {
         const auto& tiered = std::get<WindowTiered>(operation.what);
+        const bool is_split = tiered.side_object != ObjectId{};
         encode_object_id(tiered.object, out);
+        if (is_split) encode_object_id(tiered.side_object, out);
         out.u64(tiered.cursor.index.number());
         out.u64(tiered.cursor.lsn.number());
         out.u32(static_cast<std::uint32_t>(tiered.runs.size()));
@@ -119,6 +134,7 @@ std::uint32_t encode_operation_head(const Operation& operation, std::size_t data
             out.u64(run.position);
             out.u32(run.length);
             out.u32(run.crc);
+            if (is_split) out.u8(run.aside ? 1 : 0);
         }
     }
     const std::size_t total = head.size() + data_bytes;
@@ -156,7 +172,7 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
     DecodedOperation decoded;
     decoded.operation.wall_ms = in.i64();
     bool has_data = false;
-    switch (static_cast<OperationType>(header.type)) {
+    switch (type_of_stored(header.type)) {
         case OperationType::kCreateSegment: {
             CreateSegment create;
             create.segment = SegmentKey{in.u64()};
@@ -212,7 +228,8 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
         case OperationType::kObjectPlanned: {
             ObjectPlanned planned;
             planned.object = decode_object_id(in);
-            const std::uint8_t snapshot = in.u8();
+            planned.aside = header.type == kPlannedAsideType;
+            const std::uint8_t snapshot = planned.aside ? 0 : in.u8();
             if (snapshot > 1) return operation_corrupt("an object of unknown kind is planned");
             planned.snapshot = snapshot == 1;
             decoded.operation.what = planned;
@@ -220,11 +237,14 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
         }
         case OperationType::kWindowTiered: {
             WindowTiered tiered;
+            const bool is_split = header.type == kSplitWindowType;
             tiered.object = decode_object_id(in);
+            if (is_split) tiered.side_object = decode_object_id(in);
+            if (is_split && (tiered.object == ObjectId{} || tiered.side_object == ObjectId{})) in.fail();
             tiered.cursor.index = log::Index{in.u64()};
             tiered.cursor.lsn = Lsn{in.u64()};
             const std::uint32_t runs = in.u32();
-            if (runs != in.remaining() / kRunBytes)
+            if (runs != in.remaining() / (kRunBytes + (is_split ? 1 : 0)))
                 return operation_corrupt("a tiered window has a wrong number of runs");
             tiered.runs.resize(runs);
             for (WindowTiered::Run& run : tiered.runs) {
@@ -233,6 +253,9 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
                 run.position = in.u64();
                 run.length = in.u32();
                 run.crc = in.u32();
+                const std::uint8_t aside = is_split ? in.u8() : 0;
+                if (aside > 1) in.fail();
+                run.aside = aside == 1;
             }
             decoded.operation.what = std::move(tiered);
             break;

@@ -40,6 +40,9 @@ enum class OperationType : std::uint8_t {
     kWindowTiered = 8,
     kMergeSegment = 9,
 };
+// On disk, these types mark the forms of ObjectPlanned and WindowTiered that older versions do not know.
+inline constexpr std::uint8_t kPlannedAsideType = 10;
+inline constexpr std::uint8_t kSplitWindowType = 11;
 
 // 128 bits chosen by a client. Writers' ids are attributes too: their value is the number of the last event.
 using AttributeId = WriterId;
@@ -126,6 +129,7 @@ struct MergedInto {
 struct ObjectPlanned {
     ObjectId object;
     bool snapshot = false;
+    bool aside = false;  // see ObjectTable::plan_aside()
     bool operator==(const ObjectPlanned&) const = default;
 };
 // An operation boundary in the log: the start of entry `index`, after operation `lsn`.
@@ -142,11 +146,13 @@ struct WindowTiered {
         std::uint64_t position = 0;
         std::uint32_t length = 0;
         std::uint32_t crc = 0;
+        bool aside = false;  // it lies in `side_object`
         bool operator==(const Run&) const = default;
     };
     ObjectId object;
     LogPosition cursor;
-    std::vector<Run> runs;  // each segment's runs are sorted by offset
+    std::vector<Run> runs;   // each segment's runs are sorted by offset
+    ObjectId side_object{};  // holds the small runs of a window that also has large ones
     bool operator==(const WindowTiered&) const = default;
 };
 

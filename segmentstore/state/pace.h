@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <vector>
 
 #include "common/runtime/clock.h"
 
@@ -47,6 +48,26 @@ public:
     // Returns when a container that has just had a turn may begin its next one (see turns.h). The containers take turns
     // one after another. The rests shrink as the bytes still to move grow from a quarter to half of the cache.
     MonotonicTime book_turn(MonotonicTime now, std::chrono::nanoseconds turn);
+
+    // Returns when a container may go on after compaction has done this much work. The containers share one rate, and
+    // get a quarter of it while tiering has a backlog.
+    MonotonicTime book_compaction(MonotonicTime now, std::chrono::nanoseconds work) {
+        return compaction_booked_until_ = std::max(now, compaction_booked_until_) + (urgent_ ? 4 * work : work);
+    }
+
+    // A place in the queue of large compaction jobs. They run one at a time, because each holds buffers, and on S3 one
+    // of the few uploads that tiering needs too.
+    class CompactionPlace {
+    public:
+        explicit CompactionPlace(Pace& pace) : queue_{pace.compactions_} { queue_.push_back(this); }
+        CompactionPlace(const CompactionPlace&) = delete;
+        CompactionPlace& operator=(const CompactionPlace&) = delete;
+        ~CompactionPlace() { std::erase(queue_, this); }
+        bool is_first() const { return queue_.front() == this; }
+
+    private:
+        std::vector<const CompactionPlace*>& queue_;
+    };
 
     // Exists while a container moves a window.
     class Move {
@@ -93,6 +114,8 @@ private:
     std::uint64_t moved_bytes_ = 0;  // the bytes written so far by the moves in progress
     MonotonicTime progress_at_;
     MonotonicTime turns_booked_until_;
+    MonotonicTime compaction_booked_until_;
+    std::vector<const CompactionPlace*> compactions_;
 };
 
 }  // namespace millrace::tiering

@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <unordered_map>
 #include <vector>
 
@@ -16,6 +17,7 @@
 #include "segmentstore/state/data_cache.h"
 #include "segmentstore/state/extent_map.h"
 #include "segmentstore/state/operation.h"
+#include "segmentstore/state/past_run.h"
 #include "segmentstore/state/segment_load.h"
 #include "segmentstore/state/tiered_map.h"
 #include "segmentstore/state/time_index.h"
@@ -23,12 +25,16 @@
 
 namespace millrace::container {
 
+// Internal segments hold the store's own data. Clients cannot create one, because the name contains a space.
+constexpr bool is_internal_name(std::string_view name) { return name.starts_with("#internal "); }
+
 // A segment attribute. A writer's attribute holds its last event number.
 struct Attribute {
     std::int64_t value = kNoAttributeValue;  // the admitted value; for a writer, its last event number
     std::int64_t committed = kNoAttributeValue;
     // Identifies the writer's newest set-up, which alone may append. 0: no set-up in this process.
     std::uint64_t owner = 0;
+    Lsn set_at;  // the last operation other than an append that this process admitted for it
 };
 
 struct Segment {
@@ -47,7 +53,9 @@ struct Segment {
         std::int64_t last_modified_ms = 0;
         Lsn newest;  // the last operation on this segment
     } admitted;
-    std::unordered_map<AttributeId, Attribute> attributes;  // the admitted attribute values
+    // The admitted attribute values. An entry, even one without a value, overrides what `past` has for its id.
+    std::unordered_map<AttributeId, Attribute> attributes;
+    std::vector<PastRun> past;  // older attributes and time marks in long-term storage, oldest first
 
     struct Committed {
         bool exists = false;  // the creation is committed
@@ -69,6 +77,10 @@ struct Segment {
     std::optional<MergedInto> merged;               // set if this segment is the source of a merge
     std::uint8_t merge_depth = 0;                   // the longest chain of admitted merges that ends in this segment
 
+    std::int64_t live_bytes() const { return committed.length - committed.start_offset; }
+    // The live bytes that long-term storage has.
+    std::int64_t tiered_bytes() const { return std::max<std::int64_t>(tiered.end() - committed.start_offset, 0); }
+
     // Records where the next bytes lie in the log. Bytes that were truncated before they were tiered leave a gap.
     void locate(const Extent& place) {
         if (extents.empty() && place.offset > extents.end()) extents.restart_at(place.offset);
@@ -84,6 +96,10 @@ struct Segment {
             waiting_readers.wake_before(committed.length);
     }
 };
+
+// Whether the attribute may leave memory for a past run. The store itself reads some attributes and cannot wait for
+// them, and the ids of computed attributes are never looked up.
+bool is_storable(const Segment& segment, const AttributeId& id);
 
 // Thousands of segments do not fit into the processor's cache. A loop over them therefore asks for a segment's memory
 // this many rounds before it needs it.

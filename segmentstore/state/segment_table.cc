@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/model/store_attributes.h"
+#include "common/runtime/mutant.h"
 #include "segmentstore/state/merges.h"
 
 namespace millrace::container {
@@ -48,8 +49,10 @@ void SegmentTable::apply(TableChange& change, Lsn lsn) {
     if (window_ && depends_on_windows(change.type)) finish_window();
     committed_ = lsn;
     wall_ms_ = std::max(wall_ms_, change.wall_ms);
+    operation_ms_ = change.wall_ms;
     if (change.type == OperationType::kObjectPlanned) {
         const auto& planned = std::get<ObjectPlanned>(change.of_storage->what);
+        if (planned.aside) return objects_.plan_aside(planned.object);
         return objects_.plan(planned.object, planned.snapshot, lsn);
     }
     if (change.type == OperationType::kWindowTiered) {
@@ -118,16 +121,22 @@ void SegmentTable::apply_append(TableChange& change) {
     MR_CHECK(change.data_bytes == 0 || segment.extents.end() == segment.committed.length);
 }
 
-void SegmentTable::release(const std::vector<TieredExtent>& dropped, Lsn lsn) {
-    for (const TieredExtent& extent : dropped) objects_.release(extent.object, lsn);
+void SegmentTable::release(const std::vector<TieredExtent>& dropped, std::int64_t start, Lsn lsn) {
+    for (const TieredExtent& extent : dropped) {
+        objects_.shrink(extent.object, extent.bytes_from(start), operation_ms_);
+        objects_.release(extent.object, lsn);
+    }
     released_ += dropped.size();
 }
 
 void SegmentTable::apply_truncated(Segment& segment, std::int64_t start_offset, Lsn lsn) {
-    segment.committed.start_offset = start_offset;
+    const std::int64_t before = std::exchange(segment.committed.start_offset, start_offset);
     segment.extents.drop_before(start_offset);
     segment.cache.drop_before(start_offset);
-    release(segment.tiered.drop_before(start_offset), lsn);
+    release(segment.tiered.drop_before(start_offset), before, lsn);
+    const TieredExtent* const cut = segment.tiered.find(start_offset);
+    if (cut != nullptr && !MR_MUTANT("compaction.overlook_cut_extent"))
+        objects_.shrink(cut->object, cut->bytes_from(before) - cut->bytes_from(start_offset), operation_ms_);
     end_sources(segment, TheirExtents::kReleased, lsn,
                 [start_offset](const Segment& source) { return end_in_target(source) <= start_offset; });
 }
@@ -137,7 +146,8 @@ void SegmentTable::apply_deleted(Segment& segment, Lsn lsn) {
     segment.committed.deleted = true;
     segment.extents.clear();
     segment.cache.clear();
-    release(segment.tiered.drop_all(), lsn);
+    release(segment.tiered.drop_all(), segment.committed.start_offset, lsn);
+    release_past(segment, 0, lsn);
     end_sources(segment, TheirExtents::kReleased, lsn, [](const Segment&) { return true; });
     forget_name(segment);
     by_key_.remove(segment.key);
@@ -152,7 +162,15 @@ void SegmentTable::forget_name(const Segment& segment) {
 void SegmentTable::begin_at(LogPosition cursor, std::int64_t wall_ms) {
     cursor_ = cursor;
     committed_ = cursor.lsn;
-    wall_ms_ = wall_ms;
+    wall_ms_ = window_ms_ = wall_ms;
+    by_key_.for_each([this](const std::shared_ptr<Segment>& segment) {
+        const auto count = [this](ObjectId id, std::uint64_t bytes) {
+            if (ObjectTable::Object* const object = objects_.find(id)) object->live_bytes += bytes;
+        };
+        for (const TieredExtent& extent : segment->tiered.extents())
+            count(extent.object, extent.bytes_from(segment->committed.start_offset));
+        for (const PastRun& run : segment->past) count(run.object, run.bytes());
+    });
 }
 
 void SegmentTable::reserve(std::size_t segments) {

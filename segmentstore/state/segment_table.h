@@ -10,6 +10,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -81,7 +82,23 @@ public:
     bool continue_window(std::size_t segments);
     void finish_window() { continue_window(SIZE_MAX); }
 
-    // Starts restoring from a snapshot. REQUIRES: nothing was applied yet.
+    // Compaction moves bytes without an operation in the log; see segment_table_compaction.cc. Call this before each
+    // such change. Returns the first LSN whose snapshot is sure to hold the change.
+    Lsn begin_rearranging(std::int64_t now_ms);
+    // Makes the segment read these bytes from `fresh`, and skips those that were truncated meanwhile.
+    // REQUIRES: `fresh` is sorted and stands for whole extents of the segment; its objects are in objects().
+    void relocate(Segment& segment, std::span<const TieredExtent> fresh);
+    // Replaces the segment's runs from number `kept` on with `run`, which also has the values `stored`. Drops these
+    // values from memory unless they are in use or have changed, and drops the time marks that the run has.
+    void store_past(Segment& segment, std::size_t kept, const PastRun& run, std::span<const PastAttribute> stored);
+    // Whether no writer uses the attribute, and no admitted operation will change it.
+    bool is_at_rest(const Attribute& attribute) const {
+        return attribute.owner == 0 && attribute.value == attribute.committed && attribute.set_at <= committed_;
+    }
+    // The last result of begin_rearranging().
+    Lsn rearranged() const { return rearranged_; }
+
+    // Ends restoring from a snapshot. REQUIRES: nothing was applied yet.
     void begin_at(LogPosition cursor, std::int64_t wall_ms);
     // Makes room for this many segments.
     void reserve(std::size_t segments);
@@ -159,7 +176,11 @@ private:
     void add_next_run();
     void drop_next_log_extents();
 
-    void release(const std::vector<TieredExtent>& dropped, Lsn lsn);
+    TieredExtent use_run(const WindowTiered::Run& run, const Segment& segment);
+
+    // The bytes before `start` were dead already.
+    void release(const std::vector<TieredExtent>& dropped, std::int64_t start, Lsn lsn);
+    void release_past(Segment& segment, std::size_t kept, Lsn lsn);
 
     DataCache& cache_;
     // The admitted state. Each key points into the name of its own segment.
@@ -173,8 +194,14 @@ private:
         Lsn lsn;
         std::size_t untiered_left = 0;
         std::size_t runs_added = 0;
-        std::uint64_t live_runs = 0;
+        struct Part {
+            std::uint64_t bytes = 0;
+            std::uint64_t live_bytes = 0;
+            std::uint64_t live_runs = 0;
+        };
+        Part parts[2]{};  // the object and the side object
     };
+    void note_written(ObjectId id, const Window::Part& part);
     std::optional<Window> window_;
     bool spreads_windows_ = false;
     std::size_t merged_sources_ = 0;  // the number of merged sources in by_key_
@@ -182,6 +209,9 @@ private:
     LogPosition cursor_;
     Lsn committed_;
     std::int64_t wall_ms_ = 0;
+    std::int64_t operation_ms_ = 0;  // the time of the change that is being applied
+    std::int64_t window_ms_ = 0;     // the time of the last window
+    Lsn rearranged_;
     std::uint64_t bytes_ = 0;
     std::uint64_t released_ = 0;
     std::int64_t time_detail_ = 1 << 19;  // the `detail` last passed to TimeIndex::thin()

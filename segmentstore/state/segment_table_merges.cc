@@ -84,8 +84,12 @@ std::vector<TieredExtent> SegmentTable::adopt_sources(Segment& target, Lsn merge
                 [merged_by](const Segment& source) { return is_merged_by(source, merged_by); });
     const auto needed = std::ranges::find_if(
         adopted, [&](const TieredExtent& extent) { return extent.end() > target.committed.start_offset; });
-    release({adopted.begin(), needed}, lsn);
+    release({adopted.begin(), needed}, 0, lsn);
     adopted.erase(adopted.begin(), needed);
+    if (!adopted.empty()) {
+        const TieredExtent& cut = adopted.front();
+        objects_.shrink(cut.object, cut.bytes_from(0) - cut.bytes_from(target.committed.start_offset), operation_ms_);
+    }
     return adopted;
 }
 

@@ -12,9 +12,9 @@ namespace millrace::container {
 
 namespace {
 
-TieredExtent extent_of(const WindowTiered::Run& run, ObjectId object) {
-    return {object, run.offset, run.position, run.length, run.crc};
-}
+// Joining rewrites every byte. That is worth it only for a window that is this small, or that filled this slowly.
+constexpr std::uint64_t kBulkFromBytes = 1024 * 1024;
+constexpr std::int64_t kBulkBytesPerMs = 1024;
 
 }  // namespace
 
@@ -22,6 +22,7 @@ void SegmentTable::apply_tiered(WindowTiered tiered, Lsn lsn) {
     if (watcher_ != nullptr) by_key_.for_each([this](const auto& segment) { before_change(*segment); });
     cursor_ = tiered.cursor;
     window_.emplace(std::move(tiered), lsn, untiered_.size());
+    for (const WindowTiered::Run& run : window_->tiered.runs) window_->parts[run.aside].bytes += run.length;
     if (merged_sources_ > 0) add_runs_between_sources();
     if (!spreads_windows_) finish_window();
 }
@@ -29,6 +30,24 @@ void SegmentTable::apply_tiered(WindowTiered tiered, Lsn lsn) {
 Segment* SegmentTable::segment_needing(const WindowTiered::Run& run) const {
     Segment* const segment = by_key_.peek(run.segment);
     return segment != nullptr && run.offset + run.length > segment->committed.start_offset ? segment : nullptr;
+}
+
+TieredExtent SegmentTable::use_run(const WindowTiered::Run& run, const Segment& segment) {
+    const ObjectId object = run.aside ? window_->tiered.side_object : window_->tiered.object;
+    const TieredExtent extent{object, run.offset, run.position, run.length, run.crc};
+    ++window_->parts[run.aside].live_runs;
+    window_->parts[run.aside].live_bytes += extent.bytes_from(segment.committed.start_offset);
+    return extent;
+}
+
+void SegmentTable::note_written(ObjectId id, const Window::Part& part) {
+    objects_.written(id, part.live_runs, window_->lsn);
+    ObjectTable::Object& object = *objects_.find(id);
+    object.bytes = part.bytes;
+    object.live_bytes = part.live_bytes;
+    object.bulk =
+        part.bytes >= kBulkFromBytes && std::cmp_greater(part.bytes / kBulkBytesPerMs, operation_ms_ - window_ms_);
+    objects_.settle(id, std::max(operation_ms_, ObjectTable::kLongAgo), window_->lsn);
 }
 
 // A target's new runs lie between the extents that it adopts from its sources. It needs all of them at once, because
@@ -45,8 +64,7 @@ void SegmentTable::add_runs_between_sources() {
     std::erase_if(window_->tiered.runs, [&](const WindowTiered::Run& run) {
         const auto target = of_targets.find(run.segment);
         if (target == of_targets.end() || segment_needing(run) == nullptr) return false;
-        target->second.push_back(extent_of(run, window_->tiered.object));
-        ++window_->live_runs;
+        target->second.push_back(use_run(run, *segment_needing(run)));
         return true;
     });
     for (auto& [key, collected] : of_targets) {
@@ -67,9 +85,11 @@ bool SegmentTable::continue_window(std::size_t segments) {
         drop_next_log_extents();
     }
     if (window_->tiered.object != ObjectId{})
-        objects_.written(window_->tiered.object, window_->live_runs, window_->lsn);
+        note_written(window_->tiered.object, window_->parts[0]);
     else
         objects_.none_written(window_->lsn);
+    if (window_->tiered.side_object != ObjectId{}) note_written(window_->tiered.side_object, window_->parts[1]);
+    window_ms_ = operation_ms_;
     window_.reset();
     return false;
 }
@@ -80,8 +100,7 @@ void SegmentTable::add_next_run() {
     if (at + kPrefetchAhead < runs.size()) prefetch(by_key_.peek(runs[at + kPrefetchAhead].segment));
     Segment* const segment = segment_needing(runs[at]);
     if (segment == nullptr) return;
-    segment->tiered.add(extent_of(runs[at], window_->tiered.object));
-    ++window_->live_runs;
+    segment->tiered.add(use_run(runs[at], *segment));
 }
 
 void SegmentTable::drop_next_log_extents() {

@@ -2,6 +2,7 @@
 #include "segmentstore/state/snapshot.h"
 
 #include "common/base/binary.h"
+#include "segmentstore/state/index_page.h"
 
 namespace millrace::container {
 
@@ -15,6 +16,7 @@ constexpr std::size_t kAttributeBytes = 24;
 constexpr std::size_t kSnapshotExtentBytes = 40;
 constexpr std::size_t kMinSegmentBytes = 70;
 constexpr std::size_t kObjectBytes = 34;
+constexpr std::size_t kPastRunBytes = 68;
 
 Error snapshot_corrupt(std::string what) { return {ErrorCode::kCorrupt, std::move(what)}; }
 
@@ -35,6 +37,40 @@ ObjectId take_object(LittleEndianReader& in) {
     id.epoch = OwnerEpoch{in.u64()};
     id.sequence = in.u64();
     return id;
+}
+
+ObjectTable::Object take_listed_object(LittleEndianReader& in, std::uint32_t version) {
+    ObjectTable::Object object;
+    object.id = take_object(in);
+    object.snapshot = take_bool(in);
+    object.written = take_bool(in);
+    object.live_extents = in.u64();
+    object.dead_since = Lsn{in.u64()};
+    if (version < kCompactedSnapshotVersion) return object;
+    object.role = static_cast<ObjectTable::Role>(in.u8());
+    object.level = in.u8();
+    object.bulk = take_bool(in);
+    object.bytes = in.u64();
+    object.dirty_since_ms = in.i64();
+    object.replaced_ms = in.i64();
+    if (object.role > ObjectTable::Role::kPast || object.dirty_since_ms < 0 || object.replaced_ms < 0) in.fail();
+    return object;
+}
+
+void put_past_run(const PastRun& run, LittleEndianWriter& out) {
+    put_object(run.object, out);
+    out.u64(run.position);
+    out.u64(run.attributes);
+    out.u64(run.block_bytes);
+    out.u32(run.buckets);
+    out.u32(run.times_bytes);
+    out.u32(run.times_crc);
+    out.i64(run.last_second);
+    out.i64(run.times_end);
+}
+
+PastRun take_past_run(LittleEndianReader& in) {
+    return {take_object(in), in.u64(), in.u64(), in.u64(), in.u32(), in.u32(), in.u32(), in.i64(), in.i64()};
 }
 
 }  // namespace
@@ -98,7 +134,13 @@ void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& bytes, 
         out.bytes(id.bytes);
         out.i64(value);
     }
+    MR_CHECK(version >= kCompactedSnapshotVersion || segment.past.empty());
     for (const TieredExtent& extent : segment.extents) {
+        if (version >= kCompactedSnapshotVersion) {
+            encode_listed_extent(extent, bytes);
+            continue;
+        }
+        MR_CHECK(!extent.is_page());
         put_object(extent.object, out);
         out.i64(extent.offset);
         out.u64(extent.position);
@@ -115,15 +157,33 @@ void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& bytes, 
         out.i64(segment.merged->offset);
         out.u64(segment.merged->lsn.number());
     }
+    if (version < kCompactedSnapshotVersion) return;
+    out.u32(static_cast<std::uint32_t>(segment.past.size()));
+    for (const PastRun& run : segment.past) put_past_run(run, out);
 }
 
-void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& bytes) {
+void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& bytes, std::uint32_t version) {
     LittleEndianWriter out{bytes};
     put_object(object.id, out);
     out.u8(object.snapshot ? 1 : 0);
     out.u8(object.written ? 1 : 0);
     out.u64(object.live_extents);
     out.u64(object.dead_since.number());
+    if (version < kCompactedSnapshotVersion) return;
+    out.u8(static_cast<std::uint8_t>(object.role));
+    out.u8(object.level);
+    out.u8(object.bulk ? 1 : 0);
+    out.u64(object.bytes);
+    out.i64(object.dirty_since_ms);
+    out.i64(object.replaced_ms);
+}
+
+std::optional<std::vector<ObjectTable::Object>> decode_snapshot_objects(ByteView bytes) {
+    LittleEndianReader in{bytes};
+    std::vector<ObjectTable::Object> objects;
+    while (in.remaining() > 0 && !in.failed()) objects.push_back(take_listed_object(in, kCompactedSnapshotVersion));
+    if (in.failed()) return std::nullopt;
+    return objects;
 }
 
 ByteBuffer encode_snapshot_end(std::uint64_t body_bytes, std::uint32_t body_crc) {
@@ -151,9 +211,10 @@ Result<std::pair<std::uint64_t, std::uint32_t>> decode_snapshot_end(ByteView byt
 Result<Snapshot> decode_snapshot(ByteView body) {
     LittleEndianReader in{body};
     const std::uint32_t version = in.u32();
-    if (!in.failed() && version > kSnapshotVersion) {
+    if (!in.failed() && version > kCompactedSnapshotVersion) {
         return Error{ErrorCode::kUnsupported, "the snapshot has version " + std::to_string(version) +
-                                                  ", this program reads version " + std::to_string(kSnapshotVersion)};
+                                                  ", this program reads version " +
+                                                  std::to_string(kCompactedSnapshotVersion)};
     }
     Snapshot snapshot;
     snapshot.head.version = version;
@@ -195,13 +256,15 @@ Result<Snapshot> decode_snapshot(ByteView body) {
             std::memcpy(id.bytes.data(), bytes.data(), bytes.size());
             value = in.i64();
         }
-        segment.extents.resize(extents);
-        for (TieredExtent& extent : segment.extents) {
-            extent.object = take_object(in);
-            extent.offset = in.i64();
-            extent.position = in.u64();
-            extent.length = in.u32();
-            extent.crc = in.u32();
+        if (version >= kCompactedSnapshotVersion) {
+            auto listed = decode_listed_extents(in.bytes(extents * kListedExtentBytes), segment.tiered_end);
+            if (!listed) return snapshot_corrupt("segment '" + segment.name + "' of the snapshot has a wrong extent");
+            segment.extents = std::move(*listed);
+        } else {
+            segment.extents.resize(extents);
+            for (TieredExtent& extent : segment.extents) {
+                extent = {take_object(in), in.i64(), in.u64(), in.u32(), in.u32()};
+            }
         }
         for (std::size_t e = 0; e < segment.extents.size(); ++e) {
             const TieredExtent& extent = segment.extents[e];
@@ -220,15 +283,14 @@ Result<Snapshot> decode_snapshot(ByteView body) {
             return snapshot_corrupt("the time index of segment '" + segment.name + "' in the snapshot is damaged");
         segment.times = std::move(*times);
         if (take_bool(in)) segment.merged = MergedInto{SegmentKey{in.u64()}, in.i64(), Lsn{in.u64()}};
+        const std::uint32_t runs = version >= kCompactedSnapshotVersion ? in.u32() : 0;
+        if (runs > in.remaining() / kPastRunBytes) in.fail();
+        for (std::uint32_t r = 0; r < runs && !in.failed(); ++r) {
+            if (!segment.past.emplace_back(take_past_run(in)).is_plausible(segment.length)) in.fail();
+        }
     }
-    for (std::uint64_t i = 0; i < snapshot.head.objects; ++i) {
-        ObjectTable::Object& object = snapshot.objects.emplace_back();
-        object.id = take_object(in);
-        object.snapshot = take_bool(in);
-        object.written = take_bool(in);
-        object.live_extents = in.u64();
-        object.dead_since = Lsn{in.u64()};
-    }
+    for (std::uint64_t i = 0; i < snapshot.head.objects; ++i)
+        snapshot.objects.push_back(take_listed_object(in, version));
     if (in.failed() || in.remaining() > 0) return snapshot_corrupt("the snapshot's length does not match its contents");
     return snapshot;
 }

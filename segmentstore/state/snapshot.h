@@ -15,12 +15,15 @@
 #include "common/base/result.h"
 #include "segmentstore/state/object_table.h"
 #include "segmentstore/state/operation.h"
+#include "segmentstore/state/past_run.h"
 #include "segmentstore/state/tiered_map.h"
 #include "segmentstore/state/time_index.h"
 
 namespace millrace::container {
 
 inline constexpr std::uint32_t kSnapshotVersion = 2;
+// A container writes this version once it may compact.
+inline constexpr std::uint32_t kCompactedSnapshotVersion = 3;
 inline constexpr std::size_t kSnapshotEndBytes = 24;
 
 // Names the newest snapshot. The log stores it in the same step in which it is truncated.
@@ -48,6 +51,7 @@ struct SnapshotSegment {
     std::vector<TieredExtent> extents;
     TimeIndex times{};
     std::optional<MergedInto> merged{};
+    std::vector<PastRun> past{};
     bool operator==(const SnapshotSegment&) const = default;
 };
 
@@ -64,7 +68,10 @@ struct SnapshotHead {
 // The body consists of a head, followed by as many segments and objects as the head states.
 void encode_snapshot_head(const SnapshotHead& head, ByteBuffer& out);
 void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& out, std::uint32_t version = kSnapshotVersion);
-void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& out);
+void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& out,
+                            std::uint32_t version = kSnapshotVersion);
+// Returns nothing unless `bytes` is a list of objects in the form of version 3.
+std::optional<std::vector<ObjectTable::Object>> decode_snapshot_objects(ByteView bytes);
 ByteBuffer encode_snapshot_end(std::uint64_t body_bytes, std::uint32_t body_crc);
 
 struct Snapshot {

@@ -32,4 +32,22 @@ std::vector<TieredExtent> TieredMap::drop_before(std::int64_t offset) {
     return dropped;
 }
 
+std::vector<TieredExtent> TieredMap::replace(std::span<const TieredExtent> fresh) {
+    std::vector<TieredExtent> replaced;
+    std::vector<TieredExtent> all;
+    auto old = extents_.begin();
+    for (const TieredExtent& extent : fresh) {
+        for (; old != extents_.end() && old->end() <= extent.offset; ++old) all.push_back(*old);
+        for (; old != extents_.end() && old->offset < extent.end(); ++old) replaced.push_back(*old);
+        all.push_back(extent);
+    }
+    all.insert(all.end(), old, extents_.end());
+    for (std::size_t i = 0; i < all.size(); ++i) {
+        MR_CHECK(all[i].end() == (i + 1 < all.size() ? all[i + 1].offset : end_));
+    }
+    all.shrink_to_fit();
+    extents_ = std::move(all);
+    return replaced;
+}
+
 }  // namespace millrace::container

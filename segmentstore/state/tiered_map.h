@@ -4,8 +4,10 @@
 // begin. Pure.
 #pragma once
 
+#include <algorithm>
 #include <compare>
 #include <cstdint>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -20,14 +22,21 @@ struct ObjectId {
     auto operator<=>(const ObjectId&) const = default;
 };
 
+// Bytes of a segment in a data object, or a page of an index object that lists such extents (index_page.h).
 struct TieredExtent {
     ObjectId object;
     std::int64_t offset = 0;     // the offset in the segment
     std::uint64_t position = 0;  // the byte offset in the object
     std::uint32_t length = 0;
     std::uint32_t crc = 0;
+    std::int64_t span = 0;  // for a page, the bytes of the segment that its extents cover
 
-    std::int64_t end() const { return offset + length; }
+    bool is_page() const { return span > 0; }
+    std::int64_t end() const { return offset + (is_page() ? span : length); }
+    // The bytes that it covers at or after `start`.
+    std::uint64_t bytes_from(std::int64_t start) const {
+        return static_cast<std::uint64_t>(end() - std::clamp(start, offset, end()));
+    }
     bool operator==(const TieredExtent&) const = default;
 };
 
@@ -42,6 +51,9 @@ public:
     // Removes and returns the extents that lie wholly before `offset`.
     std::vector<TieredExtent> drop_before(std::int64_t offset);
     std::vector<TieredExtent> drop_all() { return drop_before(end_); }
+    // Puts `fresh` in the place of the extents that they overlap, and returns those.
+    // REQUIRES: `fresh` is sorted, and the result has no gap and the same end.
+    std::vector<TieredExtent> replace(std::span<const TieredExtent> fresh);
 
     const std::vector<TieredExtent>& extents() const { return extents_; }
     // Takes the state of a snapshot, which may have no extents left. REQUIRES: the extents have no gap up to `end`.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Unpacks a time index, for tools. Pure.
+// Unpacks a time index, for tools and compaction. Pure.
 #pragma once
 
 #include <vector>
@@ -11,5 +11,9 @@ namespace millrace::container {
 
 // In the order of offsets.
 std::vector<TimeIndex::Mark> marks_of(const TimeIndex& index);
+// REQUIRES: the marks lie after those that the index has.
+inline void append_marks(const std::vector<TimeIndex::Mark>& marks, TimeIndex& index) {
+    for (const TimeIndex::Mark mark : marks) index.note(mark.second * 1000, mark.end);
+}
 
 }  // namespace millrace::container

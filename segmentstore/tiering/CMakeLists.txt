@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# tiering: moves a container's bytes from the log to objects in long-term storage, and takes its snapshots.
+# tiering: moves a container's bytes from the log to objects in long-term storage, compacts them, and takes its snapshots.
 millrace_library(tiering
-  SOURCES mover.cc object_format.cc object_writer.cc snapshot_encoder.cc snapshots.cc steps.cc window_writer.cc
-    windows.cc
+  SOURCES body_object.cc compaction_policy.cc compactor.cc compactor_copy.cc compactor_index.cc compactor_past.cc
+    history.cc mover.cc mover_flush.cc object_format.cc object_writer.cc past_reader.cc snapshot_encoder.cc snapshots.cc
+    source_reader.cc steps.cc window_writer.cc windows.cc
   USES base log model runtime state storage telemetry)
 millrace_test(tiering SOURCES object_test.cc pace_test.cc USES tiering storage sim)

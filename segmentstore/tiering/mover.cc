@@ -22,21 +22,33 @@ constexpr int kRetryFactorMax = 30;
 // a quarter to the bytes that tiering writes, and a start replays at most four times as much as the snapshot holds.
 constexpr std::uint64_t kWindowBytesPerSnapshotByte = 4;
 // The most runs that fit into one operation.
-constexpr std::size_t kMaxRuns = (container::kMaxOperationBytes - 1024) / 32;
+constexpr std::size_t kMaxRuns = (container::kMaxOperationBytes - 1024) / 33;
 
 // A cluster that has lost its logs recovers only what a snapshot covers. Data can just miss one postponed snapshot and
 // then wait for the next, so the two waits together must not exceed max_age.
 std::chrono::nanoseconds postponed_at_most(const TieringOptions& options) { return options.max_age / 2; }
 
+// An erasure may wait for a window, for half of its time, for the compactor's next look, for a snapshot and for the
+// grace. These limits leave a fifth of its time for the work itself.
+TieringOptions fit_into_erasure(TieringOptions options) {
+    if (!options.new_formats) return options;
+    options.max_age = std::min(options.max_age, options.erase_within / 16);
+    options.grace = std::min(options.grace, options.erase_within / 8);
+    return options;
+}
+
 }  // namespace
 
 Mover::Mover(ContainerId id, const Parts& parts, const TieringOptions& options)
     : parts_{parts},
-      options_{options},
+      options_{fit_into_erasure(options)},
       steps_{parts.container, id, parts.clock},
       turns_{parts.clock, parts.pace, options.turn},
       windows_{options_, parts.pace},
-      snapshots_{parts.clock, parts.log, parts.storage, parts.table, steps_, turns_, options_} {}
+      snapshots_{parts.clock, parts.log, parts.storage, parts.table, steps_, turns_, options_},
+      compactor_{{steps_, parts.clock, parts.log, parts.storage, parts.pace, parts.table, parts.metrics,
+                  [this] { return snapshots_.has_new_formats(); }, [this] { wake_.notify_all(); }},
+                 options_} {}
 
 Task<Result<void>> Mover::load_snapshot() {
     MR_CO_TRY_VOID(co_await snapshots_.load());
@@ -63,6 +75,7 @@ void Mover::on_committed(std::optional<LogPosition> end, MonotonicTime now) {
         (space_short_ || storage_full_)) {
         prove_deaths_soon();
     }
+    if (is_flushing()) wake_.notify_all();
     if (!end || !windows_.add_end(*end, parts_.table.bytes(), now)) return;
     // An idle mover sleeps for max_age at a time. That sleep must begin again with the first byte that waits.
     const bool is_first = untiered_bytes_ == 0;
@@ -87,6 +100,10 @@ void Mover::tier_now() {
 void Mover::set_space_short(bool is_short) {
     if (is_short) turns_.set_hurry(true);
     if (std::exchange(space_short_, is_short) == is_short) return;
+    if (is_short && snapshots_.late_removal()) {  // a grace ends early
+        removals_due_ = true;
+        wake_.notify_all();
+    }
     if (is_short && !snapshot_postponed_ && !snapshots_.awaits_proof()) return;
     proof_due_ = is_short;
     retry_soon_ = true;
@@ -105,6 +122,7 @@ void Mover::start(const Executor& executor, Gate* gate) {
     if (gate == nullptr) return;
     parts_.table.spread_windows();
     gate->spawn(executor, [this] { return run(); });
+    gate->spawn(executor, [this] { return compactor_.run(); });
 }
 
 Task<void> Mover::run() {
@@ -130,6 +148,7 @@ Task<void> Mover::run() {
         trouble_.clear();
         if (*done || parts_.container.stopped()) continue;
         steps_.set_idle();
+        report_stored_bytes();
         co_await wake_.wait_until(parts_.clock, next_check_time());
         const auto late = snapshots_.late_removal();
         if (late && parts_.clock.now() >= *late) removals_due_ = true;
@@ -161,6 +180,7 @@ Task<void> Mover::wait_after_failure(const Error& error, int failures) {
 }
 
 Task<Result<bool>> Mover::do_next() {
+    note_wishes();
     // Limit the rate of snapshots, so that one covers a burst of deletions.
     if (proof_due_ && !snapshots_.unanchored() && parts_.clock.now() >= proved_at_ + options_.retry) {
         proof_due_ = false;
@@ -177,21 +197,42 @@ Task<Result<bool>> Mover::do_next() {
         turns_.set_hurry(urgent_window_ || space_short_);
         Result<void> moved = co_await move_window(*end);
         snapshot_postponed_ = moved && !urgent_window_;
-        if (moved) co_return true;
+        if (moved) {
+            compactor_.wake();
+            co_return true;
+        }
         // The log still needs the space.
         tier_now_ = tier_now_ || urgent_window_;
         // When the storage is full, a snapshot helps: it is small and lets the mover reclaim deleted data.
         snapshot_due_ = snapshot_due_ || (moved.error().is(ErrorCode::kNoSpace) && snapshots_.awaits_proof());
+        // So does the end of a grace. The window is due again at once, so the removals cannot wait for their turn.
+        if (moved.error().is(ErrorCode::kNoSpace) && snapshots_.late_removal())
+            (void)co_await snapshots_.remove_dead(true);
         co_return std::move(moved).error();
     }
     if (!removals_due_) co_return false;
-    MR_CO_TRY(removals_due_, co_await snapshots_.remove_dead());
+    MR_CO_TRY_VOID(co_await remove_dead());
     co_return true;
+}
+
+Task<Result<void>> Mover::remove_dead() {
+    removals_due_ = true;
+    MR_CO_TRY(removals_due_, co_await snapshots_.remove_dead(space_short_ || storage_full_));
+    report_stored_bytes();
+    co_return ok();
+}
+
+void Mover::report_stored_bytes() {
+    if (parts_.container.stopped()) return;
+    const container::StoredBytes stored = stored_bytes(parts_.table.objects());
+    parts_.metrics.storage_live_bytes.set(static_cast<double>(stored.live));
+    parts_.metrics.storage_dead_bytes.set(static_cast<double>(stored.dead));
 }
 
 bool Mover::snapshot_can_wait() const {
     if (!anchored() || tier_now_ || space_short_ || parts_.clock.now() >= proved_at_ + postponed_at_most(options_))
         return false;
+    if (is_flushing() || (erasing_ && compactor_.is_idle())) return false;
     const std::uint64_t moved = windows_.cursor_bytes() - snapshot_cursor_bytes_;
     // A backlog makes windows small, and a snapshot then takes as long as a window. Leave out every second one. Leaving
     // out more would make the journal grow.
@@ -211,9 +252,7 @@ Task<Result<void>> Mover::take_snapshot() {
     ++snapshots_anchored_;
     MR_CO_TRY_VOID(
         co_await steps_.reached(TieringStep::kAnchored, MR_RARE("container.lingers_with_snapshot_anchored")));
-    removals_due_ = true;
-    MR_CO_TRY(removals_due_, co_await snapshots_.remove_dead());
-    co_return ok();
+    co_return co_await remove_dead();
 }
 
 Task<Result<void>> Mover::move_window(Windows::End end) {
@@ -229,11 +268,36 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
     WindowWriter window{{parts_.container, parts_.table, turns_, [&] { return is_urgent(*move); }, on_moved,
                          [&](std::size_t bytes) { return pause(*move, bytes); }},
                         end.position};
+    const Result<void> committed = co_await write_and_commit(window, tiered);
+    if (!committed && tiered.side_object != container::ObjectId{}) {
+        // The next window may need no such object, and a part of this one must not stay.
+        steps_.side.use_up();
+        parts_.table.objects().abandon(tiered.side_object, next(parts_.table.committed()));
+    }
+    MR_CO_TRY_VOID(committed);
+    move.reset();  // the commit has taken these bytes out of the backlog, and they must not count twice
+    for (turns_.begin(); parts_.table.continue_window(1);) {
+        if (turns_.is_over()) co_await turns_.rest();
+    }
+    MR_CO_TRY_VOID(
+        co_await steps_.reached(TieringStep::kWindowCommitted, MR_RARE("container.lingers_with_window_committed")));
+    ++windows_moved_;
+    co_return ok();
+}
+
+Task<Result<void>> Mover::write_and_commit(WindowWriter& window, WindowTiered& tiered) {
     if (window.has_bytes()) {
         MR_CO_TRY(tiered.object, co_await steps_.data.make(parts_.log.epoch()));
         MR_CO_TRY_VOID(
             co_await steps_.reached(TieringStep::kDataPlanned, MR_RARE("container.lingers_with_data_planned")));
-        MR_CO_TRY(tiered.runs, co_await write_object(tiered.object, window));
+        // Small runs get an object of their own, so that large objects die whole and need no join.
+        co_await window.prepare(snapshots_.has_new_formats() ? options_.large_run_bytes : UINT64_MAX);
+        MR_CO_TRY_VOID(co_await write_object(window, false, tiered));
+        if (window.has_side()) {
+            MR_PROBE("container.window_split");
+            MR_CO_TRY(tiered.side_object, co_await steps_.side.make(parts_.log.epoch()));
+            MR_CO_TRY_VOID(co_await write_object(window, true, tiered));
+        }
         MR_CO_TRY_VOID(
             co_await steps_.reached(TieringStep::kDataStored, MR_RARE("container.lingers_with_data_stored")));
     } else {
@@ -245,39 +309,37 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
     }
     const auto bytes = std::accumulate(tiered.runs.begin(), tiered.runs.end(), std::uint64_t{0},
                                        [](std::uint64_t sum, const auto& run) { return sum + run.length; });
-    MR_CO_TRY_VOID(co_await parts_.container.commit(container::OperationType::kWindowTiered, std::move(tiered)));
-    move.reset();  // the commit has taken these bytes out of the backlog, and they must not count twice
-    for (turns_.begin(); parts_.table.continue_window(1);) {
-        if (turns_.is_over()) co_await turns_.rest();
-    }
-    MR_CO_TRY_VOID(
-        co_await steps_.reached(TieringStep::kWindowCommitted, MR_RARE("container.lingers_with_window_committed")));
-    ++windows_moved_;
+    WindowTiered operation{tiered.object, tiered.cursor, std::move(tiered.runs), tiered.side_object};
+    MR_CO_TRY_VOID(co_await parts_.container.commit(container::OperationType::kWindowTiered, std::move(operation)));
     parts_.metrics.tiered_bytes.add(bytes);
     co_return ok();
 }
 
-Task<Result<std::vector<WindowTiered::Run>>> Mover::write_object(container::ObjectId object, WindowWriter& window) {
+Task<Result<void>> Mover::write_object(WindowWriter& window, bool side, WindowTiered& tiered) {
+    const container::ObjectId object = side ? tiered.side_object : tiered.object;
+    Steps::Plan& plan = side ? steps_.side : steps_.data;
     // An urgent window frees more space in the log than it takes in the storage.
     const storage::Claim claim = urgent_window_ ? storage::Claim::kMakesRoom : storage::Claim::kOrdinary;
     auto created = co_await DataObjectWriter::create(*parts_.storage, steps_.name_of(object), claim);
     if (!created) {
-        if (created.error().is(ErrorCode::kAlreadyExists)) steps_.data.use_up();
+        if (created.error().is(ErrorCode::kAlreadyExists)) plan.use_up();
         co_return std::move(created).error();
     }
     const auto writer = std::move(*created);
-    MR_CO_TRY_VOID(co_await window.write(*writer));
+    MR_CO_TRY_VOID(co_await window.write(*writer, side));
     // An owner that was replaced must not make an object visible.
     MR_CO_TRY_VOID(co_await parts_.container.prove_ownership());
-    steps_.data.use_up();
+    plan.use_up();
     MR_CO_TRY(const ObjectFooter footer, co_await writer->finish());
-    std::vector<WindowTiered::Run> runs;
-    runs.reserve(footer.extents.size());
+    std::vector<WindowTiered::Run>& runs = tiered.runs;
+    runs.reserve(runs.size() + footer.extents.size());
     for (const StoredExtent& extent : footer.extents) {
         runs.push_back(
-            {container::SegmentKey{extent.segment}, extent.offset, extent.position, extent.length, extent.crc});
+            {container::SegmentKey{extent.segment}, extent.offset, extent.position, extent.length, extent.crc, side});
     }
-    co_return runs;
+    if (side)
+        std::ranges::sort(runs, {}, [](const WindowTiered::Run& run) { return std::pair{run.segment, run.offset}; });
+    co_return ok();
 }
 
 Task<void> Mover::pause(const Pace::Move& move, std::size_t bytes) {

@@ -25,6 +25,7 @@
 #include "segmentstore/state/pace.h"
 #include "segmentstore/state/segment_table.h"
 #include "segmentstore/storage/object_storage.h"
+#include "segmentstore/tiering/compactor.h"
 #include "segmentstore/tiering/snapshots.h"
 #include "segmentstore/tiering/steps.h"
 #include "segmentstore/tiering/turns.h"
@@ -58,7 +59,10 @@ public:
     // Call this after replay. Starts tiering unless `gate` is null.
     void start(const Executor& executor, Gate* gate);
     // Call this when the container stops, or when the log becomes full or has space again.
-    void wake() { wake_.notify_all(); }
+    void wake() {
+        wake_.notify_all();
+        compactor_.wake();
+    }
     // Removes this container's untiered bytes from the Pace, which may be destroyed afterwards.
     void leave_pace();
 
@@ -67,6 +71,11 @@ public:
     // Sets whether a disk is low on space. If so, the mover reclaims deleted data without waiting for the next window.
     void set_space_short(bool is_short);
 
+    // See Container. Defined in mover_flush.cc.
+    Ticket flush(bool erases);
+    std::string missing(const Ticket& ticket) const;
+    Task<Result<std::vector<storage::ObjectName>>> unknown_objects();
+
     // Describes why tiering is stalled: the last attempt failed, or the current one makes no progress. Empty if
     // healthy.
     std::string trouble() const;
@@ -74,6 +83,7 @@ public:
     const std::optional<container::Anchor>& anchored() const { return snapshots_.anchored(); }
     std::uint64_t windows_moved() const { return windows_moved_; }
     std::uint64_t snapshots_anchored() const { return snapshots_anchored_; }
+    const Compactor& compactor() const { return compactor_; }
 
 private:
     void update_untiered();
@@ -88,8 +98,14 @@ private:
     bool snapshot_can_wait() const;
     Task<Result<void>> take_snapshot();
     Task<Result<void>> move_window(Windows::End end);
-    Task<Result<std::vector<container::WindowTiered::Run>>> write_object(container::ObjectId object,
-                                                                         WindowWriter& window);
+    Task<Result<void>> write_and_commit(WindowWriter& window, container::WindowTiered& tiered);
+    // Adds the object's runs to `tiered`.
+    Task<Result<void>> write_object(WindowWriter& window, bool side, container::WindowTiered& tiered);
+    // Makes the steps due that a flush, an erasure or the results of compaction need.
+    void note_wishes();
+    bool is_flushing() const { return snapshots_.truncated_through() < flush_through_; }
+    Task<Result<void>> remove_dead();
+    void report_stored_bytes();
     bool is_urgent(const Pace::Move& move) const { return urgent_window_ || tier_now_ || move.is_urgent(); }
     Task<void> pause(const Pace::Move& move, std::size_t bytes);
 
@@ -99,6 +115,7 @@ private:
     Turns turns_;
     Windows windows_;
     Snapshots snapshots_;
+    Compactor compactor_;
 
     std::uint64_t untiered_bytes_ = 0;  // the value last reported to the Pace
     std::uint64_t released_ = 0;        // the last seen value of SegmentTable::released()
@@ -113,6 +130,10 @@ private:
     bool proof_due_ = false;     // objects became unreferenced while space was short
     MonotonicTime proved_at_;    // when the last snapshot was anchored
     bool retry_soon_ = false;    // something has changed since the last failure
+    container::Lsn flush_through_;
+    container::Lsn erase_through_;
+    container::Lsn marked_through_;  // the objects with bytes that died up to this operation are marked for erasure
+    bool erasing_ = false;           // an erasure may still need a snapshot
     std::string trouble_;
     std::optional<MonotonicTime> progress_at_;  // when the current attempt last made progress
     std::uint64_t windows_moved_ = 0;

@@ -26,12 +26,15 @@ void fill_row(const container::Segment& segment, container::Lsn committed, conta
     for (const auto& [id, attribute] : segment.attributes) {
         const std::int64_t value =
             MR_MUTANT("container.snapshot_admitted_attributes") ? attribute.value : attribute.committed;
-        if (value != container::kNoAttributeValue) row.attributes.emplace_back(id, value);
+        // An entry without a value hides the value in a past run.
+        const bool hides = !segment.past.empty() && !MR_MUTANT("compaction.snapshot_without_removals");
+        if (value != container::kNoAttributeValue || hides) row.attributes.emplace_back(id, value);
     }
     std::sort(row.attributes.begin(), row.attributes.end());
     row.extents = segment.tiered.extents();
     row.times = segment.times;
     row.merged = segment.merged;
+    row.past = segment.past;
 }
 
 }  // namespace
@@ -42,14 +45,15 @@ container::SnapshotSegment snapshot_row(const container::Segment& segment, conta
     return row;
 }
 
-SnapshotEncoder::SnapshotEncoder(container::SegmentTable& table, container::LogPosition cursor)
+SnapshotEncoder::SnapshotEncoder(container::SegmentTable& table, container::LogPosition cursor, std::uint32_t version)
     : table_{table},
       head_{.lsn = table.committed(),
             .cursor = cursor,
             .wall_ms = table.wall_ms(),
             .segments = table.by_key().size(),
-            .objects = table.objects().objects().size()} {
-    for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, objects_);
+            .objects = table.objects().objects().size(),
+            .version = version} {
+    for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, objects_, version);
     table_.set_watcher(this);
 }
 
@@ -63,7 +67,7 @@ void SnapshotEncoder::before_change(const container::Segment& segment) {
 
 void SnapshotEncoder::encode_row(const container::Segment& segment, ByteBuffer& out) {
     fill_row(segment, head_.lsn, row_);
-    encode_snapshot_segment(row_, out);
+    encode_snapshot_segment(row_, out, head_.version);
     ++rows_;
 }
 

@@ -15,7 +15,8 @@ namespace millrace::tiering {
 
 class SnapshotEncoder final : container::SegmentTable::Watcher {
 public:
-    SnapshotEncoder(container::SegmentTable& table, container::LogPosition cursor);
+    SnapshotEncoder(container::SegmentTable& table, container::LogPosition cursor,
+                    std::uint32_t version = container::kSnapshotVersion);
     SnapshotEncoder(const SnapshotEncoder&) = delete;
     SnapshotEncoder& operator=(const SnapshotEncoder&) = delete;
     ~SnapshotEncoder();

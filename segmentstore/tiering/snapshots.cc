@@ -34,11 +34,13 @@ Task<Result<void>> Snapshots::take(const container::LogPosition& newest_end) {
         MR_CO_TRY(unanchored_, co_await store(newest_end));
     }
     const Unanchored snapshot = *unanchored_;
-    const Result<void> truncated = co_await log_.truncate(snapshot.first_needed, encode_anchor(snapshot.anchor));
+    const Result<void> truncated = co_await log_.truncate(snapshot.first_needed.index, encode_anchor(snapshot.anchor));
     if (!truncated && truncated.error().is(ErrorCode::kUnavailable)) co_return truncated;
     unanchored_.reset();
-    if (truncated) anchored_ = snapshot.anchor;
-    co_return truncated;
+    if (!truncated) co_return truncated;
+    anchored_ = snapshot.anchor;
+    truncated_through_ = snapshot.first_needed.lsn;
+    co_return ok();
 }
 
 Task<Result<Snapshots::Unanchored>> Snapshots::store(const container::LogPosition& newest_end) {
@@ -66,12 +68,13 @@ Task<Result<Snapshots::Unanchored>> Snapshots::store(const container::LogPositio
     if (MR_MUTANT("container.remove_before_anchor") && anchored_) {
         MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(anchored_->snapshot)));
     }
-    co_return Unanchored{anchor, cursor.index};
+    co_return Unanchored{anchor, cursor};
 }
 
 Task<Result<void>> Snapshots::write_state(storage::ObjectWriter& writer, container::LogPosition cursor,
                                           Anchor& anchor) {
-    SnapshotEncoder encoder{table_, cursor};
+    SnapshotEncoder encoder{table_, cursor,
+                            has_new_formats() ? container::kCompactedSnapshotVersion : container::kSnapshotVersion};
     anchor.lsn = encoder.head().lsn;
     std::vector<Bytes> pieces{Bytes{encode_object_header({ObjectKind::kSnapshot, steps_.name_of(anchor.snapshot)})}};
     std::uint64_t handed_over = 0;
@@ -100,16 +103,41 @@ bool Snapshots::may_appear_late(ObjectId id) const {
     return id.epoch < log_.epoch() && object != nullptr && !object->written && clock_.now() < late_objects_end_;
 }
 
-Task<Result<bool>> Snapshots::remove_dead() {
+std::optional<MonotonicTime> Snapshots::late_removal() const {
+    if (removed_early_.empty()) return grace_ends_;
+    return std::min(late_objects_end_, grace_ends_.value_or(late_objects_end_));
+}
+
+bool Snapshots::is_in_grace(ObjectId id) {
+    ObjectTable::Object& object = *table_.objects().find(id);
+    if (object.replaced_ms == 0 || object.dirty_since_ms == ObjectTable::kEraseNow) return false;
+    const std::int64_t now_ms = clock_.wall_now().time_since_epoch().count();
+    // A time from a clock that was ahead must not lengthen the grace.
+    object.replaced_ms = std::min(object.replaced_ms, now_ms);
+    const std::chrono::milliseconds left = std::chrono::ceil<std::chrono::milliseconds>(options_.grace) -
+                                           std::chrono::milliseconds{now_ms - object.replaced_ms};
+    if (left.count() <= 0) return false;
+    const MonotonicTime end = clock_.now() + left;
+    grace_ends_ = std::min(end, grace_ends_.value_or(end));
+    return true;
+}
+
+Task<Result<bool>> Snapshots::remove_dead(bool needs_space) {
     std::size_t removed = 0;
+    grace_ends_.reset();
     for (const ObjectId id : table_.objects().dead(anchored_->lsn, anchored_->snapshot)) {
         if (steps_.container().stopped()) co_return false;
+        if (!needs_space && is_in_grace(id)) continue;
         const bool late = may_appear_late(id);
+        // An erasure removes such an object once more, and then does not wait for it.
+        ObjectTable::Object& object = *table_.objects().find(id);
+        if (object.dirty_since_ms == ObjectTable::kEraseNow) removed_early_.erase(id);
         if (late && removed_early_.contains(id)) continue;
         if (removed++ == kRemovalsAtOnce) co_return true;
         MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(id)));  // after an error, the object stays listed
         if (late) {
             removed_early_.insert(id);
+            object.dirty_since_ms = 0;
         } else {
             removed_early_.erase(id);
             table_.objects().forget(id);
@@ -144,6 +172,8 @@ Task<Result<void>> Snapshots::load() {
     Result<void> restored = restore(*decoded);
     if (!restored) co_return std::move(restored).error().while_doing(what);
     anchored_ = anchor;
+    truncated_through_ = head.cursor.lsn;
+    loaded_new_format_ = head.version >= container::kCompactedSnapshotVersion;
     co_return ok();
 }
 
@@ -180,10 +210,11 @@ Result<void> Snapshots::restore(container::Snapshot& snapshot) {
         segment->admitted = {row.length, row.start_offset, row.sealed, false, row.last_modified_ms, row.newest};
         segment->committed = {true, row.length, row.start_offset, row.sealed, false, row.last_modified_ms};
         if (!row.attributes.empty()) segment->attributes.reserve(row.attributes.size());
-        for (const auto& [id, value] : row.attributes) segment->attributes[id] = {value, value, 0};
+        for (const auto& [id, value] : row.attributes) segment->attributes[id] = {value, value, 0, {}};
         segment->tiered.restore(std::move(row.extents), row.tiered_end);
         segment->times = std::move(row.times);
         segment->merged = row.merged;
+        segment->past = std::move(row.past);
         segment->extents.restart_at(row.tiered_end);
         if (!table_.restore(segment)) return log_without_state("it lists segment '" + row.name + "' twice");
     }

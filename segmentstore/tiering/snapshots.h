@@ -34,25 +34,28 @@ public:
     // Whether a stored snapshot waits for take() to retry the truncation.
     bool unanchored() const { return unanchored_.has_value(); }
 
-    // Removes some of the objects that the anchored snapshot proves dead. Returns whether more remain.
-    Task<Result<bool>> remove_dead();
+    // Removes some of the objects that the anchored snapshot proves dead. Returns whether more remain. Objects
+    // that compaction has replaced stay for their grace, unless `needs_space` is set.
+    Task<Result<bool>> remove_dead(bool needs_space);
     // Whether a new snapshot would prove more objects dead.
     bool awaits_proof() const { return table_.objects().awaits_proof(anchored_lsn()); }
 
     const std::optional<container::Anchor>& anchored() const { return anchored_; }
     container::Lsn anchored_lsn() const { return anchored_ ? anchored_->lsn : container::Lsn{}; }
+    // The log has no operation up to this one any more.
+    container::Lsn truncated_through() const { return truncated_through_; }
+    // Another node may have learnt first that the new formats are allowed, so a snapshot in them is proof too.
+    bool has_new_formats() const { return loaded_new_format_ || (options_.new_formats && options_.new_formats()); }
 
     // A replaced owner may still write its planned objects until `end`, so they are removed now and again at `end`.
     void expect_late_objects_until(MonotonicTime end) { late_objects_end_ = end; }
-    // The time at which those late objects must be removed again.
-    std::optional<MonotonicTime> late_removal() const {
-        return removed_early_.empty() ? std::nullopt : std::optional{late_objects_end_};
-    }
+    // The time at which those late objects must be removed again, or at which a grace ends.
+    std::optional<MonotonicTime> late_removal() const;
 
 private:
     struct Unanchored {
         container::Anchor anchor;
-        log::Index first_needed;
+        container::LogPosition first_needed;
     };
 
     Task<Result<Unanchored>> store(const container::LogPosition& newest_end);
@@ -62,6 +65,8 @@ private:
     Task<Result<Bytes>> read_body(const container::Anchor& anchor, const storage::ObjectName& name);
     Result<void> restore(container::Snapshot& snapshot);
     bool may_appear_late(container::ObjectId id) const;
+    // Also notes when the grace ends.
+    bool is_in_grace(container::ObjectId id);
 
     Clock& clock_;
     log::DurableLog& log_;
@@ -76,6 +81,9 @@ private:
     // them.
     std::set<container::ObjectId> removed_early_;
     MonotonicTime late_objects_end_;
+    std::optional<MonotonicTime> grace_ends_;  // the earliest end, as of the last remove_dead()
+    container::Lsn truncated_through_;
+    bool loaded_new_format_ = false;
 };
 
 }  // namespace millrace::tiering

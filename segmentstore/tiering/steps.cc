@@ -18,7 +18,7 @@ Task<Result<container::ObjectId>> Steps::Plan::make(OwnerEpoch epoch) {
     if (planned_) co_return *planned_;
     const container::ObjectId id{epoch, steps_.next_sequence_++};
     MR_CO_TRY_VOID(co_await steps_.container_.commit(container::OperationType::kObjectPlanned,
-                                                     container::ObjectPlanned{id, snapshot_}));
+                                                     container::ObjectPlanned{id, snapshot_, aside_}));
     if (steps_.container_.stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
     planned_ = id;
     co_return id;

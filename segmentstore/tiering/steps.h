@@ -6,6 +6,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 
@@ -50,6 +51,30 @@ struct TieringOptions {
     std::chrono::nanoseconds retry = std::chrono::seconds{1};
     // A storage that has not answered for this long is reported as trouble.
     std::chrono::nanoseconds stuck_after = std::chrono::seconds{30};
+
+    // Whether the container may compact, which needs formats that older versions cannot read. Empty means never. The
+    // answer may turn to yes at any time.
+    std::function<bool()> new_formats{};
+    // Deleted and truncated bytes leave long-term storage within this time. It also limits max_age and grace.
+    std::chrono::nanoseconds erase_within = std::chrono::hours{24};
+    // An object that compaction has replaced stays this long, for backups and tools that follow an older snapshot.
+    std::chrono::nanoseconds grace = std::chrono::minutes{15};
+    // All containers of an event loop together rewrite at most this much.
+    std::uint64_t compaction_bytes_per_second = 64ull * 1024 * 1024;
+    // A join or an index replaces at least this many objects. At least 2.
+    std::size_t fan_in = 16;
+    // This many consecutive bytes of a segment are worth a storage read, so they need no join.
+    std::uint64_t large_run_bytes = 256 * 1024;
+    // Fewer dead bytes than this wait for their erasure.
+    std::uint64_t dead_bytes_allowed = 256 * 1024;
+    // A segment's past writers and time marks leave memory once they take this many bytes of a snapshot. At least 2.
+    std::size_t past_bytes = 1024;
+};
+
+// Names a flush or an erasure, so that its progress can be asked for.
+struct Ticket {
+    container::Lsn lsn;  // it covers the operations up to this one
+    bool erases = false;
 };
 
 // The container, as tiering sees it.
@@ -95,16 +120,20 @@ public:
         Task<Result<container::ObjectId>> make(OwnerEpoch epoch);
         // Call this once the object may exist or is no longer needed.
         void use_up() { planned_.reset(); }
+        bool is_unused(container::ObjectId id) const { return planned_ == id; }
 
     private:
         friend class Steps;
-        Plan(Steps& steps, bool snapshot) : steps_{steps}, snapshot_{snapshot} {}
+        Plan(Steps& steps, bool snapshot, bool aside) : steps_{steps}, snapshot_{snapshot}, aside_{aside} {}
         Steps& steps_;
         const bool snapshot_;
+        const bool aside_;
         std::optional<container::ObjectId> planned_;
     };
-    Plan data{*this, false};
-    Plan snapshot{*this, true};
+    Plan data{*this, false, false};
+    Plan side{*this, false, true};  // for the small runs of a window
+    Plan snapshot{*this, true, false};
+    Plan compacted{*this, false, true};
 
 private:
     TieredContainer& container_;

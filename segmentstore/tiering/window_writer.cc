@@ -40,9 +40,19 @@ Task<std::vector<WindowWriter::Range>> WindowWriter::find_ranges() {
     co_return ranges;
 }
 
-Task<Result<void>> WindowWriter::write(DataObjectWriter& object) {
+Task<void> WindowWriter::prepare(std::uint64_t large_bytes) {
     parts_.turns.begin();
-    std::vector<Range> ranges = co_await find_ranges();
+    main_ = co_await find_ranges();
+    const auto is_large = [large_bytes](const Range& range) {
+        return std::cmp_greater_equal(range.end - range.begin, large_bytes);
+    };
+    if (std::ranges::none_of(main_, is_large)) co_return;
+    for (Range& range : std::exchange(main_, {})) (is_large(range) ? main_ : side_).push_back(std::move(range));
+}
+
+Task<Result<void>> WindowWriter::write(DataObjectWriter& object, bool side) {
+    parts_.turns.begin();
+    std::vector<Range> ranges = std::move(side ? side_ : main_);
     for (std::size_t i = 0; i < ranges.size() && !parts_.container.stopped();) {
         Range& range = ranges[i];
         if (i + container::kPrefetchAhead < ranges.size())

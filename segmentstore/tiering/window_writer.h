@@ -33,8 +33,12 @@ public:
 
     // Whether any segment still needs bytes of the window.
     bool has_bytes() const;
-    // Adds these bytes to the object, but does not finish it. Errors: kClosed, those of reading and writing.
-    Task<Result<void>> write(DataObjectWriter& object);
+    // Finds these bytes. If some runs have `large_bytes` and others have fewer, sets the smaller ones aside.
+    Task<void> prepare(std::uint64_t large_bytes);
+    bool has_side() const { return !side_.empty(); }
+    // Adds the bytes that were set aside, or the others, to the object, but does not finish it.
+    // Errors: kClosed, those of reading and writing.
+    Task<Result<void>> write(DataObjectWriter& object, bool side);
 
 private:
     struct Range {
@@ -56,6 +60,8 @@ private:
 
     const Parts parts_;
     const container::LogPosition end_;
+    std::vector<Range> main_;
+    std::vector<Range> side_;
 };
 
 }  // namespace millrace::tiering

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "segmentstore/inspect/object_check.h"
+#include "segmentstore/tiering/history.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "segmentstore/tiering/snapshot_row.h"
 
@@ -36,6 +37,10 @@ public:
                 if (!segment->merged) image_.segments.push_back(tiering::snapshot_row(*segment, image_.lsn));
             }
         }
+        // The image lists everything itself, and the cluster builds indexes of its own.
+        tiering::History history{source_.storage(), next_.container};
+        for (container::SnapshotSegment& segment : image_.segments) MR_CO_TRY_VOID(co_await history.expand(segment));
+        MR_CO_TRY_VOID(history.check_whole());
         std::set<container::ObjectId> needed;
         for (const container::SnapshotSegment& segment : image_.segments) {
             for (const container::TieredExtent& extent : segment.extents) needed.insert(extent.object);

@@ -5,6 +5,9 @@
 #include <gtest/gtest.h>
 
 #include "common/metadata/testing/memory_metadata_store.h"
+#include "segmentstore/container/container.h"
+#include "segmentstore/container/testing/fake_log.h"
+#include "segmentstore/state/time_marks.h"
 #include "segmentstore/tables/changelog_names.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "server/migrate/metadata_copies.h"
@@ -154,6 +157,42 @@ TEST_F(StorageTest, TheNewestOwnersNewestIntactSnapshotCounts) {
     EXPECT_TRUE(result.states.contains("older"));
     EXPECT_THAT(result.findings, has_finding("fails its checksum"));
     EXPECT_THAT(result.findings, has_finding("0000000000000002 are not recovered"));
+}
+
+TEST_F(StorageTest, ACompactedContainerIsSalvagedWithItsOldExtentsAndPastWriters) {
+    log::FakeLogDisk disk;
+    log::FakeLog log{disk};
+    container::AdmissionCredits credits{1 << 20};
+    container::DataCache cache{1 << 20};
+    container::ContainerOptions options{kId, storage_.get()};
+    options.tiering.new_formats = [] { return true; };
+    options.tiering.fan_in = 2;
+    options.tiering.large_run_bytes = 1;
+    options.tiering.past_bytes = 2;
+    container::Container source{node_.runtime().executor, node_.runtime().clock, log, credits, cache, options, nullptr};
+    ASSERT_TRUE(world_.run([&] { return source.recover(); }).ok());
+    ASSERT_EQ(source.create(kSegment, {}).status, container::Status::kOk);
+    for (std::uint8_t number = 1; number <= 12; ++number) {
+        const WriterId writer{{std::byte{number}}};
+        ASSERT_TRUE(world_.run([&] { return source.recall(kSegment, {writer}); }).ok());
+        container::SetupOutcome setup = source.setup_append(kSegment, writer);
+        const Bytes event = Bytes::copy_of("0123456789");
+        ASSERT_EQ(source.append(setup.handle, {number, number, 1}, {&event, 1}).status, container::Status::kOk);
+        source.release(setup.handle);
+        world_.run_for(std::chrono::minutes{30});
+    }
+    EXPECT_LT(source.find(kSegment)->tiered.extents().size(), 8u);
+    world_.run([&] { return source.close(); });
+
+    const SalvagedContainer result = salvaged(0);
+    EXPECT_THAT(result.findings, IsEmpty());
+    const SnapshotSegment& segment = result.image.segments.at(0);
+    EXPECT_EQ(segment.extents.size(), 12u);
+    EXPECT_EQ(segment.attributes.size(), 12u);
+    EXPECT_EQ(container::marks_of(segment.times).size(), 12u);
+    const auto listed = world_.run([&] { return storage_->list(kId); }).value();
+    for (const storage::ObjectName& name : listed) EXPECT_TRUE(result.image.garbage.contains(id_of(name)));
+    EXPECT_TRUE(world_.run([&] { return store_image(*storage_, {kId, first_epoch_of(1), 1}, result.image); }).ok());
 }
 
 TEST_F(StorageTest, OnlyChangedMetadataIsCopiedAndTheNewestCopiesStay) {

@@ -10,6 +10,7 @@
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/state/time_marks.h"
 #include "segmentstore/tables/changelog_names.h"
+#include "segmentstore/tiering/history.h"
 #include "segmentstore/tiering/object_writer.h"
 
 namespace millrace::migrate {
@@ -87,6 +88,27 @@ bool keep_tables(std::vector<SnapshotSegment>& segments, const std::set<std::str
         attributes.erase(newest);
     }
     return changelog->start_offset == 0;
+}
+
+// Whether the snapshot has all these bytes of the segment elsewhere, as after a compaction that it does not yet know.
+bool is_only_copied(std::uint64_t key, const tiering::ObjectFooter& footer, const container::Snapshot& snapshot) {
+    const auto row = std::ranges::lower_bound(snapshot.segments, container::SegmentKey{key}, {}, &SnapshotSegment::key);
+    if (row == snapshot.segments.end() || row->key.number() != key) return false;
+    const auto extents = std::ranges::equal_range(footer.extents, key, {}, &tiering::StoredExtent::segment);
+    return !extents.empty() && extents.back().offset + extents.back().length <= row->tiered_end;
+}
+
+// Makes the snapshot list all extents, attributes and objects itself. Returns the objects that this needed in vain.
+Task<Result<std::map<ObjectId, Error>>> expand_snapshot(storage::ObjectStorage& storage, ContainerId id,
+                                                        container::Snapshot& snapshot) {
+    tiering::History history{storage, id};
+    for (SnapshotSegment& segment : snapshot.segments) MR_CO_TRY_VOID(co_await history.expand(segment));
+    std::map<ObjectId, container::ObjectTable::Object> objects;
+    for (const container::ObjectTable::Object& object : snapshot.objects) objects[object.id] = object;
+    MR_CO_TRY(objects, co_await history.objects(std::move(objects)));
+    snapshot.objects.clear();
+    for (const auto& [object_id, object] : objects) snapshot.objects.push_back(object);
+    co_return history.lost();
 }
 
 std::string range_text(std::int64_t begin, std::int64_t end) {
@@ -187,8 +209,9 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
         }
     }
     for (const storage::ObjectName& name : newer) {
-        MR_CO_TRY(const tiering::ObjectFooter footer, co_await tiering::read_footer(storage, name));
-        for (const tiering::StoredSegment& segment : footer.segments) {
+        MR_CO_TRY(const inspect::CheckedObject object, co_await inspect::inspect_object(storage, name));
+        for (const tiering::StoredSegment& segment : object.footer.segments) {
+            if (snapshot && is_only_copied(segment.segment, object.footer, *snapshot)) continue;
             result.findings.push_back(
                 {"segment " + segment.name,
                  "its events in object " + name.to_string() +
@@ -197,12 +220,18 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
     }
     if (!snapshot) co_return result;
 
+    std::set<ObjectId> missing;
+    MR_CO_TRY(const auto lost, co_await expand_snapshot(storage, id, *snapshot));
+    for (const auto& [object, error] : lost) {
+        note(error.detail() + "; it listed old events, or past writers, whose repeated events are no longer detected");
+        missing.insert(object);
+    }
     std::set<ObjectId> needed;
     for (const SnapshotSegment& segment : snapshot->segments) {
         for (const TieredExtent& extent : segment.extents) needed.insert(extent.object);
     }
-    std::set<ObjectId> missing;
     for (const ObjectId object : needed) {
+        if (missing.contains(object)) continue;
         const storage::ObjectName name{id, object.epoch, object.sequence};
         if (!options.verify && std::ranges::binary_search(listed, name)) continue;
         // A listing can lag, so ask for the object itself.

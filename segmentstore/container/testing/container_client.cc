@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "segmentstore/container/testing/compaction_checks.h"
+
 namespace millrace::container {
 
 namespace {
@@ -89,19 +91,52 @@ void ContainerClient::step() {
         case 5:
         case 6:
         case 7:
-        case 8:
-            return set_up(name, random_.between(0, kWriters));
+        case 8: {
+            if (random_.one_in(8)) return disconnect(name);
+            const std::size_t writer = random_.between(0, kWriters);
+            return with_attribute(name, client_writer(writer), [=, this] { set_up(name, writer); });
+        }
         case 9:
         case 10:
         case 11:
             return start_read(name);
         case 12:
-            if (random_.one_in(3)) return truncate(name);
-            if (random_.one_in(3)) return attribute(name);
-            return set_attribute(name);
+        case 13: {
+            if (random_.one_in(4)) return truncate(name);
+            if (random_.one_in(30)) return (void)container_.erase_now();
+            const std::size_t number = random_.between(0, kAttributes);
+            if (random_.one_in(3))
+                return with_attribute(name, client_attribute(number), [=, this] { attribute(name, number); });
+            return with_attribute(name, client_attribute(number), [=, this] { set_attribute(name, number); });
+        }
         default:
             return append();
     }
+}
+
+Task<bool> ContainerClient::recall(std::size_t name, AttributeId id) {
+    while (!dead_ && container_.must_recall(name_of(name), {&id, 1})) {
+        std::vector<AttributeId> ids{id};
+        const Result<void> recalled = co_await container_.recall(name_of(name), std::move(ids));
+        if (recalled) continue;
+        if (!dead_ && !recalled.error().is(ErrorCode::kTimedOut)) judge_.read_failed(recalled.error());
+        co_return false;
+    }
+    co_return !dead_;
+}
+
+void ContainerClient::with_attribute(std::size_t name, AttributeId id, std::function<void()> request) {
+    if (!container_.must_recall(name_of(name), {&id, 1})) return request();
+    gate_.spawn(executor_, [this, name, id, request = std::move(request)]() -> Task<void> {
+        if (co_await recall(name, id)) request();
+    });
+}
+
+void ContainerClient::disconnect(std::size_t name) {
+    for (Session& session : sessions_) {
+        if (session.name == name) container_.release(session.handle);
+    }
+    std::erase_if(sessions_, [name](const Session& session) { return session.name == name; });
 }
 
 Task<void> ContainerClient::close() {
@@ -111,6 +146,7 @@ Task<void> ContainerClient::close() {
 }
 
 Task<void> ContainerClient::check() {
+    if (const std::string wrong = check_references(container_); !wrong.empty()) judge_.violation(wrong);
     for (const std::size_t name : options_.names) co_await check_segment(name);
 }
 
@@ -138,6 +174,7 @@ Task<void> ContainerClient::check_segment(std::size_t name) {
                                          static_cast<std::int64_t>(expected.bytes.size())));
     }
     for (std::size_t attribute = 0; attribute < kAttributes; ++attribute) {
+        if (!co_await recall(name, client_attribute(attribute))) continue;
         const AttributeOutcome present = container_.attribute(segment, client_attribute(attribute));
         const auto known = expected.attributes.find(attribute);
         const std::int64_t value = known == expected.attributes.end() ? kNoAttributeValue : known->second;
@@ -145,6 +182,7 @@ Task<void> ContainerClient::check_segment(std::size_t name) {
             judge_.violation(segment + ": an attribute differs");
     }
     for (std::size_t writer = 0; writer < kWriters; ++writer) {
+        if (!co_await recall(name, client_writer(writer))) continue;
         SetupOutcome setup = container_.setup_append(segment, client_writer(writer));
         if (setup.status == Status::kStopped) co_return;
         const auto number = expected.writers.find(writer);
@@ -342,9 +380,8 @@ void ContainerClient::truncate(std::size_t name) {
     answer(outcome.depends_on, model_.newest(name));
 }
 
-void ContainerClient::attribute(std::size_t name) {
+void ContainerClient::attribute(std::size_t name, std::size_t attribute) {
     const ModelSegment* const segment = find(name);
-    const std::size_t attribute = random_.between(0, kAttributes);
     const AttributeOutcome outcome = container_.attribute(name_of(name), client_attribute(attribute));
     if (!expect("attribute", outcome.status, segment != nullptr ? Status::kOk : Status::kNoSuchSegment)) return;
     if (segment != nullptr) {
@@ -355,13 +392,12 @@ void ContainerClient::attribute(std::size_t name) {
     answer(outcome.depends_on, model_.newest(name));
 }
 
-void ContainerClient::set_attribute(std::size_t name) {
+void ContainerClient::set_attribute(std::size_t name, std::size_t attribute) {
     const ModelSegment* const segment = find(name);
-    const std::size_t attribute = random_.between(0, kAttributes);
     std::int64_t present = kNoAttributeValue;
     if (segment != nullptr && segment->attributes.contains(attribute)) present = segment->attributes.at(attribute);
     const bool wrong = random_.one_in(3);
-    const auto value = static_cast<std::int64_t>(random_.between(0, 1'000'000));
+    const auto value = random_.one_in(4) ? kNoAttributeValue : static_cast<std::int64_t>(random_.between(0, 1'000'000));
     const AttributeOutcome outcome =
         container_.set_attribute(name_of(name), client_attribute(attribute), value, wrong ? present + 1 : present);
     const Status expected = segment == nullptr ? Status::kNoSuchSegment

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <list>
 #include <string>
 #include <utility>
@@ -87,6 +88,12 @@ private:
     void answer(Dependency depends_on, std::uint64_t fact);
     Task<void> check_segment(std::size_t name);
 
+    // Brings the attribute into memory, as a session does. Returns false if that failed.
+    Task<bool> recall(std::size_t name, AttributeId id);
+    // Makes the request at once, or after a recall.
+    void with_attribute(std::size_t name, AttributeId id, std::function<void()> request);
+    void disconnect(std::size_t name);
+
     void create(std::size_t name);
     void seal(std::size_t name);
     void remove(std::size_t name);
@@ -94,8 +101,8 @@ private:
     void set_up(std::size_t name, std::size_t writer);
     void append();
     void truncate(std::size_t name);
-    void attribute(std::size_t name);
-    void set_attribute(std::size_t name);
+    void attribute(std::size_t name, std::size_t attribute);
+    void set_attribute(std::size_t name, std::size_t attribute);
     void start_read(std::size_t name);
     Task<void> read(std::size_t name, std::int64_t offset, std::size_t length, ReadWait& wait);
 

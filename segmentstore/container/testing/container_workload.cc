@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "segmentstore/container/testing/compaction_checks.h"
+
 namespace millrace::container {
 
 namespace {
@@ -36,6 +38,10 @@ ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
     }
     pause_one_in_ = static_cast<std::uint32_t>(random.between(2, 30));
     if (random.one_in(2)) reserve_bytes_ = random.between(1, 5) * kWorkloadMiB;
+    draw_compaction(random, tiering_);
+    // Some seeds never compact, and some begin with the objects and snapshots of an older version.
+    const std::uint64_t from_window = random.one_in(2) ? 0 : random.between(1, 40);
+    if (!random.one_in(5)) tiering_.new_formats = [this, from_window] { return windows_ >= from_window; };
 }
 
 ContainerWorkload::~ContainerWorkload() = default;
@@ -179,6 +185,7 @@ Task<void> ContainerWorkload::close(LifePtr life) {
     for (const auto& container : life->containers) {
         windows_ += container->counts().windows;
         snapshots_ += container->counts().snapshots;
+        compactions_ += container->counts().compactions;
     }
     life->containers.clear();
     life->logs.clear();
@@ -216,16 +223,8 @@ Task<void> ContainerWorkload::check_objects(LifePtr life, std::uint32_t number) 
     if (!life->storage) co_return;
     Container& container = *life->containers[number];
     if (container.anchored_snapshot()) ++recoveries_from_snapshots_;
-    const auto listed = co_await life->storage->list(ContainerId{number});
-    if (!listed) co_return;
-    for (const storage::ObjectName& name : *listed) {
-        if (container.objects().find({name.epoch, name.sequence}) != nullptr) continue;
-        // The object may have just been removed.
-        const auto again = co_await life->storage->list(ContainerId{number});
-        if (again && std::find(again->begin(), again->end(), name) != again->end()) {
-            violation("nobody knows object " + name.to_string());
-        }
-    }
+    const auto unknown = co_await container.unknown_objects();
+    if (unknown && !unknown->empty()) violation("nobody knows object " + unknown->front().to_string());
 }
 
 Task<void> ContainerWorkload::work(LifePtr life, std::shared_ptr<bool> done) {

@@ -36,6 +36,7 @@ public:
     std::uint64_t cold_reads() const { return cold_reads_; }
     std::uint64_t windows() const { return windows_; }
     std::uint64_t snapshots() const { return snapshots_; }
+    std::uint64_t compactions() const { return compactions_; }
     std::uint64_t recoveries_from_snapshots() const { return recoveries_from_snapshots_; }
     const TieringGaps& gaps() const { return gaps_; }
 
@@ -49,7 +50,10 @@ private:
         Judge(ContainerWorkload& workload, ContainerModel& model) : workload_{workload}, model_{model} {}
         void violation(std::string what) override { workload_.violation(std::move(what)); }
         void answered(std::uint64_t fact, bool) override { model_.must_survive = std::max(model_.must_survive, fact); }
-        void read_failed(const Error&) override {}  // expected, because the simulated disks fail
+        // The simulated disks fail, but they lose no object.
+        void read_failed(const Error& error) override {
+            if (error.detail().find("data is lost") != std::string::npos) workload_.violation(error.detail());
+        }
 
     private:
         ContainerWorkload& workload_;
@@ -99,6 +103,7 @@ private:
     std::uint64_t cold_reads_ = 0;
     std::uint64_t windows_ = 0;
     std::uint64_t snapshots_ = 0;
+    std::uint64_t compactions_ = 0;
     std::uint64_t recoveries_from_snapshots_ = 0;
     TieringGaps gaps_;
     bool tiers_ = false;

@@ -43,6 +43,8 @@ public:
     // Objects larger than `bytes` fail for lack of space.
     void room(std::size_t bytes) { room_ = bytes; }
     std::size_t tried() const { return tried_; }
+    // The total size of all objects that were ever stored.
+    std::size_t written() const { return written_; }
     const std::map<ObjectName, Bytes>& objects() const { return objects_; }
 
     Task<Result<std::unique_ptr<ObjectWriter>>> create(ObjectName name, Claim) override {
@@ -99,6 +101,7 @@ private:
                 --storage_.refuse_;
                 co_return Error{ErrorCode::kIo, "the fake storage refuses"};
             }
+            storage_.written_ += bytes_.size();
             storage_.objects_[name_] = Bytes{std::move(bytes_)};
             if (storage_.deny_ > 0) {
                 --storage_.deny_;
@@ -123,6 +126,7 @@ private:
     bool away_ = false;
     std::size_t room_ = std::size_t{1} << 40;
     std::size_t tried_ = 0;
+    std::size_t written_ = 0;
     int refuse_ = 0;
     int accept_ = 0;
     int deny_ = 0;

@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "segmentstore/container/testing/compaction_checks.h"
+
 namespace millrace::container {
 
 using namespace std::chrono_literals;
@@ -87,6 +89,10 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed) : world_{seed} {
     client_.large_one_in = random.one_in(2) ? 40 : 1000;
     client_.large_bytes_max = 3'000'000;
     pause_one_in_ = random.between(2, 30);
+    draw_compaction(random, tiering_);
+    // Some seeds never compact. In others the feature level rises while an owner runs.
+    const MonotonicTime from = world_.clock().now() + (random.one_in(2) ? 0us : some_time(300'000));
+    if (!random.one_in(5)) tiering_.new_formats = [this, from] { return world_.clock().now() >= from; };
 }
 
 OwnersWorkload::~OwnersWorkload() = default;
@@ -189,8 +195,9 @@ void OwnersWorkload::succeed(Owner& owner) {
     newest_ = owner.shared_from_this();
     if (owner.container->anchored_snapshot()) ++counts_.from_snapshots;
     // Check for leaks: the container must know every object in long-term storage.
+    const auto known = known_objects(*owner.container, storage_->objects());
     for (const auto& [name, bytes] : storage_->objects()) {
-        if (owner.container->objects().find({name.epoch, name.sequence}) == nullptr) {
+        if (!known.contains({name.epoch, name.sequence})) {
             owner.violation("nobody knows object " + name.to_string());
         }
     }
@@ -232,6 +239,7 @@ void OwnersWorkload::end(OwnerPtr owner) {
     if (owner->container) {
         counts_.windows += owner->container->counts().windows;
         counts_.snapshots += owner->container->counts().snapshots;
+        counts_.compactions += owner->container->counts().compactions;
     }
     owner->client.reset();
     owner->container.reset();
@@ -299,15 +307,51 @@ void OwnersWorkload::must_end_reads(const OwnerPtr& zombie) {
 }
 
 std::string OwnersWorkload::garbage(const Owner& owner) const {
+    const auto all = known_objects(*owner.container, storage_->objects());
     for (const auto& [name, bytes] : storage_->objects()) {
         const ObjectId id{name.epoch, name.sequence};
-        const ObjectTable::Object* const known = owner.container->objects().find(id);
+        const ObjectTable::Object* const known = all.contains(id) ? &all.at(id) : nullptr;
         if (owner.container->anchored_snapshot() == id || (known != nullptr && known->live_extents > 0)) continue;
         if (known == nullptr) return name.to_string() + ", unknown";
         return name.to_string() + (known->snapshot ? ", a snapshot" : ", data") +
                (known->written ? ", written" : ", planned") + ", dead since operation " + to_string(known->dead_since);
     }
     return "";
+}
+
+// After an erasure, or after the erasure time, the storage must hold each live byte once and no other.
+void OwnersWorkload::must_erase(const OwnerPtr& owner) {
+    Container& container = *owner->container;
+    // Requests that waited for a recall may still be admitted.
+    const auto is_idle = [&] { return tiering_.new_formats() && container.committed(container.admitted()); };
+    world_.run_for(100ms);
+    world_.run_until(is_idle, 1s);
+    if (world_.random().one_in(2)) {
+        const Ticket ticket = world_.run([&]() -> Task<Ticket> { co_return container.erase_now(); });
+        if (!world_.run_until([&] { return container.missing(ticket).empty(); }, 1min))
+            violation("an erasure does not end: " + container.missing(ticket));
+        for (const auto& [name, bytes] : storage_->objects()) {
+            const auto trailer = tiering::decode_object_trailer(bytes.view().last(tiering::kObjectTrailerBytes));
+            if (!trailer) continue;
+            const ByteView listed = bytes.view().subspan(trailer->footer_begin, trailer->footer_bytes);
+            const auto footer = tiering::decode_object_footer(listed, *trailer);
+            for (const tiering::StoredExtent& extent : footer->extents) {
+                const auto segment = container.find(SegmentKey{extent.segment});
+                if (!segment || extent.offset < segment->committed.start_offset)
+                    violation("object " + name.to_string() + " has dead bytes after an erasure");
+            }
+        }
+    } else {
+        // Storage calls are slow here compared with the erasure time. merge_test.cc checks the time itself.
+        const auto is_erased = [&] {
+            std::int64_t live = 0;
+            for (const auto& segment : container.segments()) live += segment->live_bytes();
+            return std::cmp_equal(event_bytes_in(storage_->objects()), live);
+        };
+        for (int i = 0; i < 100 && !is_erased(); ++i) world_.run_for(100ms);
+        if (!is_erased()) violation("dead bytes stay in the storage");
+    }
+    if (const std::string wrong = check_references(container); !wrong.empty()) violation(wrong);
 }
 
 // Ends the run without faults. All admitted operations must commit, and long-term storage must hold only objects in
@@ -340,6 +384,7 @@ void OwnersWorkload::finish(OwnerPtr owner) {
     if (owner->container->stopped()) owner->violation("it stopped though nothing was wrong");
     if (const std::string left = garbage(*owner); !left.empty())
         violation("object " + left + " is of no use and stays");
+    if (tiering_.new_formats) must_erase(owner);
     end(owner);
     // Recover once more from the final state.
     if (const OwnerPtr last = open_on(other(owner->node), false)) end(last);

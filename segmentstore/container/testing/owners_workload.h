@@ -39,6 +39,7 @@ public:
         std::uint64_t zombies = 0;  // owners that lived on after they had been replaced
         std::uint64_t windows = 0;
         std::uint64_t snapshots = 0;
+        std::uint64_t compactions = 0;
         std::uint64_t from_snapshots = 0;  // owners that recovered from a snapshot
         TieringGaps gaps;
     };
@@ -65,6 +66,7 @@ private:
     OwnerPtr hand_over(OwnerPtr owner);
     void must_notice(const OwnerPtr& zombie);
     void must_end_reads(const OwnerPtr& zombie);
+    void must_erase(const OwnerPtr& owner);
     void finish(OwnerPtr owner);
     // Names an object in long-term storage that this owner does not need; empty if there is none.
     std::string garbage(const Owner& owner) const;

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Brings attributes back from a segment's past runs in long-term storage, and looks up old times there. Admission
+// cannot wait, so the caller of a request that needs them asks first; see Container::must_recall().
+// Thread rule: the container's executor. Lifetime: `gate` is closed before destruction; the storage outlives it.
+#pragma once
+
+#include <chrono>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "common/runtime/clock.h"
+#include "common/runtime/gate.h"
+#include "segmentstore/state/segment.h"
+#include "segmentstore/storage/object_storage.h"
+
+namespace millrace::container {
+
+class Recall {
+public:
+    // Other requests wait behind a recall, so it gives up before their clients do.
+    static constexpr std::chrono::seconds kWaitMax{5};
+    // Limits the reads that a hanging storage can collect.
+    static constexpr std::size_t kRunningMax = 1024;
+
+    Recall(Executor executor, Clock& clock, ContainerId container, storage::ObjectStorage* storage, Gate& gate)
+        : executor_{std::move(executor)}, clock_{clock}, container_{container}, storage_{storage}, gate_{gate} {}
+
+    // Whether memory alone cannot tell the attribute's value.
+    bool lacks(const Segment& segment, const AttributeId& id) const;
+    // Like lacks(). For an offset_at_attribute(), it says whether offset_at() needs a recall.
+    bool is_needed(const Segment& segment, const AttributeId& id) const;
+    // Afterwards, is_needed() is false unless compaction has changed the segment's runs meanwhile. Call it inside the
+    // gate. Errors: kCorrupt (a run is lost), kTimedOut, those of the storage.
+    Task<Result<void>> run(std::shared_ptr<Segment> segment, std::vector<AttributeId> ids);
+    bool is_busy() const { return running_ >= kRunningMax / 16; }
+
+    // Like TimeIndex::offset_at(), for all marks of the segment. Without a recall, the offset may be earlier.
+    std::int64_t offset_at(const Segment& segment, std::int64_t time_ms) const;
+
+private:
+    struct FoundTime {
+        SegmentKey segment;
+        std::int64_t time_ms = 0;
+        std::int64_t offset = 0;
+    };
+
+    const FoundTime* found_time(const Segment& segment, std::int64_t time_ms) const;
+    Task<Result<void>> load(Segment& segment, AttributeId id);
+
+    const Executor executor_;
+    Clock& clock_;
+    const ContainerId container_;
+    storage::ObjectStorage* const storage_;
+    Gate& gate_;
+    std::deque<FoundTime> found_times_;  // the newest answers, which wait for their requests
+    std::size_t running_ = 0;
+};
+
+}  // namespace millrace::container

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// For tests of compaction: options that make it busy on little data, and checks of what it leaves in the storage.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "common/runtime/random.h"
+#include "segmentstore/container/container.h"
+#include "segmentstore/tiering/body_object.h"
+
+namespace millrace::container {
+
+using StoredObjects = std::map<storage::ObjectName, Bytes>;
+
+// Leaves new_formats to the caller. Derives the times from max_age.
+inline void draw_compaction(Random& random, TieringOptions& options) {
+    options.erase_within = options.max_age * static_cast<int>(random.between(16, 64));
+    options.grace = random.one_in(2) ? std::chrono::nanoseconds{0} : options.max_age;
+    options.compaction_bytes_per_second = random.one_in(3) ? 20'000'000 : 1'000'000'000;
+    options.fan_in = random.between(2, 4);
+    options.large_run_bytes = std::uint64_t{1} << (random.one_in(2) ? random.between(0, 12) : 18);
+    options.dead_bytes_allowed = random.one_in(2) ? 0 : 100'000;
+    options.past_bytes = random.between(2, 80);
+}
+
+// Counts the references to each object again, and compares the sums with the table. Returns the first difference.
+inline std::string check_references(const Container& container) {
+    std::map<ObjectId, std::pair<std::uint64_t, std::uint64_t>> counted;
+    for (const auto& segment : container.segments()) {
+        const auto count = [&counted](ObjectId id, std::uint64_t bytes) {
+            ++counted[id].first;
+            counted[id].second += bytes;
+        };
+        for (const TieredExtent& extent : segment->tiered.extents())
+            count(extent.object, extent.bytes_from(segment->committed.start_offset));
+        for (const PastRun& run : segment->past) count(run.object, run.bytes());
+    }
+    for (const auto& [id, object] : container.objects().objects()) counted[id];
+    for (const auto& [id, sums] : counted) {
+        const ObjectTable::Object* const object = container.objects().find(id);
+        const std::string name = "object " + tiering::object_name(container.id(), id).to_string();
+        if (object == nullptr || (sums.first > 0 && object->dead_since != Lsn{}))
+            return name + " is used and not alive";
+        // A window that is being applied counts its references at its end.
+        if (object->written && sums != std::pair{object->live_extents, object->live_bytes})
+            return name + " has other references than the table says";
+    }
+    return {};
+}
+
+// The container's objects, with the members of its indexes. Omits the members of an index that `stored` lacks.
+inline std::map<ObjectId, ObjectTable::Object> known_objects(const Container& container, const StoredObjects& stored) {
+    std::map<ObjectId, ObjectTable::Object> known = container.objects().objects();
+    for (auto at = known.end(); at != known.begin();) {
+        const ObjectTable::Object& object = (--at)->second;
+        const auto bytes = stored.find(tiering::object_name(container.id(), object.id));
+        if (object.role != ObjectTable::Role::kIndex || !object.in_use() || bytes == stored.end()) continue;
+        const std::size_t body_bytes = bytes->second.size() - tiering::kObjectHeaderBytes - kSnapshotEndBytes;
+        const auto index =
+            tiering::decode_index(object.id, bytes->second.slice(tiering::kObjectHeaderBytes, body_bytes));
+        for (ObjectTable::Object member : index.value().members) {
+            member.live_extents = 1;
+            known.emplace(member.id, member);
+        }
+    }
+    return known;
+}
+
+// The bytes of events in these objects, by their own trailers.
+inline std::uint64_t event_bytes_in(const StoredObjects& stored) {
+    std::uint64_t sum = 0;
+    for (const auto& [name, bytes] : stored) {
+        const auto trailer = tiering::decode_object_trailer(bytes.view().last(tiering::kObjectTrailerBytes));
+        if (trailer) sum += trailer->footer_begin - tiering::kObjectHeaderBytes;
+    }
+    return sum;
+}
+
+}  // namespace millrace::container

@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/tiering/compaction_policy.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <map>
+#include <tuple>
+
+#include "common/runtime/mutant.h"
+
+namespace millrace::tiering {
+
+namespace {
+
+using Listed = container::ObjectTable::Object;
+using Candidates = std::vector<const Listed*>;
+using JobKind = CompactionJob::Kind;
+using ListedRole = container::ObjectTable::Role;
+
+// These limit the memory of a job, and the time for which its result holds the event loop.
+constexpr std::size_t kJobObjectsMax = 256;
+constexpr std::uint64_t kJobExtentsMax = 256 * 1024;
+constexpr std::uint64_t kJoinBytesMax = 1024 * 1024 * 1024;
+// Dead bytes may be this share of the live ones. Footers and time marks need the rest of the promised 30 %.
+constexpr std::uint64_t kLivePerDead = 8;
+
+std::int64_t whole_ms(std::chrono::nanoseconds time) {
+    return std::chrono::duration_cast<std::chrono::milliseconds>(time).count();
+}
+
+// Takes the first candidate, and the following ones that are like it and fit.
+CompactionJob job_of(JobKind kind, const Candidates& candidates, std::uint64_t bytes_max) {
+    CompactionJob job{kind, {}};
+    const Listed& first = *candidates.front();
+    std::uint64_t bytes = 0;
+    std::uint64_t extents = 0;
+    for (const Listed* object : candidates) {
+        if (object->role != first.role || (kind == JobKind::kReclaim && object->level != first.level)) continue;
+        bytes += object->live_bytes;
+        extents += object->live_extents;
+        const bool fits = bytes <= bytes_max && extents <= kJobExtentsMax && job.objects.size() < kJobObjectsMax;
+        // A join or an index of one object would gain nothing.
+        if (!fits && job.objects.size() >= (kind == JobKind::kJoin || kind == JobKind::kIndex ? 2u : 1u)) break;
+        job.objects.push_back(object->id);
+    }
+    std::ranges::sort(job.objects);
+    return job;
+}
+
+CompactionJob job_that_cleans(const Candidates& candidates, const TieringOptions& options) {
+    const Listed& first = *candidates.front();
+    if (first.role == ListedRole::kIndex) return {JobKind::kOpen, {first.id}};
+    return job_of(first.role == ListedRole::kPast ? JobKind::kPast : JobKind::kReclaim, candidates,
+                  options.window_bytes);
+}
+
+std::optional<CompactionJob> choose_erasure(Candidates dirty, std::int64_t now_ms, const TieringOptions& options) {
+    const std::int64_t due_ms = std::max(now_ms - whole_ms(options.erase_within) / 2, container::ObjectTable::kLongAgo);
+    std::erase_if(dirty, [due_ms](const Listed* object) { return object->dirty_since_ms > due_ms; });
+    if (dirty.empty() || MR_MUTANT("compaction.never_erase")) return std::nullopt;
+    // Indexes come last, so that few of them are open at a time.
+    std::ranges::sort(dirty, {}, [](const Listed* object) {
+        return std::tuple{object->role == ListedRole::kIndex, object->dirty_since_ms, object->id};
+    });
+    return job_that_cleans(dirty, options);
+}
+
+// Opening an index costs one read, and frees the members that have died whole.
+std::optional<CompactionJob> choose_opening(const Candidates& dirty) {
+    const auto is_index = [](const Listed* object) { return object->role == ListedRole::kIndex; };
+    const auto index = std::ranges::find_if(dirty, is_index);
+    const std::size_t others = dirty.size() - static_cast<std::size_t>(std::ranges::count_if(dirty, is_index));
+    if (index == dirty.end() || others >= kJobObjectsMax) return std::nullopt;
+    return CompactionJob{JobKind::kOpen, {(*index)->id}};
+}
+
+std::optional<CompactionJob> choose_space(Candidates dirty, std::uint64_t live, std::int64_t now_ms,
+                                          const TieringOptions& options) {
+    std::uint64_t dead = 0;
+    for (const Listed* object : dirty) dead += object->dead_bytes();
+    if (dead <= live / kLivePerDead + options.dead_bytes_allowed) return std::nullopt;
+    std::erase_if(dirty, [&](const Listed* object) {
+        // An object that retention is still eating into will soon die by itself.
+        const bool is_shrinking = std::abs(now_ms - object->shrunk_ms) < whole_ms(options.max_age);
+        return object->dead_bytes() < (is_shrinking ? 3 * object->live_bytes : object->live_bytes / kLivePerDead);
+    });
+    if (dirty.empty()) return std::nullopt;
+    std::ranges::sort(dirty, {}, [](const Listed* object) {
+        return std::pair{static_cast<double>(object->live_bytes) / static_cast<double>(object->bytes), object->id};
+    });
+    return job_that_cleans(dirty, options);
+}
+
+bool is_joinable(const Listed& object, const TieringOptions& options) {
+    return object.role == ListedRole::kData && object.level < kJoinsMax && !object.bulk &&
+           object.live_bytes <= kJoinBytesMax / 4 && object.live_bytes / options.large_run_bytes < object.live_extents;
+}
+
+// A byte has few joins, so each should give the average segment `fan_in` times fewer extents. Idle segments lower that
+// average, so a number of objects is enough too.
+bool is_worth_joining(const Candidates& level, std::size_t segments, const TieringOptions& options) {
+    if (level.size() < 2) return false;
+    std::uint64_t bytes = 0;
+    std::uint64_t extents = 0;
+    for (const Listed* object : level) {
+        bytes += object->live_bytes;
+        extents += object->live_extents;
+    }
+    return bytes >= kJoinBytesMax || level.size() >= options.fan_in * (level.front()->level == 0 ? 6 : 3) ||
+           (level.size() >= options.fan_in && extents >= options.fan_in * segments);
+}
+
+}  // namespace
+
+std::optional<CompactionJob> choose_job(const CompactionView& view, const TieringOptions& options) {
+    Candidates unmeasured;
+    Candidates dirty;
+    std::map<std::uint8_t, Candidates> joinable;   // by level
+    std::map<std::uint8_t, Candidates> indexable;  // by the level that their index would have
+    std::uint64_t live = 0;
+    for (const auto& [id, object] : view.table.objects()) {
+        if (!object.in_use() || view.is_set_aside(id)) continue;
+        live += object.live_bytes;
+        if (object.role == ListedRole::kData && object.bytes == 0) unmeasured.push_back(&object);
+        if (object.dead_bytes() > 0) dirty.push_back(&object);
+        if (is_joinable(object, options)) {
+            joinable[object.level].push_back(&object);
+        } else if (object.role != ListedRole::kPast && object.dead_bytes() == 0) {
+            const int height = object.role == ListedRole::kIndex ? object.level + 1 : 0;
+            indexable[static_cast<std::uint8_t>(height)].push_back(&object);
+        }
+    }
+    if (!unmeasured.empty()) return job_of(JobKind::kMeasure, unmeasured, UINT64_MAX);
+    if (auto job = choose_erasure(dirty, view.now_ms, options)) return job;
+    if (auto job = choose_opening(dirty)) return job;
+    if (auto job = choose_space(dirty, live, view.now_ms, options)) return job;
+    for (const auto& [level, objects] : joinable) {
+        if (is_worth_joining(objects, view.segments, options)) return job_of(JobKind::kJoin, objects, kJoinBytesMax);
+    }
+    for (auto& [level, objects] : indexable) {
+        if (objects.size() < 2 * options.fan_in) continue;
+        // The oldest stay in memory. Retention reaches them next, and would open their index again at once.
+        objects.erase(objects.begin(), objects.begin() + static_cast<std::ptrdiff_t>(options.fan_in));
+        return job_of(JobKind::kIndex, objects, UINT64_MAX);
+    }
+    return std::nullopt;
+}
+
+}  // namespace millrace::tiering

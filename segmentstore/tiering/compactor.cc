@@ -1,0 +1,316 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The compactor's loop, and the steps that its jobs share.
+#include "segmentstore/tiering/compactor.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/runtime/backoff.h"
+#include "common/runtime/rare.h"
+#include "common/telemetry/log.h"
+
+namespace millrace::tiering {
+
+using container::ObjectTable;
+
+namespace {
+
+// An object that a job could not handle rests for this many times max_age, which is an hour by default.
+constexpr int kSetAsideAges = 12;
+
+}  // namespace
+
+void Compactor::wake() {
+    idle_ = false;
+    wake_.notify_all();
+}
+
+void Compactor::erase_now() {
+    parts_.table.finish_window();
+    for (const auto& [id, object] : objects().objects()) {
+        const bool is_unmeasured = object.in_use() && object.role == ObjectTable::Role::kData && object.bytes == 0;
+        if (object.dead_since != container::Lsn{} || object.dead_bytes() > 0 || is_unmeasured || id == unfinished_ ||
+            std::ranges::find(outputs_, id) != outputs_.end()) {
+            objects().find(id)->dirty_since_ms = ObjectTable::kEraseNow;
+        }
+    }
+    set_aside_.clear();  // an operator may have restored them
+    wake();
+}
+
+std::string Compactor::trouble() const {
+    if (!failure_.empty()) return failure_;
+    for (const auto& [id, entry] : set_aside_) {
+        if (!entry.reason.empty() && is_in_use(id)) return entry.reason;
+    }
+    return {};
+}
+
+Task<void> Compactor::run() {
+    TieredContainer& container = parts_.steps.container();
+    const Backoff first_pause{options_.retry, 32 * options_.retry};
+    Backoff pause = first_pause;
+    std::uint64_t jobs_seen = 0;
+    // The writers of the previous owner get time to connect again.
+    past_due_ = parts_.clock.now() + options_.max_age / 8;
+    while (!container.stopped()) {
+        const std::optional<CompactionJob> job = unfinished_ ? std::nullopt : next_job();
+        if (!job && !unfinished_) {
+            failure_.clear();
+            idle_ = true;
+            parts_.on_progress();
+            MonotonicTime look = parts_.clock.now() + options_.max_age;
+            if (std::exchange(has_more_past_, false)) look = parts_.clock.now();
+            for (const auto& [id, entry] : set_aside_) {
+                if (entry.until > parts_.clock.now()) look = std::min(look, entry.until);
+            }
+            co_await wake_.wait_until(parts_.clock, look);
+            continue;
+        }
+        idle_ = false;
+        job_began_ms_ = now_ms();
+        const Result<void> done = co_await (unfinished_ ? remove_unfinished() : do_job(*job));
+        place_.reset();
+        if (container.stopped()) co_return;
+        abandon_outputs();
+        parts_.on_progress();
+        if (done) {
+            // Only a job that wrote something shows that the storage works again.
+            if (std::exchange(jobs_seen, jobs_) != jobs_) {
+                failure_.clear();
+                pause = first_pause;
+            }
+            co_await turns_.rest();
+            continue;
+        }
+        // Another job may need less space, and free some.
+        if (job && done.error().is(ErrorCode::kNoSpace)) {
+            for (const ObjectId id : job->objects) {
+                set_aside_[id] = {parts_.clock.now() + options_.max_age,
+                                  "compaction lacks space: " + done.error().detail()};
+            }
+        }
+        parts_.metrics.compaction_failures.add();
+        if (std::exchange(failure_, done.error().to_string()).empty()) {
+            MR_LOG_WARN("compaction failed; will try again", {"container", to_string(parts_.steps.id())},
+                        {"reason", failure_});
+        }
+        const MonotonicTime until = parts_.clock.now() + pause.next();
+        while (!container.stopped() && parts_.clock.now() < until) co_await wake_.wait_until(parts_.clock, until);
+    }
+}
+
+std::optional<CompactionJob> Compactor::next_job() {
+    if (!parts_.is_allowed() || parts_.steps.container().full()) return std::nullopt;
+    const std::int64_t now = now_ms();
+    // A time from a clock that was ahead must not put an erasure off.
+    for (const auto& [id, object] : objects().objects()) {
+        if (object.dirty_since_ms > now) objects().find(id)->dirty_since_ms = std::max(now, ObjectTable::kLongAgo);
+    }
+    std::erase_if(set_aside_, [this](const auto& entry) { return !is_in_use(entry.first); });
+    // Two such looks in a row could keep all other jobs waiting.
+    looked_for_past_ = !looked_for_past_ && parts_.clock.now() >= past_due_;
+    if (looked_for_past_) return CompactionJob{CompactionJob::Kind::kPast, {}};
+    return choose_job({objects(), parts_.table.size(), now, [this](ObjectId id) { return is_set_aside(id); }},
+                      options_);
+}
+
+Task<Result<void>> Compactor::do_job(const CompactionJob& job) {
+    using enum CompactionJob::Kind;
+    if (job.kind == kMeasure) co_return co_await measure(job);
+    if (job.kind == kIndex) co_return co_await make_index(job);
+    if (job.kind == kOpen) co_return co_await open_index(job);
+    MR_CO_TRY_VOID(co_await (job.kind == kPast ? store_past(job) : copy(job)));
+    // A merge can take extents away from under a job. The object then gets one more try soon, and rare ones afterwards.
+    for (const ObjectId id : job.objects) {
+        if (!is_in_use(id) || is_set_aside(id)) continue;
+        MR_PROBE("compaction.source_stays");
+        const auto [entry, is_first] = set_aside_.try_emplace(id);
+        entry->second.until = parts_.clock.now() + (is_first ? options_.retry : kSetAsideAges * options_.max_age);
+    }
+    co_return ok();
+}
+
+Task<Result<void>> Compactor::measure(const CompactionJob& job) {
+    for (const ObjectId id : job.objects) {
+        const storage::ObjectName name = parts_.steps.name_of(id);
+        const auto read_trailer = [&]() -> Task<Result<ObjectTrailer>> {
+            MR_CO_TRY(const std::uint64_t size, co_await parts_.storage->size(name));
+            const std::uint64_t at = size - std::min<std::uint64_t>(size, kObjectTrailerBytes);
+            MR_CO_TRY(const Bytes bytes, co_await parts_.storage->read(name, at, kObjectTrailerBytes));
+            co_return decode_object_trailer(bytes.view());
+        };
+        const Result<ObjectTrailer> trailer = co_await read_trailer();
+        MR_CO_TRY_VOID(check_running());
+        // An object with a damaged trailer may still have intact extents, so it counts as having a dead byte.
+        if (!trailer && !trailer.error().is(ErrorCode::kCorrupt)) {
+            MR_CO_TRY_VOID(co_await skip_unreadable(id, trailer.error()));
+            continue;
+        }
+        if (!is_in_use(id)) continue;
+        MR_PROBE("compaction.measured");
+        const container::Lsn lsn = parts_.table.begin_rearranging(now_ms());
+        Object& object = *objects().find(id);
+        object.bytes =
+            trailer ? std::max(trailer->footer_begin - kObjectHeaderBytes, object.live_bytes) : object.live_bytes + 1;
+        const bool is_urgent = object.dirty_since_ms == ObjectTable::kEraseNow;
+        objects().settle(id, is_urgent ? ObjectTable::kEraseNow : ObjectTable::kLongAgo, lsn);
+    }
+    co_return ok();
+}
+
+bool Compactor::is_in_use(ObjectId id) const {
+    const Object* const object = parts_.table.objects().find(id);
+    return object != nullptr && object->in_use();
+}
+
+bool Compactor::is_set_aside(ObjectId id) const {
+    const auto found = set_aside_.find(id);
+    return found != set_aside_.end() && parts_.clock.now() < found->second.until;
+}
+
+Result<void> Compactor::check_running() const {
+    if (parts_.steps.container().stopped()) return Error{ErrorCode::kClosed, "the container stopped"};
+    return ok();
+}
+
+Task<Result<void>> Compactor::visit_segments(std::function<void(const std::shared_ptr<container::Segment>&)> visit) {
+    turns_.begin();
+    for (std::optional next{container::SegmentKey{}}; next;) {
+        MR_CO_TRY_VOID(check_running());
+        parts_.table.by_key().visit_from(*std::exchange(next, std::nullopt), [&](const auto& segment) {
+            visit(segment);
+            if (turns_.is_over()) next = container::SegmentKey{segment->key.number() + 1};
+            return !next;
+        });
+        if (next) co_await turns_.rest();
+    }
+    co_return ok();
+}
+
+Task<Result<std::vector<Compactor::Share>>> Compactor::shares_of(const std::vector<ObjectId>& sources) {
+    std::vector<Share> shares;
+    MR_CO_TRY_VOID(co_await visit_segments([&](const std::shared_ptr<container::Segment>& segment) {
+        for (const container::TieredExtent& extent : segment->tiered.extents()) {
+            if (!std::ranges::binary_search(sources, extent.object)) continue;
+            if (shares.empty() || shares.back().segment != segment) shares.push_back({segment, {}});
+            shares.back().extents.push_back(extent);
+        }
+    }));
+    co_return shares;
+}
+
+Task<Result<void>> Compactor::queue_up(std::uint64_t bytes) {
+    // A container that closes must leave the queue at once, so the place is polled.
+    constexpr std::chrono::milliseconds kPollEvery{10};
+    if (bytes < Pace::kEvenWriteBytes) co_return ok();
+    place_.emplace(parts_.pace);
+    while (check_running() && !place_->is_first())
+        co_await wake_.wait_until(parts_.clock, parts_.clock.now() + kPollEvery);
+    co_return check_running();
+}
+
+Task<Result<void>> Compactor::pay(std::size_t bytes) {
+    const std::chrono::duration<double> work{static_cast<double>(bytes) /
+                                             static_cast<double>(options_.compaction_bytes_per_second)};
+    const MonotonicTime until =
+        parts_.pace.book_compaction(parts_.clock.now(), std::chrono::duration_cast<std::chrono::nanoseconds>(work));
+    while (check_running() && parts_.clock.now() < until) co_await wake_.wait_until(parts_.clock, until);
+    turns_.begin();
+    co_return check_running();
+}
+
+Task<Result<void>> Compactor::skip_unreadable(ObjectId id, Error error) {
+    if (error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kClosed) || error.is(ErrorCode::kTimedOut))
+        co_return error;
+    // A new owner may have removed the object, and so may this one, after a deletion.
+    MR_CO_TRY_VOID(co_await parts_.steps.container().prove_ownership());
+    if (!is_in_use(id) || is_set_aside(id)) co_return ok();
+    MR_PROBE("compaction.skipped_unreadable");
+    parts_.metrics.compaction_failures.add();
+    SetAside& entry = set_aside_[id];
+    entry.until = parts_.clock.now() + kSetAsideAges * options_.max_age;
+    const std::string reason =
+        "object " + parts_.steps.name_of(id).to_string() + " cannot be read: " + error.to_string();
+    if (std::exchange(entry.reason, reason).empty()) {
+        MR_LOG_WARN("compaction skips an object", {"container", to_string(parts_.steps.id())}, {"reason", reason});
+    }
+    co_return ok();
+}
+
+Task<Result<container::ObjectId>> Compactor::plan() {
+    MR_CO_TRY(const ObjectId id, co_await parts_.steps.compacted.make(parts_.log.epoch()));
+    outputs_.push_back(id);
+    if (MR_RARE("compaction.lingers_with_object_planned"))
+        co_await sleep_for(parts_.clock, std::chrono::milliseconds{20});
+    MR_CO_TRY_VOID(check_running());
+    co_return id;
+}
+
+Task<Result<void>> Compactor::before_finish() {
+    // An owner that was replaced must not make an object visible.
+    MR_CO_TRY_VOID(co_await parts_.steps.container().prove_ownership());
+    parts_.steps.compacted.use_up();
+    co_return ok();
+}
+
+Task<Result<void>> Compactor::after_finish() {
+    if (MR_RARE("compaction.lingers_with_object_stored"))
+        co_await sleep_for(parts_.clock, std::chrono::milliseconds{20});
+    co_return check_running();
+}
+
+Task<Result<std::unique_ptr<BodyWriter>>> Compactor::create_body(ObjectKind kind, ObjectId id) {
+    auto created = co_await BodyWriter::create(*parts_.storage, {kind, parts_.steps.name_of(id)});
+    if (!created && created.error().is(ErrorCode::kAlreadyExists)) parts_.steps.compacted.use_up();
+    co_return created;
+}
+
+Task<Result<void>> Compactor::finish_body(BodyWriter& writer) {
+    MR_CO_TRY_VOID(co_await before_finish());
+    MR_CO_TRY_VOID(co_await writer.finish());
+    co_return co_await after_finish();
+}
+
+void Compactor::add_output(Object object) {
+    object.written = true;
+    object.dirty_since_ms = objects().find(object.id)->dirty_since_ms;
+    objects().put(object);
+}
+
+void Compactor::settle_outputs(const CompactionJob& job, container::Lsn lsn) {
+    for (const ObjectId id : outputs_) {
+        const Object& output = *objects().find(id);
+        if (!output.written) continue;
+        // The job copied only live bytes, so any dead ones have died since it began.
+        const bool is_urgent = output.dirty_since_ms == ObjectTable::kEraseNow;
+        objects().settle(id, is_urgent ? ObjectTable::kEraseNow : std::max(job_began_ms_, ObjectTable::kLongAgo), lsn);
+    }
+    for (const ObjectId id : job.objects) {
+        Object* const source = objects().find(id);
+        if (source != nullptr && source->dead_since == lsn) source->replaced_ms = std::max<std::int64_t>(now_ms(), 1);
+    }
+    ++jobs_;
+}
+
+Task<Result<void>> Compactor::remove_unfinished() {
+    MR_CO_TRY_VOID(co_await parts_.storage->remove(parts_.steps.name_of(*unfinished_)));
+    objects().find(*std::exchange(unfinished_, std::nullopt))->dirty_since_ms = 0;
+    co_return ok();
+}
+
+void Compactor::abandon_outputs() {
+    for (const ObjectId id : std::exchange(outputs_, {})) {
+        Object* const output = objects().find(id);
+        if (output == nullptr || output->written) continue;
+        if (parts_.steps.compacted.is_unused(id)) {
+            unfinished_ = id;  // the next job uses the name, so that an outage does not fill the log with plans
+        } else {
+            MR_PROBE("compaction.output_abandoned");
+            objects().abandon(id, parts_.table.begin_rearranging(now_ms()));
+        }
+    }
+}
+
+}  // namespace millrace::tiering

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Compacts a container's long-term storage, one job at a time, beside the mover
+// (docs/internals/decisions/compaction.md). A job has these steps:
+//   1. the log names each object that the job is about to write    (ObjectPlanned)
+//   2. the job writes the objects
+//   3. the job changes the state in memory, without a suspension
+// The mover's next snapshot makes the change durable, and proves the replaced objects dead. After a crash before that,
+// the old objects are in use and the new ones are abandoned plans.
+// Thread rule: the container's executor. Lifetime: run() has ended before destruction; the parts outlive it.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/runtime/signal.h"
+#include "segmentstore/log/durable_log.h"
+#include "segmentstore/state/container_metrics.h"
+#include "segmentstore/state/segment_table.h"
+#include "segmentstore/tiering/body_object.h"
+#include "segmentstore/tiering/compaction_policy.h"
+#include "segmentstore/tiering/steps.h"
+#include "segmentstore/tiering/turns.h"
+
+namespace millrace::tiering {
+
+class DataObjectWriter;
+
+class Compactor {
+public:
+    struct Parts {
+        Steps& steps;
+        Clock& clock;
+        log::DurableLog& log;
+        storage::ObjectStorage* storage;
+        Pace& pace;
+        container::SegmentTable& table;
+        container::ContainerMetrics& metrics;
+        std::function<bool()> is_allowed;
+        // Called after each job, and when no job is left.
+        std::function<void()> on_progress;
+    };
+    Compactor(Parts parts, const TieringOptions& options)
+        : parts_{std::move(parts)}, options_{options}, turns_{parts_.clock, parts_.pace, options.turn} {}
+
+    // Ends when the container stops and wake() is called.
+    Task<void> run();
+    // Makes the compactor look for work.
+    void wake();
+    // Makes each object that has dead bytes now, or may get a copy of them, due for removal without a grace.
+    void erase_now();
+
+    bool is_idle() const { return idle_; }
+    // Describes the last failure, or an object that cannot be read. Empty if there is neither.
+    std::string trouble() const;
+    std::uint64_t jobs() const { return jobs_; }
+
+private:
+    using ObjectId = container::ObjectId;
+    using Object = container::ObjectTable::Object;
+    // Extents of one segment, in order.
+    struct Share {
+        std::shared_ptr<container::Segment> segment;
+        std::vector<container::TieredExtent> extents;
+    };
+    struct SetAside {
+        MonotonicTime until;
+        std::string reason;  // empty unless the object is unreadable
+    };
+    struct PastShare;
+
+    // Defined in compactor.cc.
+    std::optional<CompactionJob> next_job();
+    Task<Result<void>> do_job(const CompactionJob& job);
+    Task<Result<void>> measure(const CompactionJob& job);
+    std::int64_t now_ms() const { return parts_.clock.wall_now().time_since_epoch().count(); }
+    container::ObjectTable& objects() { return parts_.table.objects(); }
+    bool is_in_use(ObjectId id) const;
+    bool is_set_aside(ObjectId id) const;
+    // kClosed: the container stopped.
+    Result<void> check_running() const;
+    // Visits the segments in the order of their keys, with rests. May miss a segment that changes meanwhile.
+    Task<Result<void>> visit_segments(std::function<void(const std::shared_ptr<container::Segment>&)> visit);
+    Task<Result<std::vector<Share>>> shares_of(const std::vector<ObjectId>& sources);
+    // Lets a job that writes this many bytes wait for the large jobs of other containers.
+    Task<Result<void>> queue_up(std::uint64_t bytes);
+    // Waits as long as this many bytes take at the allowed rate.
+    Task<Result<void>> pay(std::size_t bytes);
+    // Sets the object aside if the error concerns only that object. Returns any other error.
+    Task<Result<void>> skip_unreadable(ObjectId id, Error error);
+    Task<Result<ObjectId>> plan();
+    // Call this just before the planned object becomes visible.
+    Task<Result<void>> before_finish();
+    Task<Result<void>> after_finish();
+    Task<Result<std::unique_ptr<BodyWriter>>> create_body(ObjectKind kind, ObjectId id);
+    Task<Result<void>> finish_body(BodyWriter& writer);
+    // Enters a finished object into the table. The caller then adds the references, and calls settle_outputs().
+    void add_output(Object object);
+    void settle_outputs(const CompactionJob& job, container::Lsn lsn);
+    void abandon_outputs();
+    Task<Result<void>> remove_unfinished();
+
+    // Defined in compactor_copy.cc.
+    Task<Result<void>> copy(const CompactionJob& job);
+    // Writes one object, and replaces each share's extents with their copies. Returns the bytes that it holds.
+    Task<Result<std::uint64_t>> write_copies(ObjectId id, storage::Claim claim, std::vector<Share>& shares);
+
+    // Defined in compactor_index.cc.
+    Task<Result<void>> make_index(const CompactionJob& job);
+    Task<Result<void>> open_index(const CompactionJob& job);
+
+    // Defined in compactor_past.cc.
+    Task<Result<void>> store_past(const CompactionJob& job);
+    // Returns nothing if the segment needs no new run.
+    std::optional<PastShare> past_share(const std::shared_ptr<container::Segment>& segment, const CompactionJob& job);
+    Task<Result<void>> write_past_attributes(PastShare& share, BodyWriter& writer);
+    Task<Result<void>> write_past_times(PastShare& share, BodyWriter& writer);
+
+    const Parts parts_;
+    const TieringOptions& options_;
+    Turns turns_;
+    std::vector<ObjectId> outputs_;       // the objects that the running job has planned
+    std::optional<ObjectId> unfinished_;  // an unused plan, under whose name a failed job may have left a part
+    std::optional<Pace::CompactionPlace> place_;
+    std::int64_t job_began_ms_ = 0;
+    std::map<ObjectId, SetAside> set_aside_;
+    MonotonicTime past_due_;        // the time of the next look for past writers and old time marks
+    bool looked_for_past_ = false;  // the last job was such a look
+    bool has_more_past_ = false;    // that look left some work for the next
+    std::string failure_;
+    std::uint64_t jobs_ = 0;
+    bool idle_ = false;
+    Signal wake_;
+};
+
+}  // namespace millrace::tiering

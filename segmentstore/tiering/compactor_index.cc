@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The compactor's jobs that move lists of objects and extents between memory and index objects. An index takes only
+// objects without dead bytes, and takes all their extents. So it alone refers to them, and its own dead bytes are
+// theirs.
+#include <algorithm>
+#include <utility>
+
+#include "common/base/crc32c.h"
+#include "common/runtime/mutant.h"
+#include "common/runtime/rare.h"
+#include "segmentstore/state/index_page.h"
+#include "segmentstore/tiering/compactor.h"
+
+namespace millrace::tiering {
+
+using container::ObjectTable;
+using container::TieredExtent;
+
+namespace {
+
+// Writes a page for each stretch of consecutive extents, and returns the pages.
+std::vector<TieredExtent> write_pages(container::ObjectId index, const std::vector<TieredExtent>& extents,
+                                      BodyWriter& writer) {
+    std::vector<TieredExtent> pages;
+    for (const TieredExtent& extent : extents) {
+        if (pages.empty() || pages.back().end() != extent.offset ||
+            pages.back().length == container::kPageExtentsMax * container::kListedExtentBytes) {
+            pages.push_back({index, extent.offset, writer.position()});
+        }
+        TieredExtent& page = pages.back();
+        container::encode_listed_extent(extent, writer.buffer());
+        page.crc = crc32c(writer.buffer().view().last(container::kListedExtentBytes), page.crc);
+        page.length += container::kListedExtentBytes;
+        page.span = extent.end() - page.offset;
+    }
+    return pages;
+}
+
+}  // namespace
+
+Task<Result<void>> Compactor::make_index(const CompactionJob& job) {
+    std::vector<Object> members;
+    Object index;
+    index.role = ObjectTable::Role::kIndex;
+    for (const ObjectId id : job.objects) {
+        const Object& member = members.emplace_back(*objects().find(id));
+        index.bytes += member.bytes;
+        if (member.role == ObjectTable::Role::kIndex) index.level = static_cast<std::uint8_t>(member.level + 1);
+    }
+    MR_CO_TRY(index.id, co_await plan());
+    if (index.id < job.objects.back()) {  // an earlier job left this plan, but an index must be newer than its members
+        parts_.steps.compacted.use_up();
+        MR_CO_TRY(index.id, co_await plan());
+    }
+    MR_CO_TRY(std::vector<Share> shares, co_await shares_of(job.objects));
+    MR_CO_TRY(const auto writer, co_await create_body(ObjectKind::kIndex, index.id));
+    encode_index_members(members, writer->buffer());
+    std::uint64_t listed_bytes = 0;
+    for (Share& share : shares) {
+        for (const TieredExtent& extent : share.extents) listed_bytes += extent.bytes_from(0);
+        share.extents = write_pages(index.id, share.extents, *writer);
+        if (const std::size_t bytes = writer->buffer().size(); bytes >= Pace::kEvenWriteBytes) {
+            MR_CO_TRY_VOID(co_await writer->hand_over());
+            MR_CO_TRY_VOID(co_await pay(bytes));
+        }
+    }
+    MR_CO_TRY_VOID(co_await finish_body(*writer));
+
+    // A truncation, a deletion or a merge may have changed the references meanwhile.
+    const auto is_clean = [this](ObjectId id) { return is_in_use(id) && objects().find(id)->dead_bytes() == 0; };
+    const auto has_ended = [](const Share& share) { return share.segment->committed.deleted; };
+    const bool is_current = listed_bytes == index.bytes && std::ranges::all_of(job.objects, is_clean) &&
+                            std::ranges::none_of(shares, has_ended);
+    if (!is_current && !MR_MUTANT("compaction.index_without_looking_again")) {
+        MR_PROBE("compaction.index_overtaken");
+        for (const ObjectId id : job.objects) set_aside_[id].until = parts_.clock.now() + options_.max_age / 8;
+        co_return ok();
+    }
+    const container::Lsn lsn = parts_.table.begin_rearranging(now_ms());
+    add_output(index);
+    for (const Share& share : shares) parts_.table.relocate(*share.segment, share.extents);
+    for (const ObjectId id : job.objects) objects().forget(id);
+    settle_outputs(job, lsn);
+    MR_PROBE("compaction.indexed");
+    if (index.level > 0) MR_PROBE("compaction.indexed_indexes");
+    co_return ok();
+}
+
+Task<Result<void>> Compactor::open_index(const CompactionJob& job) {
+    const ObjectId id = job.objects.front();
+    const Result<IndexObject> index = co_await read_index(*parts_.storage, parts_.steps.name_of(id));
+    if (!index) co_return co_await skip_unreadable(id, index.error());
+    MR_CO_TRY_VOID(co_await pay(index->body.size()));
+
+    // This pass has no rests, because it must not miss a page that a merge moves.
+    parts_.table.finish_window();
+    std::vector<Share> shares;
+    std::optional<Error> damage;
+    parts_.table.for_each([&](const std::shared_ptr<container::Segment>& segment) {
+        for (const TieredExtent& page : segment->tiered.extents()) {
+            if (page.object != id) continue;
+            const Result<std::vector<TieredExtent>> listed = index->extents_of(page);
+            if (!listed) {
+                damage = listed.error();
+                return;
+            }
+            if (shares.empty() || shares.back().segment != segment) shares.push_back({segment, {}});
+            shares.back().extents.insert(shares.back().extents.end(), listed->begin(), listed->end());
+        }
+    });
+    if (damage) co_return co_await skip_unreadable(id, *damage);
+    if (!is_in_use(id)) co_return ok();
+
+    const container::Lsn lsn = parts_.table.begin_rearranging(now_ms());
+    const std::int64_t dirty_ms = objects().find(id)->dirty_since_ms;
+    for (const Object& member : index->members) objects().put(member);
+    for (const Share& share : shares) parts_.table.relocate(*share.segment, share.extents);
+    for (const Object& member : index->members) {
+        objects().settle(member.id, dirty_ms, lsn);
+        objects().find(member.id)->shrunk_ms = job_began_ms_;
+    }
+    Object& opened = *objects().find(id);
+    opened.bytes = 0;  // the members count for themselves again
+    opened.dead_since = lsn;
+    settle_outputs(job, lsn);
+    MR_PROBE("compaction.index_opened");
+    co_return ok();
+}
+
+}  // namespace millrace::tiering

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/tiering/history.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "segmentstore/state/index_page.h"
+#include "segmentstore/state/time_marks.h"
+#include "segmentstore/tiering/body_object.h"
+#include "segmentstore/tiering/object_writer.h"
+#include "segmentstore/tiering/past_reader.h"
+
+namespace millrace::tiering {
+
+using container::ObjectId;
+using container::ObjectTable;
+using container::TieredExtent;
+
+Result<void> History::check_whole() const {
+    if (lost_.empty()) return ok();
+    return lost_.begin()->second;
+}
+
+Result<void> History::note_lost(ObjectId id, const Error& error) {
+    if (error.is(ErrorCode::kNotFound)) {
+        lost_.emplace(id,
+                      Error{ErrorCode::kNotFound, "object " + object_name(container_, id).to_string() + " is missing"});
+    } else if (error.is(ErrorCode::kCorrupt)) {
+        lost_.emplace(id, error);
+    } else {
+        return error;
+    }
+    return ok();
+}
+
+Task<Result<std::vector<TieredExtent>>> History::extents(std::vector<TieredExtent> listed, std::int64_t start) {
+    std::vector<TieredExtent> found;
+    std::ranges::reverse(listed);
+    while (!listed.empty()) {
+        const TieredExtent next = listed.back();
+        listed.pop_back();
+        if (next.end() <= start) continue;
+        if (next.is_page()) {
+            const StoredExtent place{0, 0, next.position, next.length, next.crc};
+            const Result<Bytes> bytes = co_await read_extent(storage_, object_name(container_, next.object), place);
+            const Result<std::vector<TieredExtent>> page =
+                bytes ? container::decode_page(next, bytes->view()) : Result<std::vector<TieredExtent>>{bytes.error()};
+            if (page) {
+                listed.insert(listed.end(), page->rbegin(), page->rend());
+                continue;
+            }
+            MR_CO_TRY_VOID(note_lost(next.object, page.error()));
+        }
+        found.push_back(next);
+    }
+    co_return found;
+}
+
+Task<Result<std::map<ObjectId, ObjectTable::Object>>> History::objects(std::map<ObjectId, ObjectTable::Object> listed) {
+    // Members are older than their index, so this order visits those that it adds.
+    for (auto at = listed.end(); at != listed.begin();) {
+        const ObjectTable::Object& object = (--at)->second;
+        if (object.role != ObjectTable::Role::kIndex || !object.in_use()) continue;
+        const Result<IndexObject> index = co_await read_index(storage_, object_name(container_, object.id));
+        if (!index) {
+            MR_CO_TRY_VOID(note_lost(object.id, index.error()));
+            continue;
+        }
+        for (const ObjectTable::Object& member : index->members) listed.emplace(member.id, member);
+    }
+    co_return listed;
+}
+
+Task<Result<void>> History::add_run(const container::PastRun& run,
+                                    std::map<container::AttributeId, std::int64_t>& attributes,
+                                    container::TimeIndex& times) {
+    PastReader reader{storage_, container_, run};
+    for (bool more = true; more;) {
+        MR_CO_TRY(const std::vector<container::PastAttribute> next, co_await reader.next());
+        for (const auto& [id, value] : next) attributes[id] = value;
+        more = !next.empty();
+    }
+    MR_CO_TRY(const container::TimeIndex older, co_await reader.times());
+    append_marks(marks_of(older), times);
+    co_return ok();
+}
+
+Task<Result<void>> History::expand(container::SnapshotSegment& row) {
+    MR_CO_TRY(row.extents, co_await extents(std::move(row.extents), row.start_offset));
+    if (row.past.empty()) co_return ok();
+    std::map<container::AttributeId, std::int64_t> attributes;
+    container::TimeIndex times;
+    for (const container::PastRun& run : row.past) {
+        const Result<void> added = co_await add_run(run, attributes, times);
+        if (!added) MR_CO_TRY_VOID(note_lost(run.object, added.error()));
+    }
+    for (const auto& [id, value] : row.attributes) attributes[id] = value;
+    std::erase_if(attributes, [](const auto& one) { return one.second == container::kNoAttributeValue; });
+    append_marks(marks_of(row.times), times);
+    row.attributes.assign(attributes.begin(), attributes.end());
+    row.times = std::move(times);
+    row.past.clear();
+    co_return ok();
+}
+
+}  // namespace millrace::tiering

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Loads the lists that a snapshot only names, for tools that need all of them. The results grow with the history, so a
+// server that serves clients does not keep them. Thread rule: one executor. Lifetime: references outlive the call.
+#pragma once
+
+#include <map>
+#include <vector>
+
+#include "segmentstore/state/snapshot.h"
+#include "segmentstore/storage/object_storage.h"
+
+namespace millrace::tiering {
+
+class History {
+public:
+    History(storage::ObjectStorage& storage, ContainerId container) : storage_{storage}, container_{container} {}
+
+    // The calls go on past an object that is missing or damaged, and note it here. They return all other errors.
+    const std::map<container::ObjectId, Error>& lost() const { return lost_; }
+    // Returns the error of one lost object, if there is any.
+    Result<void> check_whole() const;
+
+    // Replaces the pages with the extents of data that they stand for, and drops those that end at or before `start`.
+    // A page of a lost index stays.
+    Task<Result<std::vector<container::TieredExtent>>> extents(std::vector<container::TieredExtent> listed,
+                                                               std::int64_t start);
+    // Adds the members of all indexes, and their members.
+    Task<Result<std::map<container::ObjectId, container::ObjectTable::Object>>> objects(
+        std::map<container::ObjectId, container::ObjectTable::Object> listed);
+    // Makes the row hold its extents, attributes and time marks itself.
+    Task<Result<void>> expand(container::SnapshotSegment& row);
+
+private:
+    Result<void> note_lost(container::ObjectId id, const Error& error);
+    Task<Result<void>> add_run(const container::PastRun& run,
+                               std::map<container::AttributeId, std::int64_t>& attributes, container::TimeIndex& times);
+
+    storage::ObjectStorage& storage_;
+    const ContainerId container_;
+    std::map<container::ObjectId, Error> lost_;
+};
+
+}  // namespace millrace::tiering
