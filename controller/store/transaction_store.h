@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Reads and writes the record of a stream's transactions (docs/formats/transactions.md). Every write checks that both
-// this record and the stream's record are as they were read.
-// Thread rule: one executor. Lifetime: the stream store outlives it.
+// Reads and writes the record of a stream's transactions (docs/formats/transactions.md). ZooKeeper logs every value
+// that it stores. So at feature level 3 the record is split: each step writes a small active node, and only some steps
+// write the main node with the outcomes. Callers always see the whole record. Thread rule: one executor. Lifetime: the
+// stream store outlives it.
 #pragma once
 
 #include "controller/store/cuts.h"
@@ -11,15 +12,28 @@
 
 namespace millrace::controller::store {
 
+// The parent of the active nodes. Every write repeats this path, so it is short.
+inline constexpr std::string_view kActiveTransactions = "/controller/tx";
+// A record lists this many of the latest outcomes.
+inline constexpr int kRecentMax = 500;
+
+// In hex digits, this number names the stream's active node. It differs for each stream of a name.
+std::uint64_t active_node_of(const StreamName& name, std::uint64_t nonce);
+
 // A consistent copy of the stream's record and its transactions record, plus the changes not yet saved.
 struct StoredTransactions {
     SharedStream stream;
     records::TransactionsRecord record;
     std::optional<metadata::Version> version;  // empty if the stream has never had a transaction
     metadata::Check same_stream;
-    bool listed = false;  // whether the stream is in the list of streams with unfinished transactions
+    // Whether the stream is in the list of streams with unfinished transactions. With a split record it stays there
+    // until a caller sets `unlist`, because each change of the list would add to every transaction's cost.
+    bool listed = false;
+    bool split = false;      // `version` is that of the active node
+    int newer_outcomes = 0;  // the number of outcomes that the main node lacks
 
     bool changed = false;
+    bool unlist = false;
     std::map<std::uint64_t, records::AbortedPageRecord> new_pages;
     std::vector<std::uint64_t> dropped_pages;
 };
@@ -27,6 +41,9 @@ struct StoredTransactions {
 inline int unfinished_count(const records::TransactionsRecord& record) {
     return record.open_size() + record.committing_size() + record.aborting_size();
 }
+
+// Adds to the record's recent outcomes, and to its aborts. `outcome` is twice the number, plus 1 for an abort.
+void add_outcome(StoredTransactions& state, std::uint64_t outcome, std::uint32_t epoch);
 
 // Errors: kCorrupt, kUnsupported.
 Result<records::TransactionsRecord> parse_transactions(const std::string& path, const std::string& value);
@@ -39,9 +56,16 @@ public:
     Task<Result<std::optional<records::TransactionsRecord>>> peek(StreamName name);
     // Errors: kNotFound (no such stream), kVersionMismatch (the stream changed during the call).
     Task<Result<StoredTransactions>> load(StreamName name);
+    // The records on which a decision depends.
+    enum class Basis : std::uint8_t {
+        kRecentRecord,  // an answer that may lag for a moment after ZooKeeper has changed its leader
+        kRecord,
+        kRecordAndStream,
+    };
     // Saves the changes in `state`; if there are none, only confirms that `state` is current. Fails with
     // kVersionMismatch if it is stale. Load again after any error.
-    Task<Result<void>> save(StreamName name, StoredTransactions& state, Purpose purpose);
+    Task<Result<void>> save(StreamName name, StoredTransactions& state, Purpose purpose,
+                            Basis basis = Basis::kRecordAndStream);
     // Like save(), but also replaces the stream's record by one with an intent. Load again afterwards.
     Task<Result<void>> save_with_intent(StreamName name, StoredTransactions state, records::StreamRecord stream);
     Task<Result<void>> remove(StreamName name, StoredTransactions state);
@@ -51,6 +75,9 @@ public:
     Task<Result<std::vector<StreamName>>> streams_with_unfinished();
 
 private:
+    // Fills in the members that the transactions record determines.
+    Task<Result<void>> read(StreamName name, StoredTransactions& into);
+
     StreamStore& streams_;
 };
 

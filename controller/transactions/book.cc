@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "common/runtime/mutant.h"
+
 namespace millrace::controller::transactions {
 
 using records::StreamRecord;
@@ -17,23 +19,25 @@ constexpr int kParentsMax = 4096;
 
 std::optional<int> Book::open_index(Id id) const {
     const List& open = record_.open();
+    const std::uint64_t number = id.number(record_.stream());
     const auto found =
-        std::partition_point(open.begin(), open.end(), [id](const auto& one) { return one.number() < id.number(); });
+        std::partition_point(open.begin(), open.end(), [number](const auto& one) { return one.number() < number; });
     if (found == open.end() || id_of(*found) != id) return std::nullopt;
     return static_cast<int>(found - open.begin());
 }
 
 Lookup Book::find(Id id) const {
-    if (id != Id::of(record_.stream(), id.epoch(), id.number()) || id.number() >= record_.next_number()) return {};
+    const std::uint64_t number = id.number(record_.stream());
+    if (id != Id::of(record_.stream(), id.epoch(), number) || number >= record_.next_number()) return {};
     if (open_index(id)) return {State::kOpen};
     for (const auto& [list, state] :
          {std::pair{&record_.committing(), State::kCommitting}, std::pair{&record_.aborting(), State::kAborting},
           std::pair{&record_.open(), State::kOpen}}) {
         for (const TransactionRecord& one : *list) {
-            if (one.number() == id.number()) return {one.epoch() == id.epoch() ? state : State::kUnknown};
+            if (one.number() == number) return {one.epoch() == id.epoch() ? state : State::kUnknown};
         }
     }
-    return outcome_of(record_, id.number());
+    return outcome_of(record_, number);
 }
 
 Result<Id> Book::create(std::chrono::milliseconds lease) {
@@ -50,7 +54,7 @@ Result<Id> Book::create(std::chrono::milliseconds lease) {
                                                          " unfinished transactions, which is the limit. Commit or "
                                                          "abort some, or wait until their leases expire"};
     }
-    if (record_.next_number() >> Id::kNumberBits != 0)
+    if (record_.next_number() >> (state_.split ? Id::kNumberBits : Id::kPlainNumberBits) != 0)
         return Error{ErrorCode::kFailedPrecondition, "the stream has used up its transaction ids"};
     TransactionRecord& one = *record_.add_open();
     one.set_number(record_.next_number());
@@ -79,7 +83,7 @@ void Book::commit(Id id, const std::string& writer, std::int64_t time) {
     const bool may_roll = id.epoch() != stream_.current().reference_epoch() || stream_.has_scale();
     if (is_closing() || (may_roll && !has_epochs_for(record_.committing_size() + 2))) return abort(id);
     TransactionRecord one;
-    one.set_number(id.number());
+    one.set_number(id.number(record_.stream()));
     one.set_epoch(id.epoch());
     if (!writer.empty()) {
         std::size_t bytes = writer.size();
@@ -172,6 +176,15 @@ bool Book::allows_step() const {
     if (stream_.scale().published()) return record_.admitted() == 0;
     // A roll must not scale back until the commits that it serves are admitted.
     return !next_commit_fits();
+}
+
+int Book::awaited_by_roll() const {
+    const bool is_away = is_rolling() && stream_.current().epoch() == record_.roll().from_epoch() + 1;
+    if (!is_away || !stream_.has_scale() || stream_.scale().published() || is_closing()) return 0;
+    const auto is_served = [this](const TransactionRecord& one) { return one.epoch() == record_.roll().away(); };
+    if (!std::ranges::all_of(record_.committing(), is_served) && !MR_MUTANT("transactions.roll_holds_commits"))
+        return 0;
+    return static_cast<int>(std::ranges::count_if(record_.open(), is_served));
 }
 
 bool Book::is_rolling() const {

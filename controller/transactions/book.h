@@ -58,6 +58,9 @@ public:
     bool needs_roll() const;
     // Whether the stream's scale, seal or deletion may take its next step.
     bool allows_step() const;
+    // The number of open transactions that could share the present roll if it did not scale back yet. It is 0 as soon
+    // as a commit waits for other key ranges.
+    int awaited_by_roll() const;
 
 private:
     using List = google::protobuf::RepeatedPtrField<records::TransactionRecord>;

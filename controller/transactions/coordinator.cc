@@ -14,6 +14,8 @@ constexpr int kBatchTransactionsMax = 512;
 // Other requests to the stores wait behind a batch.
 constexpr int kBatchSegmentsMax = 4096;
 constexpr std::chrono::seconds kRetireAfter{5};
+// A stream leaves the list of those with unfinished transactions after it has had none for this long.
+constexpr std::chrono::minutes kUnlistAfter{1};
 constexpr std::chrono::seconds kSlowCreation{1};
 // Long enough for a container to move to another node.
 constexpr std::chrono::seconds kRemoveWithin{20};
@@ -25,11 +27,12 @@ Error shutting_down() { return {ErrorCode::kUnavailable, "the controller is shut
 
 // ---- Requests ----
 
-Task<Result<void>> Coordinator::apply(Change change, Purpose purpose) {
+Task<Result<void>> Coordinator::apply(Change change, Purpose purpose, Basis basis) {
     if (is_stopped()) co_return shutting_down();
     const auto request = std::make_shared<Request>();
     request->change = std::move(change);
     request->purpose = purpose;
+    request->basis = basis;
     waiting_.push_back(request);
     wake();
     co_return co_await request->done.wait();
@@ -38,17 +41,22 @@ Task<Result<void>> Coordinator::apply(Change change, Purpose purpose) {
 Task<Result<State>> Coordinator::state_after(Id id, Change change) {
     last_request_ = clock_.now();
     Lookup found;
-    const Result<void> applied = co_await apply([&](Book& book) {
+    const Change look = [&](Book& book) {
         if (change) change(book);
         found = book.find(id);
-    });
+    };
+    Result<void> applied =
+        co_await apply(look, Purpose::kMakesRoom, change ? Basis::kRecordAndStream : Basis::kRecentRecord);
+    // A decision holds for good, so only these two answers could be wrong if the record lags.
+    if (applied && !change && (found.state == State::kOpen || found.state == State::kUnknown))
+        applied = co_await apply(look);
     if (!applied && applied.error().is(ErrorCode::kNotFound)) co_return State::kUnknown;
     MR_CO_TRY_VOID(applied);
     for (const std::uint64_t number : found.unless_in_pages) {
         const Result<records::AbortedPageRecord> page = co_await context_.store.page(name_, number);
         if (!page && !page.error().is(ErrorCode::kNotFound)) co_return page.error();
-        if (!page || id != Id::of(page->stream(), id.epoch(), id.number())) co_return State::kUnknown;
-        if (lists(page->steps(), id.number())) co_return State::kAborted;
+        if (!page || id != Id::of(page->stream(), id.epoch(), id.number(page->stream()))) co_return State::kUnknown;
+        if (lists(page->steps(), id.number(page->stream()))) co_return State::kAborted;
     }
     co_return found.state;
 }
@@ -84,7 +92,7 @@ Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease) {
 Task<void> Coordinator::remove_segments(store::SharedStream stream, Id id) {
     Batch batch{name_, std::move(stream), {}};
     records::TransactionRecord& one = batch.transactions.emplace_back();
-    one.set_number(id.number());
+    one.set_number(id.number(batch.stream->record.nonce()));
     one.set_epoch(id.epoch());
     const MonotonicTime latest = clock_.now() + kRemoveWithin;
     for (Backoff backoff{kFirstPause, kLongestPause};;) {
@@ -143,13 +151,22 @@ Task<Result<void>> Coordinator::try_round(const Requests& requests) {
     }
     Book book{*state_};
     Purpose purpose = Purpose::kMakesRoom;
+    Basis basis = Basis::kRecentRecord;
     for (const auto& request : requests) {
         request->change(book);
+        basis = std::max(basis, request->basis);
         if (request->purpose == Purpose::kOrdinary) purpose = Purpose::kOrdinary;
     }
     leases_.tick(book, creating_, clock_.now());
+    if (store::unfinished_count(state_->record) > 0) last_unfinished_ = clock_.now();
+    if (state_->listed && clock_.now() - last_unfinished_ >= kUnlistAfter) state_->changed = state_->unlist = true;
+    const bool changed = std::exchange(state_->changed, false);
     book.follow_stream();
-    if (state_->changed || !requests.empty()) MR_CO_TRY_VOID(co_await context_.store.save(name_, *state_, purpose));
+    if (state_->changed) basis = Basis::kRecordAndStream;
+    state_->changed = state_->changed || changed;
+    if (state_->changed || !requests.empty())
+        MR_CO_TRY_VOID(co_await context_.store.save(name_, *state_, purpose, basis));
+    listed_ = state_->listed;
 
     const Book::Tally& tally = book.tally();
     context_.metrics.created.add(tally.created);
@@ -176,7 +193,7 @@ Task<void> Coordinator::wait_for_work() {
 
 bool Coordinator::may_retire() const {
     if (clock_.now() - last_request_ < kRetireAfter) return false;
-    return !context_.holds(name_) || (state_ && store::unfinished_count(state_->record) == 0);
+    return !context_.holds(name_) || (state_ && !state_->listed);
 }
 
 // ---- Merges and deletions ----
@@ -208,7 +225,7 @@ Task<void> Coordinator::finish(Worker& worker, Batch batch) {
         const bool is_sealing = batch.stream->record.has_seal();
         done = co_await context_.work.merge(std::move(batch));
         if (done) {
-            done = co_await apply([&](Book& book) { book.finish_commits(ids); });
+            done = co_await apply([&](Book& book) { book.finish_commits(ids); }, Purpose::kMakesRoom, Basis::kRecord);
         } else if (is_sealing && done.error().is(ErrorCode::kSealed)) {
             MR_LOG_WARN("commits are aborted, because a client has sealed their segment", {"stream", name_.to_string()},
                         {"count", ids.size()});
@@ -216,7 +233,8 @@ Task<void> Coordinator::finish(Worker& worker, Batch batch) {
         }
     } else {
         done = co_await context_.work.remove(std::move(batch));
-        if (done) done = co_await apply([&](Book& book) { book.finish_aborts(ids, now_ms()); });
+        const Change note = [&](Book& book) { book.finish_aborts(ids, now_ms()); };
+        if (done) done = co_await apply(note, Purpose::kMakesRoom, Basis::kRecord);
     }
     worker.failures = done ? 0 : worker.failures + 1;
     if (done) worker.backoff.reset();

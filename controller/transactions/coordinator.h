@@ -37,6 +37,7 @@ class Coordinator {
 public:
     // A change runs again if the save loses a race. Only its last run takes effect.
     using Change = std::function<void(Book&)>;
+    using Basis = store::TransactionStore::Basis;
 
     Coordinator(Context& context, StreamName name)
         : context_{context}, clock_{context.runtime.clock}, name_{std::move(name)} {}
@@ -47,9 +48,11 @@ public:
     bool is_stopped() const { return workers_.closed(); }
     // Reads the records again, because another controller may have changed them.
     void refresh();
+    bool is_listed() const { return listed_; }
 
     // Completes when the change is durable. kNotFound: no such stream.
-    Task<Result<void>> apply(Change change, Purpose purpose = Purpose::kMakesRoom);
+    Task<Result<void>> apply(Change change, Purpose purpose = Purpose::kMakesRoom,
+                             Basis basis = Basis::kRecordAndStream);
     // Applies the change, and returns the transaction's state after it.
     Task<Result<State>> state_after(Id id, Change change);
     Task<Result<Created>> create(std::chrono::milliseconds lease);
@@ -58,6 +61,7 @@ private:
     struct Request {
         Change change;
         Purpose purpose = Purpose::kMakesRoom;
+        Basis basis = Basis::kRecordAndStream;
         OneShot<Result<void>> done;
     };
     using Requests = std::vector<std::shared_ptr<Request>>;
@@ -87,6 +91,8 @@ private:
     const StreamName name_;
     std::optional<store::StoredTransactions> state_;  // between rounds, this equals the saved state
     bool stale_ = false;
+    bool listed_ = false;  // as in the last state that was read or saved
+    MonotonicTime last_unfinished_ = clock_.now();
     Requests waiting_;
     MonotonicTime last_request_ = clock_.now();
     std::set<Id> creating_;  // their segments are being created; a deletion now could overtake the creation

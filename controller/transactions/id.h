@@ -13,16 +13,20 @@
 namespace millrace::controller::transactions {
 
 struct Id {
-    static constexpr int kNumberBits = 40;
+    // Higher bits of the number flip bits of the nonce. Below feature level 3, numbers end here.
+    static constexpr int kPlainNumberBits = 40;
+    // At a million transactions a second, these last 36,000 years.
+    static constexpr int kNumberBits = 60;
 
     std::uint64_t high = 0;
     std::uint64_t low = 0;  // the top bit stays 0, as the Rust client sign-extends it into the high half
 
     static Id of(std::uint64_t nonce, std::uint32_t epoch, std::uint64_t number) {
-        return {std::uint64_t{epoch} << 32 | (nonce & 0xffff'ffff), nonce >> (kNumberBits + 1) << kNumberBits | number};
+        return {std::uint64_t{epoch} << 32 | (nonce & 0xffff'ffff),
+                (nonce >> (kPlainNumberBits + 1) << kPlainNumberBits) ^ number};
     }
     std::uint32_t epoch() const { return static_cast<std::uint32_t>(high >> 32); }
-    std::uint64_t number() const { return low & ((std::uint64_t{1} << kNumberBits) - 1); }
+    std::uint64_t number(std::uint64_t nonce) const { return low ^ of(nonce, 0, 0).low; }
     auto operator<=>(const Id&) const = default;
 };
 

@@ -8,15 +8,6 @@ namespace millrace::controller::transactions {
 
 namespace {
 
-void add_recent(records::TransactionsRecord& record, const records::TransactionRecord& transaction, bool aborted) {
-    if (record.recent_size() >= kRecentMax) {
-        record.mutable_recent()->erase(record.recent().begin());
-        record.mutable_recent_epochs()->erase(record.recent_epochs().begin());
-    }
-    record.add_recent(2 * transaction.number() + (aborted ? 1 : 0));
-    record.add_recent_epochs(transaction.epoch());
-}
-
 void close_page(store::StoredTransactions& state, std::int64_t now_ms) {
     records::TransactionsRecord& record = state.record;
     auto& page = state.new_pages[record.first_page() + static_cast<std::uint64_t>(record.pages_size())];
@@ -49,15 +40,12 @@ void drop_old_pages(store::StoredTransactions& state, std::int64_t now_ms) {
 }  // namespace
 
 void remember_commit(store::StoredTransactions& state, const records::TransactionRecord& transaction) {
-    add_recent(state.record, transaction, false);
+    store::add_outcome(state, 2 * transaction.number(), transaction.epoch());
 }
 
 void remember_abort(store::StoredTransactions& state, const records::TransactionRecord& transaction,
                     std::int64_t now_ms) {
-    add_recent(state.record, transaction, true);
-    std::uint64_t last = 0;
-    for (const std::int64_t step : state.record.aborted_steps()) last += static_cast<std::uint64_t>(step);
-    state.record.add_aborted_steps(static_cast<std::int64_t>(transaction.number() - last));
+    store::add_outcome(state, 2 * transaction.number() + 1, transaction.epoch());
     if (state.record.aborted_steps_size() < kAbortsPerPage) return;
     close_page(state, now_ms);
     drop_old_pages(state, now_ms);

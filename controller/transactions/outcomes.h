@@ -9,7 +9,6 @@
 
 namespace millrace::controller::transactions {
 
-inline constexpr int kRecentMax = 500;
 inline constexpr int kAbortsPerPage = 2048;
 // A stream always keeps at least this many pages, regardless of their age. It keeps further pages for kKeepPagesFor.
 inline constexpr int kPagesMin = 16;

@@ -602,7 +602,8 @@ std::string StreamWorkload::clean_up() {
     std::string names;
     for (const std::string& path : cluster_->metadata_paths()) {
         const bool is_work = path.starts_with("/controller/intents/") || path.starts_with("/controller/transacti");
-        if (!is_work || path.find('+') == std::string::npos) continue;
+        const bool is_active_node = path.starts_with("/controller/tx/") && std::ranges::count(path, '/') == 4;
+        if (!is_active_node && (!is_work || path.find('+') == std::string::npos)) continue;
         ++unfinished;
         names += path + " ";
     }
