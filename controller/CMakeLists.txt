@@ -4,8 +4,10 @@
 add_subdirectory(stream)
 add_subdirectory(store)
 millrace_library(controller
-  SOURCES cluster/changes.cc cluster/cluster_topology.cc cluster/leader.cc cluster/node_timers.cc cluster/placement.cc
-    cluster/store_links.cc retention/age_clock.cc retention/keeper.cc retention/retention.cc retention/tail.cc
+  SOURCES cluster/changes.cc cluster/cluster_changes.cc
+    cluster/cluster_topology.cc cluster/leader.cc cluster/node_timers.cc cluster/placement.cc
+    cluster/store_links.cc retention/age_clock.cc retention/choice.cc retention/cut_finder.cc retention/keeper.cc
+    retention/retention.cc retention/tail.cc
     scaling/border_grid.cc scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc scaling/planner.cc
     scaling/rate_record.cc scaling/scaler.cc scaling/scaling_metrics.cc scaling/stream_load.cc scopes/scope_deletion.cc
     segments/requests.cc segments/wire_segments.cc server/cluster_share.cc server/controller.cc server/overview.cc
@@ -24,8 +26,8 @@ millrace_test(controller_store SOURCES store/stream_store_test.cc USES controlle
 millrace_test(controller_workflow SOURCES testing/audit.cc workflow/crash_walk_test.cc workflow/history_test.cc
     workflow/leftovers_test.cc workflow/slow_controller_test.cc workflow/workflow_test.cc
   USES controller metadata_testing sim LABELS sim)
-millrace_test(controller_retention SOURCES testing/audit.cc retention/age_clock_test.cc retention/retention_test.cc
-    retention/subscribers_test.cc
+millrace_test(controller_retention SOURCES testing/audit.cc retention/age_clock_test.cc retention/bounds_test.cc
+    retention/idle_test.cc retention/retention_test.cc retention/subscribers_test.cc
   USES controller metadata_testing sim LABELS sim)
 millrace_test(controller_service SOURCES service/config_test.cc service/conversations_test.cc service/cuts_test.cc service/hostile_metadata_test.cc
     service/marks_test.cc service/reader_groups_test.cc service/service_test.cc service/writers_test.cc

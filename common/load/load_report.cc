@@ -33,7 +33,7 @@ Endpoint controller_inside(const Member& member) {
 std::map<NodeId, LoadReport> divide(LoadReport report, const ClusterState& state) {
     std::map<NodeId, LoadReport> parts;
     std::array<LoadReport*, kNameGroups> by_group{};
-    const LoadReport empty{report.interval, 0, report.containers, {}};
+    const LoadReport empty{report.interval, 0, report.containers, {}, report.sequence};
     for (std::uint32_t group = 0; group < kNameGroups; ++group) {
         const Member* const holder = holder_of(state, group);
         if (holder == nullptr) return {};
@@ -49,6 +49,7 @@ std::string encode(const LoadReport& report) {
     record.set_version(kRecordVersion);
     record.set_interval_ms(static_cast<std::uint32_t>(report.interval.count()));
     record.set_groups(report.groups);
+    record.set_sequence(report.sequence);
     for (const ContainerId container : report.containers) record.add_containers(container.number());
     for (const auto& [name, stream] : report.streams) {
         records::LoadReport::Stream& row = *record.add_streams();
@@ -68,7 +69,7 @@ Result<LoadReport> decode_load_report(const std::string& bytes) {
     if (record.containers_size() > static_cast<int>(kHashSlots)) {
         return Error{ErrorCode::kCorrupt, "the load report names more containers than a cluster can have"};
     }
-    LoadReport report{std::chrono::milliseconds{record.interval_ms()}, record.groups(), {}, {}};
+    LoadReport report{std::chrono::milliseconds{record.interval_ms()}, record.groups(), {}, {}, record.sequence()};
     for (const std::uint32_t container : record.containers()) report.containers.emplace_back(container);
     for (const records::LoadReport::Stream& row : record.streams()) {
         MR_TRY(const StreamName name, StreamName::parse(row.name()));

@@ -47,6 +47,8 @@ struct LoadReport {
     std::uint64_t groups = ~std::uint64_t{0};
     std::vector<ContainerId> containers;
     std::map<StreamName, Stream> streams;
+    // Rises by 1 with each report of a store, so a gap reveals a lost report. 0: the store does not count.
+    std::uint64_t sequence = 0;
     bool operator==(const LoadReport&) const = default;
 };
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/metadata/tree_rules.h"
+#include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "controller/retention/tail.h"
 #include "controller/store/records.h"
@@ -21,6 +22,9 @@ using stream::RetentionPolicy;
 
 // Each segment of a cut takes two varints: at most 9 bytes for the id, and 8 for an offset below 64 PiB.
 static_assert(kCutSegmentsMax * (9 + 8) + kCutsMax * 64 <= metadata::kMaxValueBytes);
+
+// An idle stream whose old events could not be read is visited again after this time.
+constexpr std::int64_t kRetryObstacleMs = 10 * 60 * 1000;
 
 CutMark mark_of(const AgeClock& clock, const RetentionCutRecord& cut) {
     return {.time_ms = clock.time_ms(cut), .bytes = cut.bytes()};
@@ -61,6 +65,16 @@ bool bring_back_from_future(const AgeClock& clock, std::vector<RetentionCutRecor
     return any;
 }
 
+std::vector<Choice::Release> releases_of(const std::vector<store::Subscription>& subscriptions,
+                                         const std::vector<records::SubscriberCutRecord>& readers) {
+    std::vector<Choice::Release> releases;
+    for (const store::Subscription& one : subscriptions) {
+        const auto told = std::ranges::find_if(readers, [&](const auto& reader) { return one.by->said(reader); });
+        releases.push_back({one.by->name, told == readers.end() ? one.from : told->cut()});
+    }
+    return releases;
+}
+
 // Whether the error means that the stream was changed or deleted meanwhile.
 bool meant_another(const Error& error) {
     return error.is(ErrorCode::kVersionMismatch) || error.is(ErrorCode::kNotFound);
@@ -68,50 +82,54 @@ bool meant_another(const Error& error) {
 
 }  // namespace
 
-Task<Result<Keeper::KeptFor>> Keeper::keep(StreamName name) {
+Task<Result<Keeper::Visit>> Keeper::keep(StreamName name) {
     Result<store::StoredRetention> set = co_await store_.retention(name);
     if (!set) {
-        if (set.error().is(ErrorCode::kNotFound)) co_return KeptFor{};
+        if (set.error().is(ErrorCode::kNotFound)) co_return Visit{.has_policy = false};
         co_return std::move(set).error();
     }
     Result<store::StoredStream> stream = co_await store_.load(name);
     if (!stream) {
-        if (stream.error().is(ErrorCode::kNotFound)) co_return KeptFor{};
+        if (stream.error().is(ErrorCode::kNotFound)) co_return Visit{.has_policy = false};
         co_return std::move(stream).error();
     }
-    if (!store::has_retention(stream->record) || stream->record.state() == StreamRecord::CREATING) co_return KeptFor{};
+    if (!store::has_retention(stream->record)) co_return Visit{.has_policy = false};
+    if (stream->record.state() == StreamRecord::CREATING) co_return Visit{};
     MR_CO_TRY(const SharedSubscribers subscribers, co_await store_.subscribers());
     const metadata::Version version = stream->version;
     const auto shared = std::make_shared<const store::StoredStream>(std::move(*stream));
-    Result<KeptFor> kept = co_await keep_listed(name, std::move(*set), shared, subscribers);
+    Result<Visit> kept = co_await keep_listed(name, std::move(*set), shared, subscribers);
     if (kept || !kept.error().is(ErrorCode::kNotFound)) co_return kept;
     // Missing segments are not an error if the stream has changed or was deleted meanwhile.
     const Result<store::StoredStream> now = co_await store_.load(name);
-    if (now ? now->version != version : now.error().is(ErrorCode::kNotFound)) co_return KeptFor{};
+    if (now ? now->version != version : now.error().is(ErrorCode::kNotFound)) co_return Visit{};
     co_return kept;
 }
 
-Task<Result<Keeper::KeptFor>> Keeper::keep_listed(StreamName name, store::StoredRetention set,
-                                                  store::SharedStream stream, SharedSubscribers subscribers) {
+Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRetention set, store::SharedStream stream,
+                                                SharedSubscribers subscribers) {
     const RetentionPolicy policy = *store::retention_policy(stream->record.config());
     const std::uint64_t nonce = stream->record.nonce();
-    auto cuts = std::make_shared<Cuts>();
+    Cuts cuts;
     std::vector<records::SubscriberCutRecord> readers;
     // After a race with a deletion, the cuts may belong to an earlier stream of this name.
     if (set.record.stream() == nonce) {
-        cuts->assign(set.record.cuts().begin(), set.record.cuts().end());
+        cuts.assign(set.record.cuts().begin(), set.record.cuts().end());
         readers = store::present_readers(set.record, subscribers->of(name));
     }
-    MR_CO_TRY(const std::size_t behind, co_await before_head(name, stream, cuts));
-    cuts->erase(cuts->begin(), cuts->begin() + static_cast<std::ptrdiff_t>(behind));
-    const bool corrected = bring_back_from_future(age_clock_, *cuts);
+    MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, stream, stream->record.head()));
+    const auto is_behind = [&head](const stream::Cut& cut) { return !cut.at_or_after(head); };
+    MR_CO_TRY(const std::size_t behind, co_await count_cuts(store_, name, stream, cuts, is_behind));
+    cuts.erase(cuts.begin(), cuts.begin() + static_cast<std::ptrdiff_t>(behind));
+    const bool corrected = bring_back_from_future(age_clock_, cuts);
 
     const std::optional<RetentionCutRecord> newest =
-        cuts->empty() ? std::nullopt : std::optional<RetentionCutRecord>{cuts->back()};
+        cuts.empty() ? std::nullopt : std::optional<RetentionCutRecord>{cuts.back()};
     const std::optional<CutMark> newest_mark = newest ? std::optional{mark_of(age_clock_, *newest)} : std::nullopt;
     CutMark end{.time_ms = age_clock_.now_ms(), .bytes = newest ? newest->bytes() : 0};
     // A time policy needs the tail only when a new cut is due.
     bool recorded = false;
+    records::StreamCutRecord tail_cut;
     if (policy.by == RetentionPolicy::By::kSize || stream::worth_a_cut(policy, newest_mark, end)) {
         MR_CO_TRY(Tail tail, co_await find_tail(store_, segments_, runtime_.clock, name, stream, newest));
         if (tail.lies_before_since) {
@@ -121,92 +139,56 @@ Task<Result<Keeper::KeptFor>> Keeper::keep_listed(StreamName name, store::Stored
             const Result<void> begun =
                 co_await store_.update_retention(name, std::move(set), store::no_cuts(stream->record));
             if (!begun && !meant_another(begun.error())) co_return begun.error();
-            co_return KeptFor{};
+            co_return Visit{};
         }
         // Read the clock after the replies arrive, so that all counted bytes were written before this time.
         end = {.time_ms = age_clock_.now_ms(), .bytes = tail.bytes};
         // An idle stream keeps its newest cut, whose time shows how long it has been idle.
+        tail_cut = tail.cut;
         const bool moved = !newest || !same_place(newest->cut(), tail.cut);
         if (moved && stream::worth_a_cut(policy, newest_mark, end)) {
-            RetentionCutRecord& cut = cuts->emplace_back();
+            RetentionCutRecord& cut = cuts.emplace_back();
             age_clock_.stamp(cut);
             cut.set_bytes(end.bytes);
             *cut.mutable_cut() = std::move(tail.cut);
-            thin_out(age_clock_, policy, *cuts, readers);
+            thin_out(age_clock_, policy, cuts, readers);
             recorded = true;
         }
     }
     if (recorded || corrected || behind > 0) {
         records::RetentionSetRecord now = store::no_cuts(stream->record);
-        for (const RetentionCutRecord& cut : *cuts) *now.add_cuts() = cut;
+        for (const RetentionCutRecord& cut : cuts) *now.add_cuts() = cut;
         for (const records::SubscriberCutRecord& reader : readers) *now.add_readers() = reader;
         const Result<void> updated = co_await store_.update_retention(name, std::move(set), std::move(now));
         if (!updated) {
-            if (meant_another(updated.error())) co_return KeptFor{};
+            if (meant_another(updated.error())) co_return Visit{};
             co_return updated.error();
         }
         if (recorded) metrics_.cuts.add();
     }
-    const std::vector<CutMark> marks = marks_of(age_clock_, *cuts);
-    const std::optional<std::size_t> wanted = stream::choose_cut(policy, marks, end);
-    if (!wanted) co_return KeptFor{};
-    MR_CO_TRY(Read read, co_await read_by_all(name, stream, cuts, std::move(readers), subscribers));
-    const std::optional<std::size_t> chosen = stream::choose_cut_for_readers(policy, marks, end, read.cuts);
-    if (chosen) {
-        MR_CO_TRY_VOID(co_await begin_truncation(name, nonce, policy, (*cuts)[*chosen].cut(), subscribers->version));
-    }
-    // The newest of the cuts may be the head already.
-    if (chosen == wanted || same_place(stream->record.head(), (*cuts)[*wanted].cut())) co_return KeptFor{};
-    co_return std::move(read.slowest);
-}
+    const std::vector<CutMark> marks = marks_of(age_clock_, cuts);
+    CutFinder finder{store_, segments_, runtime_.clock, name, stream};
+    Choice choice{store_, finder, old_bytes_, name, stream, policy, head, cuts, marks, end, tail_cut};
+    MR_CO_TRY(Choice::Outcome chosen, co_await choice.run(releases_of(subscribers->of(name), readers)));
 
-Task<Result<std::size_t>> Keeper::count(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts,
-                                        std::function<bool(const stream::Cut&)> is_true) {
-    std::size_t first = 0;
-    std::size_t count = cuts->size();
-    while (count > 0) {
-        const std::size_t half = count / 2;
-        MR_CO_TRY(const stream::Cut cut,
-                  co_await store::accepted_cut(store_, name, stream, (*cuts)[first + half].cut()));
-        if (is_true(cut)) {
-            first += half + 1;
-            count -= half + 1;
-        } else {
-            count = half;
-        }
+    Visit visit{
+        .due_ms = kNever, .nonce = nonce, .kept_for = std::move(chosen.kept_for), .obstacle = finder.obstacle()};
+    if (policy.by == RetentionPolicy::By::kTime) {
+        visit.due_ms = stream::next_bound_ms(policy, marks, end.time_ms).value_or(kNever);
+        // The stream may have events after its newest cut.
+        if (tail_cut.segments().empty() && !MR_MUTANT("retention.forget_tail"))
+            visit.due_ms = std::min(visit.due_ms, marks.back().time_ms + stream::spacing_of(policy));
     }
-    co_return first;
-}
-
-Task<Result<std::size_t>> Keeper::before_head(StreamName name, store::SharedStream stream,
-                                              std::shared_ptr<const Cuts> cuts) {
-    if (stream->record.head().segments_size() == 0) co_return std::size_t{0};
-    MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, stream, stream->record.head()));
-    co_return co_await count(name, stream, cuts, [&head](const stream::Cut& cut) { return !cut.at_or_after(head); });
-}
-
-Task<Result<Keeper::Read>> Keeper::read_by_all(StreamName name, store::SharedStream stream,
-                                               std::shared_ptr<const Cuts> cuts,
-                                               std::vector<records::SubscriberCutRecord> readers,
-                                               SharedSubscribers subscribers) {
-    Read all{.cuts = cuts->size(), .slowest = {}};
-    for (const store::Subscription& subscription : subscribers->of(name)) {
-        const auto told = std::find_if(readers.begin(), readers.end(),
-                                       [&](const auto& reader) { return subscription.by->said(reader); });
-        const records::StreamCutRecord& at = told == readers.end() ? subscription.from : told->cut();
-        std::size_t read = 0;
-        if (at.segments_size() > 0) {
-            const Result<stream::Cut> cut = co_await store::find_cut(store_, name, stream, at);
-            // An invalid cut belongs to an earlier stream of this name, so the group has read nothing of this one.
-            if (!cut && !cut.error().is(ErrorCode::kInvalidArgument)) co_return cut.error();
-            if (cut) {
-                MR_CO_TRY(read, co_await count(name, stream, cuts,
-                                               [&cut](const stream::Cut& place) { return cut->at_or_after(place); }));
-            }
-        }
-        if (read < all.cuts) all = {.cuts = read, .slowest = subscription.by->name};
+    if (visit.obstacle) visit.due_ms = std::min(visit.due_ms, end.time_ms + kRetryObstacleMs);
+    if (!chosen.cut) co_return visit;
+    records::StreamCutRecord cut;
+    for (const stream::CutEntry& entry : chosen.cut->entries()) {
+        cut.add_segments(entry.segment.id.value);
+        cut.add_offsets(entry.offset);
     }
-    co_return all;
+    MR_CO_TRY_VOID(co_await begin_truncation(name, nonce, policy, std::move(cut), subscribers->version));
+    visit.due_ms = kNow;
+    co_return visit;
 }
 
 Task<Result<void>> Keeper::begin_truncation(StreamName name, std::uint64_t nonce, RetentionPolicy policy,

@@ -1,20 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Applies one stream's retention policy. The keeper records a cut at the tail when the stream has advanced enough, and
-// starts the ordinary truncation workflow (controller/workflow) at a recorded cut. It keeps events that subscribers
-// have not read, up to the policy's upper limit. A crash between steps is harmless: the next call finds obsolete cuts
+// starts the ordinary truncation workflow (controller/workflow) at the cut that choice.h picks.
+// A crash between steps is harmless: the next call finds obsolete cuts
 // by comparing them with the head.
 // Thread rule: one executor. Lifetime: store, segments, engine and clock outlive it and its calls.
 #pragma once
 
 #include <cstddef>
-#include <functional>
+#include <limits>
 #include <memory>
 #include <optional>
 #include <vector>
 
 #include "common/runtime/runtime.h"
 #include "controller/retention/age_clock.h"
+#include "controller/retention/choice.h"
 #include "controller/retention/retention_metrics.h"
 #include "controller/segments/segments.h"
 #include "controller/store/cuts.h"
@@ -33,31 +34,26 @@ public:
            const AgeClock& age_clock)
         : runtime_{runtime}, store_{store}, segments_{segments}, engine_{engine}, age_clock_{age_clock} {}
 
-    // The reader group, if any, that holds truncation back.
-    using KeptFor = std::optional<stream::ReaderGroupName>;
+    // Unless the stream grows or its metadata changes, no visit is needed before `due_ms` on the age clock.
+    static constexpr std::int64_t kNow = std::numeric_limits<std::int64_t>::min();
+    static constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
+    struct Visit {
+        bool has_policy = true;
+        std::int64_t due_ms = kNow;
+        std::uint64_t nonce = 0;                            // the stream's
+        std::optional<stream::ReaderGroupName> kept_for{};  // this group holds truncation back
+        std::optional<Error> obstacle{};                    // the stream keeps more because of this error
+    };
 
     // Skips a stream that was deleted, has lost its policy, or changes during the call.
-    Task<Result<KeptFor>> keep(StreamName name);
+    Task<Result<Visit>> keep(StreamName name);
 
 private:
     using Cuts = std::vector<records::RetentionCutRecord>;
     using SharedSubscribers = std::shared_ptr<const store::Subscribers>;
 
-    // The number of cuts that all subscribers have passed, and the slowest subscriber.
-    struct Read {
-        std::size_t cuts = 0;
-        KeptFor slowest;
-    };
-
-    Task<Result<KeptFor>> keep_listed(StreamName name, store::StoredRetention set, store::SharedStream stream,
-                                      SharedSubscribers subscribers);
-    // Counts the cuts that satisfy `is_true`. These cuts must form a prefix of the list.
-    Task<Result<std::size_t>> count(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts,
-                                    std::function<bool(const stream::Cut&)> is_true);
-    Task<Result<std::size_t>> before_head(StreamName name, store::SharedStream stream,
-                                          std::shared_ptr<const Cuts> cuts);
-    Task<Result<Read>> read_by_all(StreamName name, store::SharedStream stream, std::shared_ptr<const Cuts> cuts,
-                                   std::vector<records::SubscriberCutRecord> readers, SharedSubscribers subscribers);
+    Task<Result<Visit>> keep_listed(StreamName name, store::StoredRetention set, store::SharedStream stream,
+                                    SharedSubscribers subscribers);
     // Starts the truncation, unless the policy or the subscribers have changed.
     Task<Result<void>> begin_truncation(StreamName name, std::uint64_t nonce, stream::RetentionPolicy policy,
                                         records::StreamCutRecord cut, metadata::Version subscribers);
@@ -67,6 +63,7 @@ private:
     segments::Segments& segments_;
     workflow::Engine& engine_;
     const AgeClock& age_clock_;
+    OldBytes old_bytes_{4 * 1024 * 1024};  // weighed by the bytes of the keys
     RetentionMetrics metrics_;
 };
 

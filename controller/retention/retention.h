@@ -2,10 +2,13 @@
 //
 // Applies all retention policies once per period, to many streams concurrently. A failed stream is counted and retried
 // in the next period without affecting the others. Warnings are rate-limited. age_clock.h explains how events age.
+// A round visits only the streams that have grown, whose metadata has changed, or whose events have come of age.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <chrono>
+#include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -14,24 +17,32 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "common/telemetry/rate_limit.h"
+#include "controller/retention/coverage.h"
 #include "controller/retention/keeper.h"
+#include "controller/store/change_log.h"
 #include "controller/workflow/share.h"
 
 namespace millrace::controller::retention {
 
 class Retention {
 public:
+    // Without `changes` and the reports of all `containers`, each round visits every stream.
     Retention(Runtime runtime, store::StreamStore& store, segments::Segments& segments, workflow::Engine& engine,
-              workflow::Share& share = workflow::Share::everything())
+              workflow::Share& share = workflow::Share::everything(),
+              store::ChangeFeed& changes = store::ChangeFeed::none(), std::uint32_t containers = 0)
         : runtime_{runtime},
           share_{share},
           store_{store},
+          changes_{changes},
+          coverage_{containers},
           age_clock_{runtime, store},
           keeper_{runtime, store, segments, engine, age_clock_} {}
 
+    void report(const cluster::LoadReport& report);
+
     // Starts a round now and one every `period`. A slow round delays the next.
     void start(std::chrono::nanoseconds period);
-    // Checks every stream of this controller's share once.
+    // Visits the streams of this controller's share that need it.
     Task<void> round();
     const AgeClock& age_clock() const { return age_clock_; }
 
@@ -42,14 +53,27 @@ public:
 private:
     // The results of a round.
     struct Tally {
-        std::size_t streams = 0;
         std::size_t failed = 0;
-        std::size_t kept_for_readers = 0;
         std::optional<std::string> first_failed;
         std::optional<Error> error;
     };
 
+    // A stream of this controller's share that has a policy.
+    struct Watched {
+        std::int64_t due_ms = Keeper::kNow;
+        std::uint64_t group_bit = 0;     // the bit of its group of names; 0 if the stores never report it
+        std::uint64_t transactions = 0;  // see store::active_node_of()
+        int rounds_awake = 0;            // the number of further rounds that visit it because it has grown
+        bool kept_for_readers = false;
+    };
+
     Task<Result<void>> set_clock();
+    // Rebuilds `watched_` from the metadata store.
+    Task<Result<void>> list_streams();
+    void watch(const StreamName& name);
+    void wake(const StreamName& name);
+    void follow_paths(const std::vector<std::string>& paths);
+    void follow_subscribers(std::shared_ptr<const store::Subscribers> now);
     Task<Result<void>> keep_all(std::shared_ptr<Tally> tally);
     Task<void> keep_some(std::vector<StreamName> streams, std::shared_ptr<Tally> tally);
     void tell(const Tally& tally, const Result<void>& listed);
@@ -59,10 +83,16 @@ private:
     Runtime runtime_;
     workflow::Share& share_;
     store::StreamStore& store_;
+    store::ChangeFeed& changes_;
+    Coverage coverage_;
+    std::map<StreamName, Watched> watched_;
+    bool is_listed_ = false;  // whether `watched_` has every stream, as of the last poll of `changes_`
+    std::shared_ptr<const store::Subscribers> subscribers_ = std::make_shared<store::Subscribers>();
     AgeClock age_clock_;
     Keeper keeper_;
     RetentionMetrics metrics_;
     RateLimit warnings_{std::chrono::minutes{1}};
+    RateLimit obstacles_{std::chrono::minutes{1}};
     std::set<StreamName> warned_kept_;
     bool stopped_ = false;
     Signal stopping_;

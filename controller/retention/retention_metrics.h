@@ -13,6 +13,8 @@ struct RetentionMetrics {
                            "Stream cuts recorded at the tails of streams as future truncation points");
     telemetry::Counter& truncations = telemetry::counter("millrace_controller_retention_truncations_total",
                                                          "Truncations started by retention policies");
+    telemetry::Counter& checks = telemetry::counter("millrace_controller_retention_checks_total",
+                                                    "Retention checks of single streams; idle streams need none");
     telemetry::Counter& failures = telemetry::counter("millrace_controller_retention_failures_total",
                                                       "Failed retention checks; each is retried in the next period");
     telemetry::Gauge& streams = telemetry::gauge("millrace_controller_retention_streams_count",

@@ -68,7 +68,7 @@ TEST_F(Subscribed, EventsStayUntilTheyWereRead) {
 
     EXPECT_EQ(has_read({{0, 450}}), pb::UpdateSubscriberStatus::SUCCESS);
     round();
-    EXPECT_EQ(begin(), 400) << "as far as a place was recorded";
+    EXPECT_EQ(begin(), 400) << "the fake store cannot show that an event begins at 450";
     cluster_.restart();
     round();
     EXPECT_EQ(begin(), 400);
@@ -177,7 +177,7 @@ TEST_F(Subscribed, ReadersMayBeInTheMidstOfAScale) {
     // The group has read all of the first segment, and has started on its successors.
     EXPECT_EQ(has_read({{1, 50}, {left, 100}, {right, 0}}), pb::UpdateSubscriberStatus::SUCCESS);
     round();
-    EXPECT_EQ(cluster_.head(read_), (Cluster::Offsets{{0, 100}, {1, 0}})) << "half of the second was not read";
+    EXPECT_EQ(cluster_.head(read_), (Cluster::Offsets{{1, 0}, {left, 100}, {right, 0}})) << "no event is known at 50";
     EXPECT_EQ(has_read({{1, 100}, {left, 100}, {right, 50}}), pb::UpdateSubscriberStatus::SUCCESS);
     round();
     EXPECT_EQ(cluster_.head(read_), (Cluster::Offsets{{1, 100}, {left, 100}, {right, 0}}));

@@ -5,6 +5,7 @@
 #include "common/runtime/signal.h"
 #include "common/telemetry/log.h"
 #include "controller/cluster/changes.h"
+#include "controller/cluster/cluster_changes.h"
 #include "controller/cluster/cluster_topology.h"
 #include "controller/cluster/leader.h"
 #include "controller/retention/retention.h"
@@ -49,17 +50,25 @@ std::unique_ptr<workflow::Share> share_of(Runtime runtime, rpc::Rpc& rpc, metada
     return std::make_unique<ClusterShare>(runtime.clock, rpc, *options.cluster->view, session, options.cluster->node);
 }
 
+std::unique_ptr<store::ChangeFeed> feed_of(Clock& clock, rpc::Rpc& rpc, const store::ChangeLog& log,
+                                           const ControllerOptions& options) {
+    if (!options.cluster) return std::make_unique<store::OwnChanges>(clock, log);
+    return std::make_unique<ClusterChanges>(clock, rpc, *options.cluster->view);
+}
+
 class Server final : public Controller {
 public:
     Server(Runtime runtime, rpc::Rpc& rpc, metadata::MetadataStore& metadata, ControllerOptions options)
         : runtime_{runtime},
           options_{std::move(options)},
           metadata_{metadata},
-          store_{metadata, runtime.clock, [this] { return third_level(); }},
+          store_{change_log_, runtime.clock, [this] { return third_level(); }},
           stores_{reach_stores(runtime, options_, metadata.session())},
           engine_{runtime, store_, *stores_.segments, options_.epochs_before_head},
           share_{share_of(runtime, rpc, metadata, options_)},
-          retention_{runtime, store_, *stores_.segments, engine_, *share_},
+          retention_feed_{feed_of(runtime.clock, rpc, change_log_, options_)},
+          transactions_feed_{feed_of(runtime.clock, rpc, change_log_, options_)},
+          retention_{runtime, store_, *retention_segments_, engine_, *share_, *retention_feed_, options_.containers},
           scaler_{runtime, store_, engine_, options_.scaling, options_.containers},
           watermarks_{runtime, store_,
                       [this] { return reach_stores(runtime_, options_, metadata_.session()).segments; }, *share_},
@@ -86,6 +95,7 @@ public:
         };
         add(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
         add(kAgeClockMethod, [this](rpc::Request) { return answer_with(retention_.age_clock()); });
+        add(kChangesMethod, [this](rpc::Request call) { return answer_changes(change_log_, std::move(call.body)); });
         add(cluster::kChangeMethod, [this](rpc::Request call) {
             return change_cluster(runtime_.clock, options_.cluster.value_or(ClusterRole{}).view, std::move(call.body));
         });
@@ -110,13 +120,16 @@ public:
         if (place.port == 0) place.port = server_->local().port;
         stores_.topology->set_own_address(place);
         start_duties();
-        transactions_.start();
+        transactions_.start(*transactions_feed_);
         MR_LOG_INFO("controller serves", {"listen", server_->local().to_string()}, {"advertise", place.to_string()});
         co_return ok();
     }
 
     Endpoint local() const override { return server_->local(); }
-    void report_load(const cluster::LoadReport& report) override { scaler_.report(report); }
+    void report_load(const cluster::LoadReport& report) override {
+        scaler_.report(report);
+        retention_.report(report);
+    }
 
     Task<void> close(Deadline deadline) override {
         // Calls that wait for a workflow may run until the deadline. Unfinished workflows resume at the next start.
@@ -137,6 +150,9 @@ public:
         transactions_.stop();
         tables_.stop();
         co_await stores_.segments->close();
+        co_await retention_segments_->close();
+        co_await retention_feed_->close();
+        co_await transactions_feed_->close();
         co_await transactions_.close();
         if (leader_) co_await leader_->close();
         co_await tidying_.close();
@@ -215,17 +231,23 @@ private:
     Runtime runtime_;
     const ControllerOptions options_;
     metadata::MetadataStore& metadata_;
+    store::ChangeLog change_log_{metadata_};  // every write below /controller must pass through it
     store::StreamStore store_;
     const Stores stores_;
     workflow::Engine engine_;
     const std::unique_ptr<workflow::Share> share_;
+    const std::unique_ptr<store::ChangeFeed> retention_feed_;
+    const std::unique_ptr<store::ChangeFeed> transactions_feed_;
+    // Retention reads old events. On a shared connection, slow long-term storage would hold up commits and scales.
+    const std::unique_ptr<segments::Segments> retention_segments_ =
+        reach_stores(runtime_, options_, metadata_.session()).segments;
     retention::Retention retention_;
     scaling::Scaler scaler_;
     RatesGatherer rates_;
     time::Watermarks watermarks_;
     service::Service service_;
     transactions::Transactions transactions_;
-    tables::TableService tables_{runtime_, metadata_, store_, *stores_.segments, engine_};
+    tables::TableService tables_{runtime_, change_log_, store_, *stores_.segments, engine_};
     workflow::Tidying tidying_{runtime_, store_, engine_.shedding(), *share_};
     std::optional<Leader> leader_;
     std::unique_ptr<rpc::Server> server_;

@@ -13,62 +13,66 @@ using Cuts = std::vector<CutMark>;
 const Cuts kCuts = {{10, 100}, {20, 200}, {30, 300}, {40, 400}};
 const CutMark kEnd{45, 450};
 
-std::optional<std::size_t> chosen(By by, std::int64_t least, std::int64_t most, const Cuts& cuts = kCuts) {
-    return choose_cut({by, least, most}, cuts, kEnd);
+std::optional<std::size_t> leaving(By by, std::int64_t amount, const Cuts& cuts = kCuts) {
+    return newest_that_leaves({by, amount, 0}, cuts, kEnd, amount);
 }
 
 TEST(Retention, TakesTheNewestCutThatLeavesTheLeast) {
-    EXPECT_EQ(chosen(By::kTime, 5, 0), 3u);
-    EXPECT_EQ(chosen(By::kTime, 6, 0), 2u);
-    EXPECT_EQ(chosen(By::kTime, 35, 0), 0u);
-    EXPECT_EQ(chosen(By::kTime, 36, 0), std::nullopt) << "nothing is old enough";
-    EXPECT_EQ(chosen(By::kSize, 50, 0), 3u);
-    EXPECT_EQ(chosen(By::kSize, 51, 0), 2u);
-    EXPECT_EQ(chosen(By::kSize, 350, 0), 0u);
-    EXPECT_EQ(chosen(By::kSize, 351, 0), std::nullopt);
-    EXPECT_EQ(chosen(By::kSize, 1, 0, {}), std::nullopt);
+    EXPECT_EQ(leaving(By::kTime, 5), 3u);
+    EXPECT_EQ(leaving(By::kTime, 6), 2u);
+    EXPECT_EQ(leaving(By::kTime, 35), 0u);
+    EXPECT_EQ(leaving(By::kTime, 36), std::nullopt) << "nothing is old enough";
+    EXPECT_EQ(leaving(By::kSize, 50), 3u);
+    EXPECT_EQ(leaving(By::kSize, 51), 2u);
+    EXPECT_EQ(leaving(By::kSize, 350), 0u);
+    EXPECT_EQ(leaving(By::kSize, 351), std::nullopt);
+    EXPECT_EQ(leaving(By::kSize, 1, {}), std::nullopt);
 }
 
-TEST(Retention, TheLeastStaysEvenIfThatIsMoreThanTheMost) {
-    EXPECT_EQ(chosen(By::kSize, 60, 100), 2u) << "leaves 150; the next one would leave 50";
-    EXPECT_EQ(chosen(By::kSize, 60, 1000), 2u) << "what lies between the bounds need not stay";
-}
-
-TEST(Retention, WithoutALeastNothingGoesBeforeItMust) {
-    EXPECT_EQ(chosen(By::kSize, 0, 350), std::nullopt) << "as little as that may be all there is";
-    EXPECT_EQ(chosen(By::kSize, 0, 349), 1u);
-    EXPECT_EQ(chosen(By::kSize, 0, 49), std::nullopt) << "there is no cut yet that leaves so little";
-    EXPECT_EQ(chosen(By::kTime, 0, 15), 2u);
-}
-
-TEST(Retention, WhatReadersHaveNotReadStaysUnlessItIsMoreThanMay) {
-    const auto chosen_for = [](std::int64_t least, std::int64_t most, std::size_t read) {
-        return choose_cut_for_readers({By::kSize, least, most}, kCuts, kEnd, read);
+TEST(Retention, AMaximumAgeDeletesNoEventThatIsMuchYounger) {
+    // The cuts are 3500, 2500, 1500 and 500 ms old.
+    const auto chosen = [](std::int64_t most) {
+        return cut_for_maximum({By::kTime, 0, most}, {{1000, 0}, {2000, 0}, {3000, 0}, {4000, 0}}, {4500, 0});
     };
-    // Without readers, the choice would be the fourth cut, which retains 50 bytes.
-    EXPECT_EQ(chosen_for(50, 0, 4), 3u);
-    EXPECT_EQ(chosen_for(50, 0, 3), 2u) << "the last one before which they have read everything";
-    EXPECT_EQ(chosen_for(50, 0, 1), 0u);
-    EXPECT_EQ(chosen_for(50, 0, 0), std::nullopt);
-    EXPECT_EQ(chosen_for(150, 0, 4), 2u) << "what must stay does";
-    // The cuts retain 350, 250, 150 and 50 bytes.
-    EXPECT_EQ(chosen_for(50, 350, 0), std::nullopt);
-    EXPECT_EQ(chosen_for(50, 349, 0), 1u);
-    EXPECT_EQ(chosen_for(50, 349, 3), 2u);
-    EXPECT_EQ(chosen_for(50, 100, 1), 3u);
-    EXPECT_EQ(chosen_for(150, 100, 0), 2u) << "the least stays even then";
-    EXPECT_EQ(chosen_for(50, 40, 0), 3u);
-    EXPECT_EQ(chosen_for(0, 349, 0), 1u) << "as without readers";
-    EXPECT_EQ(chosen_for(0, 349, 4), 1u);
-    EXPECT_EQ(choose_cut_for_readers({By::kSize, 1, 1}, {}, kEnd, 0), std::nullopt);
+    EXPECT_EQ(chosen(3500), std::nullopt) << "no event is known to be older";
+    EXPECT_EQ(chosen(3499), 0u);
+    EXPECT_EQ(chosen(2550), 1u);
+    EXPECT_EQ(chosen(1500), 2u);
+    EXPECT_EQ(chosen(499), 3u) << "the last events of an idle stream go too";
+}
+
+TEST(Retention, AStreamIsDueWhenACutPassesABound) {
+    EXPECT_EQ(next_bound_ms({By::kTime, 20, 0}, kCuts, 45), 50);
+    EXPECT_EQ(next_bound_ms({By::kTime, 5, 36}, kCuts, 45), 47);
+    EXPECT_EQ(next_bound_ms({By::kTime, 5, 0}, kCuts, 45), std::nullopt);
+    EXPECT_EQ(next_bound_ms({By::kTime, INT64_MAX, 0}, kCuts, 45), std::nullopt);
 }
 
 TEST(Retention, ACutFromTheFutureWasTakenNow) {
     // The clock was set back from somewhere beyond 1000.
     const Cuts cuts = {{10, 100}, {1000, 200}, {1010, 300}, {40, 400}};
     EXPECT_EQ(left_by({By::kTime, 1, 0}, cuts[1], kEnd), 0);
-    EXPECT_EQ(chosen(By::kTime, 5, 0, cuts), 3u);
-    EXPECT_EQ(chosen(By::kTime, 6, 0, cuts), 0u);
+    EXPECT_EQ(leaving(By::kTime, 5, cuts), 3u);
+    EXPECT_EQ(leaving(By::kTime, 6, cuts), 0u);
+}
+
+TEST(Retention, TheFrontPassesAScaleOnlyAfterAllOfItsSegments) {
+    const auto span = [](std::int32_t number, std::int32_t epoch, KeyRange keys, bool ends) {
+        return Span{{SegmentId::of(number, StreamEpoch{epoch}), keys}, 0, 10, ends};
+    };
+    // Epoch 1 moves the border between two segments. Epoch 2 moves it back, and epoch 3 replaces a third segment.
+    std::vector<Span> spans{span(0, 0, {0, 0.4}, true),    span(1, 0, {0.4, 0.8}, true), span(2, 0, {0.8, 1}, true),
+                            span(3, 1, {0, 0.2}, true),    span(4, 1, {0.2, 0.8}, true), span(5, 2, {0, 0.4}, false),
+                            span(6, 2, {0.4, 0.8}, false), span(7, 3, {0.8, 1}, false)};
+    using Indexes = std::vector<std::size_t>;
+    for (const std::size_t i : {0, 2, 3, 4}) spans[i].from = 10;
+    EXPECT_EQ(front_of(spans), (Indexes{0, 1, 7}));
+    spans[1].from = 10;
+    EXPECT_EQ(front_of(spans), (Indexes{5, 6, 7}));
+
+    std::vector<std::int64_t> offsets{0, 0, 0, 0, 0, 0, 1, 0};
+    finish_predecessors(spans, offsets);
+    EXPECT_EQ(offsets, (std::vector<std::int64_t>{10, 10, 0, 0, 10, 0, 1, 0}));
 }
 
 TEST(Retention, CutsLieAPartOfWhatStaysFromEachOther) {
@@ -102,7 +106,7 @@ TEST(Retention, FewCutsAreEnoughToGoOn) {
             while (cuts.size() > most_cuts) {
                 cuts.erase(cuts.begin() + static_cast<std::ptrdiff_t>(least_missed(policy, cuts)));
             }
-            const auto at = choose_cut(policy, cuts, end);
+            const auto at = newest_that_leaves(policy, cuts, end, policy.least);
             if (at && *at > 0) {
                 cuts.erase(cuts.begin(), cuts.begin() + static_cast<std::ptrdiff_t>(*at));
                 EXPECT_GE(left_by(policy, cuts.front(), end), policy.least);

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/transactions/transactions.h"
 
+#include "common/metadata/tree_rules.h"
 #include "common/runtime/backoff.h"
+#include "controller/store/paths.h"
 #include "controller/transactions/roll.h"
 
 namespace millrace::controller::transactions {
@@ -12,6 +14,10 @@ constexpr std::chrono::seconds kAdoptTransactionsEvery{5};
 // After this pause a workflow gives its turn to other streams, and tries again later.
 // A step gives up when its next pause would be this long.
 constexpr std::chrono::milliseconds kStepPauseLimit{1024};
+// A roll waits this long for the next transaction of its epoch, and for kGatherAtMost in all.
+constexpr std::chrono::seconds kGatherGap{3};
+constexpr std::chrono::seconds kGatherAtMost{30};
+constexpr std::chrono::milliseconds kGatherLookEvery{50};
 
 }  // namespace
 
@@ -23,19 +29,32 @@ Transactions::Transactions(Runtime runtime, store::StreamStore& streams, workflo
     engine.set_participant(*this);
 }
 
-void Transactions::start() {
-    gate_.spawn(context_.runtime.executor, [this] { return adopt(); });
+void Transactions::start(store::ChangeFeed& changes) {
+    gate_.spawn(context_.runtime.executor, [this, &changes] { return adopt(changes); });
 }
 
-Task<void> Transactions::adopt() {
-    while (!gate_.closed()) {
-        if (const Result<std::vector<StreamName>> names = co_await context_.store.streams_with_unfinished()) {
-            for (const StreamName& name : *names) {
-                if (router_.holds(name)) of(name)->refresh();
+Task<void> Transactions::adopt(store::ChangeFeed& changes) {
+    for (bool has_listed = false; !gate_.closed(); co_await pause(kAdoptTransactionsEvery)) {
+        const store::ChangedPaths changed = co_await changes.poll();
+        std::vector<StreamName> names;
+        if (changed && has_listed) {
+            // Another controller may have stood in for this one.
+            for (const auto& [name, coordinator] : coordinators_) {
+                if (coordinator->is_listed()) names.push_back(name);
             }
-            if (router_.is_alone()) co_return;
+            for (const std::string& path : *changed) {
+                const std::optional<StreamName> name = store::listed_stream(metadata::name_of(path));
+                if (name && path.starts_with(store::kTransacting)) names.push_back(*name);
+            }
+        } else {
+            Result<std::vector<StreamName>> listed = co_await context_.store.streams_with_unfinished();
+            has_listed = listed.ok();
+            if (listed) names = std::move(*listed);
         }
-        co_await pause(kAdoptTransactionsEvery);
+        for (const StreamName& name : names) {
+            if (router_.holds(name)) of(name)->refresh();
+        }
+        if (has_listed && router_.is_alone()) co_return;
     }
 }
 
@@ -61,7 +80,15 @@ Task<Result<bool>> Transactions::prepare_step(StreamName name, store::StoredStre
         MR_CO_TRY(store::StoredTransactions state, co_await context_.store.load(name));
         if (state.stream->created != stream.created || state.stream->version != stream.version) co_return false;
         if (Book{state}.allows_step()) {
-            if (stream.record.has_remove()) MR_CO_TRY_VOID(co_await context_.store.remove(name, std::move(state)));
+            if (stream.record.has_remove()) {
+                MR_CO_TRY_VOID(co_await context_.store.remove(name, std::move(state)));
+            } else if (context_.streams.third_level() && gathering_ < workflow::kRunsAtOnce / 2) {
+                // A waiting roll keeps its turn, so half of the turns stay free for other workflows.
+                ++gathering_;
+                const Result<void> gathered = co_await gather_commits(name, std::move(state));
+                --gathering_;
+                MR_CO_TRY_VOID(gathered);
+            }
             co_return true;
         }
         const rpc::Request refresh{std::string{kRefreshMethod}, name.to_string(), {}, {}};
@@ -69,6 +96,25 @@ Task<Result<bool>> Transactions::prepare_step(StreamName name, store::StoredStre
         co_await pause(backoff.next());
     }
     co_return Error{ErrorCode::kUnavailable, "the stream's transactions have not finished yet"};
+}
+
+// Keeps a rolled stream at the earlier key ranges while the other transactions of that epoch commit. They merge at
+// once, and need no roll of their own. The wait has no bearing on safety.
+Task<Result<void>> Transactions::gather_commits(StreamName name, store::StoredTransactions state) {
+    Clock& clock = context_.runtime.clock;
+    const MonotonicTime latest = clock.now() + kGatherAtMost;
+    MonotonicTime until = clock.now() + kGatherGap;
+    int awaited = Book{state}.awaited_by_roll();
+    // The coordinator may not have admitted the last commit yet.
+    while ((awaited > 0 || !Book{state}.allows_step()) && clock.now() < std::min(until, latest) && !gate_.closed()) {
+        co_await pause(kGatherLookEvery);
+        MR_CO_TRY(std::optional<records::TransactionsRecord> record, co_await context_.store.peek(name));
+        if (!record) break;
+        state.record = std::move(*record);
+        const int before = std::exchange(awaited, Book{state}.awaited_by_roll());
+        if (awaited < before) until = clock.now() + kGatherGap;
+    }
+    co_return ok();
 }
 
 Task<Result<records::StreamRecord>> Transactions::end_scale(StreamName name, store::StoredStream was,

@@ -5,6 +5,7 @@
 // Thread rule: one executor. Lifetime: its close() and the engine's close() must have completed before destruction.
 #pragma once
 
+#include "controller/store/change_log.h"
 #include "controller/transactions/coordinator.h"
 #include "controller/transactions/router.h"
 #include "controller/workflow/participant.h"
@@ -21,7 +22,8 @@ public:
                  Router router);
 
     // Takes over the unfinished transactions of the streams that this controller holds, now and later.
-    void start();
+    // `changes` outlives close().
+    void start(store::ChangeFeed& changes);
     void stop();
     Task<void> close();
 
@@ -35,12 +37,14 @@ public:
     Task<Result<bool>> rolls_from(StreamName name, std::uint32_t epoch) override;
 
 private:
-    Task<void> adopt();
+    Task<void> adopt(store::ChangeFeed& changes);
+    Task<Result<void>> gather_commits(StreamName name, store::StoredTransactions state);
     Task<void> pause(std::chrono::nanoseconds time);
 
     Router router_;
     Context context_;
     std::map<StreamName, std::shared_ptr<Coordinator>> coordinators_;
+    std::size_t gathering_ = 0;  // the rolls that wait for more commits
     Signal stopping_;
     Gate gate_;
 };

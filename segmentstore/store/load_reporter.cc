@@ -39,7 +39,7 @@ void add_load(std::string_view name, const container::SegmentLoad& load, cluster
 }  // namespace
 
 LoadReporter::LoadReporter(Runtime runtime, SegmentStore& store, Sink sink)
-    : clock_{runtime.clock}, store_{store}, sink_{std::move(sink)} {
+    : clock_{runtime.clock}, store_{store}, sink_{std::move(sink)}, sequence_{runtime.random.next()} {
     gate_.spawn(runtime.executor, [this] { return run(); });
 }
 
@@ -48,6 +48,7 @@ Task<void> LoadReporter::run() {
     for (std::uint64_t round = 0; !gate_.closed(); ++round) {
         const MonotonicTime now = clock_.now();
         cluster::LoadReport report = co_await collect(round % kRollCallEvery == 1);
+        report.sequence = ++sequence_;
         report.interval = std::chrono::round<std::chrono::milliseconds>(now - std::exchange(last, now));
         // While appends wait for the log, the rates say nothing about the load, and a scale could not finish.
         const bool is_healthy = store_.health() == SegmentStore::Health::kServing;

@@ -31,6 +31,7 @@ private:
     Clock& clock_;
     SegmentStore& store_;
     const Sink sink_;
+    std::uint64_t sequence_;  // starts at random, so a container's next owner does not continue it
     Signal closing_;
     Gate gate_;
 };

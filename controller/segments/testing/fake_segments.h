@@ -33,6 +33,8 @@ public:
     std::function<Outcome(const std::string& what)> fate;
     // Called after every change, when it is visible.
     std::function<void(const std::string& what)> changed;
+    // If set, answers the requests that this class does not know.
+    std::function<Result<wire::Message>(const std::string& segment, const wire::Message& request)> answer;
     // While set, every call fails like a refused connection.
     bool cut_off = false;
     // Segments whose length() call fails.
@@ -85,6 +87,7 @@ public:
     // Supports only the request that workflows send. Tests of other requests use a real store.
     Task<Result<wire::Message>> ask(std::string segment, wire::Message request, Deadline) override {
         const auto* const policy = std::get_if<wire::UpdateSegmentPolicy>(&request);
+        if (policy == nullptr && answer) co_return answer(segment, request);
         if (policy == nullptr) co_return Error{ErrorCode::kUnsupported, "the fake store does not know this request"};
         const Result<void> done = co_await act("policy " + segment, [this, segment, policy]() -> Result<void> {
             const auto found = segments.find(segment);

@@ -87,6 +87,30 @@ TEST_F(Controllers, EventsAgeEvenlyAlthoughWallClocksDifferAndLeadersChange) {
     EXPECT_EQ(emptied(), kStreams);
 }
 
+TEST_F(Controllers, IdleStreamsAreNotCheckedUntilTheyGrowOrChangeOrComeOfAge) {
+    start(10min);
+    const auto checks_within = [this](std::chrono::minutes time) {
+        const std::uint64_t before = metrics_.checks.value();
+        world_.run_for(time);
+        return metrics_.checks.value() - before;
+    };
+    world_.run_for(4min);
+    EXPECT_EQ(checks_within(5min), 0u);
+    world_.run_for(6min);
+    EXPECT_EQ(emptied(), kStreams);
+    EXPECT_EQ(checks_within(5min), 0u);
+
+    for (const StreamName& name : streams_) write_to(name);
+    world_.run_for(4min);
+    // The client's controller is not the holder of most streams.
+    StreamConfig config;
+    config.retention = {.by = RetentionPolicy::By::kMilliseconds, .least = 1000};
+    for (const StreamName& name : streams_)
+        ASSERT_TRUE(world_.run([&] { return admin_->update_configuration(name, config); }).ok());
+    world_.run_for(65s);
+    EXPECT_EQ(emptied(), kStreams);
+}
+
 TEST_F(Controllers, EachWatermarkIsWrittenOnce) {
     start(24h);
     const controller::time::WatermarkMetrics marks;

@@ -86,6 +86,7 @@ public:
     storage::SharedStorage& storage() { return storage_; }
     // A session for the test itself.
     metadata::MetadataStore& zookeeper();
+    metadata::SimulatedEnsemble& ensemble() { return ensemble_; }
 
     // The truth in ZooKeeper.
     const cluster::ClusterState& state() const;

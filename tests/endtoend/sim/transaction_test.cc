@@ -3,8 +3,11 @@
 // Transactions in a simulated cluster, with one fault or one kind of bad input at a time.
 #include "common/load/load_report.h"
 #include "controller/segments/wire_segments.h"
+#include "controller/store/paths.h"
+#include "controller/store/transaction_store.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 #include "tests/endtoend/sim/transaction_load.h"
+#include "tests/sim/scoped_mutant.h"
 
 namespace millrace::testing {
 namespace {
@@ -86,7 +89,44 @@ protected:
     }
     std::ptrdiff_t znodes() {
         return std::ranges::count_if(nodes_->metadata_paths(), [](const std::string& path) {
-            return path.starts_with("/controller/transacti") && path.find('+') != std::string::npos;
+            const bool is_active_node = path.starts_with("/controller/tx/") && std::ranges::count(path, '/') == 4;
+            return is_active_node || (path.starts_with("/controller/transacti") && path.find('+') != std::string::npos);
+        });
+    }
+    std::string active_node() {
+        return *std::ranges::find_if(paths_ = nodes_->metadata_paths(), [](const std::string& path) {
+            return path.starts_with("/controller/tx/") && std::ranges::count(path, '/') == 4;
+        });
+    }
+    records::TransactionsRecord active_record() {
+        return controller::store::parse_transactions("", nodes_->ensemble().peek(active_node())->value).value();
+    }
+    bool has_work() {
+        return nodes_->ensemble().peek(controller::store::intent_path(stream_).node) != nullptr ||
+               controller::store::unfinished_count(active_record()) > 0;
+    }
+    // Returns the time until the commit's events are readable.
+    std::chrono::nanoseconds commit_and_wait(TransactionId id) {
+        const MonotonicTime began = world_.now();
+        EXPECT_TRUE(commit(id));
+        while (after(10ms, id) == kCommitting && world_.now() - began < 1min) continue;
+        return world_.now() - began;
+    }
+    // Commits and aborts, with restarts in between. Returns the number of wrong outcomes afterwards.
+    std::ptrdiff_t wrong_outcomes(int count) {
+        std::map<TransactionId, bool> outcomes;
+        for (int i = 1; i <= count; ++i) {
+            const TransactionId id = begin().value();
+            EXPECT_TRUE((outcomes[id] = i % 3 != 0) ? commit(id) : abort(id));
+            if (i % 50 != 0 && i != count) continue;
+            world_.run_for(1s);
+            restart_all();
+        }
+        const auto listed = world_.run([&] { return completed_transactions(*client_, stream_); }).value();
+        return std::ranges::count_if(outcomes, [&](const auto& one) {
+            const auto& [id, committed] = one;
+            return status(id).value() != (committed ? kCommitted : kAborted) || !listed.contains(id) ||
+                   listed.at(id) != committed;
         });
     }
     cluster::NodeId holder() { return holder_of(nodes_->state(), cluster::name_group_of(stream_))->id; }
@@ -107,6 +147,7 @@ protected:
 
     std::optional<client::TransactionCalls> calls_;
     int running_ = 0;
+    std::vector<std::string> paths_;
 };
 
 TEST_F(Transacting, TheFirstDecisionHoldsAndMayBeRepeated) {
@@ -210,6 +251,89 @@ TEST_F(Transacting, ARollReplacesOnlyTheSegmentsThatDiffer) {
         world_.run([&] { return client_->controller.start_scale(stream_, {before[0].id}, {before[0].range}); }).ok());
 }
 
+TEST_F(Transacting, CommitsOneByOneShareARollAndNoneWaitsLong) {
+    start();
+    std::vector<TransactionId> old;
+    for (int i = 0; i < 31; ++i) old.push_back(filled());
+    split_first();
+    const TransactionId young = filled();
+    for (int i = 0; i < 30; ++i) {
+        EXPECT_LT(commit_and_wait(old[i]), 1s);
+        world_.run_for(1500ms);
+    }
+    // The last old transaction is still open.
+    EXPECT_LT(commit_and_wait(young), 1s);
+    EXPECT_EQ(description().epoch.number(), 5);
+    EXPECT_EQ(bytes(), 31 * kBytes);
+    ASSERT_TRUE(commit(old[30]));
+    world_.run_for(1s);
+    EXPECT_EQ(description().segments.size(), 3u) << "the roll has nothing to wait for";
+}
+
+TEST_F(Transacting, ARollThatIgnoredNewerCommitsWouldHoldThem) {
+    const sim::ScopedMutant mutant{"transactions.roll_holds_commits"};
+    start();
+    const std::vector<TransactionId> old{filled(), filled()};
+    split_first();
+    commit_and_wait(old[0]);
+    EXPECT_GT(commit_and_wait(filled()), 1s);
+}
+
+TEST_F(Transacting, OutcomesSurviveRestartsInBothNodes) {
+    start(1);
+    EXPECT_EQ(wrong_outcomes(110), 0);
+    EXPECT_LT(active_record().ByteSizeLong(), 50u);
+    const sim::ScopedMutant mutant{"transactions.forget_active_outcomes"};
+    EXPECT_GT(wrong_outcomes(3), 0);
+}
+
+TEST_F(Transacting, NumbersGoOnBeyondFortyBits) {
+    start(1);
+    const TransactionId first = filled();
+    records::TransactionsRecord record = active_record();
+    record.set_next_number((std::uint64_t{1} << 40) - 2);
+    const std::string path = active_node();
+    ASSERT_TRUE(
+        world_.run([&] { return nodes_->zookeeper().set(path, record.SerializeAsString(), metadata::kAnyVersion); })
+            .ok());
+    EXPECT_EQ(wrong_outcomes(6), 0);
+    EXPECT_EQ(status(first).value(), kOpen);
+    commit_and_wait(first);
+    commit_and_wait(filled());
+    EXPECT_EQ(bytes(), 2 * kBytes);
+}
+
+TEST_F(Transacting, CommitsGoOnWhenTheVersionOfTheRecordWraps) {
+    start(1);
+    commit_and_wait(filled());
+    for (const std::int64_t version : {std::int64_t{0x7FFF'FFFB}, metadata::kLastVersion.number() - 4}) {
+        nodes_->ensemble().set_version(active_node(), metadata::Version{version});
+        for (int i = 0; i < 4; ++i) EXPECT_LT(commit_and_wait(filled()), 1s);
+    }
+    EXPECT_LT(nodes_->ensemble().peek(active_node())->stat.version.number(), 20);
+    EXPECT_EQ(bytes(), 9 * kBytes);
+    delete_stream();
+}
+
+TEST_F(Transacting, RetentionNoticesACommitOnAnIdleStream) {
+    start();
+    StreamConfig config{.min_segments = 2};
+    config.retention = {.by = RetentionPolicy::By::kMilliseconds, .least = 1000};
+    ASSERT_TRUE(world_.run([&] { return admin_->update_configuration(stream_, config); }).ok());
+    const auto left_after_a_late_commit = [this] {
+        const TransactionId id = filled();
+        const TransactionId other = begin().value();  // keeps the list of streams with transactions as it is
+        world_.run_for(5min);
+        EXPECT_TRUE(commit(id));
+        world_.run_for(3min);
+        EXPECT_TRUE(abort(other));
+        return bytes();
+    };
+    EXPECT_EQ(left_after_a_late_commit(), 0);
+    const sim::ScopedMutant mutant{"retention.ignore_commits"};
+    EXPECT_EQ(left_after_a_late_commit(), kBytes);
+}
+
 TEST_F(Transacting, SeekingAndRetentionCrossRolls) {
     start();
     const std::vector<TransactionId> ids{filled(), filled(), filled()};
@@ -296,13 +420,10 @@ TEST_F(Transacting, ACrashAtAnyMomentOfARollLosesAndLeaksNothing) {
         split_first();
         ASSERT_TRUE(abort(dropped) && commit(kept));
         world_.run_for(delay);
-        const auto is_work = [](const std::string& path) {
-            return path.ends_with("+s+t") && !path.starts_with("/controller/transactions/");
-        };
-        if (std::ranges::none_of(nodes_->metadata_paths(), is_work)) break;
+        if (!has_work()) break;
         ++interrupted;
         restart_all();
-        ASSERT_TRUE(within(30s, [&] { return std::ranges::none_of(nodes_->metadata_paths(), is_work); }));
+        ASSERT_TRUE(within(30s, [&] { return !has_work(); }));
         EXPECT_EQ(bytes(), kBytes);
         EXPECT_EQ(segments_of(kept) + segments_of(dropped), 0);
         EXPECT_EQ(description().segments.size(), 3u);
@@ -346,7 +467,10 @@ TEST_F(Transacting, ThousandsOfAbandonedTransactionsExpireWithoutDelayingOthers)
         EXPECT_EQ(status(abandoned[i]).value(), kAborted);
         EXPECT_EQ(segments_of(abandoned[i]), 0);
     }
-    EXPECT_EQ(znodes(), 2);  // the record and one page
+    restart_all();
+    EXPECT_EQ(status(abandoned[0]).value(), kAborted);
+    world_.run_for(70s);
+    EXPECT_EQ(znodes(), 3);  // the record's two nodes and one page
     delete_stream();
     EXPECT_EQ(znodes(), 0);
 }

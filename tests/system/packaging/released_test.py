@@ -411,7 +411,13 @@ class DataTest(DataCase):
     def test_retention_goes_on_with_recorded_places(self):
         """The stream keeps 20 KB and has 21,800 bytes. The released server recorded a cut after the first 7,200."""
         self.serve(self.unpack(FIRST_RELEASE + "changes.tar.xz"), "--retention-period-seconds", "1s")
-        self.assertEqual(self.description_of("more/by-size")["segments"][0]["start_offset"], 64690)
+
+        def kept():
+            return sum(one["length"] - one["start_offset"] for one in self.description_of("more/by-size")["segments"])
+
+        wait_for(lambda: kept() < 20_500, "a truncation before the recorded cut")
+        self.assertGreaterEqual(kept(), 20_000)
+        before = self.events_of("more/by-size")
         self.done(
             run(
                 "write",
@@ -424,10 +430,10 @@ class DataTest(DataCase):
                 stdin=with_lengths([b"x" * 99] * 100),
             )
         )
-        wait_for(
-            lambda: self.description_of("more/by-size")["segments"][0]["start_offset"] == 71890,
-            "the stream is truncated there",
-        )
+        wait_for(lambda: kept() < 20_500, "a truncation after the recorded cut")
+        self.assertGreaterEqual(kept(), 20_000)
+        after = self.events_of("more/by-size")
+        self.assertEqual(after, (before + [b"x" * 99] * 100)[-len(after) :])
 
 
 @unittest.skipUnless(HAS_ZOOKEEPER, "needs Debian's package zookeeper")

@@ -43,11 +43,11 @@ class RetentionTest(SystemTest):
         everything = bytes_below(storage)
         self.cli("read", "s/kept", "--count", "10", "--save-position", self.path("early"))
         self.cli("stream", "update", "s/kept", "--retention", "size", "--keep-at-least", "256KiB")
-        wait_for(lambda: self.metric("cuts_total") >= 1, "a first place to truncate at")
-        self.assertEqual(self.numbers("s/kept"), list(range(8000)), "nothing was written behind it")
+        wait_for(lambda: self.left("s/kept") < 265 * KIB, "events that are older than the policy to go")
+        self.assertGreaterEqual(self.left("s/kept"), 256 * KIB)
 
         self.write("s/kept", range(8000, 8400))
-        wait_for(lambda: self.left("s/kept") < 500 * KIB, "the head to move")
+        wait_for(lambda: self.left("s/kept") < 265 * KIB, "the head to move")
         self.assertGreaterEqual(self.left("s/kept"), 256 * KIB)
         wait_for(lambda: bytes_below(storage) < everything - 6000 * KIB, "the space to be given back")
         # Read from the head, and from a truncated position. Another truncation may happen in between.
@@ -79,6 +79,25 @@ class RetentionTest(SystemTest):
         wait_for(moved_on, "the head to move on")
         self.assertEqual(self.numbers("s/kept")[-1], written - 1)
         self.assertEqual(self.numbers("s/whole"), list(range(8000)))
+
+    def test_a_burst_loses_only_its_oldest_events(self):
+        self.cli("stream", "create", "s/size", "--retention", "size", "--keep-at-most", "10KB")
+        wait_for(lambda: self.metric("cuts_total") >= 1, "a cut before the events")
+        self.cli("write", "s/size", stdin=b"".join(b"%d\n" % number for number in range(1, 1001)))
+        wait_for(lambda: self.left("s/size") <= 10_000, "the truncation")
+        kept = self.numbers("s/size")
+        self.assertEqual(kept, list(range(kept[0], 1001)))
+        self.assertGreater(len(kept), 890)
+
+    def test_a_release_frees_its_events(self):
+        self.cli("stream", "create", "s/queue", "--retention", "size", "--keep-at-least", "10")
+        self.cli("group", "create", "s/g", "queue", "--subscriber", "--checkpoint-interval", "0")
+        self.write("s/queue", range(1000))
+        read = 0
+        for count, first in ((500, 500), (490, 990), (10, 999)):
+            self.assertEqual(self.numbers("s/queue", "--group", "g", "--count", str(count))[0], read)
+            read += count
+            wait_for(lambda first=first: self.left("s/queue") == (1000 - first) * 1015, "the head to follow")
 
     def test_by_time(self):
         self.cli("stream", "create", "s/kept", "--retention", "time", "--keep-at-least", "2s")

@@ -60,7 +60,7 @@ final class Subscribers implements Case {
         }
     }
 
-    /** Retention truncates only at tails that a round has recorded. Three truncations of `clock` enclose a whole round. */
+    /** Three truncations of `clock` enclose a whole round. */
     private void awaitRetentionRound(Stream clock) throws Exception {
         Set<StreamCut> heads = new HashSet<>();
         try (Lines lines = new Lines(cluster, clock)) {

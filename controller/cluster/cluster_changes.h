@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Collects the changes of the metadata from all controllers of a cluster (controller/store/change_log.h).
+// Thread rule: the view's executor. Lifetime: the arguments outlive it; close() before destruction.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/cluster/view.h"
+#include "common/rpc/rpc.h"
+#include "controller/store/change_log.h"
+
+namespace millrace::controller {
+
+// A Millrace-specific RPC. Its request and its reply are a records::MetadataChanges.
+inline constexpr std::string_view kChangesMethod = "/millrace.Cluster/getChanges";
+Task<Result<std::string>> answer_changes(const store::ChangeLog& log, std::string request);
+
+// Anything may have changed if a controller does not answer, if a node has joined or left, or if streams have another
+// holder. Below feature level 3, that is always so.
+class ClusterChanges final : public store::ChangeFeed {
+public:
+    ClusterChanges(Clock& clock, rpc::Rpc& rpc, const cluster::View& view) : clock_{clock}, rpc_{rpc}, view_{view} {}
+
+    Task<store::ChangedPaths> poll() override;
+    Task<void> close() override;
+
+private:
+    struct Source {
+        std::shared_ptr<rpc::Channel> channel;
+        records::MetadataChanges seen;
+    };
+
+    // Each returns false if a change may have been missed.
+    Task<bool> ask_controllers(std::vector<std::string>& paths);
+    Task<bool> has_same_members();
+
+    Clock& clock_;
+    rpc::Rpc& rpc_;
+    const cluster::View& view_;
+    std::map<std::string, Source> sources_;  // by address
+    metadata::ChangeId members_;             // the last change that added or removed a registration
+    std::vector<cluster::NodeId> holders_;   // by group of names
+    MonotonicTime trusted_until_;
+    bool closed_ = false;
+};
+
+}  // namespace millrace::controller
