@@ -90,6 +90,7 @@ night_cluster() {
     python3 -B "$system/cluster/cluster_kill_loop.py" 50
     CLUSTER_LOG=bookkeeper python3 -B "$system/cluster/cluster_kill_loop.py" 20
     CLUSTER_LOG=bookkeeper python3 -B "$system/cluster/cluster_test.py"
+    IDLE_LONG=1 python3 -B "$system/cluster/idle_test.py"
 }
 night_partitions() {
     scripts/build.sh release millrace millrace_check_history millrace_shifted_clock
@@ -146,6 +147,7 @@ night_upgrade() {
     fi
     OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/cluster/moves_test.py" RollingUpgradeTest
     OLDER_MILLRACE=$older/build/release/bin/millrace HISTORY_EPOCHS=7000 python3 -B "$system/server/history_test.py"
+    OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/cluster/idle_test.py" RollTest
 }
 night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/packaging/compose_test.py" -v; }
 night_kubernetes() {

@@ -412,12 +412,10 @@ TEST_F(ReconcileTest, ACopiedTreeKeepsWhatVersionsAndChangeIdsMean) {
 TEST(MetadataCopy, EveryDamagedByteIsNoticed) {
     const ByteBuffer bytes = encode_copy({5, "settings", {{"/controller", {"root", true}}}});
     EXPECT_EQ(decode_copy(bytes)->nodes.at("/controller").value, "root");
-    EXPECT_TRUE(has_same_metadata(bytes, encode_copy({6, "settings", {{"/controller", {"root", true}}}})));
     for (std::size_t at = 0; at < bytes.size(); ++at) {
         ByteBuffer damaged = bytes;
         damaged[at] ^= std::byte{1};
         EXPECT_TRUE(decode_copy(damaged).error().is(ErrorCode::kCorrupt));
-        EXPECT_FALSE(has_same_metadata(damaged, bytes));
         EXPECT_FALSE(decode_copy(bytes.view().first(at)).ok());
     }
 }

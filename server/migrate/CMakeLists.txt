@@ -6,5 +6,5 @@ millrace_library(migrate
   SOURCES container_image.cc copy_keeper.cc export_container.cc import.cc metadata_copies.cc new_cluster.cc recover.cc
     salvage.cc
   USES node backup controller cluster inspect store tables container state tiering storage_open storage ledger
-    metadata_embedded metadata keyvalue proto telemetry model runtime base)
+    metadata_embedded metadata keyvalue proto rpc controller_store telemetry model runtime base)
 millrace_test(migrate SOURCES migrate_test.cc USES migrate node tables tiering metadata_testing sim LABELS sim)

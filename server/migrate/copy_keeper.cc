@@ -6,7 +6,6 @@
 
 #include "common/telemetry/log.h"
 #include "segmentstore/storage/open/open_storage.h"
-#include "server/migrate/metadata_copies.h"
 
 namespace millrace::migrate {
 
@@ -16,9 +15,14 @@ constexpr std::chrono::nanoseconds kCopyRetry = std::chrono::seconds{10};
 
 }  // namespace
 
-CopyKeeper::CopyKeeper(Runtime runtime, const cluster::View& view, cluster::NodeId node, std::string place,
-                       std::chrono::nanoseconds period)
-    : runtime_{runtime}, view_{view}, node_{node}, place_{std::move(place)}, period_{period} {
+CopyKeeper::CopyKeeper(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, cluster::NodeId node,
+                       std::string place, std::chrono::nanoseconds period)
+    : runtime_{runtime},
+      view_{view},
+      node_{node},
+      place_{std::move(place)},
+      period_{period},
+      changes_{runtime.clock, rpc, view} {
     gate_.spawn(runtime_.executor, [this] { return run(); });
 }
 
@@ -56,7 +60,7 @@ Task<Result<void>> CopyKeeper::save() {
     }
     if (gate_.closed()) co_return ok();
     const std::shared_ptr<metadata::MetadataStore> session = view_.session();
-    const Result<StoredCopy> copy = co_await save_metadata(runtime_, *session, *storage_);
+    const Result<StoredCopy> copy = co_await save_metadata(runtime_, *session, *storage_, &last_);
     if (!copy) {
         // A different storage may have been mounted at that path when it was opened.
         storage_.reset();
@@ -75,6 +79,7 @@ Task<void> CopyKeeper::close() {
     gate_.shut();
     closing_.notify_all();
     if (storage_) storage_->give_up_after({});
+    co_await changes_.close();
     co_await gate_.close();
 }
 

@@ -11,14 +11,16 @@
 #include <string>
 
 #include "common/cluster/view.h"
+#include "controller/cluster/cluster_changes.h"
 #include "segmentstore/storage/long_term_storage.h"
+#include "server/migrate/metadata_copies.h"
 
 namespace millrace::migrate {
 
 class CopyKeeper {
 public:
     // `place` is the storage's location.
-    CopyKeeper(Runtime runtime, const cluster::View& view, cluster::NodeId node, std::string place,
+    CopyKeeper(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, cluster::NodeId node, std::string place,
                std::chrono::nanoseconds period);
 
     // Why copies have failed for a whole period; empty if they have not.
@@ -36,6 +38,8 @@ private:
     const cluster::NodeId node_;
     const std::string place_;
     const std::chrono::nanoseconds period_;
+    controller::ClusterChanges changes_;
+    LastCopy last_{changes_};
     std::unique_ptr<storage::LongTermStorage> storage_;
     std::optional<MonotonicTime> failing_since_;
     std::string error_;

@@ -4,17 +4,22 @@
 // Thread rule: one executor. Lifetime: all arguments that are references outlive the call.
 #pragma once
 
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "common/metadata/settled_store.h"
 #include "common/runtime/runtime.h"
+#include "controller/backup/metadata_copy.h"
 #include "segmentstore/storage/long_term_storage.h"
 #include "server/migrate/container_image.h"
 
 namespace millrace::migrate {
 
 inline constexpr std::size_t kCopiesKept = 24;
+// At feature level 3, a larger copy is stored in parts of about this size or less. Later copies share unchanged parts.
+inline constexpr std::size_t kCopyPartBytes = 1024 * 1024;
 
 struct CopyName {
     Generation generation = 0;
@@ -28,16 +33,27 @@ struct CopyName {
 // Oldest first.
 Task<Result<std::vector<CopyName>>> list_copies(storage::LongTermStorage& storage);
 
+// Returns the copy with the nodes of all its parts. kCorrupt: it is damaged, or lacks a part. kUnsupported.
+Task<Result<controller::backup::MetadataCopy>> load_copy(storage::LongTermStorage& storage, CopyName name);
+
+// With this memory of its last copy, a process reads only the nodes that have changed since.
+struct LastCopy {
+    controller::store::ChangeFeed& changes;
+    std::optional<CopyName> name{};  // empty: the next copy reads everything
+    std::string settings{};
+    std::set<std::string> pending{};  // changed paths that the copy may lack
+};
+
 struct StoredCopy {
     CopyName name;
     bool is_new = false;  // false: the newest copy has the same metadata, and is intact
 };
 Task<Result<StoredCopy>> store_copy(Runtime runtime, metadata::SettledStore& store, std::string settings,
-                                    Generation generation, storage::LongTermStorage& storage);
+                                    Generation generation, storage::LongTermStorage& storage, LastCopy* last = nullptr);
 
 // Stores a copy of a finished cluster's metadata, and removes all but the newest kCopiesKept.
 // kFailedPrecondition: there is no such cluster, or `storage` is not its storage.
 Task<Result<StoredCopy>> save_metadata(Runtime runtime, metadata::MetadataStore& session,
-                                       storage::LongTermStorage& storage);
+                                       storage::LongTermStorage& storage, LastCopy* last = nullptr);
 
 }  // namespace millrace::migrate

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "common/metadata/testing/memory_metadata_store.h"
+#include "controller/store/change_log.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/testing/fake_log.h"
 #include "segmentstore/state/time_marks.h"
@@ -13,6 +14,7 @@
 #include "server/migrate/metadata_copies.h"
 #include "server/migrate/salvage.h"
 #include "server/node/join.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/world.h"
 
 namespace millrace::migrate {
@@ -218,6 +220,122 @@ TEST_F(StorageTest, OnlyChangedMetadataIsCopiedAndTheNewestCopiesStay) {
     EXPECT_TRUE(save()->is_new);
     ASSERT_TRUE(world_.run([&] { return storage_->change_id({}); }).ok());
     EXPECT_THAT(save().error().detail(), HasSubstr("of another cluster"));
+}
+
+// Runs a step of the test after a poll has taken its answer.
+struct InterruptedChanges final : controller::store::ChangeFeed {
+    InterruptedChanges(Clock& clock, const controller::store::ChangeLog& log) : own{clock, log} {}
+    Task<controller::store::ChangedPaths> poll() override {
+        controller::store::ChangedPaths paths = co_await own.poll();
+        if (--polls_before_step == 0) co_await step();
+        co_return paths;
+    }
+
+    controller::store::OwnChanges own;
+    int polls_before_step = 0;
+    std::function<Task<void>()> step;
+};
+
+class CopiesTest : public StorageTest {
+protected:
+    static constexpr const char* kStream = "/controller/scopes/b/+s/b/+t";
+
+    CopiesTest() {
+        put("/cluster", server::new_cluster_settings(node_.runtime(), {}, storage_->id()).SerializeAsString());
+        for (const char* path : {"/controller", "/controller/scopes", "/controller/scopes/b", "/controller/scopes/b/+s",
+                                 "/controller/scopes/b/+s/b", kStream})
+            put(path, "");
+    }
+
+    // The log misses a write that goes straight to the session.
+    void put(std::string path, std::string value, bool logged = true) {
+        metadata::MetadataStore& store = logged ? static_cast<metadata::MetadataStore&>(log_) : session_;
+        const bool exists = session_.peek(path) != nullptr;
+        const auto write = [&] {
+            return exists ? store.set(path, value, metadata::kAnyVersion) : store.create(path, value);
+        };
+        ASSERT_TRUE(world_.run(write).ok());
+    }
+    static std::string epoch(int number) { return kStream + ("/" + std::to_string(1000 + number)); }
+    StoredCopy save() {
+        return world_.run([&] { return save_metadata(node_.runtime(), session_, *storage_, &last_); }).value();
+    }
+    Result<controller::backup::MetadataCopy> load(CopyName name) {
+        return world_.run([&] { return load_copy(*storage_, name); });
+    }
+    bool is_current(CopyName name) {
+        metadata::SettledStore store{session_, world_.clock()};
+        const auto all = world_.run([&] { return controller::backup::read_nodes_to_copy(store); }).value();
+        return controller::backup::has_same_nodes(load(name)->nodes, all);
+    }
+    std::vector<std::string> parts() {
+        return world_.run([&] { return storage_->list_documents("metadata-parts"); }).value();
+    }
+    // Returns whether a copy has the past epoch that its record needs, if the stream scales during the copy.
+    bool has_history_after_a_race(int number) {
+        put(kStream, "scaling");
+        changes_.polls_before_step = 2;
+        changes_.step = [this, number]() -> Task<void> {
+            std::vector<metadata::Operation> scale{metadata::Set{kStream, "scaled"},
+                                                   metadata::Create{epoch(number), "old"}};
+            EXPECT_TRUE((co_await log_.multi(std::move(scale))).ok());
+        };
+        const auto nodes = load(save().name)->nodes;
+        EXPECT_EQ(nodes.at(kStream).value, "scaled");
+        return nodes.contains(epoch(number));
+    }
+
+    metadata::MemoryMetadataStore session_{world_.clock()};
+    controller::store::ChangeLog log_{session_};
+    InterruptedChanges changes_{world_.clock(), log_};
+    LastCopy last_{changes_};
+};
+
+TEST_F(CopiesTest, OnlyChangedNodesAreReadExceptOnceADay) {
+    put(epoch(0), "first");
+    EXPECT_TRUE(save().is_new);
+    put(epoch(0), "changed by hand", false);
+    EXPECT_FALSE(save().is_new);
+    put(epoch(1), "second");
+    const auto nodes = load(save().name)->nodes;
+    EXPECT_EQ(nodes.at(epoch(0)).value + nodes.at(epoch(1)).value, "firstsecond");
+    world_.run_for(controller::store::ChangeFeed::kTrustedFor);
+    EXPECT_TRUE(is_current(save().name));
+}
+
+TEST_F(CopiesTest, ARecordIsNeverNewerThanItsHistory) {
+    save();
+    EXPECT_TRUE(has_history_after_a_race(0));
+    const sim::ScopedMutant mutant{"copy.history_of_an_earlier_poll"};
+    save();
+    EXPECT_FALSE(has_history_after_a_race(1));
+}
+
+TEST_F(CopiesTest, LargeCopiesShareTheirPartsAndLeaveNoneBehind) {
+    constexpr int kKept = 40;
+    const std::string value(kCopyPartBytes / 10, 'v');
+    for (int i = 0; i < kKept; ++i) put(epoch(i), value);
+    EXPECT_TRUE(is_current(save().name));
+    const std::size_t at_first = parts().size();
+    EXPECT_GE(at_first, 4u);
+    put(epoch(20), "small");
+    EXPECT_TRUE(is_current(save().name));
+    EXPECT_EQ(parts().size(), at_first + 1);
+
+    for (int i = 0; i < 60; ++i) {
+        if (i < 20) ASSERT_TRUE(world_.run([&] { return log_.remove(epoch(i)); }).ok());
+        put(epoch(kKept + i), i < 20 ? value : "small");
+        save();
+    }
+    EXPECT_LE(parts().size(), at_first + kCopiesKept + 1);
+    const auto copies = world_.run([&] { return list_copies(*storage_); }).value();
+    EXPECT_TRUE(load(copies.front()).ok());
+    EXPECT_TRUE(is_current(copies.back()));
+
+    damage("meta/metadata-parts/" + parts().front());
+    EXPECT_EQ(load(copies.back()).error().code(), ErrorCode::kCorrupt);
+    last_.name.reset();
+    EXPECT_TRUE(is_current(save().name));
 }
 
 }  // namespace

@@ -80,9 +80,8 @@ private:
         for (auto name = copies_.rbegin(); name != copies_.rend(); ++name) {
             if (name->generation > base_) continue;
             report_.copy = "meta/" + name->document();
-            MR_CO_TRY(const Bytes bytes, co_await storage_->read_document(name->document()));
-            Result<controller::backup::MetadataCopy> copy = controller::backup::decode_copy(bytes);
-            if (!copy && copy.error().is(ErrorCode::kUnsupported)) {
+            Result<controller::backup::MetadataCopy> copy = co_await load_copy(*storage_, *name);
+            if (!copy && !copy.error().is(ErrorCode::kCorrupt)) {
                 co_return std::move(copy).error().while_doing(report_.copy);
             }
             if (copy && old_.ParseFromString(copy->settings) && old_.containers() >= 1 &&

@@ -252,7 +252,8 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         started = co_await node_->start_bookie();
         if (!started && started.error().is(ErrorCode::kCorrupt)) co_return damaged_journal(started.error(), id);
         if (!started) co_return port_error("built-in bookie", settings_.ledger_port, started.error());
-        copy_keeper_.emplace(runtime_, node_->view(), id, settings_.storage_root(), *settings_.metadata_copy);
+        copy_keeper_.emplace(runtime_, process_.rpc(), node_->view(), id, settings_.storage_root(),
+                             *settings_.metadata_copy);
     }
     if (settings_.is_controller) {
         const Result<void> started = co_await node_->start_controller(process_.controller_options());
