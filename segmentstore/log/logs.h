@@ -29,6 +29,11 @@ public:
     // Explains why appends or takeovers are waiting; empty if they are not.
     virtual std::string trouble() const = 0;
 
+    // Starts to get rid of all entries that the open logs have had so far. It asks their owners to truncate them.
+    virtual void erase() {}
+    // Explains why erase() has not finished; empty once it has.
+    virtual std::string erasure_obstacle() const { return {}; }
+
     // Fails waiting takeovers with kClosed, and likewise waiting reads in logs that were just taken over.
     virtual Task<void> close() = 0;
 };

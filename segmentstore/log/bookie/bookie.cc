@@ -53,6 +53,8 @@ public:
     }
 
     std::vector<HeldLedger> ledgers() const override { return store_.ledgers(); }
+    void erase() override { store_.erase(); }
+    std::string erasure_obstacle() const override { return store_.erasure_obstacle(); }
     BookieStatus status() const override { return store_.status(); }
     void set_read_only(bool read_only) override { store_.set_read_only(read_only); }
     const InstanceId& instance() const override { return store_.instance(); }

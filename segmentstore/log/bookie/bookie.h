@@ -52,6 +52,8 @@ struct BookieOptions {
     std::size_t memory_bytes = 64ull * 1024 * 1024;
     // Pause between two scrubs, which read all entries to find damage early. 0: no scrubs.
     std::chrono::seconds scrub_interval{3600};
+    // Pause between two calls of erase() that the bookie makes by itself. 0: it makes none.
+    std::chrono::nanoseconds erase_every{0};
 
     // Called once, when a write or sync fails. The bookie has then ended its connections and serves nothing more. Close
     // it later, not inside this call.
@@ -117,6 +119,11 @@ public:
     // Removes a whole ledger durably, also on a full disk. Succeeds if there is no such ledger. Calls may overlap, and
     // then share syncs. Errors: kNoSpace (even the reserve is used up), kIo, kClosed.
     virtual Task<Result<void>> remove(LedgerId ledger) = 0;
+
+    // Starts to erase the ledgers that were removed so far from the disk. It copies the others into new files.
+    virtual void erase() = 0;
+    // Explains why erase() has not finished; empty once it has.
+    virtual std::string erasure_obstacle() const = 0;
 
     virtual BookieStatus status() const = 0;
     // While set, the bookie refuses all ordinary adds. A bookie that is merely full still takes the two header entries.

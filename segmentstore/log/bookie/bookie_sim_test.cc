@@ -210,6 +210,8 @@ private:
         if (random_.one_in(8)) faults.fail_sync_in = random_.between(1, 40);
         if (random_.one_in(8)) faults.fail_write_in = random_.between(1, 40);
         if (random_.one_in(8)) faults.fail_read_one_in = 10;
+        // An erasure moves entries at the next check for compaction, even from full files.
+        if (random_.one_in(4)) bookie_->erase();
         // Compaction runs every 30 s, so some rounds end in the middle of it.
         const std::chrono::seconds idle = random_.one_in(2) ? 0s : random_.one_in(2) ? 30s : 60s;
         world_.run_for(idle + 5ms + up_to(30'000));
@@ -264,6 +266,9 @@ private:
         if (status.full || status.used_bytes > 2 * kMiB + kMiB / 2)
             violation_ =
                 "without large ledgers, the journal still uses " + std::to_string(status.used_bytes) + " bytes";
+        bookie_->erase();
+        if (!world_.run_until([this] { return bookie_->erasure_obstacle().empty(); }, 1min))
+            violation_ = "the erasure does not end: " + bookie_->erasure_obstacle();
     }
 
     Gate& tasks() {

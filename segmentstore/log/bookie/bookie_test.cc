@@ -399,5 +399,52 @@ TEST_F(BookieTest, RefusesAQuotaOfTooFewFiles) {
     EXPECT_EQ(code(open()), name_of(ErrorCode::kInvalidArgument));
 }
 
+class BookieErasureTest : public BookieTest {
+protected:
+    bool holds(const std::string& text) {
+        return std::ranges::any_of(node.disk().files(), [&](const std::string& file) {
+            return as_text(node.disk().contents(file).view()).find(text) != std::string_view::npos;
+        });
+    }
+    // Ledger 1 stays, and fills most of the files that ledger 2 has entries in.
+    void remove_a_neighbour() {
+        create(1);
+        create(2);
+        for (std::int64_t entry = 2; entry < 30; ++entry) {
+            ASSERT_EQ(add(1, entry, kLarge), "ok");
+            ASSERT_EQ(add(2, entry, "a secret"), "ok");
+        }
+        ASSERT_EQ(remove(2), "ok");
+    }
+    void expect_only_the_secret_gone() {
+        lose_power();
+        EXPECT_FALSE(holds("a secret"));
+        ASSERT_EQ(code(open()), "ok");
+        for (std::int64_t entry = 2; entry < 30; ++entry) EXPECT_TRUE(read(1, entry) == kLarge) << entry;
+    }
+    void erase() {
+        bookie->erase();
+        EXPECT_TRUE(world.run_until([&] { return bookie->erasure_obstacle().empty(); }, 1min))
+            << bookie->erasure_obstacle();
+    }
+};
+
+TEST_F(BookieErasureTest, MovesTheOtherLedgersOutOfTheFilesOfARemovedOne) {
+    erase();  // without any ledger
+    remove_a_neighbour();
+    world.run_for(10min);
+    EXPECT_TRUE(holds("a secret"));
+    erase();
+    expect_only_the_secret_gone();
+}
+
+TEST_F(BookieErasureTest, CatchesUpSoonAfterAStart) {
+    remove_a_neighbour();
+    options.erase_every = 6h;
+    ASSERT_EQ(code(open()), "ok");
+    world.run_for(26min);
+    expect_only_the_secret_gone();
+}
+
 }  // namespace
 }  // namespace millrace::bookie::testing

@@ -74,6 +74,8 @@ public:
     // See Bookie.
     std::vector<HeldLedger> ledgers() const;
     Task<Result<void>> remove(LedgerId id);
+    void erase();
+    std::string erasure_obstacle() const;
     BookieStatus status() const;
     void set_read_only(bool read_only) { read_only_ = read_only; }
     Task<Result<void>> distrust(std::string reason);

@@ -27,6 +27,8 @@ constexpr auto kSyncPeriod = 5s;
 // are removed soon anyway. When space is short, it takes fuller files, and at once.
 constexpr std::uint64_t kLivePart = 8;
 constexpr std::uint64_t kLivePartWhenShort = 2;
+// An erasure empties a file however much of it is needed.
+constexpr std::uint64_t kAnyLivePart = 0;
 constexpr auto kCompactAfter = 30s;
 constexpr auto kCompactCheckEvery = 2s;
 // Moving this much is always worth a file, so the small files that restarts leave do not pile up.
@@ -125,6 +127,10 @@ bool LedgerStore::is_slow() const {
     return sum.slow > 1 && 2 * sum.slow > sum.all;
 }
 
+void LedgerStore::erase() { journal_->erase(); }
+
+std::string LedgerStore::erasure_obstacle() const { return journal_->erasure_obstacle(); }
+
 Task<void> LedgerStore::compact_now_and_then() {
     const auto newest_sealed = [this] {
         return journal_->sealed_files().empty() ? std::uint64_t{0} : journal_->sealed_files().back().item.file_seq;
@@ -132,6 +138,7 @@ Task<void> LedgerStore::compact_now_and_then() {
     std::uint64_t aging = newest_sealed();
     MonotonicTime aged_at = runtime_.clock.now() + kCompactAfter;
     while (co_await pause(kCompactCheckEvery)) {
+        if (const std::uint64_t below = journal_->erases_below(); below > 0) co_await compact(below - 1, kAnyLivePart);
         if (status().nearly_full) {
             co_await compact(newest_sealed(), kLivePartWhenShort);
         } else if (runtime_.clock.now() >= aged_at) {
@@ -169,7 +176,8 @@ std::vector<LedgerStore::LedgerPtr> LedgerStore::worth_moving(const log::SealedF
     file.use.holders(
         [this](std::uint32_t lane) { return journal_->slots().at(ContainerId{lane})->entries.first().number(); },
         lanes);
-    const std::uint64_t budget = std::max(file.disk_bytes / live_part, kAlwaysWorthMoving);
+    const std::uint64_t budget =
+        live_part == kAnyLivePart ? UINT64_MAX : std::max(file.disk_bytes / live_part, kAlwaysWorthMoving);
     std::uint64_t cost = 0;
     std::vector<LedgerPtr> holders;
     for (const std::uint32_t lane : lanes) {

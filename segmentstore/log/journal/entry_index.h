@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Maps one log's entries to their locations on disk. The index takes 16 bytes of memory per entry and is rebuilt at
+// Maps one log's entries to their locations on disk. The index takes 24 bytes of memory per entry and is rebuilt at
 // every start.
 // Thread rule: the journal's executor.
 #pragma once
@@ -14,7 +14,7 @@
 namespace millrace::log {
 
 struct EntryLocation {
-    std::uint32_t file_seq = 0;
+    std::uint64_t file_seq = 0;
     std::uint32_t offset = 0;  // the body's offset; files have at most 1 GiB
     std::uint32_t bytes = 0;
     std::uint32_t crc = 0;  // the body's checksum

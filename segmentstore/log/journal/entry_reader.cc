@@ -51,7 +51,7 @@ std::shared_ptr<EntryReader::Span> EntryReader::plan_span(const EntryIndex& entr
     return span;
 }
 
-Task<void> EntryReader::load(Span& span, std::uint32_t file_seq) {
+Task<void> EntryReader::load(Span& span, std::uint64_t file_seq) {
     while (reading_ >= kReadsMax) co_await turn_.wait();
     ++reading_;
     Result<std::size_t> got = std::size_t{0};
@@ -119,7 +119,7 @@ Task<Result<Bytes>> EntryReader::read_now(EntryLocation location, std::size_t of
     co_return std::move(part);
 }
 
-Task<Result<std::shared_ptr<File>>> EntryReader::file(std::uint32_t file_seq) {
+Task<Result<std::shared_ptr<File>>> EntryReader::file(std::uint64_t file_seq) {
     for (auto at = files_.begin(); at != files_.end(); ++at) {
         if (at->first != file_seq) continue;
         files_.splice(files_.begin(), files_, at);

@@ -43,7 +43,7 @@ public:
                              Sequence& sequence);
 
     // Closes a file that is being removed or recycled.
-    void forget(std::uint32_t file_seq) {
+    void forget(std::uint64_t file_seq) {
         files_.remove_if([&](const auto& open) { return open.first == file_seq; });
     }
 
@@ -56,11 +56,11 @@ private:
     // Reading across a larger gap, which holds the entries of other logs, takes longer than a separate read.
     static constexpr std::size_t kGapBytesMax = 32 * 1024;
 
-    Task<Result<std::shared_ptr<File>>> file(std::uint32_t file_seq);
+    Task<Result<std::shared_ptr<File>>> file(std::uint64_t file_seq);
     Task<Result<Bytes>> read_now(EntryLocation location, std::size_t offset, std::size_t length);
     // Returns null if no later entry lies near enough to entry `first`.
     static std::shared_ptr<Span> plan_span(const EntryIndex& entries, Index first);
-    Task<void> load(Span& span, std::uint32_t file_seq);
+    Task<void> load(Span& span, std::uint64_t file_seq);
     AlignedBuffer take_buffer(std::size_t bytes);
     void give_back(AlignedBuffer buffer);
 
@@ -69,7 +69,7 @@ private:
     bool check_bodies_;
     std::size_t reading_ = 0;
     Signal turn_;
-    std::list<std::pair<std::uint32_t, std::shared_ptr<File>>> files_;  // most recently used first
+    std::list<std::pair<std::uint64_t, std::shared_ptr<File>>> files_;  // most recently used first
     std::vector<AlignedBuffer> buffers_;
 };
 

@@ -39,7 +39,7 @@ FilePool::FilePool(Runtime runtime, const JournalOptions& options, const Journal
 
 Task<Result<void>> FilePool::open(const StoreUuid& store, std::uint64_t next_file_seq, std::uint64_t total_bytes) {
     store_ = store;
-    next_file_seq_ = first_seq_ = next_file_seq;
+    next_file_seq_ = recyclable_from_ = next_file_seq;
     total_bytes_ = total_bytes;
     MR_CO_TRY(const DiskSpace disk, co_await runtime_.disk.space(options_.directory));
     keep_free_bytes_ = std::min(options_.keep_free_bytes, disk.total / 8);
@@ -141,8 +141,8 @@ bool FilePool::disk_takes_a_file() const {
 }
 
 // Returns the size of the next file, which is small on a nearly full disk. kNoSpace explains the shortage.
-Result<std::uint64_t> FilePool::next_file_bytes() const {
-    const bool all = disk_free_ >= options_.file_bytes + keep_free_bytes_;
+Result<std::uint64_t> FilePool::next_file_bytes(bool small) const {
+    const bool all = !small && disk_free_ >= options_.file_bytes + keep_free_bytes_;
     const std::uint64_t file_bytes = all ? options_.file_bytes : std::min(options_.file_bytes, kFirstFileBytes);
     if (options_.total_bytes_max != 0 && total_bytes_ + file_bytes > options_.total_bytes_max) {
         return Error{ErrorCode::kNoSpace, "the journal has " + std::to_string(total_bytes_) + " of at most " +
@@ -158,10 +158,10 @@ Result<std::uint64_t> FilePool::next_file_bytes() const {
 
 // Creates a file and adds it to ready_. Returns kNoSpace if it does not fit.
 // REQUIRES: preparing_, which keeps ready_ in the order of the file numbers.
-Task<Result<void>> FilePool::prepare_file() {
+Task<Result<void>> FilePool::prepare_file(bool small) {
     MR_CO_TRY_VOID(co_await check_disk());
     if (co_await prepare_from_spare()) co_return ok();
-    const Result<std::uint64_t> file_bytes = next_file_bytes();
+    const Result<std::uint64_t> file_bytes = next_file_bytes(small);
     prepare_failed_ = !file_bytes;
     lack_of_space_ = file_bytes ? std::string{} : file_bytes.error().detail();
     MR_CO_TRY_VOID(file_bytes);
@@ -224,14 +224,32 @@ Task<Result<void>> FilePool::prepare_from_reserve(std::uint64_t first_batch_byte
 
 void FilePool::prepare_in_background() {
     if (!ready_.empty() || preparing_ || prepare_failed_ || stopped_ || !events_.needs_next()) return;
+    spawn_preparation(false);
+}
+
+void FilePool::prepare_now() {
+    if (ready_.empty() && !preparing_ && !prepare_failed_ && !stopped_) spawn_preparation(true);
+}
+
+Task<std::uint64_t> FilePool::stop_recycling() {
+    while (preparing_ && !stopped_) co_await changed_.wait();
+    const std::uint64_t first_clean = next_file_seq_;
+    if (MR_MUTANT("journal.erasure_recycles")) co_return first_clean;
+    recyclable_from_ = first_clean;
+    const std::vector<std::string> spares = std::exchange(spares_, {});
+    for (const std::string& name : spares) co_await remove(name, options_.file_bytes);
+    co_return first_clean;
+}
+
+void FilePool::spawn_preparation(bool small) {
     preparing_ = true;
     pace_.urgent = false;
     pace_.claimed = [this](std::uint64_t bytes) {
         claimed_ = bytes;
         events_.on_space_freed();
     };
-    gate_.spawn(runtime_.executor, [this]() -> Task<void> {
-        const Result<void> made = co_await prepare_file();
+    gate_.spawn(runtime_.executor, [this, small]() -> Task<void> {
+        const Result<void> made = co_await prepare_file(small);
         if (!made && !pace_.cancelled) {
             MR_LOG_WARN("next journal file not made", {"reason", made.error().to_string()});
             events_.starved();
@@ -283,9 +301,9 @@ void FilePool::give_back(SealedFile file) {
 
 Task<void> FilePool::dispose_of(SealedFile file) {
     const Result<void> looked = co_await check_disk();
-    // An older process's file may share blocks with a copy-on-write clone, so overwriting it could need new space.
-    const bool ours = file.item.file_seq >= first_seq_;
     const auto fits = [&] {
+        // An older process's file may share blocks with a copy-on-write clone, so overwriting it could need new space.
+        const bool ours = file.item.file_seq >= recyclable_from_;
         // On a nearly full disk, free the space instead: long-term storage, for example, may need it.
         const bool disk_has_room = !looked || disk_free_ >= keep_free_bytes_;
         return ours && disk_has_room && file.disk_bytes == options_.file_bytes &&

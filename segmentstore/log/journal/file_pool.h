@@ -62,6 +62,11 @@ public:
     void set_active_used(double share) { pace_.set_active_used(share); }
     // Starts creating the next file if it is due.
     void prepare_in_background();
+    // Starts creating the next file even if it is not due. Such a file is small.
+    void prepare_now();
+    // From now on, none of the existing files is recycled. Returns the number of the first file that cannot hold any of
+    // their bytes.
+    Task<std::uint64_t> stop_recycling();
     // Recycles or removes a retired file.
     void give_back(SealedFile file);
     // Records that a file was shortened by `bytes`.
@@ -90,10 +95,11 @@ public:
 private:
     FileHeader new_header(std::uint64_t file_bytes, std::uint64_t previous_seq);
     Task<Result<std::unique_ptr<File>>> make(FileHeader header, FillPace& pace);
-    Task<Result<void>> prepare_file();
+    void spawn_preparation(bool small);
+    Task<Result<void>> prepare_file(bool small = false);
     Task<bool> prepare_from_spare();
     Task<Result<void>> prepare_from_reserve(std::uint64_t first_batch_bytes);
-    Result<std::uint64_t> next_file_bytes() const;
+    Result<std::uint64_t> next_file_bytes(bool small = false) const;
     bool disk_takes_a_file() const;
     Task<Result<void>> check_disk();
     // Whether space has become available since a file creation failed.
@@ -128,7 +134,7 @@ private:
     Signal changed_;  // notified when a file creation succeeds or fails
     FillPace pace_;
     std::uint64_t next_file_seq_ = 1;
-    std::uint64_t first_seq_ = 0;  // the first file that this process created
+    std::uint64_t recyclable_from_ = 0;  // older files are an earlier process's, or hold bytes that must be erased
     std::uint64_t total_bytes_ = 0;
     std::uint64_t disk_free_ = 0;  // free bytes at the last check, minus our allocations since
     std::uint64_t recycled_ = 0;

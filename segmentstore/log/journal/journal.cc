@@ -68,7 +68,6 @@ Task<Result<void>> JournalImpl::recover_and_start() {
     MR_CO_TRY_VOID(co_await runtime_.disk.create_directories(options_.directory));
     MR_CO_TRY(Recovered recovered, co_await recover(runtime_, options_.directory, variant_));
     MR_CO_TRY_VOID(check_store(recovered, options_.store, options_.directory));
-    if (recovered.next_file_seq > UINT32_MAX) co_return Error{ErrorCode::kInternal, "journal file numbers are used up"};
     if (recovered.store) {
         store_ = *recovered.store;
     } else {
@@ -94,6 +93,7 @@ Task<Result<void>> JournalImpl::recover_and_start() {
     MR_LOG_INFO("journal opened", {"directory", options_.directory}, {"logs", slots_.size()}, {"entries", entries},
                 {"files", sealed_.size() + 1}, {"direct_io", stats_.direct ? "yes" : "no"});
     gate_.spawn(runtime_.executor, [this] { return commit_loop(); });
+    gate_.spawn(runtime_.executor, [this] { return erase_now_and_then(); });
     co_return ok();
 }
 
@@ -137,6 +137,7 @@ Task<void> JournalImpl::close() {
     files_.shut();
     closing_ = true;
     wake_.notify_all();
+    erasure_wake_.notify_all();
     co_await gate_.close();
     co_await files_.close();
 }
@@ -218,7 +219,9 @@ Task<void> JournalImpl::commit_loop() {
     bool was_idle = true;
     std::optional<MonotonicTime> next_sync;
     while (!failure_) {
-        if (!queue_.empty()) {
+        if (must_leave_active_file()) {
+            co_await leave_active_file();
+        } else if (!queue_.empty()) {
             if (options_.sync_interval.count() > 0) {
                 while (next_sync && runtime_.clock.now() < *next_sync && queue_bytes_ < batch_bytes_max_ / 2 &&
                        !closing_)
@@ -292,9 +295,8 @@ Task<void> JournalImpl::commit_some(bool may_block) {
             header.index = pending->type == RecordType::kEntry ? next_index++ : pending->first_needed.number();
         }
         const std::uint32_t body_at = builder_.add(header, pending->pieces, pending->crc);
-        locations.push_back(EntryLocation{static_cast<std::uint32_t>(active_.header.file_seq),
-                                          static_cast<std::uint32_t>(active_.end + body_at), header.body_bytes,
-                                          header.body_crc});
+        locations.push_back(EntryLocation{active_.header.file_seq, static_cast<std::uint32_t>(active_.end + body_at),
+                                          header.body_bytes, header.body_crc});
     }
     BatchHeader header = next_batch_header();
     const ByteView bytes = builder_.finish(header, active_.header.salt);

@@ -61,6 +61,9 @@ struct JournalOptions {
     // log.
     std::uint64_t soft_limit_bytes = 0;
     std::function<void(ContainerId log)> on_over_limit = nullptr;
+    // The pause between two rounds of erasure. A round removes all files that exist when it begins, instead of
+    // recycling them, and calls on_over_limit for the logs that pin one. 0: only Logs::erase() starts a round.
+    std::chrono::nanoseconds erase_every{0};
     // Called when room() grows. All callbacks run on the journal's executor.
     std::function<void()> on_space_freed = nullptr;
     // Called after each attempt to write a batch, before its appends complete.

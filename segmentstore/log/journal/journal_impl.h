@@ -14,6 +14,7 @@
 
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
+#include "segmentstore/log/erasure_timer.h"
 #include "segmentstore/log/journal/batch.h"
 #include "segmentstore/log/journal/commit_place.h"
 #include "segmentstore/log/journal/entry_index.h"
@@ -69,6 +70,8 @@ public:
     std::string lack_of_space() const override { return files_.lack_of_space(); }
     void ask_for_truncation() override;
     Stats stats() const override;
+    void erase() override;
+    std::string erasure_obstacle() const override { return erasure_obstacle_; }
 
     // For SingleLog and the bookie. `slot` belongs to this journal.
     // Queues an entry. The record's `done` tells when it is durable. Pass `crc` if the entry's checksum is known.
@@ -86,6 +89,8 @@ public:
     std::size_t entry_bytes_max() const { return entry_bytes_max_; }
     const std::vector<SealedFile>& sealed_files() const { return sealed_; }
     std::uint64_t used_bytes() const;
+    // An erasure waits for the needed entries to leave the files below this number. 0: none waits.
+    std::uint64_t erases_below() const { return erasure_is_urgent_ ? erase_below_ : 0; }
     // Creates the next file if it is due, as each commit does. This lets an idle journal notice a full disk.
     void prepare_next_file() { files_.prepare_in_background(); }
     // The number of the newest durable batch, now and at the time the journal was opened.
@@ -139,6 +144,14 @@ private:
     void retire_dead_files();
     void dispose_of_retired(ByteView body);
 
+    // Defined in erasure.cc.
+    Task<void> erase_now_and_then();
+    Task<void> erase_files(MonotonicTime urgent_from);
+    Task<Result<std::string>> oldest_file_to_erase();
+    std::string hasten_erasure(const std::string& file);
+    bool must_leave_active_file() const;
+    Task<void> leave_active_file();
+
     // Constant after recover_and_start().
     Runtime runtime_;
     JournalOptions options_;
@@ -170,6 +183,13 @@ private:
     CommitPlace place_{runtime_.clock};
 
     FilePool files_;
+
+    // State of the erasure.
+    std::uint64_t erase_below_ = 0;  // the files with lower numbers must go
+    bool erasure_asked_ = false;     // erase() was called, and its round has not begun
+    bool erasure_is_urgent_ = false;
+    std::string erasure_obstacle_;
+    Signal erasure_wake_;
 
     Stats stats_;
     JournalMetrics metrics_;

@@ -85,5 +85,7 @@ TEST(JournalMutants, RetiringFilesBeforeItIsDurableIsCaught) {
     EXPECT_NE(seed_that_catches("journal.retire_before_durable"), 0u);
 }
 
+TEST(JournalMutants, RecyclingAnErasedFileIsCaught) { EXPECT_NE(seed_that_catches("journal.erasure_recycles"), 0u); }
+
 }  // namespace
 }  // namespace millrace::log

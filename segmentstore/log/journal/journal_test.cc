@@ -10,6 +10,7 @@
 #include "common/base/crc32c.h"
 #include "segmentstore/log/journal/format.h"
 #include "segmentstore/log/journal/journal.h"
+#include "segmentstore/log/journal/journal_file.h"
 #include "tests/sim/world.h"
 
 namespace millrace::log {
@@ -944,6 +945,100 @@ TEST_F(JournalTest, BoundsItsQueue) {
     }
     EXPECT_GT(refused, 0u);
     EXPECT_TRUE(append(100, 'a').ok());
+}
+
+class JournalErasureTest : public JournalTest {
+protected:
+    JournalErasureTest() {
+        options.on_over_limit = [this](ContainerId) { ++requests; };
+    }
+    bool holds(char value) {
+        return std::ranges::any_of(node.disk().files(), [&](const std::string& file) {
+            return as_text(node.disk().contents(file).view()).find(std::string(64, value)) != std::string_view::npos;
+        });
+    }
+    bool is_erased_within(std::chrono::nanoseconds time) {
+        return world.run_until([&] { return journal->erasure_obstacle().empty(); }, time);
+    }
+
+    int requests = 0;
+};
+
+TEST_F(JournalErasureTest, RemovesTruncatedEntriesFromActiveRecycledAndSpareFiles) {
+    node.disk().options().capacity_bytes = 1ull << 40;
+    ASSERT_TRUE(open_log().ok());
+    for (int i = 0; i < 60; ++i) ASSERT_TRUE(append(100'000, 's').ok());
+    ASSERT_TRUE(truncate(61, "all").ok());
+    world.run_for(1s);
+    ASSERT_GT(journal->stats().recycled, 0u);
+    ASSERT_TRUE(
+        std::ranges::any_of(files(), [](const std::string& name) { return name.ends_with(kUnfinishedSuffix); }));
+    journal->erase();
+    ASSERT_TRUE(is_erased_within(10s)) << journal->erasure_obstacle();
+    EXPECT_EQ(*append(100, 'k'), Index{61});
+    restart();
+    EXPECT_FALSE(holds('s'));
+    ASSERT_TRUE(open_log().ok());
+    EXPECT_EQ(as_text(log->anchor().view()), "all");
+    expect_entry(61, 100, 'k');
+}
+
+TEST_F(JournalErasureTest, WaitsForALogThatNeedsAnOldFileAndNamesIt) {
+    ASSERT_TRUE(open_log().ok());
+    ASSERT_TRUE(append(100, 's').ok());
+    ASSERT_TRUE(append(100, 'k').ok());
+    ASSERT_TRUE(truncate(2, "").ok());
+    journal->erase();
+    EXPECT_FALSE(is_erased_within(1min));
+    EXPECT_EQ(journal->erasure_obstacle(), "the journal keeps old files for its log 5");
+    EXPECT_GT(requests, 0);
+    expect_entry(2, 100, 'k');
+    ASSERT_TRUE(truncate(3, "").ok());
+    EXPECT_TRUE(is_erased_within(10s));
+    EXPECT_FALSE(holds('s'));
+}
+
+TEST_F(JournalErasureTest, AQuietJournalErasesInEachPeriodAndStaysSmall) {
+    options.erase_every = 1h;
+    ASSERT_TRUE(open_log().ok());
+    for (std::uint64_t round = 1; round <= 5; ++round) {
+        ASSERT_TRUE(append(100, 's').ok());
+        ASSERT_TRUE(truncate(round + 1, "").ok());
+        EXPECT_TRUE(holds('s'));
+        world.run_for(76min);
+        EXPECT_FALSE(holds('s'));
+        EXPECT_EQ(files().size(), 1u);
+    }
+}
+
+TEST_F(JournalErasureTest, WorksWithinAQuotaOfTwoFiles) {
+    options.total_bytes_max = 2 * kMiB;
+    ASSERT_TRUE(open_log().ok());
+    for (int i = 0; i < 12; ++i) ASSERT_TRUE(append(100'000, 's').ok());
+    ASSERT_TRUE(truncate(13, "").ok());
+    journal->erase();
+    EXPECT_TRUE(is_erased_within(1min)) << journal->erasure_obstacle();
+    EXPECT_FALSE(holds('s'));
+}
+
+TEST_F(JournalTest, FileNumbersGoBeyond32Bits) {
+    ASSERT_TRUE(open_log().ok());
+    const FileHeader unused{.store = journal->store(), .file_seq = UINT32_MAX - 2, .file_bytes = kMiB};
+    close();
+    FillPace pace;
+    ASSERT_TRUE(world
+                    .run([&] {
+                        return make_journal_file(node.runtime(), options.directory, unused, kFormatVersion, pace, true);
+                    })
+                    .ok());
+    ASSERT_TRUE(open_log().ok());
+    for (int i = 0; i < 50; ++i) ASSERT_TRUE(append(100'000, static_cast<char>(i)).ok());
+    EXPECT_GT(file_seq_of(files().back()), std::uint64_t{UINT32_MAX} + 1);
+    for (int start = 0; start < 2; ++start) {
+        for (int i = 0; i < 50; ++i) expect_entry(static_cast<std::uint64_t>(i) + 1, 100'000, static_cast<char>(i));
+        restart();
+        ASSERT_TRUE(open_log().ok());
+    }
 }
 
 }  // namespace

@@ -428,9 +428,8 @@ private:
         MR_TRY_VOID(check_follows(found, ends_of(record.log), record, body_offset));
         RecoveredLog& log = out_.logs[record.log];
         if (record.type == RecordType::kEntry) {
-            log.entries.push_back(EntryLocation{static_cast<std::uint32_t>(found.header.file_seq),
-                                                static_cast<std::uint32_t>(body_offset), record.body_bytes,
-                                                record.body_crc});
+            log.entries.push_back(EntryLocation{found.header.file_seq, static_cast<std::uint32_t>(body_offset),
+                                                record.body_bytes, record.body_crc});
             use.add(record.log, record.index);
             report_entry(record, body);
         } else if (record.type == RecordType::kTruncate) {

@@ -108,9 +108,8 @@ Task<Result<void>> JournalImpl::begin_file(FilePool::NewFile file, std::vector<S
     std::vector<EntryLocation> locations;
     for (TailRecord& record : tail) {
         const std::uint32_t body_at = builder_.add(record.header, record.body.view());
-        locations.push_back(EntryLocation{static_cast<std::uint32_t>(next.header.file_seq),
-                                          static_cast<std::uint32_t>(next.end + body_at), record.header.body_bytes,
-                                          record.header.body_crc});
+        locations.push_back(EntryLocation{next.header.file_seq, static_cast<std::uint32_t>(next.end + body_at),
+                                          record.header.body_bytes, record.header.body_crc});
     }
     BatchHeader header = next_batch_header();
     header.file_seq = next.header.file_seq;
@@ -278,7 +277,8 @@ void JournalImpl::retire_dead_files() {
         return;
     }
     // The record belongs to no log, but submit() needs a slot, so pass any.
-    retiring_ = submit(*slots_.begin()->second, RecordType::kRetired, {std::move(list)}, bytes).ok();
+    LogSlot& any = slots_.empty() ? slot_of(ContainerId{0}) : *slots_.begin()->second;
+    retiring_ = submit(any, RecordType::kRetired, {std::move(list)}, bytes).ok();
 }
 
 void JournalImpl::dispose_of_retired(ByteView body) {
@@ -290,7 +290,7 @@ void JournalImpl::dispose_of_retired(ByteView body) {
         MR_CHECK(found != sealed_.end());
         SealedFile file = std::move(*found);
         sealed_.erase(found);
-        reader_.forget(static_cast<std::uint32_t>(file.item.file_seq));
+        reader_.forget(file.item.file_seq);
         files_.give_back(std::move(file));
     }
     ++stats_.retirements;

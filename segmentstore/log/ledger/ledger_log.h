@@ -13,6 +13,7 @@
 #include <string>
 
 #include "common/runtime/gate.h"
+#include "segmentstore/log/erasure_timer.h"
 #include "segmentstore/log/ledger/copy_audit.h"
 #include "segmentstore/log/ledger/ledger_logs.h"
 #include "segmentstore/log/ledger/ledger_reader.h"
@@ -51,6 +52,9 @@ public:
     bool is_fenced() const { return failure_ && failure_->is(ErrorCode::kFenced); }
     // Whether one of its ledgers has a member that `matches`.
     bool has_member(const std::function<bool(const BookieId&)>& matches) const;
+    // Starts to get rid of the ledgers that hold the entries so far, and tells whether any of them is left.
+    void erase();
+    bool is_erasing() const;
     // Ends recover() with kClosed.
     void abandon();
 
@@ -109,6 +113,7 @@ private:
     std::string request_to_roll() const;
     std::size_t healthy_members(const LedgerRun& run) const;
     void shed_weak_ledgers();
+    void shed_erased_ledgers();
     void look();
     void ledger_fenced();
     Task<void> find_out_who_fenced();
@@ -138,6 +143,9 @@ private:
     std::deque<AppendPtr> sent_;     // sent but uncommitted, starting at next_
     std::deque<AppendPtr> waiting_;  // not yet sent
     MonotonicTime next_shedding_{};
+    log::Index erase_before_{0};  // the ledgers that hold earlier entries must go
+    log::ErasureTimer erasure_timer_{context_.options.erase_every, context_.runtime.clock.now()};
+    MonotonicTime next_erasure_request_{};
     log::Index next_at_last_check_;
     bool stalled_ = false;  // entries are in flight, but none has committed since the last look()
     bool closing_ = false;

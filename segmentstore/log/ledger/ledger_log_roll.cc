@@ -22,6 +22,8 @@ constexpr std::chrono::milliseconds kRollRetry = 500ms;
 constexpr std::chrono::seconds kProofOfClaim = 2s;
 // While old ledgers lack copies, the log asks this often to be truncated.
 constexpr std::chrono::seconds kShedEvery = 5s;
+// While an erasure waits for old ledgers to go, the log asks this often to be truncated.
+constexpr std::chrono::seconds kEraseRequestEvery = 1s;
 // A bookie that stays short of space must not make the log roll all the time.
 constexpr std::chrono::seconds kPinningAge = 2s;
 // An owner whose ledger is fenced waits this long for ZooKeeper to name the process that fenced it.
@@ -201,6 +203,7 @@ std::string LedgerLog::reason_to_roll() const {
     if (context_.watch.sound(options.copies) > current_->run().members.size())
         return "more bookies are available again";
     if (next_ == current_first_) return "";
+    if (current_first_ < erase_before_ && !MR_MUTANT("ledger.erasure_keeps_current")) return "old entries are erased";
     if (counted_bytes_ >= options.ledger_bytes_max) return "the ledger is large";
     if (context_.runtime.clock.now() - current_since_ >= options.ledger_age_max) return "the ledger is old";
     if (MR_RARE("ledger.rolls_early")) return "the simulation forced it";
@@ -299,6 +302,25 @@ void LedgerLog::shed_weak_ledgers() {
     context_.options.wants_truncation(id_);
 }
 
+void LedgerLog::erase() {
+    erase_before_ = next_;
+    erasure_timer_.restart(context_.runtime.clock.now());
+}
+
+bool LedgerLog::is_erasing() const {
+    const std::vector<LedgerRun>& ledgers = keeper_->record().ledgers;
+    return !is_over() && !ledgers.empty() && ledgers.front().first < erase_before_;
+}
+
+// A truncation deletes only ledgers that have ended, so the request follows the roll.
+void LedgerLog::shed_erased_ledgers() {
+    const MonotonicTime now = context_.runtime.clock.now();
+    if (now >= erasure_timer_.due()) erase();
+    if (!is_erasing() || current_first_ < erase_before_ || now < next_erasure_request_) return;
+    next_erasure_request_ = now + kEraseRequestEvery;
+    if (context_.options.wants_truncation) context_.options.wants_truncation(id_);
+}
+
 void LedgerLog::look() {
     stalled_ = !sent_.empty() && next_ == std::exchange(next_at_last_check_, next_);
     if (current_) current_->look();
@@ -311,6 +333,7 @@ void LedgerLog::look() {
     });
     if (crowds && !is_over() && context_.options.wants_truncation) context_.options.wants_truncation(id_);
     shed_weak_ledgers();
+    shed_erased_ledgers();
     if (!rolling_ && !reason_to_roll().empty()) roll_.notify_all();
 }
 

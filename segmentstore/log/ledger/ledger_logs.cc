@@ -54,6 +54,17 @@ public:
         return opening_.empty() && claiming_ == 0 ? "" : records_.trouble();
     }
 
+    void erase() override {
+        for (const auto& [id, log] : *living_)
+            if (log != nullptr) log->erase();
+    }
+
+    std::string erasure_obstacle() const override {
+        for (const auto& [id, log] : *living_)
+            if (log != nullptr && log->is_erasing()) return "log " + to_string(id) + " still has old ledgers";
+        return "";
+    }
+
     std::uint32_t under_replicated() const override {
         return static_cast<std::uint32_t>(std::ranges::count_if(
             *living_, [](const auto& one) { return one.second != nullptr && one.second->lacks_copies(); }));

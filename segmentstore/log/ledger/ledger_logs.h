@@ -27,6 +27,8 @@ struct LedgerLogsOptions {
     std::chrono::nanoseconds ledger_age_max = std::chrono::minutes{10};
     // If a member is unreachable for this long, the log starts a new ledger without it.
     std::chrono::nanoseconds member_timeout = std::chrono::seconds{5};
+    // At this interval, each log leaves its ledgers and asks to be truncated past them. 0: only on Logs::erase().
+    std::chrono::nanoseconds erase_every{0};
     // Called on the executor when a log has many ledgers, or old ones that lack copies.
     std::function<void(ContainerId log)> wants_truncation = nullptr;
     // Asked before each attempt to claim a log. After kUnavailable the takeover tries again; any other error ends it.

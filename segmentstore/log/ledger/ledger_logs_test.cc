@@ -9,6 +9,7 @@
 #include "segmentstore/log/bookie_protocol/ledger_paths.h"
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/log/ledger/testing/log_process.h"
+#include "tests/sim/scoped_mutant.h"
 
 namespace millrace::ledger {
 namespace {
@@ -438,6 +439,53 @@ TEST_F(LedgerLogsTest, ATakeoverThatWaitsEndsWithTheProcess) {
     EXPECT_NE(process.logs->trouble().find("needs 2 bookies"), std::string::npos) << process.logs->trouble();
     world_.run([&] { return process.logs->close(); });
     EXPECT_TRUE(world_.run_until([&] { return ended; }, 1s));
+}
+
+class LedgerErasureTest : public LedgerLogsTest {
+protected:
+    // Like a container, the owner truncates all entries when the log asks for it.
+    LogProcess& start_with_entries() {
+        options_.ledger_age_max = 1000h;
+        options_.wants_truncation = [this](ContainerId) { asked_ = true; };
+        LogProcess& owner = start_owner();
+        append_all(owner, 1, 5);
+        return owner;
+    }
+    bool loses_its_ledger(LogProcess& owner, std::chrono::nanoseconds within) {
+        const LedgerId old = record().ledgers.back().id;
+        if (!world_.run_until([this] { return asked_; }, within)) return false;
+        EXPECT_TRUE(world_.run([&] { return owner.log->truncate(owner.log->next(), {}); }).ok());
+        asked_ = false;
+        return record().ledgers.front().id > old;
+    }
+
+    bool asked_ = false;
+};
+
+TEST_F(LedgerErasureTest, AQuietLogLeavesItsLedgerOnRequest) {
+    LogProcess& owner = start_with_entries();
+    owner.logs->erase();
+    EXPECT_EQ(owner.logs->erasure_obstacle(), "log 7 still has old ledgers");
+    EXPECT_TRUE(loses_its_ledger(owner, 10s));
+    EXPECT_EQ(owner.logs->erasure_obstacle(), "");
+    owner.logs->erase();
+    EXPECT_EQ(owner.logs->erasure_obstacle(), "") << "a ledger without entries may stay";
+}
+
+TEST_F(LedgerErasureTest, AQuietLogLeavesItsLedgerInEachPeriod) {
+    options_.erase_every = 1min;
+    LogProcess& owner = start_with_entries();
+    EXPECT_TRUE(loses_its_ledger(owner, 65s));
+    append_all(owner, 6, 7);
+    EXPECT_TRUE(loses_its_ledger(owner, 65s));
+}
+
+TEST_F(LedgerErasureTest, KeepingTheCurrentLedgerIsCaught) {
+    const sim::ScopedMutant mutant{"ledger.erasure_keeps_current"};
+    LogProcess& owner = start_with_entries();
+    owner.logs->erase();
+    EXPECT_FALSE(loses_its_ledger(owner, 10s));
+    EXPECT_NE(owner.logs->erasure_obstacle(), "");
 }
 
 }  // namespace

@@ -2,6 +2,8 @@
 #include "segmentstore/log/journal/testing/journal_workload.h"
 
 #include <algorithm>
+#include <array>
+#include <cstring>
 
 namespace millrace::log {
 
@@ -33,6 +35,7 @@ JournalWorkload::JournalWorkload(std::uint64_t seed) : world_{seed} {
     if (random.one_in(3)) eio_one_in_ = 3;
     truncates_ = !random.one_in(4);
     if (random.one_in(2)) reserve_bytes_ = random.between(1, 5) * kMiB;
+    erases_ = random.one_in(3);
     node_ = &world_.add_node("a", disk);
     const std::uint64_t count = random.between(1, 5);
     for (std::uint64_t i = 0; i < count; ++i) {
@@ -124,6 +127,7 @@ std::string JournalWorkload::run() {
         for (auto& [id, log] : logs_) {
             if (log.acknowledged != log.sent.size()) violation("an append failed in peace");
         }
+        if (i == 1 && erases_) check_erasure(life);
         bury(life);
     }
     return violation_;
@@ -329,6 +333,26 @@ void JournalWorkload::check_space_returns(LifePtr life) {
     if (stats.files > 4) violation(std::to_string(stats.files) + " files are left of an empty journal");
 }
 
+// Everything is truncated by now, so no file may keep an entry, even if the power fails when the erasure has ended.
+void JournalWorkload::check_erasure(LifePtr life) {
+    life->journal->erase();
+    if (!world_.run_until([&] { return life->journal->erasure_obstacle().empty(); }, 1min))
+        violation("the erasure does not end: " + life->journal->erasure_obstacle());
+    life->dead = true;
+    node_->crash();
+    // Only the body of an entry has two neighbouring words that differ by 8.
+    for (const std::string& path : node_->disk().files()) {
+        const ByteBuffer bytes = node_->disk().contents(path);
+        for (std::size_t at = 0; at + 32 <= bytes.size(); at += 512) {
+            for (std::size_t shift = 0; shift < 8; ++shift) {
+                std::array<std::uint64_t, 3> words{};
+                std::memcpy(words.data(), bytes.data() + at + shift, sizeof words);
+                if (words[1] == words[0] + 8 && words[2] == words[1] + 8) violation(path + " holds an erased entry");
+            }
+        }
+    }
+}
+
 void JournalWorkload::work(LifePtr life, std::chrono::nanoseconds duration) {
     const MonotonicTime end = world_.now() + duration;
     const std::uint64_t pace_max = world_.random().one_in(3) ? 60'000 : 800;
@@ -338,6 +362,7 @@ void JournalWorkload::work(LifePtr life, std::chrono::nanoseconds duration) {
         const std::uint64_t burst = world_.random().one_in(10) ? world_.random().between(2, 20) : 1;
         for (std::uint64_t i = 0; i < burst; ++i) begin_append(life, log->second);
         if (truncates_ && world_.random().one_in(20)) begin_truncate(life, log->second);
+        if (erases_ && !quiet_ && world_.random().one_in(40)) life->journal->erase();
         const auto pause = std::chrono::microseconds{world_.random().between(1, pace_max)};
         world_.run_for(std::min<std::chrono::nanoseconds>(pause, end - world_.now()));
     }

@@ -72,6 +72,7 @@ private:
     void check_recovered(LifePtr life);
     Task<void> check_log(LifePtr life, LogModel& log);
     void check_space_returns(LifePtr life);
+    void check_erasure(LifePtr life);
     void work(LifePtr life, std::chrono::nanoseconds duration);
     void die();
     void bury(LifePtr life);
@@ -91,6 +92,7 @@ private:
     std::uint64_t files_recycled_ = 0;
     std::uint64_t retirements_ = 0;
     bool truncates_ = false;
+    bool erases_ = false;
     std::string violation_;
 };
 
