@@ -145,7 +145,8 @@ public:
     virtual Task<Result<std::unique_ptr<Snapshot>>> snapshot() = 0;
     // Flushes first: the files hold all batches whose write() has returned.
     virtual Task<Result<std::unique_ptr<PinnedFiles>>> pin_files() = 0;
-    // Compacts all files and purges removed data. For tests and administration.
+    // Rewrites all files. In a store without a log, snapshots or pins, no file holds a replaced value or a removed key
+    // afterwards.
     virtual Task<Result<void>> compact() = 0;
     // Verifies the checksums of all files. The log was already checked when the store was opened. kCorrupt names the
     // file.
@@ -210,7 +211,7 @@ public:
 struct EngineOptions {
     // Shared by all stores.
     std::size_t cache_bytes = 64 * 1024 * 1024;
-    // The limit for all write buffers together. A store whose write exceeds it flushes its own buffer.
+    // The limit for all write buffers together. Close to it, a write flushes the largest buffer.
     std::size_t write_buffers_bytes = 64 * 1024 * 1024;
     int background_threads = 2;
     // The rate limit for the background writes of all stores. 0: no limit.

@@ -3,6 +3,7 @@
 
 #include <rocksdb/write_batch.h>
 
+#include <algorithm>
 #include <array>
 #include <chrono>
 
@@ -84,6 +85,37 @@ Result<void> flush_handle(DbHandle& handle) {
     }
     if (!status.ok()) return to_error(status, "flushing " + handle.options.directory).with_unknown_fate();
     return ok();
+}
+
+std::vector<std::string> live_files(rocksdb::DB& db) {
+    std::vector<rocksdb::LiveFileMetaData> files;
+    db.GetLiveFilesMetaData(&files);
+    std::vector<std::string> names;
+    for (const rocksdb::LiveFileMetaData& file : files) names.push_back(file.name);
+    std::ranges::sort(names);
+    return names;
+}
+
+rocksdb::Status rewrite_files(DbHandle& handle) {
+    rocksdb::DB& db = *handle.db;
+    rocksdb::CompactRangeOptions options;
+    options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
+    options.allow_write_stall = true;
+    if (handle.options.log) return db.CompactRange(options, nullptr, nullptr);
+    rocksdb::FlushOptions flush;
+    flush.allow_write_stall = true;
+    rocksdb::Status status = db.Flush(flush);
+    const std::vector<std::string> old = live_files(db);
+    const auto is_old = [&old](const std::string& name) { return std::ranges::binary_search(old, name); };
+    if (status.ok()) status = db.CompactRange(options, nullptr, nullptr);
+    // The first pass may only have moved a file to the last level, with its removed keys.
+    if (status.ok() && std::ranges::any_of(live_files(db), is_old)) status = db.CompactRange(options, nullptr, nullptr);
+    // The manifest describes the state before its last change, so make one more.
+    rocksdb::WriteOptions write;
+    write.disableWAL = true;
+    if (status.ok()) status = db.Put(write, slice(kFormatKey), slice(kFormat));
+    if (status.ok()) status = db.Flush(flush);
+    return status;
 }
 
 }  // namespace
@@ -194,6 +226,7 @@ Task<Result<void>> Core::write_group(std::shared_ptr<const WriteQueue::Group> gr
             if (status.ok() && group->synced) note_synced(*handle, handle->db->GetLatestSequenceNumber());
             if (status.ok()) {
                 handle->space->wrote(*handle->db, (*merged)->GetDataSize());
+                if (!handle->options.log) handle->shared->buffer_users.relieve(*handle->shared->write_buffers);
                 return {ok()};
             }
             if (must_wait(status)) return {ok(), true};
@@ -243,10 +276,7 @@ Task<Result<void>> Core::flush_inside() {
 Task<Result<void>> Core::compact() {
     MR_CO_TRY_VOID(check_writable());
     Result<void> compacted = co_await on_pool([](DbHandle& handle) -> Result<void> {
-        rocksdb::CompactRangeOptions options;
-        options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
-        options.allow_write_stall = true;
-        const rocksdb::Status status = handle.db->CompactRange(options, nullptr, nullptr);
+        const rocksdb::Status status = rewrite_files(handle);
         if (!status.ok()) return to_error(status, "compacting " + handle.options.directory);
         return ok();
     });
@@ -322,6 +352,7 @@ Task<void> Core::close() {
     co_await run_blocking(runtime_.blocking,
                           [handle = std::move(handle_), snapshots = std::move(snapshots_)]() mutable {
                               for (const auto& [id, snapshot] : snapshots) handle->db->ReleaseSnapshot(snapshot);
+                              handle->shared->buffer_users.remove(*handle->db);
                               handle->db->Close().PermitUncheckedError();
                               handle.reset();
                               return true;

@@ -57,6 +57,10 @@ struct DbHandle {
     std::unique_ptr<rocksdb::DB> db;
     std::atomic<std::uint64_t> synced_through{0};  // the log is synced up to this sequence number
 
+    ~DbHandle() {
+        if (db) shared->buffer_users.remove(*db);
+    }
+
     // This call blocks.
     static Result<std::shared_ptr<DbHandle>> open(std::shared_ptr<const SharedParts> shared, StoreOptions options);
 };
@@ -128,6 +132,10 @@ private:
     bool closing_ = false;
     Gate gate_;
 };
+
+// The one record that is not the caller's.
+inline constexpr std::string_view kFormatKey = "format";
+inline constexpr std::string_view kFormat = "1";
 
 // A database key is a one-letter prefix followed by the caller's key (docs/formats/keyvalue.md).
 inline constexpr char kUserKeys = 'k';

@@ -15,9 +15,6 @@ namespace millrace::keyvalue {
 
 namespace {
 
-constexpr std::string_view kFormatKey = "format";
-constexpr std::string_view kFormat = "1";
-
 rocksdb::Slice text(std::string_view words) { return {words.data(), words.size()}; }
 
 // Writes the format marker into a new database, or checks it in an existing one.
@@ -186,6 +183,7 @@ Result<std::shared_ptr<DbHandle>> DbHandle::open(std::shared_ptr<const SharedPar
     // RocksDB syncs its own directory, but not the parent directory.
     if (!untouched) MR_TRY_VOID(handle->directory->sync(handle->directory->path()));
     MR_TRY_VOID(check_format(*handle));
+    if (!options.log && !options.read_only) handle->shared->buffer_users.add(*handle->db);
     return handle;
 }
 

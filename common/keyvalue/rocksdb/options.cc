@@ -33,11 +33,43 @@ SharedParts::SharedParts(const EngineOptions& options, rocksdb::Env* environment
       env{environment},
       // Two shards only: a filter that is larger than its shard would be read from disk for every lookup.
       cache{rocksdb::NewLRUCache(options.cache_bytes, 1)},
-      // The shared limit stalls no writer: a store that exceeds it flushes its own write buffer.
+      // The shared limit stalls no writer; it only causes flushes.
       write_buffers{std::make_shared<rocksdb::WriteBufferManager>(options.write_buffers_bytes)},
       rate_limiter{options.background_bytes_per_second == 0 ? nullptr
                                                             : rocksdb::NewGenericRateLimiter(static_cast<std::int64_t>(
                                                                   options.background_bytes_per_second))} {}
+
+void BufferUsers::add(rocksdb::DB& db) {
+    const MutexLock lock{mutex_};
+    all_.push_back(&db);
+}
+
+void BufferUsers::remove(rocksdb::DB& db) {
+    const MutexLock lock{mutex_};
+    std::erase(all_, &db);
+}
+
+void BufferUsers::relieve(const rocksdb::WriteBufferManager& buffers) {
+    // RocksDB begins to flush the writing store at seven eighths.
+    const auto is_tight = [&] { return buffers.mutable_memtable_memory_usage() > buffers.buffer_size() / 4 * 3; };
+    if (!is_tight()) return;
+    const MutexLock lock{mutex_};
+    if (!is_tight()) return;
+    rocksdb::DB* largest = nullptr;
+    std::uint64_t largest_bytes = 0;
+    for (rocksdb::DB* db : all_) {
+        std::uint64_t bytes = 0;
+        db->GetIntProperty(rocksdb::DB::Properties::kCurSizeActiveMemTable, &bytes);
+        if (bytes <= largest_bytes) continue;
+        largest = db;
+        largest_bytes = bytes;
+    }
+    rocksdb::FlushOptions options;
+    options.wait = false;
+    options.allow_write_stall = true;
+    // A failure reaches that store's listener.
+    if (largest != nullptr) largest->Flush(options).PermitUncheckedError();
+}
 
 rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions& store, bool direct_io) {
     rocksdb::Options options;
@@ -70,8 +102,9 @@ rocksdb::Options options_of_store(const SharedParts& shared, const StoreOptions&
     options.wal_bytes_per_sync = 1024 * 1024;
     options.level_compaction_dynamic_level_bytes = true;
     options.target_file_size_base = 16 * 1024 * 1024;
-    // Every pin includes the whole manifest, which grows with each flush until RocksDB rolls it over.
-    options.max_manifest_file_size = 4 * 1024 * 1024;
+    // Every pin includes the whole manifest, which grows with each flush until RocksDB rolls it over. It also holds the
+    // first and last keys of removed files. So a store without a log, the kind that is pinned, rolls it at each change.
+    options.max_manifest_file_size = store.log ? 4 * 1024 * 1024 : 1;
     // Each container with a table has a store without a log. The default would take 4 MiB of disk for each.
     if (!store.log) options.manifest_preallocation_size = 64 * 1024;
     options.compression = best_compression();

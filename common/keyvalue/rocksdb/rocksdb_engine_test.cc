@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <thread>
 
 #include "common/keyvalue/rocksdb/engine_on.h"
 #include "common/keyvalue/rocksdb/testing/fault_file_system.h"
@@ -501,6 +502,50 @@ TEST_F(RocksDbEngine, AWriteThatIsStuckAsksForACompactionAndGoesOn) {
     while (!*ended) ASSERT_TRUE(get("k0").ok());
     EXPECT_EQ(*get("k199"), std::string(4000, 'v'));
     close();
+}
+
+TEST_F(RocksDbEngine, ACompactionLeavesNoOldValueOrRemovedKeyInAnyFile) {
+    const auto holds = [this](std::string_view text) {
+        return std::ranges::any_of(
+            std::filesystem::directory_iterator{options(false).directory + "/db"}, [&](const auto& entry) {
+                std::ifstream file{entry.path(), std::ios::binary};
+                return std::string{std::istreambuf_iterator<char>{file}, {}}.find(text) != std::string::npos;
+            });
+    };
+    open(options(false));
+    // The first and the last key of a file are also in the manifest.
+    for (const bool flushes : {false, true}) {
+        ASSERT_TRUE(put("~jQ7-removed", "Xp4-value", Durability::kBuffered).ok());
+        ASSERT_TRUE(put("kept", "Wz9-replaced", Durability::kBuffered).ok());
+        if (flushes) ASSERT_TRUE(run_in(harness, [this] { return store->flush(); }).ok());
+        EXPECT_EQ(holds("Wz9-replaced"), flushes);
+        WriteBatch batch;
+        batch.remove("~jQ7-removed");
+        batch.put("kept", "new");
+        ASSERT_TRUE(run_in(harness, [&] { return store->write(std::move(batch), Durability::kBuffered); }).ok());
+        ASSERT_TRUE(run_in(harness, [this] { return store->compact(); }).ok());
+        for (const char* text : {"jQ7-removed", "Xp4-value", "Wz9-replaced"}) EXPECT_FALSE(holds(text)) << text;
+        EXPECT_EQ(*get("kept"), "new");
+    }
+}
+
+TEST_F(RocksDbEngine, AnIdleStoreGivesItsWriteBufferToABusyOne) {
+    const auto engine = make_rocksdb_engine({.write_buffers_bytes = 8 << 20});
+    const auto fill = [&](const std::string& name, int quarters) {
+        auto opened =
+            run_in(harness, [&] { return engine->open(runtime(), {.directory = harness.directory() + name}); });
+        store = std::move(opened).value();
+        for (int i = 0; i < 4 * quarters; ++i)
+            EXPECT_TRUE(put(std::to_string(i), std::string(60'000, 'v'), Durability::kBuffered).ok());
+        return std::move(store);
+    };
+    const auto idle = fill("/idle", 20);
+    const auto busy = fill("/busy", 12);
+    EXPECT_EQ(run_in(harness, [&] { return busy->statistics(); })->files, 1u) << "only the format record is flushed";
+    EXPECT_GT(run_in(harness, [&] { return busy->statistics(); })->unflushed_bytes, 48 * 60'000u);
+    while (run_in(harness, [&] { return idle->statistics(); })->files < 2 && !HasFailure()) std::this_thread::yield();
+    close_in(harness, *idle);
+    close_in(harness, *busy);
 }
 
 }  // namespace
