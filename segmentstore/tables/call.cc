@@ -20,6 +20,7 @@ std::optional<Answer> Call::from_memory() {
     if (const auto* message = std::get_if<wire::DeleteTableSegment>(&request_)) return remove(*message);
     if (std::string why = check_keys(); !why.empty()) return illegal(std::move(why));
     if (state_ == nullptr) return std::nullopt;
+    if (state_->is_lost(id())) return failed({ErrorCode::kCorrupt, state_->loss()});
     if (const auto* message = std::get_if<wire::UpdateTableEntries>(&request_))
         return change(Change::Kind::kPut, message->table_segment_offset);
     if (const auto* message = std::get_if<wire::RemoveTableKeys>(&request_))
@@ -71,6 +72,7 @@ std::optional<Answer> Call::remove(const wire::DeleteTableSegment& message) {
     if (message.must_be_empty) {
         if (!is_hashed()) return unsupported("deleteTableSegment");
         if (state_ == nullptr) return std::nullopt;
+        if (state_->is_lost(id())) return failed({ErrorCode::kCorrupt, state_->loss()});
         if (state_->table(id()).keys > 0) return answer(wire::TableSegmentNotEmpty{});
     }
     const container::Outcome outcome = container_.remove(message.segment);

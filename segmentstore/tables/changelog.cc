@@ -20,6 +20,7 @@ constexpr std::chrono::seconds kRoomTimeout{30};
 
 Error archive_closed() { return {ErrorCode::kClosed, "the container stopped"}; }
 Error log_is_full() { return {ErrorCode::kNoSpace, "the log has no room"}; }
+bool is_loss(const Error& error) { return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kCorrupt); }
 
 }  // namespace
 
@@ -30,6 +31,17 @@ std::int64_t Archive::end() const {
     return changelog ? changelog->admitted.length : 0;
 }
 
+std::int64_t Archive::begin() const {
+    const auto changelog = container_.find(kChangelog);
+    return changelog ? changelog->admitted.start_offset : 0;
+}
+
+std::int64_t Archive::attribute(container::AttributeId id) const { return container_.attribute(kChangelog, id).value; }
+
+void Archive::set_attribute(container::AttributeId id, std::int64_t value) {
+    (void)container_.set_attribute(kChangelog, id, value, attribute(id));
+}
+
 Task<Result<void>> Archive::load() {
     const auto changelog = container_.find(kChangelog);
     if (!changelog) co_return ok();
@@ -37,6 +49,45 @@ Task<Result<void>> Archive::load() {
     MR_CO_TRY_VOID(co_await wait_committed(changelog->admitted.newest));
     manifest_number_ = container_.attribute(kChangelog, manifest_attribute()).value;
     if (manifest_number_ == container::kNoAttributeValue) co_return ok();
+    const Result<void> loaded = co_await read_manifest();
+    if (loaded) co_return loaded;
+    // An older version leaves the attribute unset or stale. No local store then matches this progress.
+    const auto packed = static_cast<std::uint64_t>(attribute(progress_attribute()));
+    const auto ahead = static_cast<std::uint32_t>((packed >> 32) - static_cast<std::uint64_t>(begin()));
+    manifest_.progress = {begin() + ahead, static_cast<std::uint32_t>(packed)};
+    co_return loaded;
+}
+
+Task<bool> Archive::is_repaired() {
+    const Result<Bytes> piece = co_await read(loss_->segment, loss_->offset, container_.info(loss_->segment).length);
+    co_return piece.ok();
+}
+
+Task<Result<Archive::Remainder>> Archive::find_remainder() {
+    // A table's id is the number of the operation that created it, and so is the number of a file.
+    std::vector<Remainder> candidates{{begin() == 0 ? 0 : static_cast<TableId>(manifest_number_), begin()}};
+    if (attribute(resume_attribute()) >= begin())
+        candidates.push_back(
+            {static_cast<TableId>(attribute(lost_through_attribute())), attribute(resume_attribute())});
+    for (const Remainder& candidate : candidates) {
+        std::int64_t offset = candidate.offset;
+        while (offset < end()) {
+            const Result<Bytes> piece = co_await read_changes(offset, end());
+            if (!piece && !is_loss(piece.error())) co_return piece.error();
+            if (!piece) break;
+            offset += std::ssize(*piece);
+        }
+        if (offset == end()) co_return candidate;
+    }
+    // The lost bytes hide where the next change begins, so only future tables can use the changelog.
+    MR_CO_TRY_VOID(co_await wait_for_room(0));
+    const Remainder future{container_.admitted().number(), end()};
+    set_attribute(lost_through_attribute(), static_cast<std::int64_t>(future.lost_through));
+    set_attribute(resume_attribute(), future.offset);
+    co_return future;
+}
+
+Task<Result<void>> Archive::read_manifest() {
     const std::string name = file_segment(static_cast<std::uint64_t>(manifest_number_));
     const std::int64_t size = container_.info(name).length;
     ByteBuffer bytes;
@@ -55,6 +106,7 @@ Task<Result<Bytes>> Archive::read(std::string segment, std::int64_t begin, std::
     const auto length = static_cast<std::size_t>(std::min(end - begin, kReadPieceBytes));
     container::ReadOutcome outcome = co_await container_.read_back(cursor, length);
     if (cancelled_ || container_.stopped()) co_return archive_closed();
+    if (outcome.error && is_loss(*outcome.error) && !loss_) loss_ = Loss{segment, begin, *outcome.error};
     if (outcome.error) co_return std::move(*outcome.error);
     if (outcome.status != container::ReadStatus::kData) {
         co_return Error{ErrorCode::kCorrupt, "segment '" + segment + "' lacks offset " + std::to_string(begin)};
@@ -114,7 +166,7 @@ Task<Result<std::uint64_t>> Archive::checkpoint(keyvalue::PinnedFiles& pin, Prog
         const auto kept = std::ranges::find_if(manifest_.files, [&file](const Manifest::File& old) {
             return old.crc == file.crc32c && old.size == file.size && old.name == file.name;
         });
-        if (file.shareable && kept != manifest_.files.end()) {
+        if (file.shareable && !loss_ && kept != manifest_.files.end()) {
             next.files.push_back(*kept);
             continue;
         }
@@ -126,16 +178,16 @@ Task<Result<std::uint64_t>> Archive::checkpoint(keyvalue::PinnedFiles& pin, Prog
     const std::uint64_t number = container_.admitted().number();
     Appender appender = open_appender(file_segment(number));
     append(appender, Bytes{encode_manifest(next)});
-    if (manifest_number_ != container::kNoAttributeValue) {
-        const container::AttributeId previous = previous_manifest_attribute();
-        (void)container_.set_attribute(kChangelog, previous, manifest_number_,
-                                       container_.attribute(kChangelog, previous).value);
-    }
+    if (manifest_number_ != container::kNoAttributeValue)
+        set_attribute(previous_manifest_attribute(), manifest_number_);
     const container::AttributeOutcome switched =
         container_.set_attribute(kChangelog, manifest_attribute(), static_cast<std::int64_t>(number), manifest_number_);
     MR_CHECK(switched.status == container::Status::kOk);
     manifest_number_ = switched.value;
     manifest_ = std::move(next);
+    loss_.reset();
+    const std::uint64_t packed = static_cast<std::uint64_t>(progress.offset) << 32 | progress.crc;
+    set_attribute(progress_attribute(), static_cast<std::int64_t>(packed));
     MR_CO_TRY_VOID(co_await wait_committed(switched.depends_on.lsn));
     co_return copied;
 }
@@ -159,7 +211,7 @@ Task<Result<std::uint64_t>> Archive::copy_file(keyvalue::PinnedFiles& pin, std::
 }
 
 void Archive::remove_garbage() {
-    if (!exists_in(container_)) return;
+    if (!exists_in(container_) || loss_) return;
     // If the container refuses these steps, the next call repeats them. The previous manifest goes first, because a
     // recovery takes it as proof that its files and its changes are still there.
     const std::int64_t previous = container_.attribute(kChangelog, previous_manifest_attribute()).value;

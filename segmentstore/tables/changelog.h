@@ -6,7 +6,9 @@
 // Thread rule: the container's executor. Lifetime: no call outlives the archive.
 #pragma once
 
+#include <optional>
 #include <string>
+#include <vector>
 
 #include "segmentstore/container/container.h"
 #include "segmentstore/tables/formats.h"
@@ -21,7 +23,8 @@ public:
     // Whether a table of this container was ever changed.
     static bool exists_in(const container::Container& container);
 
-    // Waits until the changelog is committed, and reads the manifest. Call this first.
+    // Waits until the changelog is committed, and reads the manifest. Call this first. If it fails with a loss(), the
+    // archive counts as having a checkpoint without files.
     Task<Result<void>> load();
     // Makes running calls end soon with kClosed.
     void cancel() { cancelled_ = true; }
@@ -33,6 +36,27 @@ public:
     Task<Result<Bytes>> read_changes(std::int64_t begin, std::int64_t end);
     // Appends a change to the changelog, and may take the buffer's memory. REQUIRES: the container has no refusal().
     container::Lsn append_change(ByteBuffer& change);
+
+    // The first read that failed because long-term storage has lost its bytes. The next checkpoint clears it, and
+    // remove_garbage() does nothing until then.
+    struct Loss {
+        std::string segment;
+        std::int64_t offset = 0;
+        Error error;
+    };
+    const std::optional<Loss>& loss() const { return loss_; }
+    // Whether the bytes of loss() can be read again.
+    Task<bool> is_repaired();
+    // Describes what the changelog alone restores: the tables with a higher id than `lost_through` have all their
+    // changes at or after `offset`.
+    struct Remainder {
+        TableId lost_through = 0;
+        std::int64_t offset = 0;
+    };
+    // Finds the longest remainder that can be read to its end.
+    Task<Result<Remainder>> find_remainder();
+    // The offset of the oldest change that the changelog still has.
+    std::int64_t begin() const;
 
     // Copies the checkpoint, if there is one, into a directory without a store.
     Task<Result<void>> restore(std::string directory);
@@ -51,6 +75,9 @@ private:
         std::int64_t appends = 0;
     };
 
+    Task<Result<void>> read_manifest();
+    std::int64_t attribute(container::AttributeId id) const;
+    void set_attribute(container::AttributeId id, std::int64_t value);
     Appender open_appender(const std::string& segment);
     container::Lsn append(Appender& appender, const Bytes& bytes);
     Task<Result<Bytes>> read(std::string segment, std::int64_t begin, std::int64_t end);
@@ -64,6 +91,7 @@ private:
     Appender changelog_;
     Manifest manifest_;
     std::int64_t manifest_number_ = container::kNoAttributeValue;
+    std::optional<Loss> loss_;
     bool cancelled_ = false;
 };
 

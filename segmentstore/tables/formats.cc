@@ -101,6 +101,24 @@ Result<Progress> decode_progress(std::string_view bytes) {
     return progress;
 }
 
+std::string encode_purged(const Purged& purged) {
+    ByteBuffer bytes;
+    LittleEndianWriter out{bytes};
+    out.u8(kTablesVersion);
+    out.i64(purged.offset);
+    out.i64(purged.wall_ms);
+    return std::string{as_text(bytes)};
+}
+
+Result<Purged> decode_purged(std::string_view bytes) {
+    LittleEndianReader in{as_bytes(bytes)};
+    const std::uint8_t version = in.u8();
+    const Purged purged{in.i64(), in.i64()};
+    if (in.failed() || in.remaining() > 0 || version != kTablesVersion || purged.offset < 0 || purged.wall_ms < 0)
+        return malformed("the purge row");
+    return purged;
+}
+
 std::string encode_totals(TableId table, const Totals& totals) {
     ByteBuffer bytes;
     LittleEndianWriter out{bytes};

@@ -62,6 +62,14 @@ struct Progress {
 std::string encode_progress(const Progress& progress);
 Result<Progress> decode_progress(std::string_view bytes);
 
+// Records that no file held a replaced value or a removed key of the changes before `offset`.
+struct Purged {
+    std::int64_t offset = 0;
+    std::int64_t wall_ms = 0;  // when that purge began
+};
+std::string encode_purged(const Purged& purged);
+Result<Purged> decode_purged(std::string_view bytes);
+
 struct Totals {
     std::int64_t length = 0;  // also the next version to assign
     std::int64_t keys = 0;
@@ -77,8 +85,17 @@ struct Row {
 void encode_row(std::int64_t version, std::string_view value, ByteBuffer& bytes);
 Result<Row> decode_row(std::string_view bytes);
 
-// A key of the local store consists of a table, a family and a suffix. Progress and totals belong to table 0.
-enum class Family : char { kFirst = 0, kRow = 'K', kLargeValue = 'L', kProgress = 'P', kTotals = 'T', kVersion = 'V' };
+// A key of the local store consists of a table, a family and a suffix. The store's own rows belong to table 0.
+enum class Family : char {
+    kFirst = 0,
+    kPurged = 'E',
+    kRow = 'K',
+    kLargeValue = 'L',
+    kProgress = 'P',
+    kTotals = 'T',
+    kVersion = 'V',
+    kPartial = 'X',  // exists if the store was built without the rows of lost tables
+};
 inline constexpr std::size_t kStoreKeyPrefixBytes = 9;
 std::string store_key(TableId table, Family family, std::string_view suffix = {});
 std::string store_key(TableId table, Family family, std::uint64_t number);

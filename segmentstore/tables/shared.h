@@ -9,6 +9,7 @@
 #include <string>
 
 #include "common/keyvalue/keyvalue.h"
+#include "common/model/ids.h"
 #include "common/runtime/permits.h"
 #include "common/runtime/runtime.h"
 #include "segmentstore/container/admission.h"
@@ -17,6 +18,7 @@
 namespace millrace::tables {
 
 struct Shared {
+    std::string directory_of(ContainerId container) const { return directory + "/" + to_string(container); }
     // The hot rows of all loops.
     std::size_t hot_bytes_everywhere() const { return all_hot_bytes->load() - reported_hot_bytes + hot_bytes; }
     // Adds this loop's changes to that sum, and to its metric.
@@ -34,6 +36,10 @@ struct Shared {
     // A checkpoint is due after this many bytes of changes, or when a change is this old.
     std::uint64_t checkpoint_bytes = 0;
     std::chrono::nanoseconds checkpoint_age{};
+    // A replaced value or a removed key stays in the local store and the checkpoint for at most this long. 0: no limit.
+    std::chrono::nanoseconds purge_every{};
+    // Whether no other process ever serves the containers. The local store then never holds another owner's history.
+    bool is_only_owner = false;
     // While the hot rows of all containers exceed hot_bytes_limit, each container evicts down to hot_bytes_share.
     std::size_t hot_bytes_limit = 0;
     std::size_t hot_bytes_share = 0;

@@ -70,6 +70,7 @@ void State::apply(const Change& change, container::Lsn lsn) {
         batch_.remove_range(store_key(change.table, Family::kFirst), store_key(change.table + 1, Family::kFirst));
         batch_.remove(store_key(0, Family::kTotals, change.table));
         dropped_bytes_ += static_cast<std::uint64_t>(table(change.table).bytes);
+        add_garbage(table(change.table).bytes + kStoredKeyOverhead);
         tables_.erase(change.table);
         changed_.erase(change.table);
         return;
@@ -87,6 +88,8 @@ void State::apply_item(const Change& change, const Change::Item& item, Totals& t
     };
     const std::int64_t version = totals.length++;
     const bool is_large = item.value.size() > kInlineValueBytesMax;
+    if (item.replaced.exists() || change.kind == Change::Kind::kRemove)
+        add_garbage(std::ssize(item.key) + item.replaced.value_bytes + kStoredKeyOverhead);
     if (item.replaced.exists()) {
         --totals.keys;
         totals.bytes -= std::ssize(item.key) + item.replaced.value_bytes;

@@ -47,6 +47,16 @@ public:
     // Call this when the table's segment was deleted. Removes its rows in the background.
     void drop(TableId id);
 
+    // Whether long-term storage has lost rows of this table. The state does not serve it, and takes no checkpoint until
+    // all such tables are deleted. So a restored object brings them back.
+    bool is_lost(TableId id) const { return lost_.contains(id); }
+    // Describes the lost tables and the way out; empty if there are none.
+    std::string loss() const;
+
+    // Starts to remove the values and keys that were replaced or removed so far from the local store and the archive.
+    void erase();
+    bool is_erasing() const { return erasure_asked_ || purging_; }
+
     // Whether changes must wait for catch_up(), because too many have not reached the local store.
     bool is_behind() const { return admitted_.offset - written_.offset > kUnwrittenBytesMax; }
     // Completes when store() shows all changes so far.
@@ -55,6 +65,8 @@ public:
 
 private:
     static constexpr std::size_t kBatchBytes = 256 * 1024;
+    // A generous estimate of the bytes that the local store adds to each key.
+    static constexpr std::int64_t kStoredKeyOverhead = 64;
     static constexpr std::int64_t kUnwrittenBytesMax = 4 * 1024 * 1024;
 
     // Defined in state.cc.
@@ -69,13 +81,25 @@ private:
     std::string directory() const;
     Task<Result<void>> open_store();
     Task<void> close_store();
+    bool is_archive_loss(const Error& error) const;
+    Task<Result<void>> recover(bool rebuild);
+    Task<Result<void>> load_purged();
     Task<Result<bool>> store_matches_changelog();
+    Task<Result<bool>> can_use_local_store();
+    Task<Result<void>> recover_remainder();
     Task<Result<void>> replay();
 
     // Defined in state_checkpoints.cc.
     bool changelog_is_long() const;
     Task<void> checkpoint_loop();
+    Task<Result<void>> wait_for_repair();
     Task<Result<void>> drop_deleted();
+    void add_garbage(std::int64_t bytes);
+    std::uint64_t estimated_file_bytes() const;
+    Task<Result<void>> tidy_up();
+    Task<Result<void>> purge();
+    Task<Result<void>> rewrite(Purged purged);
+    Task<Result<void>> replace_checkpoint();
     Task<Result<std::unique_ptr<keyvalue::PinnedFiles>>> pin_files();
     Task<Result<void>> checkpoint();
 
@@ -97,6 +121,15 @@ private:
 
     std::uint64_t last_checkpoint_bytes_ = 0;
     std::uint64_t dropped_bytes_ = 0;  // the size of the tables dropped since the last checkpoint
+
+    std::set<TableId> lost_;
+    TableId lost_through_ = 0;  // replay skips the changes of tables up to this id
+
+    std::int64_t garbage_bytes_ = 0;                 // replaced or removed since the last purge
+    MonotonicTime purge_at_ = MonotonicTime::max();  // when the oldest of them must go
+    bool erasure_asked_ = false;
+    bool purging_ = false;
+
     std::optional<Error> failure_;
     Signal write_due_;
     Signal wrote_;

@@ -37,7 +37,22 @@ std::optional<std::int64_t> Tables::bytes_of(const container::Segment& table) co
     return std::nullopt;
 }
 
-std::string Tables::trouble() const { return open_error_ ? open_error_->detail() : std::string{}; }
+std::string Tables::trouble() const {
+    if (open_error_) return open_error_->detail();
+    return is_open() ? state_->loss() : std::string{};
+}
+
+void Tables::erase() {
+    erasing_ = Archive::exists_in(container_);
+    if (erasing_ && is_open()) state_->erase();
+}
+
+std::string Tables::erasure_obstacle() {
+    erasing_ = erasing_ && (!is_open() || state_->is_erasing());
+    was_erased_ = was_erased_ || !erasing_;
+    if (!erasing_) return {};
+    return trouble().empty() ? "its tables are being rewritten" : trouble();
+}
 
 Call Tables::call_for(const Request& request) {
     return {request, container_, is_open() ? state_.get() : nullptr, shared_.metrics};
@@ -100,6 +115,7 @@ Task<void> Tables::reopen() {
     if (opened) {
         open_error_.reset();
         open_pause_ = {};
+        if (erasing_) state_->erase();
     } else {
         if (!container_.stopped()) report(opened.error());
         open_error_ = opened.error();

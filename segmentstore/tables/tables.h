@@ -40,8 +40,16 @@ public:
     // The size of a table's keys and values. Empty while the tables are not open.
     std::optional<std::int64_t> bytes_of(const container::Segment& table) const;
 
-    // Describes why the tables fail to open. Empty if they are healthy.
+    // Describes why some or all tables fail to open. Empty if they are healthy.
     std::string trouble() const;
+
+    // Starts to rewrite the local store and the checkpoint without the values and keys that are gone by now. Their old
+    // bytes then count as deleted data of the container.
+    void erase();
+    // Explains why erase() has not finished; empty once it has.
+    std::string erasure_obstacle();
+    // Whether erase() has ever finished here.
+    bool was_erased() const { return was_erased_; }
 
 private:
     struct Waiting {
@@ -70,6 +78,8 @@ private:
     std::chrono::seconds open_pause_{0};
     bool damaged_ = false;  // whether the local store is damaged
     bool opening_ = false;
+    bool erasing_ = false;
+    bool was_erased_ = false;
     bool running_ = false;
     Signal work_;
     Gate gate_;

@@ -93,6 +93,7 @@ private:
             std::unique_ptr<Owner> owner{new Owner{node, storage_.open(node.runtime().clock)}};
             owner->shared.checkpoint_bytes = random_.between(200, 30'000);
             owner->shared.checkpoint_age = std::chrono::milliseconds{random_.between(20, 2000)};
+            owner->shared.purge_every = std::chrono::milliseconds{random_.one_in(2) ? random_.between(50, 2000) : 0};
             owner->shared.hot_bytes_limit = random_.between(0, 6000);
             if (world_.run([&] { return recover(*owner); })) return owner;
             close(*owner);
@@ -240,7 +241,9 @@ private:
     }
 
     Task<void> check_at_rest(Owner& owner) {
+        owner.tables->erase();
         co_await sleep_for(owner.shared.runtime.clock, 10s);
+        EXPECT_EQ(owner.tables->erasure_obstacle(), "");
         for (const std::string& table : kTables) {
             co_await read_all(owner, table);
             std::int64_t present = 0;
