@@ -41,6 +41,7 @@ struct StreamArguments {
     PolicyWords policy;
     bool if_not_exists = false;
     bool seals_first = false;
+    bool with_storage = false;
 };
 
 int print_done(const CommandLine& line, const StreamName& name, const char* what) {
@@ -79,8 +80,9 @@ int list_streams(const CommandLine& line, const StreamArguments& arguments) {
     return streams->empty() || print_line(line, join(*streams, "\n")) ? kDone : kFailed;
 }
 
-int print_description(const CommandLine& line, const StreamName& name, const StreamDescription& stream) {
-    if (line.json()) return print_line(line, server::description_json(name, stream)) ? kDone : kFailed;
+int print_description(const CommandLine& line, const StreamName& name, const StreamDescription& stream,
+                      const std::optional<StreamStorage>& storage = std::nullopt) {
+    if (line.json()) return print_line(line, server::description_json(name, stream, storage)) ? kDone : kFailed;
     const std::string state = stream.sealed ? "sealed" : "active";
     const std::int64_t writer_timeout_ms = stream.config.writer_timeout ? stream.config.writer_timeout->count() : 0;
     std::string text = name.to_string() + ": " + state + ", epoch " + std::to_string(stream.epoch.number()) + ", " +
@@ -88,6 +90,12 @@ int print_description(const CommandLine& line, const StreamName& name, const Str
                        std::to_string(stream.config.min_segments) + ", " + spelled(stream.config.scaling) + ", " +
                        spelled(stream.config.retention);
     if (writer_timeout_ms != 0) text += ", writer timeout " + std::to_string(writer_timeout_ms) + " ms";
+    if (storage) {
+        text += "\nstorage: " + std::to_string(storage->live_bytes) + " live bytes; in " +
+                counted(static_cast<std::uint64_t>(storage->containers), "shared container") + ", " +
+                std::to_string(storage->container_live_bytes) + " live and " +
+                std::to_string(storage->container_dead_bytes) + " dead bytes of long-term storage";
+    }
     if (!stream.segments.empty()) {
         std::vector<std::vector<std::string>> rows{{"ID", "EPOCH.NUMBER", "MIN_KEY", "MAX_KEY", "START", "LENGTH"}};
         for (const SegmentDescription& segment : stream.segments) {
@@ -104,7 +112,10 @@ int describe_stream(const CommandLine& line, const StreamArguments& arguments) {
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
         const auto description = streams.describe(name);
         if (!description) return fail(line, description.error());
-        return print_description(line, name, *description);
+        if (!arguments.with_storage) return print_description(line, name, *description);
+        const auto storage = streams.storage(name);
+        if (!storage) return fail(line, storage.error());
+        return print_description(line, name, *description, *storage);
     });
 }
 
@@ -283,7 +294,9 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
     add("describe", "Show a stream's state and segments",
         "Examples:\n  millrace stream describe logs/dpkg\n"
         "  millrace stream describe logs/dpkg --output json | jq '.segments[].id'",
-        describe_stream);
+        describe_stream)
+        ->add_flag("--storage", arguments->with_storage,
+                   "Also show live and dead bytes; asks every segment that the stream keeps");
 
     CLI::App* scale =
         add("scale", "Change the number of segments, or split or merge some of them",

@@ -48,6 +48,17 @@ Task<Result<wire::StreamSegmentInfo>> SegmentQuestions::info(StreamName stream, 
     co_return Error{ErrorCode::kBadRequest, doing + ": the reply has an unexpected type"};
 }
 
+Task<Result<std::int64_t>> SegmentQuestions::attribute(StreamName stream, SegmentId segment, AttributeId attribute) {
+    const std::string name = segment_name(stream, segment);
+    const std::string doing = "asking for an attribute of segment " + name;
+    auto make = [name, attribute](wire::RequestId id) -> wire::Message {
+        return wire::GetSegmentAttribute{id, name, attribute, ""};
+    };
+    MR_CO_TRY(const wire::Message reply, co_await ask(std::move(stream), segment, doing, std::move(make)));
+    if (const auto* found = std::get_if<wire::SegmentAttribute>(&reply)) co_return found->value;
+    co_return Error{ErrorCode::kBadRequest, doing + ": the reply has an unexpected type"};
+}
+
 Task<Result<ByteBuffer>> SegmentQuestions::bytes(StreamName stream, SegmentId segment, std::int64_t offset,
                                                  std::int64_t end) {
     const std::string name = segment_name(stream, segment);

@@ -24,6 +24,8 @@ public:
 
     // kNotFound: the store does not have the segment.
     Task<Result<wire::StreamSegmentInfo>> info(StreamName stream, SegmentId segment);
+    // Returns wire::kNoAttributeValue if the attribute is not set. kNotFound as above.
+    Task<Result<std::int64_t>> attribute(StreamName stream, SegmentId segment, AttributeId attribute);
     // Reads the bytes from `offset` to `end`, which must already be in the segment. kTruncated, kNotFound: the bytes
     // are gone. kCorrupt: the store has lost them.
     Task<Result<ByteBuffer>> bytes(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end);

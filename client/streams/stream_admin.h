@@ -26,6 +26,7 @@ public:
     Task<Result<bool>> create_stream(StreamName stream, StreamConfig config);
     Task<Result<std::vector<std::string>>> list_streams(std::string scope);
     Task<Result<StreamDescription>> describe(StreamName stream);
+    Task<Result<StreamStorage>> storage(StreamName stream);
     Task<Result<std::vector<EpochDescription>>> epochs(StreamName stream, std::size_t at_most);
     Task<Result<StreamConfig>> configuration(StreamName stream);
     Task<Result<void>> update_configuration(StreamName stream, StreamConfig config);

@@ -32,6 +32,9 @@ public:
     Result<std::vector<std::string>> list_streams(const std::string& scope) override {
         return block_on<std::vector<std::string>>(client_.home, [this, scope] { return admin_.list_streams(scope); });
     }
+    Result<StreamStorage> storage(const StreamName& stream) override {
+        return block_on<StreamStorage>(client_.home, [this, stream] { return admin_.storage(stream); });
+    }
     Result<StreamDescription> describe(const StreamName& stream) override {
         return block_on<StreamDescription>(client_.home, [this, stream] { return admin_.describe(stream); });
     }

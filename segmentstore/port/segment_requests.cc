@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/model/store_attributes.h"
+#include "common/model/stored_attributes.h"
 #include "common/runtime/rare.h"
 
 namespace millrace::segmentstore {
@@ -13,6 +14,16 @@ namespace millrace::segmentstore {
 namespace {
 
 container::AttributeId key_of(const AttributeId& id) { return {id.bytes}; }
+
+container::AttributeOutcome stored_figure(const container::Container& container, std::string_view segment,
+                                          StoredFigure figure, std::uint32_t containers) {
+    const container::InfoOutcome info = container.info(segment);
+    const auto stored = container.stored_bytes();
+    const std::uint64_t value = figure == StoredFigure::kContainers  ? containers
+                                : figure == StoredFigure::kLiveBytes ? stored.live
+                                                                     : stored.dead;
+    return {info.status, info.depends_on, static_cast<std::int64_t>(value)};
+}
 
 // Builds a reply that only identifies the request and its segment.
 template <class Answer, class Request>
@@ -102,9 +113,11 @@ void SegmentRequests::on(wire::GetSegmentAttribute message) {
     if (replies_.refuse_name(message.segment, message.request_id)) return;
     const ContainerHandle& container = shared_.container_for(message.segment);
     const std::optional<std::int64_t> time_ms = time_of_attribute(message.attribute_id);
+    const std::optional<StoredFigure> figure = figure_of_attribute(message.attribute_id);
     const container::AttributeOutcome outcome =
-        time_ms ? container->offset_at(message.segment, *time_ms)
-                : container->attribute(message.segment, key_of(message.attribute_id));
+        time_ms  ? container->offset_at(message.segment, *time_ms)
+        : figure ? stored_figure(*container, message.segment, *figure, shared_.containers.size())
+                 : container->attribute(message.segment, key_of(message.attribute_id));
     wire::SegmentAttribute attribute;
     attribute.request_id = message.request_id;
     attribute.value = outcome.value;

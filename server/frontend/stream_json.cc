@@ -26,7 +26,15 @@ nlohmann::ordered_json to_json(const RetentionPolicy& policy) {
     return json;
 }
 
-std::string description_json(const StreamName& name, const StreamDescription& stream) {
+nlohmann::ordered_json to_json(const StreamStorage& storage) {
+    return {{"live_bytes", storage.live_bytes},
+            {"containers", storage.containers},
+            {"container_live_bytes", storage.container_live_bytes},
+            {"container_dead_bytes", storage.container_dead_bytes}};
+}
+
+std::string description_json(const StreamName& name, const StreamDescription& stream,
+                             const std::optional<StreamStorage>& storage) {
     auto segments = nlohmann::ordered_json::array();
     for (const SegmentDescription& segment : stream.segments) {
         segments.push_back({{"id", segment.id.value},
@@ -36,16 +44,17 @@ std::string description_json(const StreamName& name, const StreamDescription& st
                             {"length", segment.length}});
     }
     const StreamConfig& config = stream.config;
-    return json_text({{"scope", name.scope},
-                      {"stream", name.stream},
-                      {"state", stream.sealed ? "sealed" : "active"},
-                      {"epoch", stream.epoch.number()},
-                      {"min_segments", config.min_segments},
-                      {"scaling", to_json(config.scaling)},
-                      {"retention", to_json(config.retention)},
-                      {"writer_timeout_ms", config.writer_timeout ? config.writer_timeout->count() : 0},
-                      {"segments", std::move(segments)}},
-                     2);
+    nlohmann::ordered_json json{{"scope", name.scope},
+                                {"stream", name.stream},
+                                {"state", stream.sealed ? "sealed" : "active"},
+                                {"epoch", stream.epoch.number()},
+                                {"min_segments", config.min_segments},
+                                {"scaling", to_json(config.scaling)},
+                                {"retention", to_json(config.retention)},
+                                {"writer_timeout_ms", config.writer_timeout ? config.writer_timeout->count() : 0},
+                                {"segments", std::move(segments)}};
+    if (storage) json["storage"] = to_json(*storage);
+    return json_text(json, 2);
 }
 
 std::string heatmap_json(const StreamName& name, const ScalingPolicy& policy,

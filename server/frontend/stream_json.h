@@ -3,6 +3,7 @@
 // Describes a stream in JSON, for the command line and the REST API. Pure.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -19,7 +20,10 @@ nlohmann::ordered_json to_json(const ScalingPolicy& policy);
 // "keep_at_least_bytes": ...}
 nlohmann::ordered_json to_json(const RetentionPolicy& policy);
 
-std::string description_json(const StreamName& name, const StreamDescription& stream);
+nlohmann::ordered_json to_json(const StreamStorage& storage);
+
+std::string description_json(const StreamName& name, const StreamDescription& stream,
+                             const std::optional<StreamStorage>& storage = std::nullopt);
 std::string heatmap_json(const StreamName& name, const ScalingPolicy& policy,
                          const std::vector<cluster::Heatmap::Column>& heatmap);
 

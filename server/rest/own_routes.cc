@@ -96,6 +96,12 @@ Answer describe_stream(Call& call) {
     co_return json_text_reply(description_json(call.stream(), description));
 }
 
+Answer get_storage(Call& call) {
+    client::StreamAdmin admin{call.client};
+    MR_CO_TRY(const StreamStorage storage, co_await admin.storage(call.stream()));
+    co_return json_text_reply(server::to_json(storage).dump());
+}
+
 Answer get_history(Call& call) {
     MR_CO_TRY(const std::int64_t epochs, call.number("epochs", 1, 1000, 100));
     MR_CO_TRY(const records::History history, co_await fetch_history(call, epochs));

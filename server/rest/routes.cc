@@ -35,6 +35,7 @@ constexpr Route kRoutes[] = {
     {"GET", "/api/v1/streams", search_streams},
     {"GET", "/api/v1/streams/{scope}/{stream}", describe_stream},
     {"GET", "/api/v1/streams/{scope}/{stream}/history", get_history},
+    {"GET", "/api/v1/streams/{scope}/{stream}/storage", get_storage},
     {"GET", "/api/v1/streams/{scope}/{stream}/heatmap", get_heatmap},
     {"GET", "/api/v1/streams/{scope}/{stream}/events", get_newest_events},
     {"POST", "/api/v1/streams/{scope}/{stream}/scale", scale_stream},

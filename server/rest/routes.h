@@ -49,6 +49,7 @@ Answer get_cluster(Call& call);
 Answer get_node_latency(Call& call);
 Answer describe_stream(Call& call);
 Answer get_history(Call& call);
+Answer get_storage(Call& call);
 Answer get_heatmap(Call& call);
 Answer scale_stream(Call& call);
 Answer truncate_stream(Call& call);

@@ -35,6 +35,15 @@ struct StreamDescription {
     StreamConfig config;
 };
 
+struct StreamStorage {
+    std::int64_t live_bytes = 0;  // the events that the stream keeps, in all epochs, framing included
+    // The streams of a container share its objects in long-term storage, so the server counts dead bytes only for whole
+    // containers. These figures cover the containers that hold the stream's segments.
+    std::int64_t containers = 0;
+    std::int64_t container_live_bytes = 0;
+    std::int64_t container_dead_bytes = 0;  // deleted or truncated, and not freed yet
+};
+
 struct EpochSegment {
     SegmentId id;
     KeyRange range;
@@ -96,6 +105,10 @@ public:
     // out. A time before the oldest remaining event gives the head, and a time in the future gives the tail.
     virtual Result<Position> position_at(const StreamName& /*stream*/, std::chrono::system_clock::time_point /*time*/) {
         return Error{ErrorCode::kUnsupported, "this StreamManager does not implement position_at()"};
+    }
+    // Asks every segment that the stream keeps. kUnsupported: the server is older, or not Millrace.
+    virtual Result<StreamStorage> storage(const StreamName& /*stream*/) {
+        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement storage()"};
     }
 
     // Deletes the scope with all its streams, reader groups and tables. Succeeds if the scope does not exist. Once the

@@ -71,6 +71,13 @@ export interface Scaling {
   target_rate?: number;
 }
 
+export interface Storage {
+  live_bytes: number;
+  containers: number;
+  container_live_bytes: number;
+  container_dead_bytes: number;
+}
+
 export interface Stream extends StreamName {
   state: "active" | "sealed";
   epoch: number;
@@ -166,6 +173,7 @@ export const api = {
   streams: (query: Query) => get<StreamList>("api/v1/streams", query),
   groups: (query: Query) => get<GroupList>("api/v1/groups", query),
   stream: (name: StreamName) => get<Stream>(own(name)),
+  storage: (name: StreamName) => get<Storage>(`${own(name)}/storage`),
   history: (name: StreamName, epochs: number) => get<History>(`${own(name)}/history`, { epochs }),
   heatmap: (name: StreamName, query: Query) =>
     get<{ scaling: Scaling; columns: HeatColumn[] }>(`${own(name)}/heatmap`, query),

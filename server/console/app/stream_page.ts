@@ -9,6 +9,7 @@ import {
   type GroupList,
   type Rates,
   type Segment,
+  type Storage,
   type Stream,
   type StreamName,
   segmentName,
@@ -47,6 +48,13 @@ function retentionTile({ retention }: Stream): HTMLElement {
   const most = retention.keep_at_most_ms ?? retention.keep_at_most_bytes;
   if (!least) return tile("Retention", most ? spell(most) : "Unlimited", most ? "at most" : "");
   return tile("Retention", spell(least), most ? `at least, and ${spell(most)} at most` : "at least");
+}
+
+/** The server counts dead bytes for whole containers, which other streams share. */
+function storageTile(storage: Storage | undefined): HTMLElement {
+  if (!storage) return tile("Stored", "–");
+  const dead = `${bytes(storage.container_dead_bytes)} dead in its ${counted(storage.containers, "container")}`;
+  return tile("Stored", bytes(storage.live_bytes), dead);
 }
 
 /** Tabs as WAI-ARIA describes them. A panel's signal aborts when the user leaves it. */
@@ -93,6 +101,8 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
   let stream: Stream | undefined;
   let rates: Rates | undefined;
   let groups: GroupList | undefined;
+  let storage: Storage | undefined;
+  let storageMs = 0;
 
   const worstLag = () =>
     groups?.groups.length ? Math.max(...groups.groups.map((one) => lagOf(one, title))) : undefined;
@@ -109,6 +119,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       tile("Reader lag", worst === undefined ? "–" : bytes(worst), readers),
       scalingTile(stream),
       retentionTile(stream),
+      storageTile(storage),
     );
   }
 
@@ -192,6 +203,26 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       body.hidden = true;
       render(state);
       render(actions);
+    },
+  });
+  poll(signal, {
+    // The server asks every segment of every epoch, so a slow answer lengthens the pause.
+    get everyMs() {
+      return 5000 + 20 * storageMs;
+    },
+    async load() {
+      const began = performance.now();
+      const reply = await api.storage(name);
+      storageMs = performance.now() - began;
+      return reply;
+    },
+    show(reply) {
+      storage = reply;
+      showTiles();
+    },
+    fail() {
+      storage = undefined;
+      showTiles();
     },
   });
   poll(signal, {
