@@ -17,6 +17,7 @@
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
 #   java_client our Java client: ten kills, a cluster with dead and silent nodes, 10,000 segments, a million fuzzed inputs
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
+#   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories
 #   security    Java and Python with tokens that expire often, also on a cluster; the schema registry; Compose's variants as local processes
 #   console     the web console with 10,000 streams and 10,000 segments, and the screenshot of the docs
 #   upgrade     a rolling upgrade of a cluster from the last release, which it builds from git; its streams of 7,000 epochs
@@ -27,7 +28,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java java_client s3 security console upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java java_client s3 erasure security console upgrade compose kubernetes machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -122,6 +123,11 @@ night_java_client() {
 night_s3() {
     scripts/build.sh release millrace millrace_check_history
     for server in swift moto; do S3_SERVER=$server S3_MIB=256 python3 -B "$system/server/s3_test.py"; done
+}
+night_erasure() {
+    scripts/build.sh release millrace
+    python3 -B "$system/server/erasure_test.py"
+    GROWTH_SIZES=1,10 GROWTH_KILLS=50 python3 -B "$system/server/growth_test.py"
 }
 night_security() {
     scripts/build.sh release millrace

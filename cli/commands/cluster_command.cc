@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // millrace cluster status, move, drain, undrain, remove, wait-healthy, set, trust-disks and finish-upgrade
+// millrace storage flush and erase
+#include <algorithm>
 #include <charconv>
 #include <memory>
 #include <optional>
@@ -61,6 +63,22 @@ int make_cluster_change(const CommandLine& line, const ClusterArguments& argumen
         status = co_await remote.wait_until(effect, deadline);
         if (status) co_return status;
         co_return Error{status.error().code(), status.error().detail() + ". The change stays in effect"};
+    };
+    return operate_cluster(line, arguments, describe(change), work);
+}
+
+// An older controller raises the level only as far as it knows, and reports success.
+int finish_upgrade(const CommandLine& line, const ClusterArguments& arguments) {
+    const cluster::Change change{.kind = ClusterChange::kFinishUpgrade};
+    const ClusterWork work = [&](server::ClusterOperator& remote, Deadline) -> Task<Result<cluster::Status>> {
+        MR_CO_TRY(const cluster::Status status, co_await remote.change(change));
+        const auto is_newer = [&](const cluster::Status::Node& node) {
+            return node.state != cluster::NodeState::kGone && node.report.level > status.level;
+        };
+        if (std::ranges::none_of(status.nodes, is_newer)) co_return status;
+        co_return Error{ErrorCode::kInvalidArgument,
+                        "the cluster has only feature level " + std::to_string(status.level) +
+                            ", because a node runs an older version of Millrace. Upgrade it first"};
     };
     return operate_cluster(line, arguments, describe(change), work);
 }
@@ -211,7 +229,42 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
         "is no way back. It fails while any node is gone or runs an older version.\n"
         "Examples:\n"
         "  millrace cluster finish-upgrade",
-        [&line, arguments] { return make_cluster_change(line, *arguments, {.kind = ClusterChange::kFinishUpgrade}); });
+        [&line, arguments] { return finish_upgrade(line, *arguments); });
+}
+
+void add_storage_commands(CLI::App& root, CommandLine& line) {
+    CLI::App& commands = *root.add_subcommand("storage", "Flush data to long-term storage, or erase deleted data");
+    commands.require_subcommand(1);
+    const auto arguments = std::make_shared<ClusterArguments>();
+    arguments->timeout_seconds = 3600;
+    CLI::App& flush = add_cluster_command(
+        commands, line, "flush", "Move all events and tables to long-term storage now",
+        "The command waits until long-term storage has everything that was acknowledged before it began. A cluster "
+        "also\n"
+        "saves its metadata there, so that 'admin recover' finds every event. Stop the writers first to get them all.\n"
+        "Examples:\n"
+        "  millrace storage flush",
+        [&line, arguments] {
+            return operate_cluster(
+                line, *arguments, "long-term storage has all data",
+                [](server::ClusterOperator& remote, Deadline deadline) { return remote.flush(deadline); });
+        });
+    add_wait_limit(flush, *arguments);
+
+    CLI::App& erase = add_cluster_command(
+        commands, line, "erase", "Remove deleted events and old table values from all files now",
+        "The servers do this by themselves within erase-after-seconds. The command waits until no file of any node "
+        "holds\n"
+        "data that was deleted, truncated or overwritten before it began. It fails, and names the cause, if a node is\n"
+        "stopped or long-term storage holds an unknown object. Do not run it during a backup.\n"
+        "Examples:\n"
+        "  millrace stream delete shop/orders && millrace storage erase",
+        [&line, arguments] {
+            return operate_cluster(
+                line, *arguments, "deleted data is erased",
+                [](server::ClusterOperator& remote, Deadline deadline) { return remote.erase(deadline); });
+        });
+    add_wait_limit(erase, *arguments);
 }
 
 }  // namespace
@@ -232,6 +285,7 @@ void add_cluster_commands(CLI::App& root, CommandLine& line) {
     const auto arguments = std::make_shared<ClusterArguments>();
     add_placement_commands(*commands, line, arguments);
     add_maintenance_commands(*commands, line, arguments);
+    add_storage_commands(root, line);
 }
 
 }  // namespace millrace::cli

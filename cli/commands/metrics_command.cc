@@ -30,9 +30,9 @@
 #include "segmentstore/store/server_metrics.h"
 #include "segmentstore/tables/table_metrics.h"
 #include "server/node/node_metrics.h"
+#include "server/process/engine_metrics.h"
 #include "server/security/rpc_metrics.h"
 #include "server/security/security_metrics.h"
-#include "server/standalone/engine_metrics.h"
 
 namespace millrace::cli {
 namespace {

@@ -14,9 +14,9 @@ Error not_allowed(std::string why) { return {ErrorCode::kInvalidArgument, std::m
 
 std::string node_name(NodeId node) { return "node " + std::to_string(node); }
 
-Result<void> need_second_level(const ClusterState& state, const std::string& what) {
-    if (state.settings.level >= kSecondLevel) return ok();
-    return not_allowed(what + " needs feature level 2, but the cluster has level " +
+Result<void> need_level(const ClusterState& state, std::uint32_t level, const std::string& what) {
+    if (state.settings.level >= level) return ok();
+    return not_allowed(what + " needs feature level " + std::to_string(level) + ", but the cluster has level " +
                        std::to_string(state.settings.level) +
                        ". Upgrade all nodes, then run 'millrace cluster finish-upgrade'");
 }
@@ -27,7 +27,7 @@ Result<void> need_known(const ClusterState& state, NodeId node) {
 }
 
 Result<void> pin(ClusterState& state, ContainerId container, NodeId node) {
-    MR_TRY_VOID(need_second_level(state, "moving a container"));
+    MR_TRY_VOID(need_level(state, kSecondLevel, "moving a container"));
     if (container.number() >= state.containers()) {
         return Error{ErrorCode::kNotFound, "the cluster has no container " + to_string(container) +
                                                "; its containers are 0 to " + std::to_string(state.containers() - 1)};
@@ -54,7 +54,7 @@ Result<void> pin(ClusterState& state, ContainerId container, NodeId node) {
 }
 
 Result<void> drain(ClusterState& state, NodeId node) {
-    MR_TRY_VOID(need_second_level(state, "draining a node"));
+    MR_TRY_VOID(need_level(state, kSecondLevel, "draining a node"));
     MR_TRY_VOID(need_known(state, node));
     state.map.drained.insert(node);
     if (std::ranges::any_of(state.members, [&](const auto& one) { return state.may_have_containers(one.second); })) {
@@ -85,7 +85,7 @@ std::size_t built_in_bookies(const ClusterState& state) {
 
 Result<void> change_log(ClusterState& state, LogKind log, std::size_t apache_bookies) {
     if (log == state.settings.log) return ok();
-    MR_TRY_VOID(need_second_level(state, "a log on built-in bookies"));
+    MR_TRY_VOID(need_level(state, kSecondLevel, "a log on built-in bookies"));
     const auto bookies_for = [&](LogKind kind) {
         return (kind == LogKind::kBuiltIn ? 0 : apache_bookies) +
                (kind == LogKind::kBookKeeper ? 0 : built_in_bookies(state));
@@ -150,6 +150,12 @@ Result<void> apply_to(ClusterState& state, const Change& change, std::size_t apa
             return finish_upgrade(state);
         case Change::Kind::kTrustDisks:
             return trust_disks(state);
+        case Change::Kind::kFlush:
+        case Change::Kind::kErase:
+        case Change::Kind::kSweep:
+            MR_TRY_VOID(need_level(state, kThirdLevel, change.kind == Change::Kind::kFlush ? "a flush" : "an erasure"));
+            ++state.settings.chores[chore_of(change).value()];
+            return ok();
         case Change::Kind::kRollCall:
             break;
     }
@@ -158,6 +164,17 @@ Result<void> apply_to(ClusterState& state, const Change& change, std::size_t apa
 }
 
 }  // namespace
+
+Change request_for(Chore chore) {
+    return {.kind = static_cast<Change::Kind>(static_cast<int>(Change::Kind::kFlush) + static_cast<int>(chore))};
+}
+
+std::optional<Chore> chore_of(const Change& change) {
+    for (const Chore chore : kChores) {
+        if (request_for(chore).kind == change.kind) return chore;
+    }
+    return std::nullopt;
+}
 
 Result<ClusterState> apply_change(ClusterState state, const Change& change, std::size_t apache_bookies) {
     MR_TRY_VOID(apply_to(state, change, apache_bookies));
@@ -181,6 +198,12 @@ std::string describe(const Change& change) {
             return "the upgrade is finished";
         case Change::Kind::kTrustDisks:
             return "the running nodes vouch for their disks again";
+        case Change::Kind::kFlush:
+            return "all data moves to long-term storage";
+        case Change::Kind::kErase:
+            return "the containers erase deleted data";
+        case Change::Kind::kSweep:
+            return "the nodes erase deleted data from their disks";
         case Change::Kind::kRollCall:
             break;
     }

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -25,6 +26,9 @@ struct Change {
         kSetLog,
         kFinishUpgrade,
         kRollCall,
+        kFlush,
+        kErase,
+        kSweep,
         kTrustDisks = 11
     };
 
@@ -34,6 +38,10 @@ struct Change {
     LogKind log = LogKind::kBookKeeper;
     bool operator==(const Change&) const = default;
 };
+
+Change request_for(Chore chore);
+// Empty if the change requests no chore.
+std::optional<Chore> chore_of(const Change& change);
 
 // Returns the state after the change; its map or its settings differ, never both.
 // `apache_bookies`: how many are registered and writable.

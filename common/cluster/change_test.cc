@@ -140,5 +140,53 @@ TEST_F(ClusterChangeTest, OnlyNodesThatKnowRollCallsMustAnswer) {
     EXPECT_THAT(roll_call_obstacles(status_of(state_), 1), ElementsAre("node 3 has not answered"));
 }
 
+TEST_F(ClusterChangeTest, ChoresNeedTheThirdLevelWhichFollowsEitherOlderOne) {
+    for (const std::uint32_t level : {kFirstLevel, kSecondLevel}) {
+        state_.settings.level = level;
+        state_.members[2].report.level = kSecondLevel;
+        EXPECT_THAT(apply({kErase}), HasSubstr("needs feature level 3"));
+        EXPECT_THAT(apply({kFinishUpgrade}), HasSubstr("node 2 runs an older version"));
+        state_.members[2].report.level = kThirdLevel;
+        EXPECT_EQ(apply({kFinishUpgrade}), "done");
+        EXPECT_EQ(state_.settings.level, kThirdLevel);
+        EXPECT_EQ(apply({kErase}), "done");
+    }
+    EXPECT_THAT(state_.settings.chores.all, ElementsAre(0, 2, 0));
+}
+
+TEST_F(ClusterChangeTest, AChoreIsCompleteOnlyOnceItHasCoveredEveryContainer) {
+    using enum ChoreReport::State;
+    const auto report = [&](NodeId node) -> ChoreReport& { return state_.members[node].report.chores[Chore::kErase]; };
+    EXPECT_EQ(apply({kErase}), "done");
+    report(1) = {1, kDone, {ContainerId{0}}, "an unknown object"};
+    report(2) = {1, kRunning, {}, "busy"};
+    EXPECT_EQ(decode_status(encode(status_of(state_))).value(), status_of(state_));
+    EXPECT_THAT(chore_obstacles(status_of(state_), Chore::kErase, 1),
+                ElementsAre("node 2: busy", "node 3 has not answered"));
+    // Container 2 has moved from node 3 to node 2 meanwhile.
+    report(2) = {1, kDone, {ContainerId{1}}};
+    report(3) = {1, kDone};
+    EXPECT_THAT(chore_obstacles(status_of(state_), Chore::kErase, 1), IsEmpty());
+    ChoreTally tally{Chore::kErase};
+    EXPECT_THAT(tally.add(status_of(state_), 1), ElementsAre(HasSubstr("container 2")));
+    report(2).containers.emplace(2);
+    EXPECT_THAT(tally.add(status_of(state_), 2), ElementsAre(HasSubstr("container 2"))) << "the report is too old";
+    report(2).request = 2;
+    EXPECT_THAT(tally.add(status_of(state_), 2), IsEmpty());
+    EXPECT_THAT(tally.left_behind(status_of(state_)), ElementsAre("an unknown object"));
+}
+
+TEST_F(ClusterChangeTest, ASweepIsRepeatedForARestartedNodeAndNamesAStoppedOne) {
+    using enum ChoreReport::State;
+    state_.members[1].report.chores[Chore::kSweep] = {1, kDone};
+    state_.members[2].report.chores[Chore::kSweep] = {1, kSkipped};
+    state_.members.erase(3);
+    ChoreTally tally{Chore::kSweep};
+    EXPECT_THAT(tally.add(status_of(state_), 1), ElementsAre("node 2 has restarted"));
+    state_.members[2].report.chores[Chore::kSweep] = {2, kDone};
+    EXPECT_THAT(tally.add(status_of(state_), 2), IsEmpty());
+    EXPECT_THAT(tally.left_behind(status_of(state_)), ElementsAre(HasSubstr("node 3 is stopped")));
+}
+
 }  // namespace
 }  // namespace millrace::cluster

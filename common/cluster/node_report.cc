@@ -28,13 +28,15 @@ void NodeReport::limit_size() {
     while (bookie && bookie->pinning.size() > kPinningMax) bookie->pinning.erase(std::prev(bookie->pinning.end()));
     std::erase_if(troubles, [](const Trouble& trouble) { return trouble.sentence.empty(); });
     troubles.resize(std::min(troubles.size(), kTroublesMax));
-    for (auto& [part, sentence] : troubles) {
-        if (sentence.size() <= kTroubleBytesMax) continue;
+    const auto cut = [&](std::string& sentence) {
+        if (sentence.size() <= kTroubleBytesMax) return;
         std::size_t end = kTroubleBytesMax - kCut.size();
         // Do not cut inside a character of UTF-8.
         while (end > 0 && (static_cast<unsigned char>(sentence[end]) & 0xc0) == 0x80) --end;
         sentence.replace(end, std::string::npos, kCut);
-    }
+    };
+    for (Trouble& trouble : troubles) cut(trouble.sentence);
+    for (ChoreReport& chore : chores.all) cut(chore.obstacle);
 }
 
 void set_report(records::NodeReport* record, const NodeReport& report) {
@@ -56,6 +58,14 @@ void set_report(records::NodeReport* record, const NodeReport& report) {
     record->set_logs_on_built_in(report.logs_on_built_in);
     record->set_logs_on_bookkeeper(report.logs_on_bookkeeper);
     record->set_roll_call(report.roll_call);
+    if (report.chores == ByChore<ChoreReport>{}) return;
+    for (const ChoreReport& chore : report.chores.all) {
+        records::NodeReport::Chore& row = *record->add_chores();
+        row.set_request(chore.request);
+        row.set_state(static_cast<records::NodeReport::Chore::State>(chore.state));
+        for (const ContainerId container : chore.containers) row.add_containers(container.number());
+        row.set_obstacle(chore.obstacle);
+    }
 }
 
 NodeReport to_report(const records::NodeReport& record) {
@@ -65,6 +75,15 @@ NodeReport to_report(const records::NodeReport& record) {
                       .logs_on_bookkeeper = record.logs_on_bookkeeper(),
                       .roll_call = record.roll_call()};
     for (const auto& row : record.troubles()) report.troubles.push_back({row.part(), row.sentence()});
+    for (int i = 0; i < std::min<int>(record.chores_size(), kChores.size()); ++i) {
+        const records::NodeReport::Chore& row = record.chores(i);
+        ChoreReport& chore = report.chores.all[static_cast<std::size_t>(i)];
+        chore.request = row.request();
+        if (records::NodeReport::Chore::State_IsValid(row.state()))
+            chore.state = static_cast<ChoreReport::State>(row.state());
+        for (const std::uint32_t container : row.containers()) chore.containers.emplace(container);
+        chore.obstacle = row.obstacle();
+    }
     if (!record.has_bookie()) return report;
     const records::NodeReport::Bookie& bookie = record.bookie();
     // A state from a newer version must not make the whole registration unreadable.

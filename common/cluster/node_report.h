@@ -51,6 +51,7 @@ struct NodeReport {
     std::uint32_t logs_on_built_in = 0;
     std::uint32_t logs_on_bookkeeper = 0;
     std::uint64_t roll_call = 0;  // see Settings::roll_call
+    ByChore<ChoreReport> chores{};
 
     // Drops troubles without a sentence, and cuts the rest to the limits above. Membership calls this.
     void limit_size();

@@ -3,6 +3,7 @@
 // Conversions that all protobuf records of this room share. Pure; any thread.
 #pragma once
 
+#include <algorithm>
 #include <string>
 
 #include "common/cluster/state.h"
@@ -32,6 +33,20 @@ NodeReport to_report(const records::NodeReport& record);
 // A kind that this version does not know counts as kBoth. Only a cluster of a higher level can have one.
 LogKind to_log_kind(records::LogKind kind);
 Settings to_settings(const records::ClusterSettings& record);
+
+template <class Record>
+ByChore<std::uint64_t> chores_of(const Record& record) {
+    ByChore<std::uint64_t> requests;
+    std::copy_n(record.chores().begin(), std::min<std::size_t>(record.chores().size(), kChores.size()),
+                requests.all.begin());
+    return requests;
+}
+
+// Leaves the field out before the first request, which needs level 3.
+template <class Record>
+void set_chores(Record& record, const ByChore<std::uint64_t>& requests) {
+    if (requests != ByChore<std::uint64_t>{}) record.mutable_chores()->Assign(requests.all.begin(), requests.all.end());
+}
 
 // `what` names the record in errors.
 template <class Record>

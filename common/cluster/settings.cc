@@ -36,8 +36,8 @@ LogKind to_log_kind(records::LogKind kind) {
 }
 
 Settings to_settings(const records::ClusterSettings& record) {
-    return {record.version(), to_log_kind(record.log()), record.copies(),
-            record.acks(),    record.roll_call(),        record.trust_calls()};
+    return {record.version(),   to_log_kind(record.log()), record.copies(),  record.acks(),
+            record.roll_call(), record.trust_calls(),      chores_of(record)};
 }
 
 Result<Settings> decode_settings(const std::string& bytes) {

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "common/base/result.h"
+#include "common/cluster/chore.h"
 
 namespace millrace::cluster {
 
@@ -42,8 +43,9 @@ struct Settings {
     LogKind log = LogKind::kBookKeeper;
     std::uint32_t copies = 0;
     std::uint32_t acks = 0;
-    std::uint64_t roll_call = 0;    // each node repeats it in its report, which proves that the report is fresh
-    std::uint64_t trust_calls = 0;  // counts the calls of `millrace cluster trust-disks`
+    std::uint64_t roll_call = 0;      // each node repeats it in its report, which proves that the report is fresh
+    std::uint64_t trust_calls = 0;    // counts the calls of `millrace cluster trust-disks`
+    ByChore<std::uint64_t> chores{};  // the latest request for each chore
     bool operator==(const Settings&) const = default;
 };
 

@@ -20,6 +20,7 @@ Status status_of(const ClusterState& state) {
     status.level = std::max(state.settings.level, kFirstLevel);
     status.log = state.settings.log;
     status.roll_call = state.settings.roll_call;
+    status.chores = state.settings.chores;
     std::map<NodeId, Status::Node> nodes;
     for (const auto& [id, address] : state.map.known) nodes[id] = {id, NodeState::kGone, 0, address};
     for (const auto& [id, member] : state.members) {
@@ -62,6 +63,7 @@ std::string encode(const Status& status) {
     record.set_level(status.level);
     record.set_log(static_cast<records::LogKind>(status.log));
     record.set_roll_call(status.roll_call);
+    set_chores(record, status.chores);
     record.set_containers(status.containers);
     record.set_under_replicated(status.under_replicated);
     record.set_leader(status.leader);
@@ -82,6 +84,7 @@ Result<Status> decode_status(const std::string& bytes) {
     status.level = std::max(record.level(), kFirstLevel);
     status.log = to_log_kind(record.log());
     status.roll_call = record.roll_call();
+    status.chores = chores_of(record);
     status.containers = record.containers();
     status.under_replicated = record.under_replicated();
     status.leader = record.leader();

@@ -40,6 +40,7 @@ struct Status {
     LogKind log = LogKind::kBookKeeper;
     std::vector<Place> places{};  // by container; empty if a controller of level 1 answered
     std::uint64_t roll_call = 0;
+    ByChore<std::uint64_t> chores{};
 
     // Containers that no node serves now.
     std::uint32_t unserved() const;

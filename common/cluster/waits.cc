@@ -65,6 +65,23 @@ Obstacles roll_call_obstacles(const Status& status, std::uint64_t roll_call) {
     return all;
 }
 
+Obstacles chore_obstacles(const Status& status, Chore chore, std::uint64_t request) {
+    Obstacles all;
+    if (status.chores[chore] < request) return all;
+    for (const Status::Node& node : status.nodes) {
+        const ChoreReport& report = node.report.chores[chore];
+        const bool is_over = report.request >= request && report.state != ChoreReport::State::kRunning;
+        if (node.state == NodeState::kGone || is_over) continue;
+        const std::string name = "node " + std::to_string(node.id);
+        if (report.request < request) {
+            all.push_back(name + " has not answered");
+        } else {
+            all.push_back(name + (report.obstacle.empty() ? " is at work" : ": " + report.obstacle));
+        }
+    }
+    return all;
+}
+
 Obstacles move_obstacles(const Status& status, ContainerId container, NodeId node) {
     if (container.number() < status.places.size()) {
         const Status::Place& place = status.places[container.number()];
@@ -84,6 +101,38 @@ Obstacles drain_obstacles(const Status& status, NodeId node) {
     const std::optional<BookieReport>& bookie = found->report.bookie;
     if (bookie && bookie->state == BookieState::kRetiring && bookie->ledgers > 0) {
         all.push_back("the bookie of " + name + " still holds ledgers");
+    }
+    return all;
+}
+
+Obstacles ChoreTally::add(const Status& status, std::uint64_t request) {
+    Obstacles missing;
+    for (const Status::Node& node : status.nodes) {
+        const ChoreReport& report = node.report.chores[chore_];
+        if (report.request >= request && report.state == ChoreReport::State::kDone) {
+            containers_.insert(report.containers.begin(), report.containers.end());
+            nodes_.insert(node.id);
+            if (!report.obstacle.empty()) left_.insert(report.obstacle);
+        }
+        if (chore_ == Chore::kSweep && node.state != NodeState::kGone && !nodes_.contains(node.id))
+            missing.push_back("node " + std::to_string(node.id) + " has restarted");
+    }
+    if (chore_ == Chore::kSweep) return missing;
+    for (std::uint32_t number = 0; number < status.containers; ++number) {
+        if (containers_.contains(ContainerId{number})) continue;
+        return {"container " + std::to_string(number) + " has moved, or no node serves it"};
+    }
+    return {};
+}
+
+Obstacles ChoreTally::left_behind(const Status& status) const {
+    Obstacles all{left_.begin(), left_.end()};
+    for (const Status::Node& node : status.nodes) {
+        if (chore_ != Chore::kSweep || nodes_.contains(node.id)) continue;
+        const std::string id = std::to_string(node.id);
+        all.push_back("node " + id +
+                      " is stopped, so its disk may hold deleted data. Start it and repeat the command, " +
+                      "or wipe the disk and run 'millrace cluster remove " + id + "'");
     }
     return all;
 }

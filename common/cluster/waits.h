@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -18,10 +19,33 @@ using Obstacles = std::vector<std::string>;
 Obstacles health_obstacles(const Status& status);
 // Every node has reported after this roll call. Nodes of level 1 never answer one, and do not count.
 Obstacles roll_call_obstacles(const Status& status, std::uint64_t roll_call);
+// Every running node has finished or skipped this request. A status that does not know the request, such as that of a
+// restarted standalone server, has no obstacles either.
+Obstacles chore_obstacles(const Status& status, Chore chore, std::uint64_t request);
 Obstacles move_obstacles(const Status& status, ContainerId container, NodeId node);
 // The node has no container, and its bookie is empty if other bookies can replace it.
 Obstacles drain_obstacles(const Status& status, NodeId node);
 // Empty once every container is served.
 Obstacles serving_obstacles(const Status& status);
+
+// Adds up what several requests for a chore have covered. One request misses a container that moves meanwhile, and a
+// node that restarts.
+class ChoreTally {
+public:
+    explicit ChoreTally(Chore chore) : chore_{chore} {}
+
+    Chore chore() const { return chore_; }
+    // Counts the reports on this request or a later one. Returns what is still missing: containers, or for kSweep
+    // running nodes.
+    Obstacles add(const Status& status, std::uint64_t request);
+    // Names what the nodes had to leave behind, and for kSweep the nodes that are gone.
+    Obstacles left_behind(const Status& status) const;
+
+private:
+    const Chore chore_;
+    std::set<ContainerId> containers_;
+    std::set<NodeId> nodes_;
+    std::set<std::string> left_;
+};
 
 }  // namespace millrace::cluster

@@ -40,6 +40,7 @@ Task<Result<void>> write_settings(metadata::MetadataStore& session, cluster::Set
     record.set_log(static_cast<records::LogKind>(after.log));
     record.set_roll_call(after.roll_call);
     record.set_trust_calls(after.trust_calls);
+    cluster::set_chores(record, after.chores);
     MR_CO_TRY_VOID(co_await session.set(path, record.SerializeAsString(), node.stat.version));
     co_return ok();
 }

@@ -96,9 +96,7 @@ public:
         add(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
         add(kAgeClockMethod, [this](rpc::Request) { return answer_with(retention_.age_clock()); });
         add(kChangesMethod, [this](rpc::Request call) { return answer_changes(change_log_, std::move(call.body)); });
-        add(cluster::kChangeMethod, [this](rpc::Request call) {
-            return change_cluster(runtime_.clock, options_.cluster.value_or(ClusterRole{}).view, std::move(call.body));
-        });
+        add(cluster::kChangeMethod, [this](rpc::Request call) { return change(std::move(call.body)); });
         add(cluster::kReportLoadMethod, [this](rpc::Request call) { return take_report(std::move(call.body)); });
         add(cluster::kHeatmapMethod, [this, &rpc](rpc::Request call) { return heatmap(rpc, std::move(call.body)); });
         add("/millrace.Cluster/getHistory",
@@ -185,8 +183,23 @@ private:
     }
 
     Task<Result<std::string>> status() {
-        MR_CO_TRY(const cluster::Status status, co_await stores_.topology->status());
+        MR_CO_TRY(cluster::Status status, co_await stores_.topology->status());
+        if (options_.chores != nullptr) {
+            status.chores = options_.chores->requests();
+            status.nodes.front().report.chores = options_.chores->reports();
+        }
         co_return encode(status);
+    }
+
+    Task<Result<std::string>> change(std::string body) {
+        MR_CO_TRY(const cluster::Change asked, cluster::decode_change(body));
+        const std::optional<cluster::Chore> chore = chore_of(asked);
+        if (!chore || options_.chores == nullptr)
+            co_return co_await change_cluster(runtime_.clock, options_.cluster.value_or(ClusterRole{}).view, body);
+        cluster::ByChore<std::uint64_t> requests = options_.chores->requests();
+        ++requests[*chore];
+        options_.chores->follow(requests);
+        co_return co_await status();
     }
 
     Task<Result<std::string>> take_report(std::string body) {

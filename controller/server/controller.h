@@ -11,6 +11,7 @@
 
 #include "common/base/result.h"
 #include "common/base/tunable.h"
+#include "common/cluster/chore_runner.h"
 #include "common/cluster/view.h"
 #include "common/load/load_report.h"
 #include "common/metadata/metadata_store.h"
@@ -52,6 +53,8 @@ struct ControllerOptions {
     scaling::Options scaling{};
     std::uint64_t epochs_before_head = kEpochsBeforeHead.initial;
     std::optional<ClusterRole> cluster{};
+    // Runs the chores of a standalone server's store, and outlives the controller.
+    cluster::ChoreRunner* chores = nullptr;
     // Returns the token for one request to a segment store. Empty without security.
     std::function<std::string()> node_token{};
     // Answers limits::kShareUsageMethod. Empty if the server has no limits.

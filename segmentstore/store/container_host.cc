@@ -23,6 +23,7 @@ ContainerHost::~ContainerHost() { MR_CHECK(gate_.inside() == 0); }
 void ContainerHost::start() {
     for (Place& place : places_) {
         if (place.wanted) enter(place, State::kOpening);
+        expect_stale_tables(place);
         gate_.spawn(parts_.runtime.executor, [this, &place] { return run(place); });
     }
 }
@@ -50,7 +51,7 @@ Task<void> ContainerHost::run(Place& place) {
     while (!closing_) {
         if (!place.wanted) {
             backoff.reset();
-            co_await place.changed.wait();
+            co_await wait_while_away(place);
             continue;
         }
         enter(place, State::kOpening);
@@ -70,6 +71,7 @@ Task<void> ContainerHost::run(Place& place) {
         }
         if (place.log) co_await place.log->close();
         place.log.reset();
+        expect_stale_tables(place);
         const bool again = place.error && place.wanted && !closing_;
         enter(place, again ? State::kOpening : State::kAway);
         const MonotonicTime next = clock.now() + backoff.next();
@@ -102,12 +104,14 @@ Task<void> ContainerHost::serve_until_it_ends(Place& place, ContainerHandle cont
     const auto its_tables = options_.tables ? std::make_unique<tables::Tables>(*options_.tables, *container) : nullptr;
     parts_.directory.set_serving(place.id, container, its_tables.get());
     enter(place, State::kServing);
+    if (place.needs_sweep) begin_work(place, cluster::Chore::kSweep);
     if (!options_.logs_share_a_journal) {
         MR_LOG_INFO("container serves", {"container", place.id.number()}, {"epoch", place.log->epoch().number()},
                     {"segments", container->counts().segments});
     }
     while (place.wanted && !place.failed && !closing_) co_await place.changed.wait();
     enter(place, State::kClosing);
+    place.chores = {};
     co_await close(place, container);
     if (its_tables) co_await its_tables->close();
     events_.closed(*container);

@@ -16,9 +16,12 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
+#include <vector>
 
 #include "common/base/result.h"
+#include "common/cluster/chore.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/runtime.h"
 #include "common/runtime/signal.h"
@@ -29,6 +32,12 @@
 #include "segmentstore/store/server_metrics.h"
 
 namespace millrace::segmentstore {
+
+struct ChoreProgress {
+    std::set<ContainerId> covered;
+    std::string obstacle;  // what the first unfinished container waits for; empty if all have finished
+    std::vector<std::string> left_behind;
+};
 
 class ContainerHost {
 public:
@@ -82,11 +91,21 @@ public:
     // Describes the containers that are down because of damage or a failure to open. Empty if there are none.
     std::string halted() const;
 
+    // Starts a chore on the containers that serve now. It ends for a container that closes.
+    void begin_chore(cluster::Chore chore);
+    void add_progress(cluster::Chore chore, ChoreProgress& progress) const;
+
     // Commits what was admitted, closes the containers and their logs, then `logs`.
     Task<void> close();
 
 private:
     enum class State : std::uint8_t { kAway, kOpening, kServing, kClosing };
+    // A container's share of a chore. Its coroutine ends when the place no longer refers to it.
+    struct Work {
+        std::string obstacle;  // empty once the work is done
+        std::string left_behind{};
+    };
+    using WorkPtr = std::shared_ptr<Work>;
     struct Place {
         explicit Place(ContainerId its_id) : id{its_id} {}
 
@@ -101,6 +120,12 @@ private:
         bool halted = false;          // stopped by damaged data, which `error` describes
         bool failing = false;         // the last attempt to open it failed
         Signal changed;               // notified when `wanted`, `failed` or closing_ changes
+        cluster::ByChore<WorkPtr> chores;
+        // The local store of the tables keeps deleted values while another node serves the container. This says when
+        // to remove it; empty if there is none.
+        std::optional<MonotonicTime> remove_tables_at;
+        bool needs_sweep = false;  // a sweep waits for the removal, or for a purge of the store
+        std::string tables_error;  // why the last removal failed
     };
 
     Task<void> run(Place& place);
@@ -112,6 +137,12 @@ private:
     // Decides whether to retry after a container has failed or could not open.
     void give_up_or_retry(Place& place, Error error);
     bool any_in(State state) const;
+
+    // Defined in container_chores.cc.
+    void expect_stale_tables(Place& place);
+    Task<void> wait_while_away(Place& place);
+    void begin_work(Place& place, cluster::Chore chore);
+    Task<void> do_chore(Place& place, cluster::Chore chore, WorkPtr work);
 
     const Parts parts_;
     const Options options_;

@@ -150,6 +150,7 @@ Task<Result<void>> SegmentStoreImpl::open_journal() {
     options.store = opened.format.journal;
     options.directory = options_.data_directory + "/journal";
     options.reserve_bytes = kJournalReserveBytes;
+    options.erase_every = options_.erase_every();
     options.on_over_limit = [this](ContainerId log) { shorten_log(log); };
     options.on_space_freed = [this] { on_journal_space(); };
     options.on_written = [this] {
@@ -162,8 +163,10 @@ Task<Result<void>> SegmentStoreImpl::open_journal() {
     logs_ = std::move(journal);
     // The store cannot start without the journal's files, so reserve storage space only after they exist.
     co_await storage.keep_space(kStorageReserveBytes, options_.journal.keep_free_bytes);
-    if (!opened.format.journal) {
-        // Record the journal before acknowledging any write. From now on the store refuses to start without it.
+    if (!opened.format.journal || opened.format.version != kStoreFormat) {
+        // Record the journal before acknowledging any write. From now on the store refuses to start without it, and
+        // older versions refuse the directory, whose compacted objects they could not read.
+        opened.format.version = kStoreFormat;
         opened.format.journal = journal_->store();
         MR_CO_TRY_VOID(co_await write_store_format(runtime_, options_.data_directory, opened.format));
     }
@@ -192,6 +195,10 @@ void SegmentStoreImpl::make_hosts() {
     ContainerHost::Options options;
     options.tiering.window_bytes = journal_ != nullptr ? window_bytes(options_) : options_.tiering_window_bytes;
     options.tiering.max_age = options_.tiering_age_max;
+    options.tiering.new_formats = options_.new_formats;
+    options.tiering.erase_within = options_.erase_after / 2;
+    options.tiering.grace = options_.compaction_grace;
+    options.tiering.compaction_bytes_per_second = options_.compaction_rate;
     options.logs_share_a_journal = journal_ != nullptr;
     if (journal_ != nullptr) {
         options.log_refusing = [this] { return journal_->stats().full; };

@@ -15,6 +15,7 @@
 
 #include "common/base/result.h"
 #include "common/base/tunable.h"
+#include "common/cluster/chore_runner.h"
 #include "common/model/container_count.h"
 #include "common/model/ids.h"
 #include "common/runtime/runtime.h"
@@ -47,6 +48,10 @@ struct SegmentStoreOptions {
     static constexpr TunableNumber kTieringWindowBytes{.initial = 64 << 20, .min = 64 << 10, .max = 1 << 30};
     static constexpr TunableTime kTieringAgeMax{
         .initial = std::chrono::minutes{5}, .min = std::chrono::seconds{1}, .max = std::chrono::hours{24}};
+    static constexpr TunableTime kEraseAfter{
+        .initial = std::chrono::hours{24}, .min = std::chrono::seconds{4}, .max = std::chrono::days{365}};
+    static constexpr TunableNumber kCompactionRate{.initial = 64 << 20, .min = 1 << 20, .max = 16ull << 30};
+    static constexpr TunableTime kCompactionGrace{.initial = std::chrono::minutes{15}, .max = std::chrono::days{7}};
     static constexpr TunableNumber kConnectionsMax{.initial = 10'000, .min = 1, .max = 1'000'000};
     static constexpr TunableNumber kAdmittedBytesMax{.initial = 64 << 20, .min = 32 << 20, .max = 16ull << 30};
     static constexpr TunableNumber kReceivedBytesMax{.initial = 512 << 20, .min = 64 << 20, .max = 64ull << 30};
@@ -75,6 +80,15 @@ struct SegmentStoreOptions {
     // age. A small journal.total_bytes_max lowers the size.
     std::uint64_t tiering_window_bytes = kTieringWindowBytes.initial;
     std::chrono::nanoseconds tiering_age_max = kTieringAgeMax.initial;
+    // Whether the containers may compact long-term storage, which older versions cannot read afterwards. It may turn
+    // true at any time. Any thread that runs containers.
+    std::function<bool()> new_formats = [] { return true; };
+    std::uint64_t compaction_rate = kCompactionRate.initial;  // in bytes per second, for each loop
+    std::chrono::nanoseconds compaction_grace = kCompactionGrace.initial;
+    // Deleted data leaves all files within this time. It passes through up to three parts in turn: the tables, the log
+    // and a bookie. So each of them gets a quarter of the time, and long-term storage, which follows the tables, half.
+    std::chrono::nanoseconds erase_after = kEraseAfter.initial;
+    std::chrono::nanoseconds erase_every() const { return erase_after / 4; }
 
     std::size_t connections_max = kConnectionsMax.initial;
     // The limit on admitted but uncommitted bytes, across all containers.
@@ -148,6 +162,9 @@ public:
     virtual void serve(ContainerId container, bool here) = 0;
     // Moves the container's data to long-term storage soon, so that its log can be truncated.
     virtual void shorten_log(ContainerId container) = 0;
+    // Starts the store's part of a chore, in place of an earlier one of the same kind. The step must not outlive the
+    // store.
+    virtual cluster::ChoreStep begin_chore(cluster::Chore chore) = 0;
     // A container closes, and is no longer wanted, when another process takes its log over.
     // REQUIRES for this and the next two methods: the main loop runs all containers, as it does with the caller's logs.
     virtual ContainerStatus status(ContainerId container) const = 0;

@@ -47,6 +47,7 @@ public:
     Task<void> close() override;
     void serve(ContainerId container, bool here) override;
     void shorten_log(ContainerId container) override;
+    cluster::ChoreStep begin_chore(cluster::Chore chore) override;
     ContainerStatus status(ContainerId container) const override;
     ContainerDirectory& directory() override;
     void redirect(ContainerId container) override;

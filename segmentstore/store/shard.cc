@@ -75,6 +75,8 @@ void Shard::make_host(log::Logs& logs, storage::ObjectStorage& storage, Containe
             // With this interval, most changes are truncated before their window moves to long-term storage.
             .checkpoint_bytes = host_options.tiering.window_bytes / 2,
             .checkpoint_age = options.tiering_age_max,
+            .purge_every = options.erase_every(),
+            .is_only_owner = commons_.with_journal,
             .hot_bytes_limit = options.table_hot_bytes,
             .hot_bytes_share = options.table_hot_bytes / options.containers / 4,
             .all_hot_bytes = commons_.table_hot_bytes,

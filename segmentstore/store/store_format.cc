@@ -69,13 +69,16 @@ std::optional<MovedStore> decode_moved(ByteView bytes) {
 
 }  // namespace
 
-ByteBuffer encode_store_format(const StoreFormat& format) { return encode_as(kStoreFormat, format); }
+ByteBuffer encode_store_format(const StoreFormat& format) {
+    return encode_as(std::max(format.version, kFormatWithoutJournal + 1), format);
+}
 
 Result<StoreFormat> decode_store_format(ByteView bytes) {
     LittleEndianReader in{bytes};
     const ByteView magic = in.bytes(kFormatMagic.size());
     const std::uint32_t version = in.u32();
     StoreFormat format;
+    format.version = version;
     format.containers = in.u32();
     const ByteView storage = in.bytes(format.storage.size());
     log::StoreUuid journal{};
@@ -95,7 +98,7 @@ Result<StoreFormat> decode_store_format(ByteView bytes) {
                                                   std::to_string(kStoreFormat) + ")"};
     }
     if (in.failed() || in.remaining() > 0 || checksum != crc32c(bytes.first(checked)) ||
-        version < kFormatWithoutJournal || format.containers == 0) {
+        version < kFormatWithoutJournal || version == kFormatMoved || format.containers == 0) {
         return Error{ErrorCode::kCorrupt, "its checksum does not match its contents"};
     }
     std::copy(storage.begin(), storage.end(), format.storage.begin());

@@ -18,13 +18,14 @@
 
 namespace millrace::segmentstore {
 
-inline constexpr std::uint32_t kStoreFormat = 3;
+inline constexpr std::uint32_t kStoreFormat = 5;
 
 struct StoreFormat {
     std::uint32_t containers = 0;
     storage::StorageId storage{};
     // Empty until the journal exists. The store acknowledges nothing before then.
     std::optional<log::StoreUuid> journal;
+    std::uint32_t version = kStoreFormat;
 };
 
 ByteBuffer encode_store_format(const StoreFormat& format);

@@ -39,7 +39,7 @@ Task<void> CopyKeeper::run() {
         if (!is_responsible()) {
             failing_since_.reset();
         } else if (clock.now() >= due) {
-            const Result<void> saved = co_await save();
+            const Result<void> saved = co_await save_now();
             if (gate_.closed()) co_return;
             due = clock.now() + (saved ? period_ : std::min(period_, kCopyRetry));
             if (saved) {
@@ -52,6 +52,11 @@ Task<void> CopyKeeper::run() {
         }
         co_await closing_.wait_until(clock, clock.now() + cluster::View::kTick);
     }
+}
+
+Task<Result<void>> CopyKeeper::save_now() {
+    const Permits::Permit permit = co_await saving_.take();
+    co_return co_await save();
 }
 
 Task<Result<void>> CopyKeeper::save() {

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "common/cluster/view.h"
+#include "common/runtime/permits.h"
 #include "controller/cluster/cluster_changes.h"
 #include "segmentstore/storage/long_term_storage.h"
 #include "server/migrate/metadata_copies.h"
@@ -23,6 +24,8 @@ public:
     CopyKeeper(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, cluster::NodeId node, std::string place,
                std::chrono::nanoseconds period);
 
+    // Saves a copy that has all changes from before the call, even if another node is responsible.
+    Task<Result<void>> save_now();
     // Why copies have failed for a whole period; empty if they have not.
     std::string trouble() const;
     // Close the session first, or this waits for a copy that is being read.
@@ -43,6 +46,7 @@ private:
     std::unique_ptr<storage::LongTermStorage> storage_;
     std::optional<MonotonicTime> failing_since_;
     std::string error_;
+    Permits saving_{1};
     Signal closing_;
     Gate gate_;
 };

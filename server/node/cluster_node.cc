@@ -40,9 +40,11 @@ Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions op
     options.store.containers = options_.containers;
     options.store.name = view_.name_of(options_.id);
     bookie.store.password = options.records.password;
+    bookie.store.erase_every = options.logs.erase_every = options.store.erase_every();
     bookie.collector.cluster = options.logs.cluster;
     bookie.collector.logs = options_.containers;
     bookie_.emplace(runtime_, sessions_, view_, options_.id, options_.advertise_inside, std::move(bookie));
+    options.store.new_formats = [this] { return view_.state().settings.level >= cluster::kThirdLevel; };
     options.store.logs_lack_room = [this] { return bookie_->lacks_room(); };
     if (options.store.limits != nullptr) {
         options.store.limits->stored_bytes().share_through(
@@ -155,6 +157,7 @@ Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
         else
             registration_.report.troubles = {{"addresses", view_.strangers().trouble()}};
         registration_.report.roll_call = view_.state().settings.roll_call;
+        follow_chores();
         if (ending_) {
             registration_.state = NodeState::kLeaving;
         } else if (view_.is_registered_here(options_.id) && (has_its_containers() || max_wait.passed(runtime_.clock))) {
@@ -184,6 +187,35 @@ void ClusterNode::follow_store() {
     report.logs_on_bookkeeper = store_->logs().logs_on(std::not_fn(is_built_in));
     report.troubles = store_troubles();
     std::erase_if(report.troubles, [](const cluster::Trouble& trouble) { return trouble.sentence.empty(); });
+}
+
+void ClusterNode::follow_chores() {
+    const cluster::Settings& settings = view_.state().settings;
+    if (settings.level == 0) return;
+    if (!std::exchange(knows_chores_, true)) chores_.skip(settings.chores);
+    chores_.follow(settings.chores);
+    registration_.report.chores = chores_.reports();
+}
+
+cluster::ChoreStep ClusterNode::begin_chore(cluster::Chore chore) {
+    if (!store_) return [](cluster::ChoreReport&) -> Task<bool> { co_return true; };
+    const auto sweep = chore == cluster::Chore::kSweep ? bookie_->sweep() : [] { return std::string{}; };
+    return [this, chore, sweep, step = store_->store().begin_chore(chore)](cluster::ChoreReport& report) -> Task<bool> {
+        const std::string obstacle = sweep();
+        if (!co_await step(report)) co_return false;
+        if (!obstacle.empty()) {
+            report.obstacle = obstacle;
+            co_return false;
+        }
+        // One node is enough to copy the metadata, and a flush is not complete without container 0.
+        if (chore != cluster::Chore::kFlush || !report.containers.contains(ContainerId{0}) || !options_.save_metadata)
+            co_return true;
+        const Result<void> saved = co_await options_.save_metadata();
+        if (saved) co_return true;
+        report.obstacle = "the metadata is not saved yet: " + saved.error().detail();
+        co_await view_.wait();
+        co_return false;
+    };
 }
 
 std::vector<cluster::Trouble> ClusterNode::store_troubles() const {
@@ -242,6 +274,7 @@ Task<void> ClusterNode::close() {
     }
     // This also aborts calls of the membership and the view to an unresponsive ZooKeeper.
     co_await sessions_.close();
+    co_await chores_.close();
     if (bookie_) co_await bookie_->close();
     if (membership_) co_await membership_->close();
     co_await view_.close();

@@ -12,6 +12,7 @@
 #include <string>
 
 #include "common/base/tunable.h"
+#include "common/cluster/chore_runner.h"
 #include "common/cluster/membership.h"
 #include "common/http/health.h"
 #include "controller/server/controller.h"
@@ -41,6 +42,8 @@ struct ClusterNodeOptions {
     std::string software{};     // the version of Millrace
     DiskGuard* disk = nullptr;  // optional; it outlives the node
     std::string cluster{};      // the cluster's id, in hex
+    // Copies the cluster's metadata to long-term storage; optional.
+    std::function<Task<Result<void>>()> save_metadata = nullptr;
 };
 
 class ClusterNode {
@@ -87,6 +90,8 @@ private:
     Task<void> follow_cluster(std::function<void()> ready);
     Task<void> leave();
     void follow_store();
+    void follow_chores();
+    cluster::ChoreStep begin_chore(cluster::Chore chore);
     // Returns one entry per part of the segment store. A healthy part has an empty sentence.
     std::vector<cluster::Trouble> store_troubles() const;
     bool has_its_containers() const;
@@ -109,6 +114,8 @@ private:
     std::shared_ptr<metadata::MetadataStore> controller_session_;
     std::unique_ptr<controller::Controller> controller_;
     std::optional<std::uint64_t> trust_calls_;  // as last seen in the settings
+    cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return begin_chore(chore); }};
+    bool knows_chores_ = false;
     bool ending_ = false;
     std::optional<Error> aborted_;
     Deadline urgent_from_ = Deadline::never();  // when half of leave_time has passed

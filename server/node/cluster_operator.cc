@@ -4,6 +4,9 @@
 #include <optional>
 #include <utility>
 
+#include "common/base/text.h"
+#include "common/base/transient.h"
+
 namespace millrace::server {
 
 using cluster::Obstacles;
@@ -22,16 +25,20 @@ Task<Result<Status>> ClusterOperator::change(cluster::Change change) {
                     "upgraded node in --controller"};
 }
 
+Result<void> ClusterOperator::note_wait(const Obstacles& obstacles, Deadline deadline) {
+    const std::string reasons = join(obstacles, "; ");
+    if (deadline.passed(clock_)) return Error{ErrorCode::kTimedOut, "the time is up: " + reasons};
+    if (std::exchange(reported_reasons_, reasons) != reasons) waiting_(reasons);
+    return ok();
+}
+
 Task<Result<Status>> ClusterOperator::wait_until(Condition condition, Deadline deadline) {
     for (;;) {
         Result<Status> status = co_await ask(cluster::kStatusMethod, "");
         if (!status && status.error().is(ErrorCode::kUnsupported)) co_return status;
         const Obstacles obstacles = status ? condition(*status) : Obstacles{status.error().detail()};
         if (obstacles.empty()) co_return status;
-        std::string reasons;
-        for (const std::string& one : obstacles) reasons += (reasons.empty() ? "" : "; ") + one;
-        if (deadline.passed(clock_)) co_return Error{ErrorCode::kTimedOut, "the time is up: " + reasons};
-        if (std::exchange(reported_reasons_, reasons) != reasons) waiting_(reasons);
+        MR_CO_TRY_VOID(note_wait(obstacles, deadline));
         co_await sleep_for(clock_, kPoll);
     }
 }
@@ -55,6 +62,43 @@ Task<Result<Status>> ClusterOperator::wait_healthy(Deadline deadline) {
         MR_CO_TRY(const Status fresh, co_await wait_until(answered, deadline));
         if (!has_trouble(fresh)) co_return fresh;
     }
+}
+
+Task<Result<Status>> ClusterOperator::run_chore(cluster::ChoreTally& tally, Deadline deadline) {
+    constexpr std::chrono::seconds kRequestEvery{1};
+    const cluster::Chore chore = tally.chore();
+    // A wrong address should fail at once, but a controller that has answered may be restarting.
+    for (bool has_answered = chore == cluster::Chore::kSweep;; has_answered = true) {
+        const Result<Status> asked = co_await change(request_for(chore));
+        if (!asked && !(has_answered && is_transient(asked.error()))) co_return asked;
+        if (asked) {
+            const std::uint64_t request = asked->chores[chore];
+            const Condition ended = [=](const Status& status) { return chore_obstacles(status, chore, request); };
+            MR_CO_TRY(const Status status, co_await wait_until(ended, deadline));
+            const Obstacles missing = tally.add(status, request);
+            if (missing.empty()) co_return status;
+            MR_CO_TRY_VOID(note_wait(missing, deadline));
+        } else {
+            MR_CO_TRY_VOID(note_wait({asked.error().detail()}, deadline));
+        }
+        co_await sleep_for(clock_, kRequestEvery);
+    }
+}
+
+Task<Result<Status>> ClusterOperator::flush(Deadline deadline) {
+    cluster::ChoreTally flushed{cluster::Chore::kFlush};
+    co_return co_await run_chore(flushed, deadline);
+}
+
+Task<Result<Status>> ClusterOperator::erase(Deadline deadline) {
+    cluster::ChoreTally erased{cluster::Chore::kErase};
+    MR_CO_TRY(const Status before, co_await run_chore(erased, deadline));
+    cluster::ChoreTally swept{cluster::Chore::kSweep};
+    MR_CO_TRY(const Status after, co_await run_chore(swept, deadline));
+    Obstacles left = erased.left_behind(before);
+    for (std::string& one : swept.left_behind(after)) left.push_back(std::move(one));
+    if (left.empty()) co_return after;
+    co_return Error{ErrorCode::kFailedPrecondition, "the erasure is incomplete: " + join(left, "; ")};
 }
 
 }  // namespace millrace::server

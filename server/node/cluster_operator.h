@@ -34,8 +34,17 @@ public:
     Task<Result<cluster::Status>> wait_until(Condition condition, Deadline deadline);
     // Does not trust the registration of a node that has just crashed: each node must answer a roll call.
     Task<Result<cluster::Status>> wait_healthy(Deadline deadline);
+    // Moves all data that was acknowledged before the call to long-term storage.
+    Task<Result<cluster::Status>> flush(Deadline deadline);
+    // Erases all data that was deleted before the call. It does all that it can, and then fails with
+    // kFailedPrecondition if a node is stopped or an unknown object remains.
+    Task<Result<cluster::Status>> erase(Deadline deadline);
 
 private:
+    // Repeats the request until the tally is complete.
+    Task<Result<cluster::Status>> run_chore(cluster::ChoreTally& tally, Deadline deadline);
+    // Reports a wait. Fails with kTimedOut after the deadline.
+    Result<void> note_wait(const cluster::Obstacles& obstacles, Deadline deadline);
     Task<Result<cluster::Status>> ask(std::string_view method, std::string request);
 
     Clock& clock_;

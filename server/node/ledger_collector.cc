@@ -70,6 +70,9 @@ Task<void> LedgerCollector::collect() {
     std::vector<LedgerId> ownerless;
     for (const bookie::HeldLedger& one : held)
         if (!one.owner) ownerless.push_back(one.id);
+    bool is_clean = ownerless.empty() && std::ranges::all_of(present_, [this](ContainerId log) {
+                        return *logs_[log].is_watched && !logs_[log].unreadable_since;
+                    });
     std::vector<LedgerId> garbage = co_await sift_ownerless(std::move(ownerless));
     for (const bookie::HeldLedger& one : held) {
         if (!one.owner) continue;
@@ -80,12 +83,14 @@ Task<void> LedgerCollector::collect() {
     // Overlapping removals share their syncs. The next round repeats one that fails.
     Gate removing;
     for (const LedgerId ledger : garbage) {
-        removing.spawn(runtime_.executor, [this, ledger]() -> Task<void> {
+        removing.spawn(runtime_.executor, [this, ledger, &is_clean]() -> Task<void> {
             const Result<void> removed = co_await bookie_.remove(ledger);
             if (removed) MR_PROBE("cluster.ledger_collected");
+            is_clean = is_clean && removed;
         });
     }
     co_await removing.close();
+    if (is_clean) ++clean_rounds_;
 }
 
 Task<void> LedgerCollector::read_record(ContainerId id) {

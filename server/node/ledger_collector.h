@@ -37,6 +37,8 @@ public:
     void speed_up();
     // Whether some log may still send entries to this member, as of the last round.
     bool is_written_to(const ledger::BookieId& member) const;
+    // Counts the rounds that have left no ledger on the bookie that could be garbage.
+    std::uint64_t clean_rounds() const { return clean_rounds_; }
     // Names ledgers that stay because their log has no readable record; empty: there are none.
     std::string trouble() const;
 
@@ -64,6 +66,7 @@ private:
     std::map<ContainerId, Log> logs_;  // logs that have had a ledger here
     std::set<ContainerId> present_;    // logs that have a ledger here now
     std::map<ledger::LedgerId, MonotonicTime> ownerless_since_;
+    std::uint64_t clean_rounds_ = 0;
     bool is_urgent_ = false;
     bool urgent_round_done_ = false;  // a whole round has run since speed_up()
     Signal wake_;

@@ -193,6 +193,20 @@ Task<void> NodeBookie::released() {
     }
 }
 
+// The bookie copies the ledgers that it still holds, so the collector must have seen the latest truncations first. The
+// round that is running may have read older records.
+std::function<std::string()> NodeBookie::sweep() {
+    const std::uint64_t collected = collector_ ? collector_->clean_rounds() + 2 : 1;
+    return [this, collected, erasing = false]() mutable -> std::string {
+        if (!store_) return "";
+        if (!erasing && collector_ && collector_->clean_rounds() < collected)
+            return collector_->trouble().empty() ? "the bookie is removing old ledgers" : collector_->trouble();
+        if (!erasing && !collector_ && store_->status().ledgers > 0) return "the bookie has not started";
+        if (!std::exchange(erasing, true)) store_->erase();
+        return store_->erasure_obstacle();
+    };
+}
+
 std::string NodeBookie::trouble() const {
     if (!address_) return start_error_;
     if (lacks_room()) return "too many bookies are nearly full; writers wait until logs have been truncated";

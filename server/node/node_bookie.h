@@ -46,6 +46,8 @@ public:
     std::optional<cluster::BookieReport> follow(bool leaving);
     // Waits until no log writes here, or none can move. REQUIRES: follow() reports that the node leaves.
     Task<void> released();
+    // Begins the bookie's part of Chore::kSweep. The result explains why it has not finished, and is empty once it has.
+    std::function<std::string()> sweep();
     Task<void> close();
 
     // All bookies of the cluster, for this node's logs.

@@ -135,6 +135,7 @@ Task<Result<void>> ServerProcess::open_http() {
     rpc_ = security_.make_rpc(local_calls_);
     repeat(kSampleEvery, [this]() -> Task<void> {
         metrics_.set(co_await run_blocking(runtime_.blocking, [] { return sample_process(); }));
+        engine_metrics_.sample();
         if (!gate_.closed()) assembly_->sample();
     });
     co_return co_await start_pages();
@@ -204,6 +205,7 @@ void ServerProcess::log_browser_address(bool has_controller) const {
 
 Result<segmentstore::SegmentStoreOptions> ServerProcess::complete(segmentstore::SegmentStoreOptions options) {
     options = security_.protect(std::move(options));
+    measure(options.table_engine);
     MR_TRY(options.loops, loops_.start(runtime_.executor, settings_));
     return options;
 }

@@ -18,6 +18,7 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "common/telemetry/process_metrics.h"
+#include "server/process/engine_metrics.h"
 #include "server/process/event_loops.h"
 #include "server/security/security.h"
 #include "server/settings/server_settings.h"
@@ -81,6 +82,9 @@ public:
     // only in memory.
     [[noreturn]] void exit_for_disk(const Error& error) const;
 
+    // Adds the engine's memory to the metrics.
+    void measure(const std::shared_ptr<keyvalue::Engine>& engine) { engine_metrics_.engines.push_back(engine); }
+
     // The process waits for these tasks after Assembly::close(), and destroys the assembly only then.
     void spawn(UniqueFunction<Task<void>()> task) { gate_.spawn(runtime_.executor, std::move(task)); }
     void repeat(std::chrono::seconds pause, std::function<Task<void>()> step);
@@ -112,6 +116,7 @@ private:
     std::unique_ptr<rpc::Rpc> rpc_;
     telemetry::Health health_;
     telemetry::ProcessMetrics metrics_;
+    EngineMetrics engine_metrics_;
     std::unique_ptr<DirectoryLock> lock_;
     std::unique_ptr<telemetry::HttpServer> http_;
     std::unique_ptr<telemetry::HttpServer> second_http_;  // the same pages on a port that browsers allow; may be null

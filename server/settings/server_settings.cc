@@ -97,6 +97,9 @@ segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
     options.storage_directory = storage_root();
     options.tiering_window_bytes = tiering_window->bytes;
     options.tiering_age_max = *tiering_age;
+    options.erase_after = *erase_after;
+    options.compaction_rate = compaction_rate->bytes;
+    options.compaction_grace = *compaction_grace;
     options.journal.batch_bytes_max = journal_batch->bytes;
     options.journal.sync_interval = *journal_sync_interval;
     options.journal.keep_free_bytes = journal_keep_free->bytes;

@@ -147,6 +147,14 @@ struct ServerSettings : config::SettingsSet {
     Time tiering_age =
         time_setting("tiering-age-max-seconds", Store::kTieringAgeMax,
                      "Longest time that data waits in the journal before it is moved to long-term storage");
+    Time erase_after = time_setting("erase-after-seconds", Store::kEraseAfter,
+                                    "Longest time that deleted events and old table values stay in any file");
+    Bytes compaction_rate =
+        bytes_setting("compaction-bytes-per-second", Store::kCompactionRate,
+                      "Rate at which each event loop rewrites long-term storage to free dead bytes");
+    Time compaction_grace = time_setting("compaction-grace-seconds", Store::kCompactionGrace,
+                                         "How long objects stay after compaction has replaced them, for running "
+                                         "backups; at most 1/16 of erase-after-seconds");
     Bytes journal_batch = bytes_setting("journal-batch-bytes-max", Journal::kBatchBytesMax,
                                         "Maximum amount of data that the journal writes per sync");
     Time journal_sync_interval = time_setting(

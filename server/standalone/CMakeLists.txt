@@ -3,5 +3,5 @@
 # standalone: metadata store, segment store and controller in one process, on one disk.
 millrace_library(standalone
   SOURCES standalone_server.cc
-  USES base controller http keyvalue keyvalue_rocksdb metadata_embedded node os process rpc runtime security
+  USES base cluster controller http keyvalue keyvalue_rocksdb metadata_embedded node os process rpc runtime security
     port settings store telemetry)

@@ -16,7 +16,6 @@
 #include "server/node/identity.h"
 #include "server/os/storage_lock.h"
 #include "server/process/server_process.h"
-#include "server/standalone/engine_metrics.h"
 
 namespace millrace::server {
 namespace {
@@ -33,7 +32,7 @@ public:
     bool can_end_start() const override { return false; }
     Task<void> close() override;
     void update_health() override;
-    void sample() override { engine_metrics_.sample(*engine_); }
+    void sample() override {}
     // This machine may not reach the address that clients use.
     Endpoint address_inside(const Endpoint& store) const override {
         return {settings_.binds_all_addresses() ? "127.0.0.1" : *settings_.bind, store.port};
@@ -51,9 +50,9 @@ private:
     Security& security_ = process_.security();
     telemetry::Health& health_ = process_.health();
     const std::shared_ptr<keyvalue::Engine> engine_ = keyvalue::make_rocksdb_engine(settings_.engine());
-    EngineMetrics engine_metrics_;
     std::unique_ptr<metadata::EmbeddedMetadataStore> metadata_;
     std::unique_ptr<segmentstore::SegmentStore> store_;
+    cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return store_->begin_chore(chore); }};
     std::unique_ptr<controller::Controller> controller_;
     std::optional<segmentstore::LoadReporter> load_reporter_;
     OneShot<bool> ended_;
@@ -82,6 +81,7 @@ Task<Result<void>> StandaloneServer::serve() {
 
 Task<Result<void>> StandaloneServer::start() {
     const std::string& directory = settings_.data_dir->text;
+    process_.measure(engine_);
     MR_CO_TRY_VOID(co_await process_.lock_data_directory());
     MR_CO_TRY_VOID(co_await refuse_nodes_directory(runtime_.disk, directory));
     MR_CO_TRY_VOID(co_await process_.open_http());
@@ -126,6 +126,7 @@ Task<Result<void>> StandaloneServer::start_controller() {
     options.segment_store = {.host = options.advertise.host, .port = store_->local().port};
     options.segment_store_internal = address_inside(options.segment_store);
     options.containers = static_cast<std::uint32_t>(*settings_.containers);
+    options.chores = &chores_;
     auto controller = co_await controller::Controller::start(security_.controller_runtime(), process_.rpc(), *metadata_,
                                                              std::move(options));
     if (!controller) co_return port_error("controller", settings_.controller_port, std::move(controller).error());
@@ -138,6 +139,7 @@ Task<Result<void>> StandaloneServer::start_controller() {
 Task<void> StandaloneServer::close() {
     if (load_reporter_) co_await load_reporter_->close();
     if (controller_) co_await controller_->close(Deadline::after(runtime_.clock, *settings_.stop_grace));
+    co_await chores_.close();
     if (store_) co_await store_->close();
     if (metadata_) co_await metadata_->close();
 }

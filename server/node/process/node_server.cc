@@ -239,7 +239,8 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
                       .leave_time = *settings_.leave,
                       .software = kVersion,
                       .disk = disk_ ? &*disk_ : nullptr,
-                      .cluster = cluster_});
+                      .cluster = cluster_,
+                      .save_metadata = [this] { return copy_keeper_->save_now(); }});
     if (settings_.is_store) {
         NodeBookieOptions bookie = bookie_options(settings_, joined.settings);
         bookie.before_serving = [this](bookie::Bookie& opened) { return disk_->claim(opened); };

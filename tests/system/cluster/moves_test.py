@@ -148,7 +148,9 @@ class RollingUpgradeTest(MovesCase):
         else:
             self.done(ask(1, "finish-upgrade"))
         # An older controller knows no higher level, so it has nothing to raise.
-        self.done(ask(2, "finish-upgrade"))
+        if new_level > old_level:
+            self.refused(ask(2, "finish-upgrade"), 1, "a node runs an older version")
+            self.refused(run("storage", "erase", controller=nodes[1].controller), 1, "needs feature level 3")
         self.assertEqual(nodes.status()["level"], old_level)
         self.assertIn(b"3 ", subprocess.check_output([OLDER, "cluster", "status", "--controller", nodes[1].controller]))
         # Until the upgrade is finished, a node can go back.
@@ -158,6 +160,8 @@ class RollingUpgradeTest(MovesCase):
         self.assertEqual(nodes.status()["level"], old_level)
         self.done(nodes.run("cluster", "finish-upgrade"))
         self.assertEqual(nodes.status()["level"], new_level)
+        self.done(nodes.run("storage", "erase"))
+        load.wait_for_every_key()
 
         if new_level > old_level:
             late = nodes.add(4, executable=OLDER)

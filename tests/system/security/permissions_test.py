@@ -48,12 +48,14 @@ class PermissionsTest(SecureTest):
             self.may("viewer", "read shop/orders --follow --count 2 --since 1h"),
             "one\ntwo\n",
         )
-        for command in ("describe", "epochs", "heatmap"):
+        for command in ("describe", "describe --storage", "epochs", "heatmap"):
             self.may("viewer", f"stream {command} shop/orders")
         for command in (
             "write shop/orders",
             "write shop/orders --atomic",
             "stream seal shop/orders",
+            "storage erase",
+            "storage flush",
         ):
             self.may_not(
                 "viewer",

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Does the chores of single containers, and removes the local tables of containers that have moved away.
+#include <utility>
+
+#include "segmentstore/log/erasure_timer.h"
+#include "segmentstore/store/container_host.h"
+#include "segmentstore/tables/shared.h"
+#include "segmentstore/tables/tables.h"
+
+namespace millrace::segmentstore {
+
+namespace {
+
+using cluster::Chore;
+
+constexpr std::chrono::milliseconds kChorePoll{100};
+constexpr std::chrono::seconds kListingRetry{1};
+
+std::string describe_unknown(const std::vector<storage::ObjectName>& objects) {
+    if (objects.empty()) return {};
+    const std::string more = objects.size() > 1 ? " and " + std::to_string(objects.size() - 1) + " more" : "";
+    return "long-term storage holds the unknown object " + objects.front().to_string() + more;
+}
+
+}  // namespace
+
+// The garbage in the store may already be a whole period old, so it waits only for as long as a first round does.
+void ContainerHost::expect_stale_tables(Place& place) {
+    if (options_.tables == nullptr || options_.logs_share_a_journal) return;
+    const MonotonicTime now = parts_.runtime.clock.now();
+    place.remove_tables_at = place.needs_sweep ? now : log::ErasureTimer{options_.tables->purge_every, now}.due();
+}
+
+// A halted container keeps its local store, which may be the only intact copy.
+Task<void> ContainerHost::wait_while_away(Place& place) {
+    Clock& clock = parts_.runtime.clock;
+    if (place.halted || !place.remove_tables_at) co_return co_await place.changed.wait();
+    if (clock.now() < *place.remove_tables_at) {
+        co_await place.changed.wait_until(clock, *place.remove_tables_at);
+        co_return;
+    }
+    const Result<void> removed =
+        co_await options_.tables->engine.destroy(parts_.runtime, options_.tables->directory_of(place.id));
+    place.tables_error = removed ? "" : ": " + removed.error().detail();
+    if (removed) place.needs_sweep = false;
+    place.remove_tables_at = removed ? std::nullopt : std::optional{clock.now() + kRetryMax};
+}
+
+void ContainerHost::begin_chore(Chore chore) {
+    for (Place& place : places_) {
+        place.chores[chore] = nullptr;
+        if (chore == Chore::kSweep && place.remove_tables_at) {
+            place.needs_sweep = true;
+            place.remove_tables_at = parts_.runtime.clock.now();
+            place.changed.notify_all();
+        }
+        if (place.state == State::kServing) begin_work(place, chore);
+    }
+}
+
+void ContainerHost::begin_work(Place& place, Chore chore) {
+    place.chores[chore] = std::make_shared<Work>(Work{"its work has begun"});
+    gate_.spawn(parts_.runtime.executor,
+                [this, &place, chore, work = place.chores[chore]] { return do_chore(place, chore, work); });
+}
+
+Task<void> ContainerHost::do_chore(Place& place, Chore chore, WorkPtr work) {
+    Clock& clock = parts_.runtime.clock;
+    const auto is_wanted = [&] { return place.chores[chore] == work; };
+    if (!is_wanted()) co_return;
+    const ContainerHandle container = parts_.directory.find(place.id);
+    // The sweep covers a container that has come here since its erasure elsewhere, and has found an old local store.
+    tables::Tables* const its_tables = parts_.directory.tables_of(place.id);
+    if (its_tables != nullptr && (chore == Chore::kErase || (chore == Chore::kSweep && !its_tables->was_erased()))) {
+        its_tables->erase();
+        while (is_wanted()) {
+            std::string obstacle = its_tables->erasure_obstacle();
+            if (obstacle.empty()) break;
+            work->obstacle = std::move(obstacle);
+            co_await sleep_for(clock, kChorePoll);
+        }
+    }
+    if (!is_wanted()) co_return;
+    if (chore == Chore::kSweep) {
+        place.needs_sweep = false;
+        co_return work->obstacle.clear();
+    }
+    // A failure also closes the container, which ends the work.
+    if (!co_await container->wait_settled(container->fact(container->admitted())) || !is_wanted()) co_return;
+    const container::Ticket ticket = chore == Chore::kFlush ? container->flush() : container->erase_now();
+    while (is_wanted()) {
+        std::string missing = container->missing(ticket);
+        if (missing.empty()) break;
+        work->obstacle = std::move(missing);
+        co_await sleep_for(clock, kChorePoll);
+    }
+    while (chore == Chore::kErase && is_wanted()) {
+        const Result<std::vector<storage::ObjectName>> unknown = co_await container->unknown_objects();
+        if (unknown) {
+            work->left_behind = describe_unknown(*unknown);
+            break;
+        }
+        work->obstacle = "its objects cannot be listed: " + unknown.error().detail();
+        co_await sleep_for(clock, kListingRetry);
+    }
+    work->obstacle.clear();
+}
+
+void ContainerHost::add_progress(Chore chore, ChoreProgress& progress) const {
+    for (const Place& place : places_) {
+        const WorkPtr& work = place.chores[chore];
+        std::string obstacle = work ? work->obstacle : "";
+        if (work && obstacle.empty()) {
+            progress.covered.insert(place.id);
+            if (!work->left_behind.empty()) progress.left_behind.push_back(work->left_behind);
+        }
+        if (!work && chore == Chore::kSweep && place.needs_sweep)
+            obstacle = place.halted ? "it is halted, and keeps its tables"
+                                    : "its old tables are being removed" + place.tables_error;
+        if (progress.obstacle.empty() && !obstacle.empty())
+            progress.obstacle = "container " + to_string(place.id) + ": " + obstacle;
+    }
+}
+
+}  // namespace millrace::segmentstore

@@ -1,0 +1,295 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Long-term storage and snapshots follow the live data, at a size N and at 10 N.
+
+GROWTH_SIZES=1,10 runs both sizes, and GROWTH_KILLS sets the number of kills. Only GrowthTest is part of every test run.
+"""
+
+import contextlib
+import glob
+import json
+import os
+import random
+import shutil
+import tarfile
+import unittest
+
+from lib.harness import SystemTest, bytes_below, run, wait_for
+from lib.raw_frames import Connection, event
+from lib.releases import RELEASES
+from lib.table_frames import ANY, Table
+
+MIB = 1 << 20
+# The kind in the header of an object (docs/formats/object.md).
+KIND_AT, DATA, SNAPSHOT = 12, 1, 2
+SIZES = [int(size) for size in os.environ.get("GROWTH_SIZES", "1").split(",")]
+QUICK = ("--tiering-age-max-seconds", "1", "--compaction-grace-seconds", "0")
+ONE_CONTAINER = (
+    "--containers",
+    "1",
+    "--tiering-window-bytes",
+    "1MiB",
+    "--journal-file-bytes",
+    "8MiB",
+    *QUICK,
+)
+
+
+class GrowthCase(SystemTest):
+    def start(self, *options, name="data"):
+        self.server_ = self.server(*options, name=name)
+        self.storage = os.path.join(self.server_.directory, "storage")
+        return self.connect()
+
+    def connect(self):
+        self.port = Connection(self.server_.segmentstore)
+        self.addCleanup(self.port.close)
+        return self.port
+
+    def restart(self):
+        self.server_.kill()
+        self.server_.start()
+        return self.connect()
+
+    def cli(self, *arguments, stdin=b""):
+        return self.done(
+            run(*arguments, controller=self.server_.controller, stdin=stdin)
+        ).out
+
+    def metric(self, name):
+        found = self.server_.metrics().items()
+        return sum(
+            value
+            for series, value in found
+            if series.startswith(f"millrace_segmentstore_{name}")
+        )
+
+    def wait_until_settled(self, live, containers=1):
+        self.cli("storage", "flush")
+        bound = 1.3 * live + containers * MIB
+        wait_for(
+            lambda: bytes_below(self.storage) <= bound,
+            f"the storage to settle below {bound} bytes",
+            pause_s=0.1,
+        )
+
+    def snapshot_bytes(self):
+        self.cli("storage", "flush")
+        return self.sizes_of(SNAPSHOT)[-1]
+
+    def sizes_of(self, kind):
+        """The sizes of the objects of this kind, oldest first."""
+        sizes = []
+        for path in sorted(glob.glob(f"{self.storage}/[0-9]*/*/{'?' * 16}")):
+            with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
+                if file.read(KIND_AT + 1)[KIND_AT] == kind:
+                    sizes.append(os.fstat(file.fileno()).st_size)
+        return sizes
+
+    def interleave(self, mebibytes, kept):
+        """Writes to a large segment, and puts a few bytes of a kept one into each window. Returns the large length."""
+        start = self.port.info("large")[1]
+        large, small = os.urandom(16), os.urandom(16)
+        self.port.set_up("large", large)
+        self.port.set_up("kept", small)
+        for number in range(1, 4 * mebibytes + 1):
+            self.port.append(large, number, bytes(MIB // 4))
+            kept.append(os.urandom(2000))
+            self.port.append(small, number, kept[-1])
+        self.cli("storage", "flush")
+        return start + 4 * mebibytes * (MIB // 4 + 8)
+
+    def check_kept(self, kept):
+        expected = b"".join(map(event, kept))
+        self.assertTrue(
+            self.port.read_all("kept", len(expected)) == expected,
+            "the kept segment has other bytes",
+        )
+
+
+class GrowthTest(GrowthCase):
+    def test_a_limited_stream_frees_the_objects_that_it_shares(self):
+        for size in SIZES:
+            with self.subTest(size=size):
+                self.start(
+                    *ONE_CONTAINER,
+                    "--retention-period-seconds",
+                    "1",
+                    name=f"data{size}",
+                )
+                self.cli("scope", "create", "s")
+                self.cli("stream", "create", "s/kept")
+                self.cli("stream", "create", "s/limited", "--keep-at-most", "1MiB")
+                for number in range(10 * size):
+                    self.cli("write", "s/limited", stdin=(b"x" * 1015 + b"\n") * 1024)
+                    self.cli("write", "s/kept", stdin=b"%d\n" % number)
+                self.wait_until_settled(MIB)
+                self.cli("stream", "delete", "s/limited", "--seal")
+                self.wait_until_settled(0)
+                self.assertEqual(
+                    self.cli("read", "s/kept").split(),
+                    [b"%d" % number for number in range(10 * size)],
+                )
+
+    def test_a_table_with_one_key_stays_small_beside_a_slow_segment(self):
+        for size in SIZES:
+            with self.subTest(size=size):
+                port, writer = (
+                    self.start(*ONE_CONTAINER, name=f"data{size}"),
+                    os.urandom(16),
+                )
+                port.create("slow")
+                port.set_up("slow", writer)
+                table = Table(port, "s/t").create()
+                for number in range(1, 40 * size + 1):
+                    value = os.urandom(1000)
+                    port.socket.sendall(
+                        table.update_frame([(b"key", value, ANY)]) * 100
+                    )
+                    for _ in range(100):
+                        table.versions()
+                    port.append(writer, number, b"slow")
+                self.wait_until_settled(0)
+                self.assertEqual(table.entries()[0][1], value)
+
+    def test_a_quiet_table_sheds_its_old_values(self):
+        table = Table(self.start(*ONE_CONTAINER), "s/t").create()
+        for _ in range(2):
+            checkpoints = self.metric("table_checkpoints_total")
+            table.update(
+                [(b"%d" % number, os.urandom(4000), ANY) for number in range(1000)]
+            )
+            wait_for(
+                lambda before=checkpoints: self.metric("table_checkpoints_total")
+                > before,
+                "a checkpoint",
+            )
+        self.wait_until_settled(4000 * 1000)
+
+    def test_past_writers_leave_the_snapshot_and_still_get_exactly_once(self):
+        for size in SIZES:
+            with self.subTest(size=size):
+                port = self.start(*ONE_CONTAINER, name=f"data{size}")
+                port.create("segment")
+                writers = [os.urandom(16) for _ in range(1000 * size)]
+                for number, writer in enumerate(writers):
+                    if number % 100 == 0:
+                        port.close()
+                        port = self.connect()
+                    port.set_up("segment", writer)
+                    port.append(writer, number + 1, b"event")
+                port.close()
+                wait_for(
+                    lambda: self.snapshot_bytes() < 4000,
+                    "a snapshot without the writers",
+                    pause_s=0.5,
+                )
+                port = self.restart()
+                for number in random.Random(1).sample(range(len(writers)), 50):
+                    self.assertEqual(
+                        port.set_up("segment", writers[number]), number + 1
+                    )
+
+
+class LongGrowthTest(GrowthCase):
+    def test_slow_segments_keep_a_small_snapshot_and_few_extents(self):
+        segments, writer = [f"sensor{number}" for number in range(100)], os.urandom(16)
+        port = self.start(*ONE_CONTAINER)
+        for segment in segments:
+            port.create(segment)
+        largest, windows = {}, 0
+        for end in (40, 400):
+            while windows < end:
+                windows += 1
+                for segment in segments:
+                    port.set_up(segment, writer)
+                    port.append(writer, windows, b"%024d" % windows)
+                largest[end] = max(largest.get(end, 0), self.snapshot_bytes())
+        # Without compaction, the snapshot would grow tenfold, and each window would leave an object.
+        self.assertLess(largest[400], 3 * largest[40])
+        wait_for(lambda: len(self.sizes_of(DATA)) < 40, "few objects")
+        expected = b"".join(event(b"%024d" % number) for number in range(1, 401))
+        self.assertTrue(self.restart().read_all(segments[7], len(expected)) == expected)
+
+    def test_kills_during_compaction_lose_nothing(self):
+        self.start(*ONE_CONTAINER, "--compaction-bytes-per-second", "1MiB")
+        self.port.create("large")
+        self.port.create("kept")
+        kept, draw = [], random.Random(1)
+        for _ in range(int(os.environ.get("GROWTH_KILLS", "5"))):
+            self.port.truncate("large", self.interleave(6, kept))
+            enough = draw.randrange(1, 20_000)
+            wait_for(
+                lambda enough=enough: self.metric("compacted_bytes_total") >= enough,
+                "compaction to begin",
+            )
+            self.server_.kill()
+            self.done(run("admin", "verify", self.server_.directory))
+            self.server_.start()
+            self.connect()
+            self.check_kept(kept)
+        self.wait_until_settled(2008 * len(kept))
+        self.cli("storage", "erase")
+        self.assertEqual(self.metric("storage_dead_bytes"), 0)
+        self.check_kept(kept)
+
+    def test_the_directories_of_releases_shed_their_dead_bytes(self):
+        archives = [
+            path
+            for release in RELEASES
+            for path in glob.glob(release + "*.tar.xz")
+            if "cluster" not in os.path.basename(path)
+        ]
+        self.assertGreaterEqual(len(archives), len(RELEASES))
+        for archive in archives:
+            with self.subTest(archive=archive):
+                with tarfile.open(archive) as packed:
+                    packed.extractall(self.path("unpacked"))
+                (name,) = os.listdir(self.path("unpacked"))
+                settings = archive.replace(".tar.xz", ".conf")
+                config = ("--config", settings) if os.path.exists(settings) else ()
+                self.start(
+                    *config,
+                    *QUICK,
+                    "--erase-after-seconds",
+                    "8",
+                    name=f"unpacked/{name}",
+                )
+                self.cli("storage", "flush")
+                streams = [
+                    f"{scope}/{stream}"
+                    for scope in self.cli("scope", "list").decode().split()
+                    for stream in self.cli("stream", "list", scope).decode().split()
+                ]
+                # The first stream stays, and shares its objects with the others.
+                kept = sorted(self.cli("read", streams[0]).splitlines())
+                for stream in streams[1:]:
+                    self.cli("stream", "delete", stream, "--seal")
+                wait_for(
+                    lambda: self.metric("storage_dead_bytes") == 0,
+                    "compaction",
+                    pause_s=0.2,
+                )
+                live = self.metric("storage_live_bytes")
+                self.cli("storage", "erase")
+                self.assertLess(sum(self.sizes_of(DATA)), 1.3 * live + 20_000)
+                self.assertTrue(
+                    sorted(self.cli("read", streams[0]).splitlines()) == kept
+                )
+                self.assertEqual(self.server_.terminate(), 0)
+                report = json.loads(
+                    self.done(
+                        run(
+                            "admin",
+                            "verify",
+                            self.server_.directory,
+                            "--output",
+                            "json",
+                        )
+                    ).out
+                )
+                self.assertEqual(report["damage"], [])
+                shutil.rmtree(self.path("unpacked"))
+
+
+if __name__ == "__main__":
+    unittest.main()
