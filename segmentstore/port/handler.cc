@@ -3,13 +3,15 @@
 
 #include <type_traits>
 #include <utility>
+#include "common/model/stored_attributes.h"
 
 namespace millrace::segmentstore {
 
 namespace {
 
 HeldRequests::Attributes attributes_of(const wire::Message& message) {
-    if (const auto* get = std::get_if<wire::GetSegmentAttribute>(&message))
+    if (const auto* get = std::get_if<wire::GetSegmentAttribute>(&message);
+        get && !figure_of_attribute(get->attribute_id))
         return {get->segment, {{get->attribute_id.bytes}}};
     if (const auto* update = std::get_if<wire::UpdateSegmentAttribute>(&message))
         return {update->segment, {{update->attribute_id.bytes}}};

@@ -186,6 +186,8 @@ public:
     virtual Health health() const = 0;
     // Describes why tiering is stalled; empty if it works. Appends continue until the journal is full, then wait.
     virtual std::string storage_trouble() const = 0;
+    // Describes why compaction, and with it erasure, is held up; empty if it works.
+    virtual std::string compaction_trouble() const = 0;
     // Describes why the journal cannot add a file, or why the logs are blocked; empty if healthy. With the store's own
     // journal, appends continue while the existing files have space.
     virtual std::string journal_trouble() const = 0;

@@ -55,6 +55,7 @@ public:
     Task<std::vector<ContainerId>> take_load(bool roll_call, container::LoadVisitor visit_segment) override;
     Health health() const override;
     std::string storage_trouble() const override;
+    std::string compaction_trouble() const override;
     std::string journal_trouble() const override;
     std::string halted() const override;
     Task<Error> failed() override;

@@ -119,6 +119,13 @@ std::string SegmentStoreImpl::storage_trouble() const {
     return storage_->lack_of_space();
 }
 
+std::string SegmentStoreImpl::compaction_trouble() const {
+    for (const Shard::Report& report : reports()) {
+        if (!report.compaction_trouble.empty()) return report.compaction_trouble;
+    }
+    return {};
+}
+
 std::string SegmentStoreImpl::journal_trouble() const { return logs_->trouble(); }
 
 std::string SegmentStoreImpl::halted() const {

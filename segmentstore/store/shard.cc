@@ -110,6 +110,7 @@ Shard::Report Shard::report() const {
     containers_.for_each([&report](const container::Container& one) {
         report.is_full = report.is_full || one.full();
         if (report.storage_trouble.empty()) report.storage_trouble = one.tiering_trouble();
+        if (report.compaction_trouble.empty()) report.compaction_trouble = one.compaction_trouble();
         report.segments += one.counts().segments;
     });
     if (host_) report.halted = host_->halted();

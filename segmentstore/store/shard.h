@@ -43,6 +43,7 @@ public:
     struct Report {
         bool is_full = false;  // a container refuses appends
         std::string storage_trouble;
+        std::string compaction_trouble;
         std::string halted;
         std::uint64_t segments = 0;
         std::size_t cache_bytes = 0;
