@@ -83,6 +83,17 @@ TEST_F(IdleStreams, AreCheckedOnceADay) {
     EXPECT_EQ(metrics.streams.value(), kStreams);
 }
 
+TEST_F(IdleStreams, LeaveNoBucketBehind) {
+    const StreamName other{"s", "other"};
+    for (const StreamName& name : {name_, other}) create(config(name, 1, pb::RetentionPolicy::SIZE, 10));
+    ASSERT_EQ(cluster_.seal(name_), pb::UpdateStreamStatus::SUCCESS);
+    ASSERT_EQ(cluster_.remove(name_), pb::DeleteStreamStatus::SUCCESS);
+    EXPECT_EQ(cluster_.metadata.peek(store::retention_path(name_).bucket), nullptr);
+    ASSERT_EQ(cluster_.update(Cluster::config(other, 1)), pb::UpdateStreamStatus::SUCCESS);
+    rounds(1);
+    EXPECT_EQ(cluster_.metadata.peek(store::retention_path(other).bucket), nullptr);
+}
+
 TEST_F(IdleStreams, ALostReportHidesNoEvents) { EXPECT_EQ(gone_after_a_lost_report(), 100); }
 
 TEST_F(IdleStreams, AnIgnoredGapWould) {

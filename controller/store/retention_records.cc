@@ -26,8 +26,16 @@ Task<Result<std::vector<StreamName>>> StreamStore::retention_streams(std::string
     std::vector<StreamName> streams;
     MR_CO_TRY(const std::vector<std::string> buckets, co_await metadata_.children(outer));
     for (const std::string& bucket : buckets) {
-        MR_CO_TRY(const std::vector<std::string> nodes, co_await metadata_.children(outer + "/" + bucket));
-        for (const std::string& node : nodes) {
+        const std::string path = outer + "/" + bucket;
+        const Result<std::vector<std::string>> nodes = co_await metadata_.children(path);
+        if (!nodes && nodes.error().is(ErrorCode::kNotFound)) continue;  // removed meanwhile
+        if (!nodes) co_return nodes.error();
+        // A removed policy and older versions leave empty buckets. The removal fails if a stream has just entered.
+        if (nodes->empty() && third_level()) {
+            std::vector<metadata::Operation> operations{metadata::Remove{path}};
+            (void)co_await change(std::move(operations), Purpose::kMakesRoom);
+        }
+        for (const std::string& node : *nodes) {
             if (std::optional<StreamName> stream = listed_stream(node)) streams.push_back(std::move(*stream));
         }
     }

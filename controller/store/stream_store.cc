@@ -78,7 +78,11 @@ Task<Result<void>> StreamStore::change_and_prune(std::vector<Operation> operatio
     if (!third_level()) buckets.clear();
     for (std::string& bucket : buckets) {
         MR_CO_TRY(const std::optional<metadata::Stat> stat, co_await metadata_.stat(bucket));
-        if (stat && stat->children == 1) pruning.emplace_back(Remove{std::move(bucket)});
+        const auto leaves = [&bucket](const Operation& one) {
+            return std::holds_alternative<Remove>(one) && metadata::parent_of(path_of(one)) == bucket;
+        };
+        if (stat && stat->children == std::ranges::count_if(operations, leaves))
+            pruning.emplace_back(Remove{std::move(bucket)});
     }
     if (pruning.size() > operations.size()) {
         Result<void> pruned = co_await change(std::move(pruning), Purpose::kMakesRoom);
@@ -361,7 +365,7 @@ Task<Result<void>> StreamStore::remove(StreamName name, StoredStream stream) {
     MR_CO_TRY(std::vector<Operation> operations, co_await removal(name, same, stream.record.next_number()));
     operations.emplace_back(Remove{path.node, stream.version});
     operations.emplace_back(Remove{intent_path(name).node});
-    std::vector<std::string> buckets{path.bucket, intent_path(name).bucket};
+    std::vector<std::string> buckets{path.bucket, intent_path(name).bucket, retention_path(name).bucket};
     const std::optional<stream::ReaderGroupName> group = stream::group_of(name);
     if (stream.record.remove().with_reader_group() && group) {
         const BucketedPath record = reader_group_path(*group);

@@ -287,7 +287,9 @@ Task<Result<void>> TransactionStore::remove(StreamName name, StoredTransactions 
     operations.emplace_back(metadata::Remove{guarding_path(name, state), *state.version});
     if (state.split) operations.emplace_back(metadata::Remove{path});
     if (state.listed) operations.emplace_back(metadata::Remove{transacting_path(name).node});
-    co_return co_await streams_.change(std::move(operations), Purpose::kMakesRoom);
+    std::vector<std::string> buckets{transactions_path(name).bucket, transacting_path(name).bucket,
+                                     active_path(name, state.record.stream()).bucket};
+    co_return co_await streams_.change_and_prune(std::move(operations), std::move(buckets));
 }
 
 Task<Result<records::AbortedPageRecord>> TransactionStore::page(StreamName name, std::uint64_t page) {
