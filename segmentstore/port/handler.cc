@@ -3,6 +3,7 @@
 
 #include <type_traits>
 #include <utility>
+
 #include "common/model/stored_attributes.h"
 
 namespace millrace::segmentstore {

@@ -39,7 +39,9 @@ Task<void> CopyKeeper::run() {
         if (!is_responsible()) {
             failing_since_.reset();
         } else if (clock.now() >= due) {
-            const Result<void> saved = co_await save_now();
+            std::optional<Permits::Permit> permit{co_await saving_.take()};
+            const Result<void> saved = co_await save();
+            permit.reset();
             if (gate_.closed()) co_return;
             due = clock.now() + (saved ? period_ : std::min(period_, kCopyRetry));
             if (saved) {
@@ -56,6 +58,7 @@ Task<void> CopyKeeper::run() {
 
 Task<Result<void>> CopyKeeper::save_now() {
     const Permits::Permit permit = co_await saving_.take();
+    last_.name.reset();  // read everything, so that the copy does not depend on the reports of controllers
     co_return co_await save();
 }
 

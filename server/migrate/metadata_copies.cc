@@ -252,8 +252,10 @@ Task<Result<StoredCopy>> save_metadata(Runtime runtime, metadata::MetadataStore&
         co_return Error{ErrorCode::kFailedPrecondition,
                         "'" + storage.place() + "' is the long-term storage of another cluster or server"};
     }
-    // The roll call changes whenever an operator waits for the nodes, which is no reason for another copy.
+    // The roll call and the chores change whenever an operator waits for the nodes, which is no reason for another
+    // copy.
     settings.clear_roll_call();
+    settings.clear_chores();
     MR_CO_TRY(const Generation generation, co_await read_generation(store));
     Result<StoredCopy> stored =
         co_await store_copy(runtime, store, settings.SerializeAsString(), generation, storage, last);
