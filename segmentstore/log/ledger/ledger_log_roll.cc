@@ -307,16 +307,17 @@ void LedgerLog::erase() {
     erasure_timer_.restart(context_.runtime.clock.now());
 }
 
+// A log that has failed keeps its old ledgers, so it never finishes.
 bool LedgerLog::is_erasing() const {
     const std::vector<LedgerRun>& ledgers = keeper_->record().ledgers;
-    return !is_over() && !ledgers.empty() && ledgers.front().first < erase_before_;
+    return !ledgers.empty() && ledgers.front().first < erase_before_;
 }
 
 // A truncation deletes only ledgers that have ended, so the request follows the roll.
 void LedgerLog::shed_erased_ledgers() {
     const MonotonicTime now = context_.runtime.clock.now();
     if (now >= erasure_timer_.due()) erase();
-    if (!is_erasing() || current_first_ < erase_before_ || now < next_erasure_request_) return;
+    if (is_over() || !is_erasing() || current_first_ < erase_before_ || now < next_erasure_request_) return;
     next_erasure_request_ = now + kEraseRequestEvery;
     if (context_.options.wants_truncation) context_.options.wants_truncation(id_);
 }
