@@ -12,6 +12,7 @@ add_subdirectory(tls)
 if(NOT MILLRACE_CLIENT_ONLY)
   add_subdirectory(keyvalue)
   add_subdirectory(limits)
+  add_subdirectory(schema)
   # Events do not pass through these rooms.
   set(MILLRACE_OPTIMIZE size)
   add_subdirectory(metadata)

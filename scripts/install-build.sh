@@ -11,7 +11,7 @@ packages=(
     clang-19 libclang-rt-19-dev llvm-19 g++
     mold ccache ninja-build cmake pkg-config ca-certificates
     'libboost1.83-dev|libboost1.81-dev'
-    libgrpc++-dev protobuf-compiler-grpc libprotobuf-dev protobuf-compiler
+    libgrpc++-dev protobuf-compiler-grpc libprotobuf-dev libprotoc-dev protobuf-compiler
     librocksdb-dev libzookeeper-mt-dev
     libcurl4-openssl-dev libssl-dev libpugixml-dev
     libspdlog-dev libcli11-dev nlohmann-json3-dev libre2-dev

@@ -16,7 +16,8 @@ millrace_test(disk_fuzz
 # Each entry speaks the language of its own room.
 set_target_properties(millrace_seeds millrace_disk_fuzz_test PROPERTIES UNITY_BUILD OFF)
 millrace_test(auth_fuzz SOURCES auth_corpus_test.cc auth_entries.cc limits_entries.cc USES limits auth wire_testing)
-foreach(test auth_fuzz wire_fuzz disk_fuzz)
+millrace_test(schema_fuzz SOURCES schema_corpus_test.cc schema_entries.cc USES schema wire_testing)
+foreach(test auth_fuzz schema_fuzz wire_fuzz disk_fuzz)
   target_compile_definitions(millrace_${test}_test PRIVATE MR_FUZZ_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus")
 endforeach()
 
@@ -66,5 +67,6 @@ if(MILLRACE_FUZZ)
   millrace_fuzzer(metadata_copy SOURCES metadata_copy_entry.cc USES backup sim)
   millrace_fuzzer(metadata_rows SOURCES metadata_entries.cc allocation_bound.cc USES metadata_embedded keyvalue_testing sim)
   millrace_fuzzer(object SOURCES object_entries.cc allocation_bound.cc USES inspect sim)
+  millrace_fuzzer(schemas SOURCES schema_entries.cc USES telemetry schema)
   millrace_fuzzer(snapshot SOURCES snapshot_entries.cc allocation_bound.cc USES telemetry container)
 endif()

@@ -49,6 +49,11 @@ void limits_file(ByteView input);
 // Decodes a node's report of stored bytes, encodes it again, and shares it.
 void usage_report(ByteView input);
 
+// Schemas:
+
+// Two schemas of one format, a value, and changes to its event. It parses, compares, encodes and decodes them.
+void schemas(ByteView input);
+
 // Input from a disk. Mutations almost never produce a valid checksum, so each entry runs its input twice: unchanged,
 // and with checksums and lengths repaired. Accepted input is encoded and decoded again.
 

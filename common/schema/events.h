@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Events that name their schema: a zero byte, the schema's id in four bytes (big-endian), and the body. Confluent's
+// serializers write the same bytes (docs/formats/schemas.md). Nothing here calls the registry, so these classes serve
+// both blocking callers and coroutines. Thread rule: one thread at a time.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "common/base/recent.h"
+#include "common/schema/schema.h"
+
+namespace millrace::schema {
+
+using SchemaId = std::uint32_t;
+
+// Returns nothing if the event does not begin like one with a schema.
+std::optional<SchemaId> schema_id_of(std::string_view event);
+
+class EventEncoder {
+public:
+    // See Schema::encode() for `message`.
+    EventEncoder(SchemaId id, std::shared_ptr<const Schema> schema, std::string message = {})
+        : id_{id}, schema_{std::move(schema)}, message_{std::move(message)} {}
+
+    // Appends one event. Errors: those of Schema::encode(); `out` is then unchanged.
+    Result<void> encode(const Json& value, std::string& out) const;
+
+private:
+    SchemaId id_;
+    std::shared_ptr<const Schema> schema_;
+    std::string message_;
+};
+
+// Remembers the schemas that were used last. For each event:
+//   if (auto id = decoder.missing(event)) decoder.learn(*id, <the registry's answer>);
+//   decoder.decode(event, out);
+class EventDecoder {
+public:
+    // With a `reader`, all values get its fields. Without one, each has those of its own schema.
+    explicit EventDecoder(std::shared_ptr<const Schema> reader = nullptr) : reader_{std::move(reader)} {}
+
+    std::optional<SchemaId> missing(std::string_view event);
+    // An error becomes the answer for all events with this id, so do not pass one that a retry could cure.
+    void learn(SchemaId id, const Result<Source>& source);
+    // Appends the event as JSON. The error says why the event does not decode; `out` is then unchanged.
+    Result<void> decode(std::string_view event, std::string& out);
+
+private:
+    // Counts bytes of source text. A parsed schema takes up to a hundred times as much.
+    static constexpr std::size_t kKeptBytes = 2 * 1024 * 1024;
+
+    const Result<Decoder>* find(SchemaId id);
+
+    const std::shared_ptr<const Schema> reader_;
+    Recent<SchemaId, Result<Decoder>> decoders_{kKeptBytes};
+    // Most events have the same schema as the one before.
+    SchemaId last_id_ = 0;
+    const Result<Decoder>* last_ = nullptr;
+};
+
+}  // namespace millrace::schema

@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/schema/json.h"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+
+#include <nlohmann/json.hpp>
+
+#include "common/base/base64.h"
+#include "common/base/text.h"
+#include "common/schema/scalars.h"
+#include "common/schema/walk.h"
+
+namespace millrace::schema {
+namespace {
+
+// A value takes 120 bytes of memory, and can be as short as two bytes of text.
+constexpr std::size_t kJsonValuesMax = 500'000;
+
+// Receives the events of the library's parser. The library's own tree would round long numbers.
+class TreeBuilder {
+public:
+    bool null() { return add(Json::Kind::kNull, "null"); }
+    bool boolean(bool value) { return add(Json::Kind::kBoolean, value ? "true" : "false"); }
+    bool number_integer(std::int64_t value) { return add(Json::Kind::kNumber, std::to_string(value)); }
+    bool number_unsigned(std::uint64_t value) { return add(Json::Kind::kNumber, std::to_string(value)); }
+    bool number_float(double, const std::string& literal) { return add(Json::Kind::kNumber, literal); }
+    bool string(std::string& text) { return add(Json::Kind::kString, std::move(text)); }
+    bool binary(nlohmann::json::binary_t&) { return false; }
+    bool key(std::string& name) {
+        key_ = std::move(name);
+        return true;
+    }
+    bool start_array(std::size_t) { return open(Json::Kind::kArray); }
+    bool start_object(std::size_t) { return open(Json::Kind::kObject); }
+    bool end_array() {
+        open_.pop_back();
+        return true;
+    }
+    bool end_object() {
+        Json& object = *open_.back();
+        open_.pop_back();
+        object.by_key.resize(object.items.size());
+        std::iota(object.by_key.begin(), object.by_key.end(), 0u);
+        const auto key_of = [&object](std::uint32_t index) -> const std::string& { return object.items[index].key; };
+        std::ranges::sort(object.by_key, {}, key_of);
+        const auto twice = std::ranges::adjacent_find(object.by_key, {}, key_of);
+        return twice == object.by_key.end() || refuse("the key " + shown(key_of(*twice)) + " occurs twice");
+    }
+    bool parse_error(std::size_t position, const std::string&, const nlohmann::json::exception& error) {
+        // The library's text has its own code in front, and raw bytes of the input behind.
+        std::string_view why = error.what();
+        why = why.substr(0, why.find("; last read"));
+        const std::size_t dash = why.find(" - ");
+        why = dash == why.npos ? "the number is too large" : why.substr(dash + 3);
+        return refuse("not JSON at byte " + std::to_string(position) + ": " + std::string{why});
+    }
+
+    Json top{.kind = Json::Kind::kArray, .text = {}, .key = {}, .items = {}, .by_key = {}};
+    std::string refusal;
+
+private:
+    bool refuse(std::string why) {
+        refusal = std::move(why);
+        return false;
+    }
+    bool add(Json::Kind kind, std::string text) {
+        if (++values_ > kJsonValuesMax) return refuse("the JSON has over " + with_commas(kJsonValuesMax) + " values");
+        Json& value = open_.back()->items.emplace_back();
+        value.kind = kind;
+        value.text = std::move(text);
+        value.key = std::exchange(key_, {});
+        return true;
+    }
+    bool open(Json::Kind kind) {
+        if (open_.size() > kDepthMax) return refuse("the JSON nests deeper than " + counted(kDepthMax, "level"));
+        if (!add(kind, {})) return false;
+        open_.push_back(&open_.back()->items.back());
+        return true;
+    }
+
+    std::vector<Json*> open_{&top};
+    std::string key_;
+    std::size_t values_ = 0;
+};
+
+void dump_into(std::string& out, const Json& value, Json::Form form) {
+    const bool comparable = form == Json::Form::kComparable;
+    if (value.is(Json::Kind::kString)) {
+        append_string(out, value.text);
+    } else if (value.is(Json::Kind::kArray) || value.is(Json::Kind::kObject)) {
+        const bool keyed = value.is(Json::Kind::kObject);
+        out += keyed ? '{' : '[';
+        for (std::size_t i = 0; i < value.items.size(); ++i) {
+            const Json& item = value.items[keyed && comparable ? value.by_key[i] : i];
+            if (i > 0) out += ',';
+            if (keyed && append_string(out, item.key)) out += ':';
+            dump_into(out, item, form);
+        }
+        out += keyed ? '}' : ']';
+    } else if (value.is(Json::Kind::kNumber) && comparable) {
+        const Decimal number = Decimal::parse(value.text).value_or(Decimal{});
+        out += (number.negative ? "-0" : "0") + number.digits + "e" + std::to_string(number.exponent);
+    } else {
+        out += value.text;
+    }
+}
+
+// Returns the length of the character of two to four bytes at the start, or 0 if RFC 3629 forbids these bytes.
+std::size_t sequence_length(std::string_view text) {
+    const auto byte = [text](std::size_t i) { return static_cast<unsigned char>(text[i]); };
+    const std::size_t length = byte(0) >= 0xF0 ? 4 : byte(0) >= 0xE0 ? 3 : 2;
+    if (byte(0) < 0xC2 || byte(0) > 0xF4 || text.size() < length) return 0;
+    const unsigned least = byte(0) == 0xE0 ? 0xA0 : byte(0) == 0xF0 ? 0x90 : 0x80;
+    const unsigned most = byte(0) == 0xED ? 0x9F : byte(0) == 0xF4 ? 0x8F : 0xBF;
+    if (byte(1) < least || byte(1) > most) return 0;
+    for (std::size_t i = 2; i < length; ++i) {
+        if ((byte(i) & 0xC0) != 0x80) return 0;
+    }
+    return length;
+}
+
+template <class Real>
+void append_any_real(std::string& out, Real number) {
+    if (!std::isfinite(number)) {
+        out += std::isnan(number) ? "\"NaN\"" : number > 0 ? "\"Infinity\"" : "\"-Infinity\"";
+        return;
+    }
+    char digits[32];
+    const std::string_view text{digits, std::to_chars(digits, digits + sizeof digits, number).ptr};
+    out += text;
+    // Programs that infer a column's type would otherwise take it for an integer.
+    if (text.find('.') == text.npos && text.find('e') == text.npos) out += ".0";
+}
+
+}  // namespace
+
+Result<Json> Json::parse(std::string_view text) {
+    // The library would take a zero byte for the end of the input.
+    if (text.find('\0') != text.npos) return invalid("not JSON: it has a zero byte");
+    TreeBuilder builder;
+    if (!nlohmann::json::sax_parse(text.data(), text.data() + text.size(), &builder)) return invalid(builder.refusal);
+    return std::move(builder.top.items.front());
+}
+
+const Json* Json::find(std::string_view name) const {
+    const auto key_of = [this](std::uint32_t index) { return std::string_view{items[index].key}; };
+    const auto found = std::ranges::lower_bound(by_key, name, {}, key_of);
+    return found != by_key.end() && key_of(*found) == name ? &items[*found] : nullptr;
+}
+
+std::string_view Json::string_at(std::string_view name) const {
+    const Json* const member = find(name);
+    return member != nullptr && member->is(Kind::kString) ? std::string_view{member->text} : std::string_view{};
+}
+
+std::size_t Json::size() const {
+    std::size_t bytes = key.size() + text.size() + 1;
+    for (const Json& item : items) bytes += item.size();
+    return bytes;
+}
+
+std::string Json::described() const {
+    if (is(Kind::kString)) return "the string " + shown(text);
+    if (is(Kind::kArray)) return "an array";
+    return is(Kind::kObject) ? "an object" : text.substr(0, 80);
+}
+
+std::string Json::dump(Form form) const {
+    std::string out;
+    dump_into(out, *this, form);
+    return out;
+}
+
+bool append_string(std::string& out, std::string_view text) {
+    out += '"';
+    std::size_t copied = 0;
+    for (std::size_t at = 0; at < text.size();) {
+        const auto byte = static_cast<unsigned char>(text[at]);
+        if (byte >= 0x80) {
+            const std::size_t length = sequence_length(text.substr(at));
+            if (length == 0) return false;
+            at += length;
+        } else if (byte >= 0x20 && byte != '"' && byte != '\\') {
+            ++at;
+        } else {
+            out.append(text, copied, at - copied) += '\\';
+            if (byte >= 0x20) {
+                out += text[at];
+            } else {
+                out += byte == '\n' ? "n" : byte == '\t' ? "t" : byte == '\r' ? "r" : "u" + hex_digits(byte, 4);
+            }
+            copied = ++at;
+        }
+    }
+    out.append(text, copied) += '"';
+    return true;
+}
+
+void append_base64(std::string& out, std::string_view bytes) { out.append(1, '"').append(to_base64(bytes)) += '"'; }
+void append_real(std::string& out, double number) { append_any_real(out, number); }
+void append_real(std::string& out, float number) { append_any_real(out, number); }
+
+}  // namespace millrace::schema

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The names, numbers and rules that the registry shares with its clients (docs/formats/schemas.md). Pure.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "common/base/text.h"
+#include "common/model/segment_name.h"
+#include "common/schema/schema.h"
+
+namespace millrace::schema {
+
+inline constexpr std::string_view kReadMethod = "/millrace.Cluster/readSchemas";
+inline constexpr std::string_view kChangeMethod = "/millrace.Cluster/changeSchemas";
+inline constexpr std::string_view kFindMethod = "/millrace.Cluster/findSchemas";
+inline constexpr std::int32_t kNewestVersion = -1;
+
+// `Request` is records::SchemaRequest, and `Reply` records::SchemaReply.
+template <class Request>
+std::string_view method_for(const Request& request) {
+    if (request.action() < Request::REGISTER) return kReadMethod;
+    return request.action() < Request::LIST_SUBJECTS ? kChangeMethod : kFindMethod;
+}
+
+template <class Reply>
+Source source_in(const Reply& reply) {
+    Source source{static_cast<Format>(reply.schema().format()), reply.schema().text()};
+    for (int i = 0; i < std::min(reply.import_names_size(), reply.import_texts_size()); ++i) {
+        source.imports.push_back({reply.import_names(i), reply.import_texts(i)});
+    }
+    return source;
+}
+
+// The error codes of Confluent's protocol. Their first three digits are the HTTP status.
+enum Refusal : std::uint32_t {
+    kIncompatible = 409,
+    kNoSubject = 40401,
+    kNoVersion = 40402,
+    kNoSchema = 40403,
+    kSubjectDeleted = 40404,
+    kSubjectNotDeleted = 40405,
+    kVersionDeleted = 40406,
+    kVersionNotDeleted = 40407,
+    kNoOwnCompatibility = 40408,
+    kInvalidSchema = 42201,
+    kInvalidVersion = 42202,
+    kInvalidCompatibility = 42203,
+    kNotPermitted = 42205,
+    kReferenced = 42206,
+    kInvalidSubject = 42208,
+};
+
+// The registry stores these numbers.
+enum Compatibility : std::uint32_t {
+    kInherited,
+    kUnchecked,
+    kBackward,
+    kBackwardTransitive,
+    kForward,
+    kForwardTransitive,
+    kFull,
+    kFullTransitive,
+};
+inline constexpr std::array<std::string_view, 8> kCompatibilityNames{
+    "", "NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"};
+
+inline std::string compatibility_name(std::uint32_t mode) {
+    return std::string{mode < kCompatibilityNames.size() ? kCompatibilityNames[mode] : "UNKNOWN"};
+}
+
+// Accepts either case, and '-' for '_'.
+inline Result<Compatibility> parse_compatibility(std::string_view name) {
+    std::string wanted = lower_case(name);
+    std::ranges::replace(wanted, '-', '_');
+    for (std::uint32_t mode = kUnchecked; mode < kCompatibilityNames.size(); ++mode) {
+        if (lower_case(kCompatibilityNames[mode]) == wanted) return static_cast<Compatibility>(mode);
+    }
+    return invalid(shown(name) +
+                   " is no compatibility: use NONE, or BACKWARD, FORWARD or FULL with or without _TRANSITIVE");
+}
+
+inline Result<void> check_subject(std::string_view subject) {
+    const auto is_visible = [](char c) { return c > ' ' && c <= '~'; };
+    if (!subject.empty() && subject.size() <= 300 && std::ranges::all_of(subject, is_visible)) return ok();
+    return invalid(shown(subject) + " is no subject: use 1 to 300 characters of ASCII, without spaces");
+}
+
+inline std::string subject_of_stream(const std::string& stream) { return stream + "-value"; }
+
+// Returns the stream whose permissions apply to the subject, or "" if those of the scope apply.
+inline std::string stream_of_subject(std::string_view subject) {
+    const std::string_view stream = subject.substr(0, subject.rfind('-'));
+    const bool has_suffix = subject.ends_with("-value") || subject.ends_with("-key");
+    return has_suffix && check_user_name("stream", stream) ? std::string{stream} : "";
+}
+
+}  // namespace millrace::schema

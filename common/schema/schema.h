@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// A parsed schema in Avro, Protobuf or JSON Schema. It turns JSON into the body of an event and back, and judges
+// whether it can read what another schema wrote (docs/use/schemas.md). All input may come from strangers. Each call
+// stays within the limits of walk.h, which still allow about a second of work, so a server must make these calls on its
+// blocking pool. Thread rule: schemas and decoders never change, so any thread.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/base/result.h"
+#include "common/schema/json.h"
+#include "common/schema/walk.h"
+
+namespace millrace::schema {
+
+// The registry stores these numbers.
+enum class Format : std::uint8_t { kAvro = 0, kProtobuf = 1, kJson = 2 };
+
+// "AVRO", "PROTOBUF" or "JSON".
+std::string_view format_name(Format format);
+std::optional<Format> parse_format(std::string_view name);
+
+struct Source {
+    struct Import {
+        std::string name;  // as the importing schema spells it
+        std::string text;
+    };
+
+    Format format = Format::kAvro;
+    std::string text;               // for Protobuf, a .proto file or a FileDescriptorProto in Base64
+    std::vector<Import> imports{};  // indirect ones too; each comes after its own imports
+};
+
+// Appends the JSON text of an event's body. After an error, it may have appended a part.
+using Decoder = std::function<Result<void>(std::string_view body, std::string& out)>;
+
+class Schema : public std::enable_shared_from_this<Schema> {
+public:
+    // Errors: kInvalidArgument, kTooLarge.
+    static Result<std::shared_ptr<const Schema>> parse(const Source& source);
+    virtual ~Schema() = default;
+
+    virtual Format format() const = 0;
+    // The schema as text for clients and people.
+    virtual std::string text() const = 0;
+    // Equal for two sources that differ only in layout, comments or the order of JSON keys.
+    virtual std::string identity() const = 0;
+    // For Protobuf, the FileDescriptorProto in Base64. Otherwise text().
+    virtual std::string serialized() const { return text(); }
+
+    // Appends the body of an event. `message` names a Protobuf message; empty means the file's first one.
+    // kInvalidArgument names the field that does not fit. Other errors: kTooLarge, kUnsupported.
+    virtual Result<void> encode(const Json& value, std::string_view message, std::string& out) const = 0;
+
+    // Returns a decoder for bodies of the `writer` schema, which gives values the fields of this schema.
+    // The decoder keeps both schemas alive.
+    Result<Decoder> decoder_for(const Schema& writer) const;
+    // Returns some reasons why this schema cannot read all that `writer` can write, or none if it can.
+    // Several comparisons may share one walk, and so one limit. Errors: kTooLarge.
+    Result<std::vector<std::string>> conflicts_with(const Schema& writer, Walk& walk) const;
+
+protected:
+    static constexpr std::size_t kConflictsMax = 10;
+
+private:
+    // `writer` has the same format.
+    virtual Result<Decoder> make_decoder(const Schema& writer) const = 0;
+    virtual std::vector<std::string> compare(const Schema& writer, Walk& walk) const = 0;
+};
+
+}  // namespace millrace::schema

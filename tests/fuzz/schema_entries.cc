@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Fuzzes the parsers, comparisons, encoders and decoders of schemas. '~' separates the parts of an input.
+#include "common/base/text.h"
+#include "common/schema/schema.h"
+#include "tests/fuzz/entries.h"
+#include "tests/fuzz/input.h"
+
+namespace millrace::fuzz {
+namespace {
+
+// Returns whether the body decodes or reaches a limit. The output must be JSON, though a map may repeat a key.
+bool decodes(const schema::Schema& reader, const schema::Schema& writer, std::string_view body) {
+    const Result<schema::Decoder> decoder = reader.decoder_for(writer);
+    if (!decoder) return decoder.error().is(ErrorCode::kTooLarge);
+    const ByteBuffer own = own_buffer(as_bytes(body));
+    std::string text;
+    if (const auto done = (*decoder)(as_text(own.view()), text); !done) return done.error().is(ErrorCode::kTooLarge);
+    const Result<schema::Json> json = schema::Json::parse(text);
+    MR_CHECK(json.ok() || !json.error().detail().starts_with("not JSON"));
+    return true;
+}
+
+bool may_conflict(const schema::Schema& reader, const schema::Schema& writer) {
+    schema::Walk walk{schema::kSchemaStepsMax};
+    const auto conflicts = reader.conflicts_with(writer, walk);
+    return conflicts.ok() && !conflicts->empty();
+}
+
+}  // namespace
+
+void schemas(ByteView input) {
+    std::string_view rest = as_text(input);
+    const schema::Format format = schema::parse_format(take_until(rest, '~')).value_or(schema::Format::kAvro);
+    const auto writer = schema::Schema::parse({format, std::string{take_until(rest, '~')}});
+    const auto reader = schema::Schema::parse({format, std::string{take_until(rest, '~')}});
+    const auto value = schema::Json::parse(take_until(rest, '~'));
+    if (!writer) return;
+    MR_CHECK(!may_conflict(**writer, **writer) || format == schema::Format::kJson);
+    MR_CHECK(schema::Schema::parse({format, (*writer)->text()}).ok());
+
+    std::string body;
+    if (value && (*writer)->encode(*value, "", body)) {
+        MR_CHECK(decodes(**writer, **writer, body) || format == schema::Format::kProtobuf);
+    }
+    for (std::size_t at = 0; at <= body.size() && at < 64; ++at) {
+        std::string changed = body;
+        changed.resize(std::max(body.size(), at + rest.size()));
+        for (std::size_t i = 0; i < rest.size(); ++i) changed[at + i] ^= rest[i];
+        decodes(**writer, **writer, changed);
+    }
+    if (reader && !may_conflict(**reader, **writer)) decodes(**reader, **writer, body);
+}
+
+}  // namespace millrace::fuzz
