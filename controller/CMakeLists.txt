@@ -3,6 +3,7 @@
 # controller: scopes, streams and their segments: the workflows that survive crashes, and the gRPC service.
 add_subdirectory(stream)
 add_subdirectory(store)
+add_subdirectory(schemas)
 millrace_library(controller
   SOURCES cluster/changes.cc cluster/cluster_changes.cc
     cluster/cluster_topology.cc cluster/leader.cc cluster/node_timers.cc cluster/placement.cc
@@ -18,7 +19,8 @@ millrace_library(controller
     transactions/calls.cc transactions/coordinator.cc transactions/outcomes.cc transactions/roll.cc
     transactions/router.cc transactions/segment_work.cc transactions/transactions.cc workflow/engine.cc
     workflow/jobs.cc workflow/shedding.cc workflow/steps.cc workflow/tidying.cc
-  USES base cluster controller_rules controller_store load metadata model proto rpc runtime telemetry transport wire)
+  USES base cluster controller_rules controller_store load metadata model proto registry rpc runtime schema telemetry
+    transport wire)
 millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
     stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc scaling/stream_load_test.cc
     time/watermark_test.cc USES controller)

@@ -10,7 +10,7 @@ protobuf_generate(
          ${CMAKE_CURRENT_SOURCE_DIR}/records/controller.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/log.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/tables.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/transactions.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/disk.proto
-         ${CMAKE_CURRENT_SOURCE_DIR}/records/overview.proto)
+         ${CMAKE_CURRENT_SOURCE_DIR}/records/overview.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/schemas.proto)
 # Generated code: not held to our warnings, and not warned about where it is included.
 target_include_directories(millrace_proto SYSTEM PUBLIC ${PROJECT_BINARY_DIR}/generated)
 target_include_directories(millrace_proto PUBLIC ${PROJECT_SOURCE_DIR})
@@ -30,7 +30,8 @@ millrace_test(proto
   SOURCES proto_test.cc golden_test.cc comments_test.cc methods_test.cc testing/page_tables.cc testing/sample_bytes.cc
   USES proto model base)
 set(sources controller/controller.proto records/cluster.proto records/controller.proto records/log.proto
-  records/tables.proto records/transactions.proto records/disk.proto records/overview.proto testing/uncommented.proto)
+  records/tables.proto records/transactions.proto records/disk.proto records/overview.proto records/schemas.proto
+  testing/uncommented.proto)
 list(TRANSFORM sources PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
 set(described ${CMAKE_CURRENT_BINARY_DIR}/sources.desc)
 add_custom_command(OUTPUT ${described}

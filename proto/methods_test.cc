@@ -121,6 +121,8 @@ std::string words(Rule rule) {
             return ", with the group";
         case Rule::kWholeScope:
             return ", with the whole scope";
+        case Rule::kBySubject:
+            return ", by subject";
     }
     return "";
 }

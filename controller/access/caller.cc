@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "controller/access/schema_calls.h"
+
 namespace millrace::controller::access {
 
 namespace {
@@ -90,6 +92,10 @@ Result<Allowance> Caller::check(const proto::ControllerMethod& row, const Subjec
             MR_TRY_VOID(need(row.permission, Object::of_scope(subject.scope)));
             return Allowance{};
         case Resource::kStream:
+            if (row.rule == Rule::kBySubject) {
+                MR_TRY_VOID(check_schema_subjects(*this, row.permission, subject));
+                return Allowance{};
+            }
             return row.rule == Rule::kByOperation ? check_token(row, subject) : check_stream(row, subject);
         case Resource::kKeyValueTable: {
             const Object table = Object::of_table(subject.scope, subject.name);

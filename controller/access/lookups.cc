@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/load/rates.h"
+#include "controller/access/schema_calls.h"
 #include "controller/store/buckets.h"
 
 namespace millrace::controller::access {
@@ -132,6 +133,7 @@ Task<Result<std::string>> list_readable(const Handlers& handlers, const Caller& 
                                                                                       std::move(body));
     }
     if (row.has_path(cluster::kRatesMethod)) return readable_rates(handlers, caller, std::move(body));
+    if (row.name == "findSchemas") return find_readable_schemas(handlers, caller, std::move(body));
     return no_such_list(row.path());
 }
 

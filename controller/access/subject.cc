@@ -7,6 +7,7 @@
 #include "common/auth/rules.h"
 #include "common/cluster/change.h"
 #include "common/load/heatmap.h"
+#include "controller/access/schema_calls.h"
 #include "proto/records/overview.pb.h"
 
 namespace millrace::controller::access {
@@ -145,6 +146,7 @@ constexpr std::array kRequestReaders{
     RequestReader{"Change", read_change},
     RequestReader{"HeatmapRequest", read_heatmap_request},
     RequestReader{"HistoryRequest", read_message<records::HistoryRequest>},
+    RequestReader{"SchemaRequest", read_schema_request},
     MR_MESSAGE(CreateTxnRequest),
     MR_MESSAGE(GetEpochSegmentsRequest),
     MR_MESSAGE(GetSegmentsRequest),

@@ -31,8 +31,9 @@ struct Subject {
     bool one_fixed_segment = false;  // of a stream's configuration
     GroupStreams group;
     std::optional<stream::ReaderGroupName> subscriber;
-    std::string change;    // describes a change of the cluster
-    bool routine = false;  // not worth a log line
+    std::vector<std::string> referenced;  // the streams of a schema's references; "" stands for the scope
+    std::string change;                   // describes a change of the cluster
+    bool routine = false;                 // not worth a log line
 };
 
 // Parses `body` as the row's request. Errors: kInvalidArgument; kPermissionDenied if only a node may send this body.

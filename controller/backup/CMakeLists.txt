@@ -3,4 +3,4 @@
 # backup: copies of the controller's metadata, and the rules that fit such a copy to the segments in long-term storage.
 millrace_library(backup
   SOURCES metadata_copy.cc reconcile.cc stream_history.cc tree.cc
-  USES controller controller_store proto metadata model runtime base)
+  USES controller controller_store registry proto metadata model runtime base)

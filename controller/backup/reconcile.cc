@@ -8,6 +8,7 @@
 
 #include "common/base/text.h"
 #include "controller/backup/stream_history.h"
+#include "controller/schemas/nodes.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
 #include "controller/store/retired_names.h"
@@ -109,6 +110,9 @@ private:
                 deleted_scopes_.insert(listed.name.scope);
             } else if (listed.kind == Listed::Kind::kScope || path == store::kRoot ||
                        path.starts_with(store::kRetired)) {
+                result_.nodes[path].value = node.value;
+            } else if (const std::string scope = schemas::scope_of_node(path);
+                       !scope.empty() && !deleted_scopes_.contains(scope)) {
                 result_.nodes[path].value = node.value;
             }
         }

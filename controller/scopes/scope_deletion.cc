@@ -3,6 +3,7 @@
 
 #include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
+#include "controller/schemas/nodes.h"
 #include "controller/store/buckets.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
@@ -79,6 +80,7 @@ Task<Result<void>> ScopeDeletion::empty_and_remove(std::string scope) {
     MR_CO_TRY_VOID(co_await remove_each(scope, store::kPlainBuckets, &ScopeDeletion::remove_stream));
     MR_CO_TRY_VOID(co_await remove_each(scope, store::kGroupBuckets, &ScopeDeletion::remove_group));
     MR_CO_TRY_VOID(co_await remove_each(scope, store::kTableBuckets, &ScopeDeletion::remove_table));
+    MR_CO_TRY_VOID(co_await schemas::remove_texts(nodes_, scope));
 
     const std::string path = store::scope_path(scope).node;
     MR_CO_TRY(const auto buckets, co_await nodes_.children(path, metadata::Freshness::kLatest));

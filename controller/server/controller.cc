@@ -3,6 +3,7 @@
 
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
+#include "common/schema/registry_terms.h"
 #include "common/telemetry/log.h"
 #include "controller/cluster/changes.h"
 #include "controller/cluster/cluster_changes.h"
@@ -10,6 +11,7 @@
 #include "controller/cluster/leader.h"
 #include "controller/retention/retention.h"
 #include "controller/scaling/scaler.h"
+#include "controller/schemas/registry.h"
 #include "controller/segments/wire_segments.h"
 #include "controller/server/cluster_share.h"
 #include "controller/server/overview.h"
@@ -104,6 +106,12 @@ public:
         add(cluster::kRatesMethod, [this, &rpc](rpc::Request call) {
             return rates_.gather(runtime_, rpc, other_controllers(), scaler_.rates(), std::move(call.body));
         });
+        const auto add_registry_call = [&](proto::Listed call, std::string_view method) {
+            add(call, [this, method](rpc::Request request) { return registry_.call(method, std::move(request.body)); });
+        };
+        add_registry_call(schema::kReadMethod, schema::kReadMethod);
+        add_registry_call(schema::kChangeMethod, schema::kChangeMethod);
+        add_registry_call(schema::kFindMethod, schema::kFindMethod);
         add("/millrace.Cluster/shareUsage", [this](rpc::Request call) { return share_usage(std::move(call.body)); });
         // Checked with security off too, so that every test finds a handler that was added without proto::Listed.
         for (const auto& entry : handlers) MR_CHECK(proto::find_method(entry.first) != nullptr);
@@ -262,6 +270,7 @@ private:
     transactions::Transactions transactions_;
     tables::TableService tables_{runtime_, change_log_, store_, *stores_.segments, engine_};
     workflow::Tidying tidying_{runtime_, store_, engine_.shedding(), *share_};
+    schemas::Registry registry_{runtime_, change_log_, [this] { return store_.third_level(); }};
     std::optional<Leader> leader_;
     std::unique_ptr<rpc::Server> server_;
     bool calls_ended_ = false;

@@ -45,6 +45,7 @@ enum class Rule : std::uint8_t {
     kChangesGroup,   // the same, also for the streams that the group has now
     kAsSubscriber,   // permission to use the reader group that the request names
     kWholeScope,     // kReadUpdate on the scope and on everything in it
+    kBySubject,      // on the scope instead if the subject of a schema names no stream; kRead on its references
 };
 // The delegation token in the reply.
 enum class Token : std::uint8_t {
@@ -171,13 +172,19 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
 }};
 
 // The calls that Millrace adds on the same port. A request is named only if its contents matter for access.
-inline constexpr std::array<ControllerMethod, 10> kOwnMethods = {{
+inline constexpr std::array<ControllerMethod, 13> kOwnMethods = {{
     {"getStatus", "", "", Permission::kRead, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"change", "Change", "", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kYes,
      kOwnService},
     {"getHeatmap", "HeatmapRequest", "", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone, Log::kNo,
      kOwnService},
     {"getHistory", "HistoryRequest", "", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone, Log::kNo,
+     kOwnService},
+    {"readSchemas", "SchemaRequest", "", Permission::kRead, Resource::kStream, Rule::kBySubject, Token::kNone, Log::kNo,
+     kOwnService},
+    {"changeSchemas", "SchemaRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kBySubject, Token::kNone,
+     Log::kYes, kOwnService},
+    {"findSchemas", "", "", Permission::kNone, Resource::kLogin, Rule::kListsReadable, Token::kNone, Log::kNo,
      kOwnService},
     {"getRates", "", "", Permission::kNone, Resource::kLogin, Rule::kListsReadable, Token::kNone, Log::kNo,
      kOwnService},

@@ -61,6 +61,7 @@ def calls():
     # The server reads these requests before it checks the permission. The change is a roll call.
     bodies = {"getHeatmap": field(1, 1) + field(2, f"{SCOPE}/orders"), "change": field(1, 1) + field(2, 7)}
     bodies["getHistory"] = field(1, SCOPE) + field(2, "orders")
+    bodies |= dict.fromkeys(("readSchemas", "changeSchemas"), field(1, SCOPE) + field(2, "orders-value"))
     return found + [Call(path, bodies.get(path.rpartition("/")[2], b""), needs, "") for path, needs in own]
 
 

@@ -31,7 +31,7 @@ FORBIDDEN = [
 ]
 # Most folders of the controller are one library, so the linker cannot check their order. Each may include earlier ones.
 CONTROLLER_ORDER = (
-    *("stream", "store", "segments", "workflow", "retention", "time", "tables", "scopes", "service"),
+    *("stream", "store", "schemas", "segments", "workflow", "retention", "time", "tables", "scopes", "service"),
     *("scaling", "cluster", "transactions", "server", "access", "backup"),
 )
 # Controllers, segment stores and commands all read the records of a cluster.
@@ -57,6 +57,7 @@ OUTSIDE = [
             "server/rest/",
             "common/auth/",
             "common/http/",
+            "common/schema/json.cc",
             "common/telemetry/",
             "segmentstore/storage/s3/",
         ),

@@ -14,6 +14,7 @@
 #include "controller/server/controller.h"
 #include "controller/testing/scripted_store.h"
 #include "proto/records/overview.pb.h"
+#include "proto/records/schemas.pb.h"
 #include "tests/sim/world.h"
 
 namespace millrace::controller::access {
@@ -92,6 +93,12 @@ inline std::string request_for(const proto::ControllerMethod& row, const Namer& 
     if (row.request.empty()) return "";
     if (row.request == "Change") return encode(cluster::Change{cluster::Change::Kind::kDrain, 2});
     if (row.request == "HeatmapRequest") return encode(cluster::HeatmapRequest{{namer("s"), namer("x")}});
+    if (row.request == "SchemaRequest") {
+        records::SchemaRequest request;
+        request.set_scope(namer("s"));
+        request.set_subject(namer("x") + "-value");
+        return request.SerializeAsString();
+    }
     const auto request =
         row.request == "HistoryRequest" ? std::make_unique<records::HistoryRequest>() : new_message(row.request);
     fill_names(*request, namer);

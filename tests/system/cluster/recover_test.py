@@ -56,6 +56,7 @@ class RecoverTest(ClusterCase):
         self.cli("table", "create", "s/table")
         self.cli("table", "put", "s/table", "key", "value")
         self.cli("read", "s/plain", "--group", "g", "--count", "50")
+        self.cli("schema", "register", "s/plain", "-", stdin=b'"string"')
         save = ("cluster", "save-metadata", "--zookeeper", lost.zookeeper, "--storage", lost.storage)
         self.assertIn(b"saved", self.done(run(*save)).out)
         self.assertIn(b"has not changed", self.done(run(*save)).out)
@@ -124,6 +125,8 @@ class RecoverTest(ClusterCase):
         self.check_streams(440)
         self.assertEqual(self.cli("table", "get", "s/table", "key"), b"value\n")
         self.cli("table", "delete", "s/table")
+        self.assertEqual(self.cli("schema", "show", "s/plain"), b'"string"\n')
+        self.cli("schema", "register", "s/plain", "-", stdin=b'"bytes"')
 
     def test_every_snapshot_has_a_whole_table_checkpoint(self):
         lost = self.nodes = self.cluster("--containers", "1", "--tiering-age-max-seconds", "1", count=2, name="lost")

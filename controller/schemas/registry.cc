@@ -1,0 +1,358 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "controller/schemas/registry.h"
+
+#include <algorithm>
+#include <map>
+
+#include "common/base/lines.h"
+#include "common/runtime/blocking_pool.h"
+#include "common/telemetry/log.h"
+#include "controller/schemas/catalogue.h"
+#include "controller/schemas/nodes.h"
+#include "controller/store/buckets.h"
+#include "controller/store/values.h"
+#include "proto/records/controller.pb.h"
+
+namespace millrace::controller::schemas {
+namespace {
+
+using records::SchemaRecord;
+using Parsed = std::shared_ptr<const schema::Schema>;
+
+// Each call holds its request while it waits.
+constexpr std::size_t kCallsMax = 128;
+constexpr int kAttemptsMax = 64;
+// For all comparisons of one call. Parsing a byte counts as two steps.
+constexpr std::size_t kCheckStepsMax = 10 * schema::kSchemaStepsMax;
+constexpr int kReasonsMax = 10;
+
+bool lost_race(const Error& error) {
+    return error.fate() == Fate::kNotApplied && (error.is(ErrorCode::kVersionMismatch) ||
+                                                 error.is(ErrorCode::kAlreadyExists) || error.is(ErrorCode::kNotFound));
+}
+
+// Adds the reasons why one schema may not follow the other, and returns the steps that this took.
+Result<std::size_t> compare(const schema::Schema& fresh, const schema::Source& old_source, std::uint32_t number,
+                            schema::Compatibility mode, Reply& reply) {
+    MR_TRY(const Parsed old, schema::Schema::parse(old_source));
+    std::size_t steps = 2 * old_source.text.size();
+    for (const schema::Source::Import& import : old_source.imports) steps += 2 * import.text.size();
+    const std::string version = "version " + std::to_string(number);
+    for (const bool backward : {true, false}) {
+        if (mode < schema::kFull && backward != (mode < schema::kForward)) continue;
+        schema::Walk walk{schema::kSchemaStepsMax};
+        MR_TRY(const auto conflicts, backward ? fresh.conflicts_with(*old, walk) : old->conflicts_with(fresh, walk));
+        steps += schema::kSchemaStepsMax - walk.steps_left();
+        for (const std::string& conflict : conflicts) {
+            if (reply.reasons_size() == kReasonsMax) break;
+            reply.add_reasons(
+                (backward ? "the new schema cannot read " + version : version + " cannot read the new schema") + ": " +
+                conflict);
+        }
+    }
+    return steps;
+}
+
+Reply check_form(const Request& request) {
+    const bool may_lack_subject = request.action() == Request::GET_COMPATIBILITY ||
+                                  request.action() == Request::SET_COMPATIBILITY ||
+                                  request.action() >= Request::LIST_SUBJECTS;
+    if (const auto legal = schema::check_subject(request.subject());
+        !legal && !(may_lack_subject && request.subject().empty())) {
+        return refusal(schema::kInvalidSubject, legal.error().detail());
+    }
+    if (request.number() < schema::kNewestVersion) return refusal(schema::kInvalidVersion, "versions count from 1");
+    const SchemaRecord& given = request.schema();
+    if (given.format() > static_cast<std::uint32_t>(schema::Format::kJson)) {
+        return refusal(schema::kInvalidSchema, "this server does not know the schema's type");
+    }
+    if (given.text().size() > schema::kSchemaBytesMax || given.references().size() > int{schema::kImportsMax}) {
+        return refusal(schema::kInvalidSchema, "a schema has at most " + with_commas(schema::kSchemaBytesMax) +
+                                                   " bytes and " + counted(schema::kImportsMax, "reference"));
+    }
+    for (const SchemaRecord::Reference& reference : given.references()) {
+        const bool is_named = !reference.name().empty() && reference.name().size() <= schema::kTypeNameBytesMax &&
+                              reference.name().find('\n') == std::string::npos;
+        if (is_named && schema::check_subject(reference.subject())) continue;
+        return refusal(schema::kInvalidSchema, "a reference needs a subject, and a name of at most 256 bytes");
+    }
+    return {};
+}
+
+}  // namespace
+
+struct Registry::Snapshot {
+    Index index;
+    std::optional<metadata::Stat> stat;  // empty if the scope has no index yet
+};
+
+// Answers a request from one state of the index.
+class Registry::Attempt {
+public:
+    Attempt(Registry& registry, const Request& request) : registry_{registry}, request_{request} {}
+
+    // kVersionMismatch: the index has changed meanwhile.
+    Task<Result<Reply>> run() {
+        MR_CO_TRY_VOID(co_await load_index());
+        const Request::Action action = request_.action();
+        if (action == Request::REGISTER || action == Request::LOOK_UP || action == Request::CHECK) {
+            Result<Reply> reply = co_await judge();
+            const bool is_bad =
+                !reply && (reply.error().is(ErrorCode::kInvalidArgument) || reply.error().is(ErrorCode::kTooLarge));
+            if (is_bad) co_return refusal(schema::kInvalidSchema, reply.error().detail());
+            co_return reply;
+        }
+        if (action == Request::DELETE || action == Request::SET_COMPATIBILITY) {
+            co_return co_await commit([this, action](Index& changed) {
+                return action == Request::DELETE ? delete_versions(changed, request_, unused_)
+                                                 : set_compatibility(changed, request_);
+            });
+        }
+        Reply reply = co_await run_blocking(pool(), [this] { return read_index(index(), request_); });
+        if (action == Request::GET_VERSION || action == Request::GET_SCHEMA)
+            co_return co_await with_schema(std::move(reply));
+        co_return reply;
+    }
+
+private:
+    const Index& index() const { return snapshot_->index; }
+    BlockingPool& pool() const { return registry_.runtime_.blocking; }
+    metadata::SettledStore& nodes() const { return registry_.nodes_; }
+
+    Task<Result<void>> load_index() {
+        const std::string path = store::scope_path(request_.scope()).node;
+        const Result<metadata::Node> scope = co_await nodes().get(path, metadata::Freshness::kLatest);
+        if (!scope && !scope.error().is(ErrorCode::kNotFound)) co_return scope.error();
+        if (!scope || scope->stat.version != store::kLiveScope) {
+            co_return Error{ErrorCode::kNotFound, "scope '" + request_.scope() + "' does not exist"};
+        }
+        MR_CO_TRY(const auto record, store::parsed<records::ScopeRecord>(path, scope->value));
+        path_ = index_path(request_.scope(), record.nonce());
+        MR_CO_TRY(const auto stat, co_await nodes().stat(path_));
+        const auto* const known = registry_.indexes_.find(path_);
+        snapshot_ = known != nullptr && (*known)->stat == stat ? *known : std::make_shared<const Snapshot>();
+        if (snapshot_->stat == stat) co_return ok();
+        MR_CO_TRY(const metadata::Node node, co_await nodes().get(path_));
+        MR_CO_TRY(Index parsed, co_await run_blocking(pool(), [&] { return store::parsed<Index>(path_, node.value); }));
+        snapshot_ = std::make_shared<const Snapshot>(Snapshot{std::move(parsed), node.stat});
+        registry_.indexes_.put(path_, snapshot_, node.value.size() + 1024);
+        co_return ok();
+    }
+
+    Task<Result<SchemaRecord>> load_text(std::uint32_t id) {
+        const std::string path = text_path(request_.scope(), id).node;
+        const Result<metadata::Node> node = co_await nodes().get(path);
+        if (node) co_return store::parsed<SchemaRecord>(path, node->value);
+        if (!node.error().is(ErrorCode::kNotFound)) co_return node.error();
+        MR_CO_TRY(const auto now, co_await nodes().stat(path_));
+        if (now != snapshot_->stat) co_return Error{ErrorCode::kVersionMismatch, "the index has changed"};
+        // A copy of the metadata can catch a deletion half-way.
+        co_return Error{ErrorCode::kCorrupt,
+                        "the text of the schema " + std::to_string(id) + " is lost; delete its versions"};
+    }
+
+    // Adds the record's references to the reply, each after its own. `ids` has those that were met, by name.
+    Task<Result<void>> add_imports(const SchemaRecord& record, std::map<std::string, std::uint32_t>& ids,
+                                   Reply& reply) {
+        for (const SchemaRecord::Reference& reference : record.references()) {
+            const auto [met, is_new] = ids.emplace(reference.name(), reference.id());
+            if (met->second != reference.id()) {
+                co_return schema::invalid("two different references have the name " + schema::shown(reference.name()));
+            }
+            if (!is_new) continue;
+            if (ids.size() > schema::kImportsMax || reply.ByteSizeLong() > 2 * schema::kImportedBytesMax) {
+                co_return schema::invalid("the schema refers to over 64 schemas or 1 MiB");
+            }
+            MR_CO_TRY(const SchemaRecord imported, co_await load_text(reference.id()));
+            if (imported.format() != record.format()) {
+                co_return schema::invalid("the reference " + schema::shown(reference.name()) + " is of another type");
+            }
+            MR_CO_TRY_VOID(co_await add_imports(imported, ids, reply));
+            reply.add_import_names(reference.name());
+            reply.add_import_texts(imported.text());
+        }
+        co_return ok();
+    }
+
+    // Adds the schema of the reply's first version.
+    Task<Result<Reply>> with_schema(Reply reply) {
+        if (reply.refusal() != 0) co_return reply;
+        MR_CO_TRY(*reply.mutable_schema(), co_await load_text(reply.versions(0).id()));
+        std::map<std::string, std::uint32_t> ids;
+        MR_CO_TRY_VOID(co_await add_imports(reply.schema(), ids, reply));
+        co_return reply;
+    }
+
+    // Copies only the fields that this version knows, and finds the ids of the references.
+    Task<Result<Reply>> given_schema() {
+        Reply given;
+        SchemaRecord& record = *given.mutable_schema();
+        record.set_format(request_.schema().format());
+        record.set_text(std::string{without_byte_order_mark(request_.schema().text())});
+        for (const SchemaRecord::Reference& one : request_.schema().references()) {
+            const auto number = static_cast<std::int32_t>(one.number());
+            const Reply found =
+                select_versions(index(), one.subject(), number > 0 ? number : schema::kNewestVersion, false);
+            if (found.refusal() != 0) {
+                co_return schema::invalid("the reference " + schema::shown(one.name()) + ": " + found.reasons(0));
+            }
+            SchemaRecord::Reference& reference = *record.add_references();
+            reference.set_name(one.name());
+            reference.set_subject(one.subject());
+            reference.set_number(found.versions(0).number());
+            reference.set_id(found.versions(0).id());
+        }
+        std::map<std::string, std::uint32_t> ids;
+        MR_CO_TRY_VOID(co_await add_imports(record, ids, given));
+        co_return given;
+    }
+
+    Task<Result<Reply>> judge() {
+        const Permits::Permit permit = co_await registry_.parsing_.take();
+        MR_CO_TRY(const Reply given, co_await given_schema());
+        Index::Entry entry;
+        MR_CO_TRY(const Parsed fresh, co_await run_blocking(pool(), [&] {
+                      Result<Parsed> parsed = schema::Schema::parse(schema::source_in(given));
+                      if (parsed) entry = entry_for(index(), given.schema(), (*parsed)->identity());
+                      return parsed;
+                  }));
+        const bool looks_up = request_.action() == Request::LOOK_UP;
+        const std::int32_t number = request_.action() == Request::CHECK ? request_.number() : 0;
+        Reply olds = select_versions(index(), request_.subject(), number, looks_up && request_.deleted());
+        if (olds.refusal() != 0 && (looks_up || number > 0)) co_return olds;
+        for (auto old = olds.versions().rbegin(); old != olds.versions().rend(); ++old) {
+            if (old->id() != entry.id()) continue;
+            Reply same;
+            *same.add_versions() = *old;
+            if (looks_up) co_return co_await with_schema(std::move(same));
+            co_return same;
+        }
+        if (looks_up)
+            co_return refusal(schema::kNoSchema, "the subject '" + request_.subject() + "' lacks this schema");
+
+        MR_CO_TRY(Reply verdict, co_await compare_with(*fresh, olds));
+        if (request_.action() == Request::CHECK) co_return verdict;
+        if (!verdict.reasons().empty()) {
+            verdict.set_refusal(schema::kIncompatible);
+            co_return verdict;
+        }
+        added_ = {entry.id(), store::stored(given.schema())};
+        co_return co_await commit([&](Index& changed) { return add_version(changed, request_.subject(), entry); });
+    }
+
+    Task<Result<Reply>> compare_with(const schema::Schema& fresh, const Reply& olds) {
+        const schema::Compatibility mode = compatibility_of(index(), request_.subject());
+        const bool is_transitive = schema::compatibility_name(mode).ends_with("TRANSITIVE");
+        Reply verdict;
+        verdict.set_compatibility(mode);
+        std::size_t steps = 0;
+        for (auto old = olds.versions().rbegin(); mode != schema::kUnchecked && old != olds.versions().rend(); ++old) {
+            if (steps > kCheckStepsMax) {
+                co_return Error{
+                    ErrorCode::kTooLarge,
+                    "the comparison with all versions needs more work than the limits allow; delete old ones"};
+            }
+            Reply loaded;
+            *loaded.add_versions() = *old;
+            MR_CO_TRY(loaded, co_await with_schema(std::move(loaded)));
+            MR_CO_TRY(const std::size_t spent, co_await run_blocking(pool(), [&] {
+                          return compare(fresh, schema::source_in(loaded), old->number(), mode, verdict);
+                      }));
+            steps += spent;
+            if (!is_transitive || !verdict.reasons().empty()) break;
+        }
+        co_return verdict;
+    }
+
+    // A recovered registry can have a text without its entry, or the reverse. So this looks at the nodes themselves.
+    Task<Result<void>> change_texts(std::vector<metadata::Operation>& operations) {
+        for (const std::uint32_t id : unused_) {
+            const std::string path = text_path(request_.scope(), id).node;
+            MR_CO_TRY(const auto stat, co_await nodes().stat(path));
+            if (stat) operations.emplace_back(metadata::Remove{path});
+        }
+        if (!added_) co_return ok();
+        const store::BucketedPath path = text_path(request_.scope(), added_->first);
+        MR_CO_TRY(const auto bucket, co_await nodes().stat(path.bucket));
+        MR_CO_TRY(const auto text, co_await nodes().stat(path.node));
+        if (!bucket) operations.emplace_back(metadata::Create{path.bucket, ""});
+        if (!text) {
+            operations.emplace_back(metadata::Create{path.node, added_->second});
+        } else if (find_entry(index(), added_->first) == nullptr) {
+            operations.emplace_back(metadata::Set{path.node, added_->second});
+        }
+        co_return ok();
+    }
+
+    Task<Result<Reply>> commit(std::function<Reply(Index&)> change) {
+        std::string value;
+        const Reply reply = co_await run_blocking(pool(), [&] {
+            Index changed = index();
+            Reply outcome = change(changed);
+            value = store::stored(std::move(changed));
+            return outcome;
+        });
+        if (reply.refusal() != 0) co_return reply;
+        if (!snapshot_->stat && !registry_.may_store_()) {
+            co_return refusal(
+                schema::kNotPermitted,
+                "schemas need feature level 3: upgrade all nodes, and run 'millrace cluster finish-upgrade'");
+        }
+        std::vector<metadata::Operation> operations{
+            metadata::Check{store::scope_path(request_.scope()).node, store::kLiveScope}};
+        if (snapshot_->stat) {
+            operations.emplace_back(metadata::Set{path_, std::move(value), snapshot_->stat->version});
+        } else {
+            operations.emplace_back(metadata::Create{path_, std::move(value)});
+        }
+        MR_CO_TRY_VOID(co_await change_texts(operations));
+        const bool deletes = request_.action() == Request::DELETE;
+        const auto done =
+            co_await nodes().multi(std::move(operations), deletes ? Purpose::kMakesRoom : Purpose::kOrdinary);
+        if (!done)
+            co_return lost_race(done.error()) ? Error{ErrorCode::kVersionMismatch, "the index has changed"}
+                                              : done.error();
+        MR_LOG_INFO("schemas changed", {"scope", request_.scope()}, {"subject", request_.subject()},
+                    {"action", Request::Action_Name(request_.action())});
+        co_return reply;
+    }
+
+    Registry& registry_;
+    const Request& request_;
+    std::string path_;  // of the index
+    std::shared_ptr<const Snapshot> snapshot_;
+    std::optional<std::pair<std::uint32_t, std::string>> added_;  // an id and its stored text
+    std::vector<std::uint32_t> unused_;
+};
+
+Task<Result<std::string>> Registry::call(std::string_view method, std::string body) {
+    Request request;
+    if (!request.ParseFromString(std::exchange(body, {})) || !Request::Action_IsValid(request.action()) ||
+        schema::method_for(request) != method) {
+        co_return schema::invalid("the request is not one for " + std::string{method});
+    }
+    MR_CO_TRY_VOID(check_internal_name("scope", request.scope()));
+    if (const Reply refused = check_form(request); refused.refusal() != 0) co_return refused.SerializeAsString();
+    request.DiscardUnknownFields();
+    const Error busy{ErrorCode::kUnavailable, "the schema registry is busy; try again"};
+    if (calls_ == kCallsMax) co_return busy;
+
+    ++calls_;
+    Result<Reply> reply = busy;
+    {
+        // The changes of one controller take turns, so that they lose races only to other controllers.
+        std::optional<Permits::Permit> turn;
+        if (method == schema::kChangeMethod) turn.emplace(co_await changing_.take());
+        for (int attempts = 0; attempts < kAttemptsMax; ++attempts) {
+            Attempt attempt{*this, request};
+            reply = co_await attempt.run();
+            if (reply || !reply.error().is(ErrorCode::kVersionMismatch)) break;
+            reply = busy;
+        }
+    }
+    --calls_;
+    if (!reply) co_return std::move(reply).error();
+    co_return reply->SerializeAsString();
+}
+
+}  // namespace millrace::controller::schemas
