@@ -10,6 +10,7 @@
 #include "server/console/pages.h"
 #include "server/frontend/job_network.h"
 #include "server/rest/origin.h"
+#include "server/rest/registry_routes.h"
 #include "server/rest/routes.h"
 #include "server/security/http_guard.h"
 
@@ -73,7 +74,9 @@ HttpResponse wrong_method(const std::string& allowed) {
 }
 
 bool is_json_type(const std::string& content_type) {
-    return lower_case(content_type.substr(0, content_type.find_first_of("; \t"))) == "application/json";
+    const std::string type = lower_case(content_type.substr(0, content_type.find_first_of("; \t")));
+    return type == "application/json" || type == "application/vnd.schemaregistry.v1+json" ||
+           type == "application/vnd.schemaregistry+json";
 }
 
 class Api final : public telemetry::HttpService {
@@ -89,6 +92,7 @@ public:
             co_return with_safe_headers(reads ? std::move(*page) : wrong_method("GET, HEAD"));
         }
         HttpResponse response = co_await answer_route(call);
+        if (is_registry_path(call.request.path)) response = in_registry_form(std::move(response));
         // A browser shows its own dialog for a Basic challenge, even to a page that has a form for logging in.
         if (response.status == 401) add_challenges(response, !call.headers.contains("x-requested-with"));
         response.headers.emplace_back("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'");
@@ -195,7 +199,7 @@ private:
     }
 
     Answer handle(Job& job, client::ClientCore& client) {
-        Call call{.client = client, .caller = {}, .path = {}, .query = {}, .body = {}};
+        Call call{.client = client, .schema_work = schema_work_, .caller = {}, .path = {}, .query = {}, .body = {}};
         // The guard checks each call again. This check makes a wrong password count as one failed attempt.
         if (options_.authenticator != nullptr) {
             Result<auth::Identity> caller = co_await options_.authenticator->authenticate(job.credentials);
@@ -212,6 +216,8 @@ private:
         }
         for (const auto& [name, encoded] : job.match.names) {
             MR_CO_TRY(call.path[name], percent_decoded(encoded));
+            // The registry has rules and error codes of its own for these.
+            if (name == "subject" || name == "version" || name == "id") continue;
             MR_CO_TRY_VOID(check_internal_name(name, call.path[name]));
         }
         MR_CO_TRY(call.query, parse_query(job.query));
@@ -226,6 +232,7 @@ private:
     const ApiOptions options_;
     std::set<std::shared_ptr<Job>> jobs_;
     std::size_t logins_ = 0;  // the jobs that await a login
+    Permits schema_work_{2};
     Gate gate_;
 };
 

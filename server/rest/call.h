@@ -16,6 +16,7 @@
 #include "client/client_core.h"
 #include "common/auth/authenticator.h"
 #include "common/http/http_server.h"
+#include "common/runtime/permits.h"
 
 namespace millrace::server::rest {
 
@@ -30,6 +31,8 @@ inline constexpr std::int64_t kAnyNumber = std::numeric_limits<std::int64_t>::ma
 struct Call {
     // A client with the caller's credentials. It lasts for this request.
     client::ClientCore& client;
+    // Work on users' schemas and events takes one of these, so that it never fills the blocking pool.
+    Permits& schema_work;
     std::optional<auth::Identity> caller;  // empty with security off
     // The decoded parts of the path and of the query.
     std::map<std::string, std::string> path;

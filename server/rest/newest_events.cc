@@ -9,6 +9,7 @@
 #include "common/base/base64.h"
 #include "common/base/binary.h"
 #include "common/runtime/at_once.h"
+#include "server/rest/registry_routes.h"
 #include "server/rest/routes.h"
 
 namespace millrace::server::rest {
@@ -21,6 +22,7 @@ constexpr std::int64_t kSampleReadBytesMax = 16 * 1024 * 1024;
 // After a scale, the newest events lie in the segments that it replaced.
 constexpr std::int64_t kSampleEpochsMax = 32;
 constexpr std::size_t kSampleSegmentsMax = 1024;
+constexpr std::size_t kSampleDecodedBytesMax = 64 * 1024;
 
 // Returns the end of the event whose header is at `at`, or 0 if no event fits there.
 std::size_t end_of_event(ByteView window, std::size_t at) {
@@ -60,8 +62,8 @@ std::vector<std::size_t> event_starts(ByteView window, std::size_t at) {
 
 class EventSample {
 public:
-    EventSample(Call& call, std::size_t limit, std::size_t shown_bytes)
-        : call_{call}, limit_{limit}, shown_bytes_{shown_bytes} {}
+    EventSample(Call& call, std::size_t limit, std::size_t shown_bytes, bool decodes)
+        : call_{call}, limit_{limit}, shown_bytes_{shown_bytes}, decodes_{decodes} {}
 
     // Takes events from these segments in turns, up to the limit.
     Task<Result<void>> add_from(std::vector<SegmentId> ids) {
@@ -81,6 +83,27 @@ public:
             for (std::vector<Json>& events : found) {
                 if (turn < events.size() && events_.size() < limit_) events_.push_back(std::move(events[turn]));
             }
+        }
+        co_return ok();
+    }
+
+    // Replaces the field "whole" of the events that name a schema.
+    Task<Result<void>> decode() {
+        schema::EventDecoder decoder;
+        for (Json& event : events_) {
+            if (!event.contains("whole")) continue;
+            const std::string whole = event["whole"].get<std::string>();
+            event.erase("whole");
+            event["schema_id"] = schema::schema_id_of(whole).value_or(0);
+            DecodedEvent decoded;
+            if (whole.size() <= kSampleDecodedBytesMax) {
+                MR_CO_TRY(decoded, co_await decode_event(call_, decoder, whole));
+            }
+            if (std::max(whole.size(), decoded.json.size()) > kSampleDecodedBytesMax) {
+                decoded.fault = "it is too large for this view; use millrace read --decode";
+            }
+            event[decoded.fault.empty() ? "decoded" : "decode_error"] =
+                decoded.fault.empty() ? decoded.json : decoded.fault;
         }
         co_return ok();
     }
@@ -150,6 +173,9 @@ private:
                               {"size", size},
                               {"data", to_base64(as_text(shown))},
                               {"inferred", inferred}});
+            const auto whole =
+                as_text(window.subspan(at + kEventHeaderBytes, std::min(size, kSampleDecodedBytesMax + 1)));
+            if (decodes_ && schema::schema_id_of(whole)) events.back()["whole"] = std::string{whole};
         }
         return events;
     }
@@ -157,6 +183,7 @@ private:
     Call& call_;
     const std::size_t limit_;
     const std::size_t shown_bytes_;
+    const bool decodes_;
     client::SegmentQuestions questions_{call_.client};
     std::vector<Json> events_;
     std::size_t skipped_ = 0;
@@ -170,7 +197,8 @@ Answer get_newest_events(Call& call) {
     MR_CO_TRY(const std::int64_t limit, call.number("limit", 1, 100, 20));
     MR_CO_TRY(const std::int64_t shown_bytes, call.number("max_bytes", 0, 65'536, 4096));
     MR_CO_TRY(const records::History history, co_await fetch_history(call, kSampleEpochsMax));
-    EventSample sample{call, static_cast<std::size_t>(limit), static_cast<std::size_t>(shown_bytes)};
+    EventSample sample{call, static_cast<std::size_t>(limit), static_cast<std::size_t>(shown_bytes),
+                       call.text("decode") == "true"};
     std::set<std::int64_t> seen;
     for (auto epoch = history.epochs().rbegin(); epoch != history.epochs().rend() && !sample.has_gap(); ++epoch) {
         std::vector<SegmentId> ids;
@@ -179,6 +207,7 @@ Answer get_newest_events(Call& call) {
         }
         MR_CO_TRY_VOID(co_await sample.add_from(std::move(ids)));
     }
+    MR_CO_TRY_VOID(co_await sample.decode());
     const HttpResponse reply = co_await run_blocking(call.client.runtime.blocking, [&] { return sample.reply(); });
     co_return reply;
 }

@@ -3,6 +3,8 @@
 
 #include <optional>
 
+#include "server/rest/registry_routes.h"
+
 namespace millrace::server::rest {
 namespace {
 
@@ -41,6 +43,29 @@ constexpr Route kRoutes[] = {
     {"POST", "/api/v1/streams/{scope}/{stream}/scale", scale_stream},
     {"POST", "/api/v1/streams/{scope}/{stream}/truncate", truncate_stream},
     {"GET", "/api/v1/groups", search_groups},
+    {"GET", "/registry/{scope}/schemas/types", list_schema_types},
+    {"GET", "/registry/{scope}/schemas/ids/{id}", get_schema},
+    {"GET", "/registry/{scope}/schemas/ids/{id}/schema", get_schema_text},
+    {"GET", "/registry/{scope}/schemas/ids/{id}/subjects", list_schema_subjects},
+    {"GET", "/registry/{scope}/schemas/ids/{id}/versions", list_schema_versions},
+    {"GET", "/registry/{scope}/subjects", list_subjects},
+    {"POST", "/registry/{scope}/subjects/{subject}", look_up_schema},
+    {"DELETE", "/registry/{scope}/subjects/{subject}", delete_subject},
+    {"GET", "/registry/{scope}/subjects/{subject}/versions", list_versions},
+    {"POST", "/registry/{scope}/subjects/{subject}/versions", register_schema},
+    {"GET", "/registry/{scope}/subjects/{subject}/versions/{version}", get_version},
+    {"DELETE", "/registry/{scope}/subjects/{subject}/versions/{version}", delete_version},
+    {"GET", "/registry/{scope}/subjects/{subject}/versions/{version}/schema", get_version_text},
+    {"GET", "/registry/{scope}/subjects/{subject}/versions/{version}/referencedby", list_referrers},
+    {"POST", "/registry/{scope}/compatibility/subjects/{subject}/versions", check_schema},
+    {"POST", "/registry/{scope}/compatibility/subjects/{subject}/versions/{version}", check_schema},
+    {"GET", "/registry/{scope}/config", get_compatibility},
+    {"PUT", "/registry/{scope}/config", set_compatibility},
+    {"DELETE", "/registry/{scope}/config", reset_compatibility},
+    {"GET", "/registry/{scope}/config/{subject}", get_compatibility},
+    {"PUT", "/registry/{scope}/config/{subject}", set_compatibility},
+    {"DELETE", "/registry/{scope}/config/{subject}", reset_compatibility},
+    {"GET", "/registry/{scope}/mode", get_registry_mode},
 };
 
 // Removes the first part from a path that begins with a slash, and returns it.
@@ -67,7 +92,11 @@ std::optional<std::map<std::string, std::string>> names_in(std::string_view patt
 
 }  // namespace
 
-bool is_api_path(std::string_view path) { return path.starts_with("/v1/scopes") || path.starts_with("/api/"); }
+bool is_registry_path(std::string_view path) { return path.starts_with("/registry/"); }
+
+bool is_api_path(std::string_view path) {
+    return path.starts_with("/v1/scopes") || path.starts_with("/api/") || is_registry_path(path);
+}
 
 Match match_route(std::string_view method, std::string_view path) {
     // Pravega ignores a final slash.

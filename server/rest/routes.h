@@ -19,6 +19,7 @@ struct Match {
     std::string allowed;                       // the methods of this path, such as "GET, HEAD, POST"
 };
 
+bool is_registry_path(std::string_view path);
 bool is_api_path(std::string_view path);
 Match match_route(std::string_view method, std::string_view path);
 

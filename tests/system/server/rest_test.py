@@ -16,6 +16,7 @@ from lib.harness import StoreNode, SystemTest, connect, run, wait_for
 from lib.nodes import needs_zookeeper
 from lib.raw_frames import Connection
 from lib.rest_client import OPENAPI, OPERATIONS, Rest
+from lib.schemas import use_every_route
 from lib.secure import SecureTest, owner_of
 
 FIXED = {"type": "FIXED_NUM_SEGMENTS", "minSegments": 1}
@@ -75,6 +76,7 @@ class OperationsTest(RestCase):
         self.check_history()
         self.check_load()
         self.check_groups()
+        use_every_route(self.rest, "shop")
         self.check_the_end()
         self.assertEqual(self.rest.succeeded, set(OPERATIONS))
         self.assertEqual(self.running.terminate(), 0)

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The REST protocol of Confluent's schema registry, under /registry/{scope}. The controller does the work.
+// Thread rule: the controller's executor. Lifetime: a Call outlives its route's coroutine.
+#pragma once
+
+#include "common/schema/events.h"
+#include "proto/records/schemas.pb.h"
+#include "server/rest/call.h"
+
+namespace millrace::server::rest {
+
+// Adds the field error_code, which the protocol's clients read, to an error of the REST API.
+HttpResponse in_registry_form(HttpResponse response);
+// Sets the request's scope. The reply may be a refusal.
+Task<Result<records::SchemaReply>> ask_registry(Call& call, records::SchemaRequest request);
+
+// Exactly one of the two is empty.
+struct DecodedEvent {
+    std::string json;
+    std::string fault;
+};
+// Gets the event's schema from the registry of the call's scope if the decoder lacks it. Fails only if the registry
+// does.
+Task<Result<DecodedEvent>> decode_event(Call& call, schema::EventDecoder& decoder, std::string_view event);
+
+Answer list_schema_types(Call& call);
+Answer get_schema(Call& call);
+Answer get_schema_text(Call& call);
+Answer list_schema_subjects(Call& call);
+Answer list_schema_versions(Call& call);
+Answer list_subjects(Call& call);
+Answer look_up_schema(Call& call);
+Answer delete_subject(Call& call);
+Answer list_versions(Call& call);
+Answer register_schema(Call& call);
+Answer get_version(Call& call);
+Answer delete_version(Call& call);
+Answer get_version_text(Call& call);
+Answer list_referrers(Call& call);
+// These serve the paths with and without a version or a subject.
+Answer check_schema(Call& call);
+Answer get_compatibility(Call& call);
+Answer set_compatibility(Call& call);
+Answer reset_compatibility(Call& call);
+Answer get_registry_mode(Call& call);
+
+}  // namespace millrace::server::rest
