@@ -43,6 +43,12 @@ void add_read_command(CLI::App& root, CommandLine& line) {
         ->check(CLI::IsMember({"lines", "length"}).description(""))
         ->type_name("lines|length")
         ->capture_default_str();
+    CLI::Option* decode =
+        read->add_flag("--decode", arguments->decode, "Print each event as a JSON object, decoded with its own schema");
+    add_text_option(*read, "--schema-version", arguments->schema_version,
+                    "With --decode: give all events the fields of this version of the stream's schema")
+        ->type_name("N|latest")
+        ->needs(decode);
     CLI::Option* group = add_text_option(*read, "--group", arguments->group,
                                          "Share the stream with the other readers of this group, and continue at the "
                                          "group's position; a missing group is created at --from")
@@ -57,6 +63,8 @@ void add_read_command(CLI::App& root, CommandLine& line) {
     read->footer(
         "Events with the same key appear in the order they were written. With --output json, each event is an\n"
         "object with segment, offset and payload (payload_base64 if it is not UTF-8).\n"
+        "With --decode, an event that does not decode appears as {\"_undecoded\": {segment, offset, error}}.\n"
+        "Adding --output json gives objects with segment, offset, and either schema_id and value, or error.\n"
         "If the stream was deleted and recreated, a position from the old stream means the head. The command\n"
         "rejects a position beyond the end or inside an event, as can happen after the server is restored\n"
         "from a backup. Then use --from head to get all events, possibly with repeats, or --from tail to get\n"
@@ -69,6 +77,7 @@ void add_read_command(CLI::App& root, CommandLine& line) {
         "  millrace read logs/dpkg\n"
         "  millrace read logs/dpkg --from tail --follow\n"
         "  millrace read logs/dpkg --since 2h --until 1h\n"
+        "  millrace read shop/orders --decode --schema-version latest\n"
         "  millrace read logs/dpkg --group indexer --follow\n"
         "  millrace read logs/dpkg --count 100 --save-position here && millrace read logs/dpkg --from @here\n"
         "  millrace read logs/pictures --framing length > pictures");

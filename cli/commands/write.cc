@@ -30,7 +30,24 @@ void add_write_command(CLI::App& root, CommandLine& line) {
         write->add_option("--key", arguments->key, "Use this routing key for all lines")->type_name("KEY");
     field->excludes(regex)->excludes(key);
     regex->excludes(key);
-    write->add_flag("--number", arguments->number, "Prefix each event with its line number (from 1) and a space");
+    CLI::Option* number =
+        write->add_flag("--number", arguments->number, "Prefix each event with its line number (from 1) and a space");
+    CLI::Option* with_schema =
+        write->add_flag("--schema", arguments->schema, "Take each line as JSON, and encode it with the stream's schema")
+            ->excludes(number);
+    write->add_option("--schema-version", arguments->schema_version, "With --schema: the version to use")
+        ->type_name("N|latest")
+        ->capture_default_str()
+        ->needs(with_schema);
+    write
+        ->add_option("--message", arguments->message,
+                     "With --schema: the Protobuf message; the file's first by default")
+        ->type_name("NAME")
+        ->needs(with_schema);
+    add_text_option(*write, "--key-name", arguments->key_name, "With --schema: use this JSON field as the routing key")
+        ->type_name("FIELD")
+        ->needs(with_schema)
+        ->excludes(field, regex, key);
     write
         ->add_option(
             "--framing", arguments->framing,
@@ -60,11 +77,13 @@ void add_write_command(CLI::App& root, CommandLine& line) {
         "bytes: convert it to UTF-8.\n"
         "On exit it prints 'acknowledged N events' to stderr, even after a failure or an interrupt. In those\n"
         "cases it also prints the --skip value to resume with.\n"
+        "With --schema, the command skips blank lines, and stops at the first line that does not fit.\n"
         "With --atomic, readers see nothing before the input ends, and all of it after exit code 0.\n"
         "Examples:\n"
         "  millrace write logs/dpkg /var/log/dpkg.log --key-field 5 --number\n"
         "  millrace write logs/dpkg /var/log/dpkg.log --atomic\n"
         "  journalctl -f | millrace write logs/journal --key-regex ' (\\w+)\\[\\d+\\]:'\n"
+        "  millrace write shop/orders orders.json --schema --key-name customer\n"
         "  echo hello | millrace write logs/greetings --key me\n"
         "  millrace read logs/dpkg --framing length | millrace write logs/copy --framing length");
     write->callback([&line, arguments, regex, key] {

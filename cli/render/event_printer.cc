@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/input/length_reader.h"
+#include "cli/render/decoded_events.h"
 #include "common/base/base64.h"
 #include "common/wire/event.h"
 #include "server/os/clocks.h"
@@ -48,14 +49,24 @@ void append_event(std::string& text, EventFormat format, const Event& event, con
 }
 
 EventPrinter::EventPrinter(EventFormat format, Output& output, std::optional<SavedFile> save_to,
-                           const EventReader& reader)
-    : format_{format}, output_{output}, save_to_{std::move(save_to)}, reader_{reader}, saved_ns_{now_ns()} {
+                           const EventReader& reader, DecodedEvents* decoded)
+    : format_{format},
+      output_{output},
+      save_to_{std::move(save_to)},
+      reader_{reader},
+      decoded_{decoded},
+      saved_ns_{now_ns()} {
     buffer_.reserve(kOutputBytes + kOutputBytes / 4);
     if (save_to_) written_ = reader_.position();
 }
 
 Result<void> EventPrinter::print(const Event& event) {
-    append_event(buffer_, format_, event);
+    if (decoded_ == nullptr) {
+        append_event(buffer_, format_, event);
+    } else if (Result<void> appended = decoded_->append(buffer_, event); !appended) {
+        lacks_last_ = true;
+        return appended;
+    }
     if (save_to_) {
         const std::size_t framed = wire::kEventHeaderBytes + event.payload.size();
         ends_.push_back({buffer_.size(), event.segment, event.offset + static_cast<std::int64_t>(framed)});
@@ -66,7 +77,7 @@ Result<void> EventPrinter::print(const Event& event) {
 Result<void> EventPrinter::flush() {
     if (buffer_.empty()) return ok();
     auto [bytes, result] = output_.write(buffer_);
-    if (save_to_ && result) {
+    if (save_to_ && result && !lacks_last_) {
         written_ = reader_.position();
     } else if (save_to_) {
         // The position may list a segment together with its successors.
@@ -89,7 +100,7 @@ Result<void> EventPrinter::save() {
     if (!save_to_) return ok();
     saved_ns_ = now_ns();
     // Truncation advances the reader's position without returning an event.
-    saved_ = (cut_off_ ? written_ : reader_.position()).to_string() + "\n";
+    saved_ = (cut_off_ || lacks_last_ ? written_ : reader_.position()).to_string() + "\n";
     if (!cut_off_) MR_TRY_VOID(output_.sync());
     return save_to_->save(saved_);
 }

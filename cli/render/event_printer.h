@@ -16,6 +16,8 @@
 
 namespace millrace::cli {
 
+class DecodedEvents;
+
 enum class EventFormat : std::uint8_t {
     kLines,    // the event and a newline
     kJson,     // one object per line
@@ -27,8 +29,10 @@ void append_event(std::string& text, EventFormat format, const Event& event, con
 
 class EventPrinter {
 public:
-    // `save_to`: the file for the position, if any. `output` and `reader` outlive the printer.
-    EventPrinter(EventFormat format, Output& output, std::optional<SavedFile> save_to, const EventReader& reader);
+    // `save_to`: the file for the position, if any. `output`, `reader` and `decoded` outlive the printer.
+    // `decoded`, if given, takes the place of the format.
+    EventPrinter(EventFormat format, Output& output, std::optional<SavedFile> save_to, const EventReader& reader,
+                 DecodedEvents* decoded = nullptr);
 
     // Buffers the event, which must be the one that `reader` returned last.
     Result<void> print(const Event& event);
@@ -53,10 +57,12 @@ private:
     Output& output_;
     std::optional<SavedFile> save_to_;
     const EventReader& reader_;
+    DecodedEvents* const decoded_;
     std::string buffer_;
-    std::vector<End> ends_;  // one per buffered event; tracked only if the position is saved
-    Position written_;       // the position at the start of the buffer
-    bool cut_off_ = false;   // the output did not accept all bytes
+    std::vector<End> ends_;    // one per buffered event; tracked only if the position is saved
+    Position written_;         // the position at the start of the buffer
+    bool cut_off_ = false;     // the output did not accept all bytes
+    bool lacks_last_ = false;  // the reader has returned an event that could not be printed
     std::string saved_;
     std::int64_t saved_ns_;
 };

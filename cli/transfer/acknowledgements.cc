@@ -13,6 +13,15 @@ void Acknowledgements::ended(std::uint64_t number, bool acknowledged) {
     }
     if (!acknowledged) return;
     ++acknowledged_;
+    note_stored(number);
+}
+
+void Acknowledgements::pass_over(std::uint64_t number) {
+    const client::MutexLock lock{mutex_};
+    note_stored(number);
+}
+
+void Acknowledgements::note_stored(std::uint64_t number) {
     const std::uint64_t index = number - last_ - 1;
     if (index >= behind_.size()) behind_.resize(index + 1);
     behind_[index] = true;

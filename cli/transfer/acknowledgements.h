@@ -20,6 +20,8 @@ public:
 
     // Records an event's outcome: acknowledged or unknown. Call it once for each written event.
     void ended(std::uint64_t number, bool acknowledged);
+    // Counts a line that needs no event as stored.
+    void pass_over(std::uint64_t number);
 
     struct Totals {
         std::uint64_t ended = 0;
@@ -34,6 +36,8 @@ public:
 
 private:
     static constexpr std::uint64_t kNobodyWaits = ~std::uint64_t{0};
+
+    void note_stored(std::uint64_t number) MR_REQUIRES(mutex_);
 
     mutable client::Mutex mutex_;
     client::Condition enough_;

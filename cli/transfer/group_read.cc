@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "cli/render/decoded_events.h"
 #include "server/os/clocks.h"
 #include "server/os/files.h"
 #include "server/os/output.h"
@@ -16,13 +17,18 @@ namespace {
 // Buffers events for stdout. After a failure it keeps failing, so that the group never counts a dropped event as read.
 class GroupOutput {
 public:
-    explicit GroupOutput(EventFormat format) : format_{format} {}
+    GroupOutput(EventFormat format, DecodedEvents* decoded) : format_{format}, decoded_{decoded} {}
 
     Result<void> print(const Event& event, const StreamName* stream) {
         // A small buffer lets the reader store positions and hand over segments even behind a slow pipe.
         constexpr std::size_t kBufferBytes = 32 * 1024;
-        append_event(buffer_, format_, event, stream);
         undelivered_ = true;
+        if (decoded_ == nullptr) {
+            append_event(buffer_, format_, event, stream);
+        } else if (Result<void> appended = decoded_->append(buffer_, event, stream); !appended) {
+            // The group must not store a position after an event that was not printed.
+            return state_ = std::move(appended);
+        }
         return buffer_.size() >= kBufferBytes ? flush() : ok();
     }
 
@@ -44,6 +50,7 @@ public:
 
 private:
     const EventFormat format_;
+    DecodedEvents* const decoded_;
     Output output_{kStandardOutput};
     std::string buffer_;
     bool undelivered_ = false;
@@ -53,7 +60,7 @@ private:
 class GroupReadCommand {
 public:
     GroupReadCommand(const CommandLine& line, const GroupRead& read, Client& client)
-        : line_{line}, read_{read}, client_{client}, output_{read.format} {}
+        : line_{line}, read_{read}, client_{client}, output_{read.format, read.decoded} {}
 
     Result<void> run() {
         MR_TRY(const GroupConfig config, find_or_create_group());

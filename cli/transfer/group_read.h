@@ -21,6 +21,7 @@ struct GroupRead {
     bool follow = false;
     std::uint64_t count = 0;  // how many events to read; 0 means all
     EventFormat format = EventFormat::kLines;
+    DecodedEvents* decoded = nullptr;  // if set, takes the place of the format
 };
 
 // "SCOPE/GROUP", or "GROUP" if there is a `default_scope`.

@@ -7,6 +7,8 @@
 #include <string>
 
 #include "cli/input/stream_place.h"
+#include "cli/registry_call.h"
+#include "cli/render/decoded_events.h"
 #include "cli/render/event_printer.h"
 #include "cli/render/saved_file.h"
 #include "cli/transfer/group_read.h"
@@ -88,7 +90,7 @@ Result<ReaderOptions> locate_span(const ReadSpan& span, bool follow, StreamManag
     return options;
 }
 
-int read_alone(const CommandLine& line, const ReadArguments& arguments, const ReadSpan& span) {
+int read_alone(const CommandLine& line, const ReadArguments& arguments, const ReadSpan& span, DecodedEvents* decoded) {
     std::optional<SavedFile> save_to;
     if (arguments.save_position && arguments.save_position->empty()) {
         // Probably an unset shell variable. Only warn, because the first release accepted it.
@@ -108,7 +110,7 @@ int read_alone(const CommandLine& line, const ReadArguments& arguments, const Re
     catch_stop_signals();
 
     Output output{kStandardOutput};
-    EventPrinter printer{format_of(line, arguments), output, std::move(save_to), **reader};
+    EventPrinter printer{format_of(line, arguments), output, std::move(save_to), **reader, decoded};
     int code = kDone;
     std::string said;
     const auto note = [&](const Result<void>& result) {
@@ -141,6 +143,23 @@ Result<ReadSpan> parse_span(const CommandLine& line, const ReadArguments& argume
     return span;
 }
 
+int read_span(const CommandLine& line, const ReadArguments& arguments, const ReadSpan& span, DecodedEvents* decoded) {
+    if (!arguments.group) return read_alone(line, arguments, span, decoded);
+    const auto group = parse_group_name(*arguments.group, span.stream.scope);
+    if (!group) return fail_usage(line, group.error());
+    if (const auto legal = check_user_name("reader", arguments.reader); !legal && !arguments.reader.empty()) {
+        return fail_usage(line, legal.error());
+    }
+    return read_in_group(line, {.stream = span.stream,
+                                .group = *group,
+                                .reader = arguments.reader,
+                                .from = arguments.from || arguments.since ? std::optional{span.from} : std::nullopt,
+                                .follow = arguments.follow,
+                                .count = arguments.count,
+                                .format = format_of(line, arguments),
+                                .decoded = decoded});
+}
+
 }  // namespace
 
 int read_command(const CommandLine& line, const ReadArguments& arguments) {
@@ -149,19 +168,21 @@ int read_command(const CommandLine& line, const ReadArguments& arguments) {
     if (arguments.framing == "length" && line.json()) {
         return fail_usage(line, {ErrorCode::kInvalidArgument, "--framing length and --output json exclude each other"});
     }
-    if (!arguments.group) return read_alone(line, arguments, *span);
-    const auto group = parse_group_name(*arguments.group, span->stream.scope);
-    if (!group) return fail_usage(line, group.error());
-    if (const auto legal = check_user_name("reader", arguments.reader); !legal && !arguments.reader.empty()) {
-        return fail_usage(line, legal.error());
+    if (!arguments.decode) return read_span(line, arguments, *span, nullptr);
+    if (arguments.framing == "length") {
+        return fail_usage(line, {ErrorCode::kInvalidArgument, "--framing length and --decode exclude each other"});
     }
-    return read_in_group(line, {.stream = span->stream,
-                                .group = *group,
-                                .reader = arguments.reader,
-                                .from = arguments.from || arguments.since ? std::optional{span->from} : std::nullopt,
-                                .follow = arguments.follow,
-                                .count = arguments.count,
-                                .format = format_of(line, arguments)});
+    Result<StreamSchema> reader = StreamSchema{};
+    if (arguments.schema_version) {
+        const auto version = parse_schema_version(*arguments.schema_version);
+        if (!version) return fail_usage(line, version.error());
+        reader = fetch_stream_schema(line, span->stream, *version);
+        if (!reader) return fail(line, reader.error());
+    }
+    DecodedEvents decoded{line, span->stream, reader->parsed};
+    const int code = read_span(line, arguments, *span, &decoded);
+    decoded.report();
+    return code;
 }
 
 }  // namespace millrace::cli

@@ -22,6 +22,8 @@ struct ReadArguments {
     std::string framing = "lines";
     std::optional<std::string> group;
     std::string reader;
+    bool decode = false;
+    std::optional<std::string> schema_version;
 };
 
 // Returns the exit code.

@@ -10,6 +10,7 @@
 #include "cli/input/key_rule.h"
 #include "cli/input/length_reader.h"
 #include "cli/input/line_reader.h"
+#include "cli/registry_call.h"
 #include "cli/transfer/atomic_write.h"
 #include "cli/transfer/write_run.h"
 #include "server/os/clocks.h"
@@ -99,6 +100,8 @@ int write_command(const CommandLine& line, const WriteArguments& arguments) {
         return fail_usage(line,
                           {ErrorCode::kInvalidArgument, "--lease is " + arguments.lease + "; it must be at least 10s"});
     }
+    const auto version = parse_schema_version(arguments.schema_version);
+    if (!version) return fail_usage(line, version.error());
     Descriptor from{kStandardInput, false};
     if (arguments.file != "-") {
         auto opened = open_for_reading(arguments.file);
@@ -108,6 +111,12 @@ int write_command(const CommandLine& line, const WriteArguments& arguments) {
 
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
+    std::optional<schema::EventEncoder> encoder;
+    if (arguments.schema) {
+        const auto found = fetch_stream_schema(line, *name, *version);
+        if (!found) return fail(line, found.error());
+        encoder.emplace(found->id, found->parsed, arguments.message);
+    }
     auto target =
         open_write_target(**client, *name, arguments.atomic, std::chrono::ceil<std::chrono::milliseconds>(*lease));
     if (!target) return fail(line, target.error());
@@ -115,7 +124,11 @@ int write_command(const CommandLine& line, const WriteArguments& arguments) {
     if (arguments.atomic) std::cerr << "transaction " << target->transaction->id().to_string() << std::endl;
 
     const auto input = make_input(arguments, from);
-    WriteRun run{line, arguments, *input, rule->get(),
+    WriteRun run{line,
+                 arguments,
+                 *input,
+                 rule->get(),
+                 encoder ? &*encoder : nullptr,
                  arguments.atomic ? target->transaction->events() : *target->writer};
     const std::int64_t begin = now_ns();
     const WriteReport report = arguments.atomic ? write_atomically(line, *name, run, std::move(target->transaction))

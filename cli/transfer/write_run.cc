@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "common/base/lines.h"
 #include "server/os/clocks.h"
 #include "server/os/signals.h"
 
@@ -36,6 +37,11 @@ Result<void> WriteRun::write_all_events() {
     while (true) {
         MR_TRY(const EventInput::Item item, input_.next());
         if (item.end) return ok();
+        if (encoder_ != nullptr && trimmed(without_byte_order_mark(item.text)).empty()) {
+            ++totals_.blank_lines;
+            acknowledgements_.pass_over(input_.number());
+            continue;
+        }
         MR_TRY_VOID(write_one(item.text));
         ++totals_.events;
         totals_.bytes += item.text.size() + 1;
@@ -46,22 +52,42 @@ Result<void> WriteRun::write_all_events() {
     }
 }
 
+Result<void> WriteRun::encode(std::string_view text) {
+    if (text.size() > 4 * schema::kEncodedEventBytesMax) {
+        return Error{ErrorCode::kTooLarge, "it has over " + with_commas(4 * schema::kEncodedEventBytesMax) + " bytes"};
+    }
+    MR_TRY(const schema::Json value, schema::Json::parse(text));
+    payload_.clear();
+    MR_TRY_VOID(encoder_->encode(value, payload_));
+    if (!arguments_.key_name) return ok();
+    const schema::Json* const key = value.find(*arguments_.key_name);
+    if (key == nullptr)
+        return schema::invalid("it lacks the field " + schema::shown(*arguments_.key_name) + " of --key-name");
+    key_ = key->is(schema::Json::Kind::kString) ? key->text : key->dump();
+    return ok();
+}
+
 Result<void> WriteRun::write_one(std::string_view text) {
     const std::uint64_t number = input_.number();
     std::string_view payload = text;
     if (arguments_.number) {
-        numbered_ = std::to_string(number);
-        numbered_ += ' ';
-        numbered_ += text;
-        payload = numbered_;
+        payload_ = std::to_string(number);
+        payload_ += ' ';
+        payload_ += text;
+        payload = payload_;
     }
     const auto which = [&] { return std::string{input_.noun()} + " " + std::to_string(number); };
+    if (encoder_ != nullptr) {
+        if (Result<void> encoded = encode(text); !encoded) return std::move(encoded).error().while_doing(which());
+        payload = payload_;
+    }
     if (payload.size() > kMaxEventBytes) {
         return Error{ErrorCode::kTooLarge, which() + " is longer than " + std::to_string(kMaxEventBytes) +
                                                " bytes with its number before it"};
     }
     progress_.note_event(payload.size());
     const auto ended = [this, number](const Result<void>& result) { acknowledgements_.ended(number, result.ok()); };
+    if (arguments_.key_name) return writer_.write(key_, payload, ended);
     if (rule_ == nullptr) return writer_.write_unkeyed(payload, ended);
 
     std::optional<std::string_view> key = rule_->key_of(text);
@@ -130,7 +156,7 @@ std::string WriteRun::how_to_resume() const {
     std::string text =
         last == 0 ? "no " + noun + " is stored for certain: begin again"
                   : noun + "s 1 to " + std::to_string(last) + " are stored: resume with --skip " + std::to_string(last);
-    const std::uint64_t sent_behind = totals_.events - (last - arguments_.skip);
+    const std::uint64_t sent_behind = totals_.events + totals_.blank_lines - (last - arguments_.skip);
     if (sent_behind == 0) return text;
     return text + ". Of the " + std::to_string(sent_behind) + " " + noun +
            "s after that, some may also be stored, and resuming would duplicate them";

@@ -11,6 +11,7 @@
 #include "cli/input/key_rule.h"
 #include "cli/render/write_progress.h"
 #include "cli/transfer/acknowledgements.h"
+#include "common/schema/events.h"
 
 namespace millrace::cli {
 
@@ -27,12 +28,17 @@ struct WriteArguments {
     std::uint64_t skip = 0;
     bool atomic = false;
     std::string lease = "60s";
+    bool schema = false;
+    std::string schema_version = "latest";
+    std::string message;
+    std::optional<std::string> key_name;
 };
 
 struct WriteTotals {
     std::uint64_t events = 0;
     std::uint64_t bytes = 0;
     std::uint64_t without_field = 0;
+    std::uint64_t blank_lines = 0;  // skipped, with --schema
 };
 
 class WriteRun {
@@ -40,10 +46,11 @@ public:
     static constexpr std::size_t kWriterMemoryBytes = 96 * 1024 * 1024;
 
     WriteRun(const CommandLine& line, const WriteArguments& arguments, EventInput& input, KeyRule* rule,
-             EventWriter& writer)
+             const schema::EventEncoder* encoder, EventWriter& writer)
         : arguments_{arguments},
           input_{input},
           rule_{rule},
+          encoder_{encoder},
           writer_{writer},
           progress_{writer, input.noun(), *line.client.timeout},
           max_wait_{*line.client.timeout},
@@ -63,19 +70,22 @@ public:
 
 private:
     Result<void> write_one(std::string_view text);
+    Result<void> encode(std::string_view text);
     Result<void> wait_for_room();
     Result<void> check_stall();
 
     const WriteArguments& arguments_;
     EventInput& input_;
     KeyRule* const rule_;
+    const schema::EventEncoder* const encoder_;  // null without --schema
     EventWriter& writer_;
     WriteProgress progress_;
     const std::chrono::nanoseconds max_wait_;
     const std::chrono::nanoseconds retry_;  // 0 means no limit
     Acknowledgements acknowledgements_;
     WriteTotals totals_;
-    std::string numbered_;
+    std::string payload_;  // with --number or --schema
+    std::string key_;      // with --key-name
 };
 
 }  // namespace millrace::cli

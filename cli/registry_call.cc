@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/registry_call.h"
+
+#include "cli/controller_call.h"
+#include "common/schema/registry_terms.h"
+
+namespace millrace::cli {
+
+Result<records::SchemaReply> call_registry(const CommandLine& line, const records::SchemaRequest& request) {
+    MR_TRY(const std::string body,
+           call_controller(line, schema::method_for(request), request.SerializeAsString(), "schemas"));
+    records::SchemaReply reply;
+    if (!reply.ParseFromString(body)) return Error{ErrorCode::kInternal, "the registry's reply is malformed"};
+    if (reply.refusal() == 0) return reply;
+    return Error{reply.refusal() / 100 == 404 ? ErrorCode::kNotFound : ErrorCode::kFailedPrecondition,
+                 join({reply.reasons().begin(), reply.reasons().end()}, "; ")};
+}
+
+Result<std::int32_t> parse_schema_version(const std::string& text) {
+    if (text == "latest") return schema::kNewestVersion;
+    if (const auto number = parse_number<std::int32_t>(text); number && *number > 0) return *number;
+    return schema::invalid(schema::shown(text) + " is no version: use a number from 1, or latest");
+}
+
+Result<StreamSchema> fetch_stream_schema(const CommandLine& line, const StreamName& stream, std::int32_t version) {
+    records::SchemaRequest request;
+    request.set_scope(stream.scope);
+    request.set_subject(schema::subject_of_stream(stream.stream));
+    request.set_action(records::SchemaRequest::GET_VERSION);
+    request.set_number(version);
+    const Result<records::SchemaReply> reply = call_registry(line, request);
+    if (!reply && reply.error().detail().ends_with("has no schema")) {
+        return Error{ErrorCode::kNotFound, "stream " + stream.to_string() +
+                                               " has no schema; 'millrace schema register " + stream.to_string() +
+                                               " FILE' gives it one"};
+    }
+    if (!reply) return reply.error();
+    MR_TRY(auto parsed, schema::Schema::parse(schema::source_in(*reply)));
+    return StreamSchema{reply->versions(0).id(), std::move(parsed)};
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The commands' calls of the schema registry. They go to the controller, so they need no HTTP port. All of them block.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "cli/command.h"
+#include "common/schema/events.h"
+#include "proto/records/schemas.pb.h"
+
+namespace millrace::cli {
+
+// A refusal becomes kNotFound or kFailedPrecondition.
+Result<records::SchemaReply> call_registry(const CommandLine& line, const records::SchemaRequest& request);
+
+// Takes a number or "latest".
+Result<std::int32_t> parse_schema_version(const std::string& text);
+
+struct StreamSchema {
+    schema::SchemaId id = 0;
+    std::shared_ptr<const schema::Schema> parsed;
+};
+Result<StreamSchema> fetch_stream_schema(const CommandLine& line, const StreamName& stream, std::int32_t version);
+
+}  // namespace millrace::cli
