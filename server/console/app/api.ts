@@ -120,6 +120,18 @@ export interface StoredEvent {
   offset: number;
   size: number;
   data: string;
+  schema_id?: number;
+  /** JSON as text, because a parser would round its long numbers. */
+  decoded?: string;
+  decode_error?: string;
+}
+
+export interface SchemaVersion {
+  version: number;
+  id: number;
+  schemaType: "AVRO" | "PROTOBUF" | "JSON";
+  references?: { name: string; subject: string; version: number }[];
+  schema: string;
 }
 
 export interface Group {
@@ -163,6 +175,8 @@ function inPath(name: string): string {
 
 const own = (name: StreamName) => `api/v1/streams/${inPath(name.scope)}/${inPath(name.stream)}`;
 const pravega = (name: StreamName) => `v1/scopes/${inPath(name.scope)}/streams/${inPath(name.stream)}`;
+const subject = (name: StreamName, kind: string) =>
+  `registry/${inPath(name.scope)}/${kind}/${inPath(`${name.stream}-value`)}`;
 
 export const api = {
   session: () => get<Session>("api/v1/whoami"),
@@ -177,7 +191,14 @@ export const api = {
   history: (name: StreamName, epochs: number) => get<History>(`${own(name)}/history`, { epochs }),
   heatmap: (name: StreamName, query: Query) =>
     get<{ scaling: Scaling; columns: HeatColumn[] }>(`${own(name)}/heatmap`, query),
-  events: (name: StreamName) => get<{ events: StoredEvent[]; skipped_segments: number }>(`${own(name)}/events`),
+  events: (name: StreamName) =>
+    get<{ events: StoredEvent[]; skipped_segments: number }>(`${own(name)}/events`, { decode: "true" }),
+  schemaVersions: (name: StreamName) => get<number[]>(`${subject(name, "subjects")}/versions`),
+  schema: (name: StreamName, version: number | "latest") =>
+    get<SchemaVersion>(`${subject(name, "subjects")}/versions/${version}`),
+  compatibility: async (name: StreamName) =>
+    (await get<{ compatibilityLevel: string }>(subject(name, "config"), { defaultToGlobal: "true" }))
+      .compatibilityLevel,
 
   createScope: (scopeName: string) => call("POST", "v1/scopes", { scopeName }),
   deleteScope: (scope: string) => call("DELETE", `v1/scopes/${inPath(scope)}`),

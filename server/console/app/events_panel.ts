@@ -17,8 +17,9 @@ const FORMATS: [Format, string][] = [
 ];
 
 function eventItem(event: StoredEvent, wanted: Format): HTMLElement {
-  const data = fromBase64(event.data);
-  const isCut = data.length < event.size;
+  const decoded = wanted === "auto" || wanted === "json" ? event.decoded : undefined;
+  const data = decoded === undefined ? fromBase64(event.data) : new TextEncoder().encode(decoded);
+  const isCut = decoded === undefined && data.length < event.size;
   const { format, text } = decode(data, wanted, isCut);
   return h(
     "li",
@@ -28,6 +29,8 @@ function eventItem(event: StoredEvent, wanted: Format): HTMLElement {
       { class: "about" },
       h("span", {}, `Segment ${segmentName(event.segment)}, offset ${count(event.offset)}`),
       h("span", {}, isCut ? `first ${bytes(data.length)} of ${bytes(event.size)}` : bytes(event.size)),
+      event.decoded !== undefined && h("span", {}, `schema ${event.schema_id}`),
+      event.decode_error !== undefined && h("span", {}, `Not decoded: ${event.decode_error}`),
       wanted === "json" && format !== "json" && badge("not JSON", "warn"),
     ),
     h("pre", { class: format, tabindex: 0 }, text),

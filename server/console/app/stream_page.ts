@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One stream: its segment map, throughput, latency and lag, and tabs with its segments, groups and events.
+// One stream: its segment map, throughput, latency and lag, and tabs with its segments, groups, events and schema.
 
 import { deleteStream, scaleStream, sealStream, truncateStream } from "./actions";
 import {
@@ -23,6 +23,7 @@ import { statusOf } from "./http";
 import { groupsPanel, lagOf, latencyCard, stateBadge, throughputChart } from "./panels";
 import { poll } from "./poll";
 import { type Page, remember, remembered, scopeLink } from "./route";
+import { schemaPanel } from "./schema_panel";
 import { SegmentMap } from "./segment_map";
 import { button, type Column, card, empty, loading, pagedTable, problem, tile } from "./widgets";
 
@@ -159,6 +160,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       ["segments", "Segments", () => segments],
       ["groups", "Reader groups", () => groupList],
       ["events", "Newest events", (shown) => eventsPanel(shown, name)],
+      ["schema", "Schema", (shown) => schemaPanel(shown, name)],
     ]),
   );
   map.element.append(mapTrouble);

@@ -4,6 +4,7 @@
 CONSOLE_LONG=1 adds 10,000 streams, and takes a screenshot of a longer load: the one that docs/use/console.md shows.
 """
 
+import json
 import os
 import random
 import re
@@ -18,6 +19,7 @@ from lib.bookies import new_address
 from lib.browser import DESKTOP, PHONE, Browser
 from lib.harness import SystemTest
 from lib.raw_calls import OK, Http2, field
+from lib.schemas import record
 from lib.secure import SecureTest
 from lib.shell_user import ShellTest
 
@@ -211,6 +213,30 @@ class ConsoleTest(InBrowser, ShellTest):
             self.assertEqual(calls.call("createStream", config).status, OK)
 
     @unittest.skipUnless(IS_LONG, "takes long, so only scripts/nightly.sh runs it")
+    def test_schemas_decode_events_and_stay_text(self):
+        self.visit("console/#/streams/s/t?tab=schema")
+        browser.see("No schema")
+        fields = [("id", "long"), ("tags", {"type": "map", "values": "string"})]
+        for schema in (record(*fields) | {"doc": MARKUP}, record(*fields, ("paid", "boolean", False))):
+            self.lines("schema", "register", "s/t", "-", stdin=json.dumps(schema).encode())
+        line = json.dumps({"id": 2**53 + 1, "tags": {"<b>": MARKUP}})
+        self.lines("write", "s/t", "--schema", "--key", "k", stdin=line.encode())
+        self.lines("write", "s/t", "--key", "k", stdin=b"\0\0\0\0\7")
+        browser.click("Newest events")
+        for shown in ('"id": 9007199254740993', f'"<b>": {json.dumps(MARKUP)}', "no schema with the id 7"):
+            browser.see(shown, ".events")
+        browser.script("document.querySelector('.events').scrollIntoView()")
+        browser.screenshot("decoded-events")
+        browser.click("Schema")
+        browser.see('"name": "paid"', "pre.schema")
+        browser.fill(version="1")
+        browser.see(json.dumps(MARKUP), "pre.schema")
+        self.assertEqual(browser.count("pre *"), 0)
+        self.assertIsNone(browser.script("return window.injected"))
+        self.check_accessibility()
+        browser.script("document.querySelector('pre.schema').scrollIntoView()")
+        browser.screenshot("schema")
+
     def test_many_streams_and_segments(self):
         def timed(what, action, text):
             begin = time.monotonic()

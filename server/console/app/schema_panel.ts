@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The schema of a stream, and its versions.
+
+import { api, fullName, type SchemaVersion, type StreamName } from "./api";
+import { decode } from "./decode";
+import { h, render } from "./dom";
+import { counted } from "./format";
+import { statusOf } from "./http";
+import { poll } from "./poll";
+import { badge, empty, loading, problem } from "./widgets";
+
+const TYPE_NAMES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
+
+export function schemaPanel(signal: AbortSignal, name: StreamName): HTMLElement {
+  const content = loading();
+  const select = h("select", { name: "version" });
+  const about = h("div", { class: "tools" });
+  const bar = h("div", { class: "bar", hidden: true }, about, h("label", { class: "choice" }, "Version", select));
+  let chosen: number | undefined;
+
+  function show(versions: number[], compatibility: string, one: SchemaVersion): void {
+    const label = (number: number) => (number === versions.at(-1) ? `${number} (latest)` : String(number));
+    const options = versions.map((number) => h("option", { value: number }, label(number)));
+    render(select, options.reverse());
+    select.value = String(one.version);
+    const facts = `Id ${one.id}. ${counted(versions.length, "version")}. Compatibility: ${compatibility}.`;
+    render(about, badge(TYPE_NAMES[one.schemaType]), h("span", { class: "hint" }, facts));
+    const references = (one.references ?? []).map((to) => `${to.name} (version ${to.version} of ${to.subject})`);
+    render(
+      content,
+      references.length > 0 && h("p", { class: "hint" }, `Refers to ${references.join(", ")}.`),
+      h("pre", { class: "schema", tabindex: 0 }, decode(new TextEncoder().encode(one.schema), "json", false).text),
+    );
+    bar.hidden = false;
+  }
+
+  const reload = poll(signal, {
+    everyMs: 5000,
+    async load() {
+      const versions = await api.schemaVersions(name);
+      const version = versions.find((number) => number === chosen) ?? "latest";
+      return [versions, await api.compatibility(name), await api.schema(name, version)] as const;
+    },
+    show: (loaded) => show(...loaded),
+    fail(error) {
+      bar.hidden = true;
+      const advice = ["Add one with ", h("code", {}, `millrace schema register ${fullName(name)} FILE`), "."];
+      render(content, statusOf(error) === 404 ? empty("No schema", advice) : problem(error));
+    },
+  });
+  select.onchange = () => {
+    chosen = Number(select.value);
+    reload();
+  };
+  return h("div", {}, bar, content);
+}
