@@ -79,6 +79,15 @@ elif ! compgen -G "$root/build/kustomize/conda-meta/${kustomize/=/-}-*" >/dev/nu
         say "$kustomize: left out, because micromamba could not install it"
 fi
 
+# Other implementations of schemas, and DuckDB. Debian lacks the first and the last.
+schema_tools=('confluent-kafka[avro,protobuf,json]==2.16.1' avro==1.12.2 jsonschema==4.26.0 pyyaml==6.0.2 duckdb-cli==2.0.1)
+if [[ $(cat "$root/build/schemas/installed" 2>/dev/null) != "${schema_tools[*]}" ]]; then
+    say "${schema_tools[*]}: installing into build/schemas"
+    /usr/bin/python3 -m venv "$root/build/schemas"
+    "$root/build/schemas/bin/pip" install --quiet "${schema_tools[@]}"
+    say "${schema_tools[*]}" >"$root/build/schemas/installed"
+fi
+
 # Pravega's Python client has no wheel for newer Pythons or for ARM. python_test.py skips itself there.
 pravega=pravega==0.3.8
 if [[ "$(/usr/bin/python3 --version) $(uname -m)" != "Python 3.11."*" x86_64" ]]; then

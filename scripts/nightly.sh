@@ -20,6 +20,7 @@
 #   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories
 #   security    Java and Python with tokens that expire often, also on a cluster; the schema registry; Compose's variants as local processes
 #   console     the web console with 10,000 streams and 10,000 segments, and the screenshot of the docs
+#   schemas     4,000 Avro schemas against Apache's library, a registry under kill -9, and a full one
 #   upgrade     a rolling upgrade of a cluster from the last release, which it builds from git; its streams of 7,000 epochs
 #   compose     the Docker image from source, and the clusters of the Compose files (skipped where no engine runs)
 #   kubernetes  the pods of the Kubernetes manifests as local processes (needs root)
@@ -28,7 +29,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java java_client s3 erasure security console upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java java_client s3 erasure security console schemas upgrade compose kubernetes machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -140,6 +141,11 @@ night_security() {
 night_console() {
     scripts/build.sh release millrace
     CONSOLE_LONG=1 /usr/bin/python3 -B "$system/server/console_test.py"
+}
+night_schemas() {
+    scripts/build.sh release millrace
+    export SCHEMAS_LONG=1 AVRO_SEEDS=1-100
+    for test in registry apache_avro tools; do build/schemas/bin/python -B "$system/schemas/${test}_test.py"; done
 }
 night_upgrade() {
     local commit=a318d55
