@@ -22,6 +22,7 @@ namespace gpb = google::protobuf;
 constexpr int kProtoDepthMax = 32;
 constexpr int kProtoListMax = 2000;
 constexpr std::size_t kProtoStringBytesMax = 1024;
+constexpr std::size_t kProtoOptionBytesMax = 8192;
 // These two count for a schema together with its references.
 constexpr int kProtoMessagesMax = 2000;
 constexpr int kProtoRangesMax = 500;
@@ -150,6 +151,10 @@ private:
         if (type == "DescriptorProto" && ++messages_ > kProtoMessagesMax)
             return too_much(kProtoMessagesMax, "messages");
         if (type.ends_with("Range") && ++ranges_ > kProtoRangesMax) return too_much(kProtoRangesMax, "reserved ranges");
+        // The library builds messages from custom options when it prints them.
+        if (type.ends_with("Options") && part.ByteSizeLong() > kProtoOptionBytesMax) {
+            return too_much(static_cast<int>(kProtoOptionBytesMax), "bytes in an option list");
+        }
         std::vector<const gpb::FieldDescriptor*> fields;
         access.ListFields(part, &fields);
         for (const gpb::FieldDescriptor* const field : fields) {
