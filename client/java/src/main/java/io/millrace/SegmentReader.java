@@ -93,6 +93,7 @@ public final class SegmentReader implements AutoCloseable {
     /** At most one for each segment, because a fetcher continues only after poll() has taken its item. */
     private final Queue<Arrival> arrivals = new ArrayDeque<>();
 
+    private Runnable listener = () -> {};
     private @Nullable MillraceException failure;
     private boolean woken;
     private int abandonedReads;
@@ -162,6 +163,14 @@ public final class SegmentReader implements AutoCloseable {
         return next.item;
     }
 
+    /**
+     * Calls the listener after each new item, and after a failure, for a caller that polls without waiting. The
+     * listener usually runs on the client's thread, and must not block.
+     */
+    public synchronized void onArrival(Runnable listener) {
+        this.listener = listener;
+    }
+
     /** Makes the waiting poll return null, or else the next one that would wait. */
     public synchronized void wakeUp() {
         woken = true;
@@ -184,6 +193,7 @@ public final class SegmentReader implements AutoCloseable {
         if (from.stopped) return;
         arrivals.add(new Arrival(from, item));
         notifyAll();
+        listener.run();
     }
 
     private synchronized void fail(SegmentFetcher from, Throwable error) {
@@ -197,5 +207,6 @@ public final class SegmentReader implements AutoCloseable {
         core.unregister(closeWithClient);
         core.loop.execute(stores.links::close);
         notifyAll();
+        listener.run();
     }
 }

@@ -6,12 +6,17 @@ import io.millrace.MillraceException.Code;
 import io.millrace.proto.Pb;
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 
 /** Questions about a stream's segments, for connectors. Each call waits for its answer. */
 public final class Segments {
+    /** The stored bytes of a segment. A sealed segment takes no more events. */
+    public record State(SegmentSpan stored, boolean sealed) {}
+
     private final Core core;
     private final Positions positions;
 
@@ -36,17 +41,38 @@ public final class Segments {
      * Returns the stored bytes of each segment, in the given order. It omits segments that a truncation has deleted.
      */
     public List<SegmentSpan> stored(StreamName stream, Collection<SegmentId> segments) {
+        return states(stream, segments).stream().map(State::stored).toList();
+    }
+
+    /** Like {@link #stored}, and also tells which segments are sealed. */
+    public List<State> states(StreamName stream, Collection<SegmentId> segments) {
         return core
                 .loop
                 .awaitEach(
                         List.copyOf(segments),
                         id -> positions
                                 .info(stream, id)
-                                .thenApply(
-                                        found -> found.map(info -> new SegmentSpan(id, info.start(), info.length()))))
+                                .thenApply(found -> found.map(info ->
+                                        new State(new SegmentSpan(id, info.start(), info.length()), info.sealed()))))
                 .stream()
                 .flatMap(Optional::stream)
                 .toList();
+    }
+
+    /**
+     * Returns the offsets of a position, with segments that include the oldest unread one of every key. A merged
+     * segment that still waits for a predecessor has the offset 0. Throws like {@link #check}.
+     */
+    public Map<Segment, Long> at(Position position) {
+        Map<SegmentId, Long> offsets = new HashMap<>();
+        positions
+                .cutOf(position.stream(), position)
+                .forEach((id, offset) -> offsets.put(new SegmentId(id), Math.max(0, offset)));
+        Map<Segment, Long> found = new LinkedHashMap<>();
+        positions
+                .keysOf(new Position(position.stream(), offsets))
+                .forEach((id, keys) -> found.put(new Segment(id, keys), offsets.get(id)));
+        return found;
     }
 
     /**
