@@ -90,7 +90,7 @@ stop_compiling() {
 trap stop_compiling EXIT
 
 quick='^system\.(usage|no_server|standalone|stream|data)$'
-java='^system\.java(_client)?$'
+java='^system\.(java(_client)?|flink)$'
 cluster='^system\.(cluster.*|moves)$'
 # This test compiles the whole client library again, so only scripts/nightly.sh runs it.
 nightly='^system\.embedding$'

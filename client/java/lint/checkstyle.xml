@@ -8,7 +8,7 @@
   </module>
   <module name="SuppressionSingleFilter">
     <property name="checks" value="MissingJavadoc"/>
-    <property name="files" value="[/\\](src[/\\]test|java_client)[/\\]"/>
+    <property name="files" value="[/\\](src[/\\]test|java_client|flink_connector|bench[/\\]flink)[/\\]"/>
   </module>
   <module name="TreeWalker">
     <module name="AvoidStarImport"/>

@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# run.sh [--fix]: checks the format and the common mistakes of the Java client, its tests and its benchmark.
+# run.sh [--fix]: checks the format and the common mistakes of the Java client and the Flink connector, with their
+# tests and benchmarks.
 # With --fix, it corrects the format first. scripts/install-tests.sh installs the tools.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 
 [[ -d build/java-lint/lib ]] || { echo "run.sh: the tools are not installed; run scripts/install-tests.sh first." >&2; exit 1; }
-mapfile -t files < <(find client/java/src tests/system/clients/java_client tests/bench/java_client -name '*.java')
+mapfile -t files < <(find client/java/src connectors/flink/{src,local} tests/system/clients/{java_client,flink_connector} \
+    tests/bench/{java_client,flink} -name '*.java')
 java=(java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp 'build/java-lint/lib/*')
 # The formatter uses the compiler's parser.
 for package in api code file main parser tree util; do

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace.flink;
+
+import io.millrace.MillraceClient;
+import io.millrace.MillraceException;
+import io.millrace.Position;
+import io.millrace.SegmentSpan;
+import java.util.ArrayDeque;
+import java.util.Comparator;
+import java.util.Deque;
+import java.util.List;
+import org.apache.flink.api.connector.source.SourceEvent;
+import org.apache.flink.api.connector.source.SplitEnumerator;
+import org.apache.flink.api.connector.source.SplitEnumeratorContext;
+import org.jspecify.annotations.Nullable;
+
+/** Hands out the spans of a batch job, one at a time and the largest first. Batch jobs keep no order. */
+final class BatchEnumerator implements SplitEnumerator<Split, Planner.State> {
+    private final SplitEnumeratorContext<Split> context;
+    private final Settings settings;
+    private final Deque<Split> unread = new ArrayDeque<>();
+
+    BatchEnumerator(SplitEnumeratorContext<Split> context, Settings settings) {
+        this.context = context;
+        this.settings = settings;
+    }
+
+    static List<SegmentSpan> spans(Settings settings) {
+        try (MillraceClient client = settings.connect()) {
+            Position from = settings.place(MillraceOptions.START).apply(client.streams());
+            Position until = settings.place(MillraceOptions.END).apply(client.streams());
+            try {
+                return client.segments().between(from, until);
+            } catch (MillraceException failure) {
+                boolean truncated = failure.code() == MillraceException.Code.TRUNCATED;
+                if (!truncated || !settings.get(MillraceOptions.SKIP_TRUNCATED)) throw failure;
+                return client.segments().between(client.streams().head(settings.stream()), until);
+            }
+        }
+    }
+
+    @Override
+    public void start() {
+        spans(settings).stream()
+                .sorted(Comparator.comparingLong(span -> span.begin() - span.end()))
+                .map(span -> new Split(span.segment().value(), 0, 1, span.begin(), span.end(), Split.Kind.SMALL, null))
+                .forEach(unread::add);
+    }
+
+    @Override
+    public void handleSourceEvent(int subtask, SourceEvent event) {
+        if (event instanceof Messages.Hello) {
+            context.sendEventToSourceReader(subtask, new Messages.Orders(true, List.of(), List.of()));
+        } else if (event instanceof Messages.Finished finished) {
+            List<Long> ids = finished.splits().stream().map(Split::id).toList();
+            context.sendEventToSourceReader(subtask, new Messages.Orders(false, ids, ids));
+        } else {
+            return;
+        }
+        if (unread.isEmpty()) {
+            context.signalNoMoreSplits(subtask);
+        } else {
+            context.assignSplit(unread.remove(), subtask);
+        }
+    }
+
+    @Override
+    public void addSplitsBack(List<Split> splits, int subtask) {
+        splits.forEach(unread::addFirst);
+    }
+
+    @Override
+    public Planner.State snapshotState(long checkpoint) {
+        throw new UnsupportedOperationException("a batch job has no checkpoints");
+    }
+
+    @Override
+    public void addReader(int subtask) {}
+
+    @Override
+    public void handleSplitRequest(int subtask, @Nullable String host) {}
+
+    @Override
+    public void close() {}
+}

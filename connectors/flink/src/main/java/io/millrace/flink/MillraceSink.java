@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace.flink;
+
+import java.io.IOException;
+import java.io.Serializable;
+import java.util.Objects;
+import org.apache.flink.api.common.serialization.SerializationSchema;
+import org.apache.flink.api.connector.sink2.Committer;
+import org.apache.flink.api.connector.sink2.CommitterInitContext;
+import org.apache.flink.api.connector.sink2.SinkWriter;
+import org.apache.flink.api.connector.sink2.SupportsCommitter;
+import org.apache.flink.api.connector.sink2.WriterInitContext;
+import org.apache.flink.configuration.ConfigOption;
+import org.apache.flink.configuration.Configuration;
+import org.apache.flink.core.io.SimpleVersionedSerializer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Writes to an existing stream, at least once or exactly once. To keep the order of a routing key, use {@code keyBy}
+ * with the same key before the sink.
+ */
+public final class MillraceSink<T> extends SinkBase<T> implements SupportsCommitter<TransactionCommitter.Prepared> {
+    private static final long serialVersionUID = 1;
+
+    /** Chooses a record's routing key. */
+    @FunctionalInterface
+    public interface RoutingKey<T> extends Serializable {
+        /** Returns the key, or null for any segment. */
+        @Nullable
+        String of(T record);
+    }
+
+    private final Settings settings;
+    private final SerializationSchema<T> schema;
+    private final RoutingKey<T> key;
+
+    MillraceSink(Settings settings, SerializationSchema<T> schema, RoutingKey<T> key) {
+        this.settings = settings;
+        this.schema = schema;
+        this.key = key;
+    }
+
+    /** Begins a sink into {@code SCOPE/STREAM}. */
+    public static <T> Builder<T> builder(String stream, SerializationSchema<T> schema) {
+        return new Builder<>(Objects.requireNonNull(schema)).set(MillraceOptions.STREAM, stream);
+    }
+
+    /** Collects the options of a sink. */
+    public static final class Builder<T> {
+        private final SerializationSchema<T> schema;
+        private final Configuration options = new Configuration();
+        private RoutingKey<T> key = record -> null;
+
+        private Builder(SerializationSchema<T> schema) {
+            this.schema = schema;
+        }
+
+        /** Sets one of the {@link MillraceOptions}. */
+        public <V> Builder<T> set(ConfigOption<V> option, V value) {
+            options.set(option, value);
+            return this;
+        }
+
+        /** Sets the routing key. Without one, events go to random segments. */
+        public Builder<T> routingKey(RoutingKey<T> routingKey) {
+            key = Objects.requireNonNull(routingKey);
+            return this;
+        }
+
+        /** Writes through transactions, which each checkpoint commits. */
+        public Builder<T> exactlyOnce() {
+            return set(MillraceOptions.DELIVERY, MillraceOptions.Delivery.EXACTLY_ONCE);
+        }
+
+        /** Throws an IllegalArgumentException that names an invalid option. */
+        public MillraceSink<T> build() {
+            if (options.contains(MillraceOptions.ROUTING_KEY)) {
+                throw Settings.invalid(MillraceOptions.ROUTING_KEY, "only tables have columns; call routingKey()");
+            }
+            return new MillraceSink<>(Settings.ofStream(options), schema, key);
+        }
+    }
+
+    @Override
+    public SinkWriter<T> createWriter(WriterInitContext context) throws IOException {
+        try {
+            schema.open(context.asSerializationSchemaInitializationContext());
+        } catch (Exception failure) {
+            throw new IOException("cannot open the serializer of stream " + settings.stream(), failure);
+        }
+        return new StreamWriter<>(settings, schema, key, context.metricGroup());
+    }
+
+    @Override
+    public Committer<TransactionCommitter.Prepared> createCommitter(CommitterInitContext context) {
+        return new TransactionCommitter(settings);
+    }
+
+    @Override
+    public SimpleVersionedSerializer<TransactionCommitter.Prepared> getCommittableSerializer() {
+        return Formats.TRANSACTION;
+    }
+}

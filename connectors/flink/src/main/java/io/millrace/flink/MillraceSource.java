@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace.flink;
+
+import io.millrace.SegmentSpan;
+import java.util.List;
+import java.util.Objects;
+import org.apache.flink.api.common.serialization.DeserializationSchema;
+import org.apache.flink.api.common.typeinfo.TypeInformation;
+import org.apache.flink.api.connector.source.Boundedness;
+import org.apache.flink.api.connector.source.DynamicParallelismInference;
+import org.apache.flink.api.connector.source.Source;
+import org.apache.flink.api.connector.source.SourceReader;
+import org.apache.flink.api.connector.source.SourceReaderContext;
+import org.apache.flink.api.connector.source.SplitEnumerator;
+import org.apache.flink.api.connector.source.SplitEnumeratorContext;
+import org.apache.flink.api.java.typeutils.ResultTypeQueryable;
+import org.apache.flink.configuration.ConfigOption;
+import org.apache.flink.configuration.Configuration;
+import org.apache.flink.core.io.SimpleVersionedSerializer;
+import org.apache.flink.metrics.MetricGroup;
+import org.apache.flink.util.UserCodeClassLoader;
+
+/**
+ * Reads a stream through its splits and merges. In a streaming job, the events of each routing key stay in order, also
+ * after {@code keyBy}. The source ends at {@code scan.end}, or at the end of a sealed stream.
+ *
+ * <pre>{@code
+ * env.fromSource(MillraceSource.builder("shop/orders", new SimpleStringSchema()).build(), watermarks, "orders")
+ * }</pre>
+ */
+public final class MillraceSource<T>
+        implements Source<T, Split, Planner.State>, ResultTypeQueryable<T>, DynamicParallelismInference {
+    private static final long serialVersionUID = 1;
+
+    private final Settings settings;
+    private final Decoder<T> decoder;
+
+    MillraceSource(Settings settings, Decoder<T> decoder) {
+        this.settings = settings;
+        this.decoder = decoder;
+    }
+
+    /** Begins a source of {@code SCOPE/STREAM}. */
+    public static <T> Builder<T> builder(String stream, DeserializationSchema<T> schema) {
+        return new Builder<>(Objects.requireNonNull(schema)).set(MillraceOptions.STREAM, stream);
+    }
+
+    /** Collects the options of a source. */
+    public static final class Builder<T> {
+        private final DeserializationSchema<T> schema;
+        private final Configuration options = new Configuration();
+
+        private Builder(DeserializationSchema<T> schema) {
+            this.schema = schema;
+        }
+
+        /** Sets one of the {@link MillraceOptions}. */
+        public <V> Builder<T> set(ConfigOption<V> option, V value) {
+            options.set(option, value);
+            return this;
+        }
+
+        /** Throws an IllegalArgumentException that names an invalid option. */
+        public MillraceSource<T> build() {
+            return new MillraceSource<>(Settings.ofStream(options), new Decoder.Payload<>(schema));
+        }
+    }
+
+    @Override
+    public Boundedness getBoundedness() {
+        return settings.isBounded() ? Boundedness.BOUNDED : Boundedness.CONTINUOUS_UNBOUNDED;
+    }
+
+    @Override
+    public SourceReader<T, Split> createReader(SourceReaderContext context) throws Exception {
+        decoder.open(new DeserializationSchema.InitializationContext() {
+            @Override
+            public MetricGroup getMetricGroup() {
+                return context.metricGroup().addGroup("deserializer");
+            }
+
+            @Override
+            public UserCodeClassLoader getUserCodeClassLoader() {
+                return context.getUserCodeClassLoader();
+            }
+        });
+        return new SplitReader<>(context, settings, decoder);
+    }
+
+    @Override
+    public SplitEnumerator<Split, Planner.State> createEnumerator(SplitEnumeratorContext<Split> context) {
+        Checkpointing checkpointing = Checkpointing.of(context);
+        return checkpointing == Checkpointing.BATCH
+                ? new BatchEnumerator(context, settings)
+                : new StreamEnumerator(context, settings, checkpointing, null);
+    }
+
+    @Override
+    public SplitEnumerator<Split, Planner.State> restoreEnumerator(
+            SplitEnumeratorContext<Split> context, Planner.State state) {
+        return new StreamEnumerator(context, settings, Checkpointing.of(context), state);
+    }
+
+    @Override
+    public int inferParallelism(Context context) {
+        List<SegmentSpan> spans = BatchEnumerator.spans(settings);
+        long bytes = spans.stream().mapToLong(span -> span.end() - span.begin()).sum();
+        long wanted = Math.min(spans.size(), bytes / Math.max(1, context.getDataVolumePerTask()) + 1);
+        return (int) Math.max(1, Math.min(wanted, context.getParallelismInferenceUpperBound()));
+    }
+
+    @Override
+    public SimpleVersionedSerializer<Split> getSplitSerializer() {
+        return Formats.SPLIT;
+    }
+
+    @Override
+    public SimpleVersionedSerializer<Planner.State> getEnumeratorCheckpointSerializer() {
+        return Formats.ENUMERATOR;
+    }
+
+    @Override
+    public TypeInformation<T> getProducedType() {
+        return decoder.type();
+    }
+}

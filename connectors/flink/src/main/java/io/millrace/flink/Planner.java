@@ -1,0 +1,364 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace.flink;
+
+import io.millrace.SegmentId;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.BitSet;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.Iterator;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.stream.IntStream;
+import org.apache.flink.api.connector.source.SourceEvent;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Decides which subtask reads which segment, and when. A pure state machine; docs/internals/decisions/flink.md has the
+ * reasoning.
+ *
+ * <p>The planner knows the oldest unread segment of every key. A segment may start when all older segments with some of
+ * its keys are finished. Such an end is <i>tentative</i> until a completed checkpoint contains it, and until then only
+ * the same subtask may build on it. So no event overtakes another in the network, and the failure of a subtask undoes
+ * only that subtask's work.
+ */
+final class Planner {
+    private static final int NOBODY = -1;
+    private static final long NEVER = Long.MAX_VALUE;
+
+    /** Receives the planner's decisions. */
+    interface Readers {
+        void assign(int subtask, List<Split> splits);
+
+        void order(int subtask, Messages.Orders orders);
+
+        void end(int subtask);
+    }
+
+    /**
+     * The planner's part of a checkpoint.
+     *
+     * @param assigned splits whose offsets are in the readers' state
+     * @param ends the position at which a bounded source stops
+     */
+    record State(String stream, List<Split> waiting, List<Split> assigned, List<Split> ends) {}
+
+    private enum Stage {
+        WAITING,
+        READING,
+        FINISHED,
+        /** A restarted reader has the offset, and has not reported it yet. */
+        RESTORING
+    }
+
+    private static final class Entry {
+        Split split;
+        Stage stage;
+        int owner = NOBODY;
+        /** The first checkpoint that contains the end. */
+        long finishedIn = NEVER;
+        /** Other subtasks hold the watermark back until the split has come this far. */
+        Messages.Milestone awaited = Messages.Milestone.NONE;
+
+        boolean reached;
+        long reachedIn = NEVER;
+
+        Entry(Split split, Stage stage) {
+            this.split = split;
+            this.stage = stage;
+        }
+
+        void await(Messages.Milestone milestone) {
+            if (milestone.compareTo(awaited) > 0) awaited = milestone;
+        }
+
+        void restart(Stage next) {
+            stage = next;
+            finishedIn = reachedIn = NEVER;
+            awaited = Messages.Milestone.NONE;
+            reached = false;
+        }
+    }
+
+    /** A finished split that still holds its subtask's watermark back. */
+    private record Hold(Split split, int owner) {}
+
+    private static final class Subtask {
+        boolean present;
+        boolean welcomed;
+        boolean ended;
+        /** Its watermark is older than this epoch, unless it is reading. */
+        int readUntilEpoch = -1;
+
+        final List<Long> forget = new ArrayList<>();
+    }
+
+    private final String stream;
+    private final List<Split> ends;
+    private final boolean hasCheckpoints;
+    private final Subtask[] subtasks;
+    private final TreeMap<Long, Entry> entries = new TreeMap<>();
+    private final Map<Long, Hold> holds = new TreeMap<>();
+    private boolean alignsWatermarks;
+
+    /** Without checkpoints, nothing can move between subtasks in order, so the first subtask reads everything. */
+    Planner(State state, int parallelism, boolean hasCheckpoints) {
+        stream = state.stream;
+        ends = state.ends;
+        this.hasCheckpoints = hasCheckpoints;
+        subtasks = new Subtask[parallelism];
+        Arrays.setAll(subtasks, index -> new Subtask());
+        state.waiting.forEach(this::discover);
+        state.assigned.forEach(split -> entries.put(split.id(), new Entry(split, Stage.RESTORING)));
+    }
+
+    void report(int subtask, SourceEvent event) {
+        if (event instanceof Messages.Hello hello) {
+            subtasks[subtask].present = true;
+            hello.restored().forEach(split -> adopt(subtask, split));
+        } else if (event instanceof Messages.Finished finished) {
+            finished.splits().forEach(split -> finish(subtask, split));
+        } else if (event instanceof Messages.Completed completed) {
+            settle(completed.checkpoint());
+        } else if (event instanceof Messages.Progress progress) {
+            progress.reached().forEach((id, milestone) -> {
+                Entry entry = entries.get(id);
+                if (entry != null && milestone.compareTo(entry.awaited) >= 0) entry.reached = true;
+            });
+        } else if (event instanceof Messages.Paused) {
+            // A paused reader reaches no milestone while a hold keeps it paused.
+            alignsWatermarks = true;
+            for (Entry entry : entries.values()) {
+                if (entry.owner == subtask || entry.stage == Stage.WAITING) entry.awaited = Messages.Milestone.NONE;
+            }
+        }
+    }
+
+    /** The subtask has gone back to the last completed checkpoint. It got {@code returned} after that checkpoint. */
+    void reset(int subtask, List<Split> returned) {
+        subtasks[subtask] = new Subtask();
+        holds.values().removeIf(hold -> hold.owner == subtask);
+        for (Entry entry : entries.values()) {
+            if (entry.owner == subtask) entry.restart(Stage.RESTORING);
+        }
+        for (Split split : returned) {
+            Entry entry = entries.get(split.id());
+            if (entry != null && entry.owner == subtask) takeBack(entry, split.offset());
+        }
+    }
+
+    /** The readers take their snapshots later than the planner, so theirs contain every end that it knows. */
+    State snapshot(long checkpoint) {
+        for (Entry entry : entries.values()) {
+            if (entry.stage == Stage.FINISHED) entry.finishedIn = Math.min(entry.finishedIn, checkpoint);
+            if (entry.reached) entry.reachedIn = Math.min(entry.reachedIn, checkpoint);
+        }
+        return state();
+    }
+
+    State state() {
+        List<Split> waiting = new ArrayList<>();
+        List<Split> assigned = new ArrayList<>();
+        for (Entry entry : entries.values()) {
+            if (entry.stage != Stage.FINISHED) (entry.stage == Stage.WAITING ? waiting : assigned).add(entry.split);
+        }
+        return new State(stream, waiting, assigned, ends);
+    }
+
+    /** Acts on all reports so far. Does nothing while a reader is missing, because it may have a newer offset. */
+    void plan(Readers readers) {
+        if (!Arrays.stream(subtasks).allMatch(subtask -> subtask.present)) return;
+        Set<Long> delayed = new HashSet<>();
+        place(delayed).forEach(readers::assign);
+        Map<Integer, List<Long>> released = release(delayed);
+        boolean atEnd = hasCheckpoints
+                ? entries.isEmpty()
+                : entries.values().stream().allMatch(entry -> entry.stage == Stage.FINISHED);
+        for (int index = 0; index < subtasks.length; ++index) {
+            Subtask subtask = subtasks[index];
+            if (subtask.ended) continue;
+            if (!subtask.welcomed || released.containsKey(index) || !subtask.forget.isEmpty()) {
+                List<Long> release = released.getOrDefault(index, List.of());
+                readers.order(index, new Messages.Orders(!subtask.welcomed, release, List.copyOf(subtask.forget)));
+            }
+            subtask.welcomed = true;
+            subtask.forget.clear();
+            subtask.ended = atEnd;
+            if (atEnd) readers.end(index);
+        }
+    }
+
+    private @Nullable Entry discover(Split split) {
+        Split wanted = split.before(ends);
+        return wanted == null ? null : entries.computeIfAbsent(split.id(), id -> new Entry(wanted, Stage.WAITING));
+    }
+
+    /** A restored split comes from a completed checkpoint, so its end is not tentative, and any subtask may read on. */
+    private void adopt(int subtask, Split split) {
+        Entry entry = entries.get(split.id());
+        if (entry == null) return;
+        if (split.successors() != null) {
+            entries.remove(split.id());
+            split.successors().forEach(this::discover);
+        } else if (entry.owner == NOBODY || entry.owner == subtask) {
+            takeBack(entry, split.offset());
+        }
+    }
+
+    /** A checkpoint between a restart and its welcome can hold a second, older copy of a split. */
+    private static void takeBack(Entry entry, long offset) {
+        entry.split = entry.split.at(Math.max(offset, entry.split.offset()));
+        entry.restart(Stage.WAITING);
+        entry.owner = NOBODY;
+    }
+
+    private void finish(int subtask, Split split) {
+        Entry entry = entries.get(split.id());
+        if (entry == null || entry.stage != Stage.READING || entry.owner != subtask) return;
+        entry.stage = Stage.FINISHED;
+        holds.put(split.id(), new Hold(split, subtask));
+        Subtask reader = subtasks[subtask];
+        // Without successors, the split's events may be as new as any.
+        int sealedIn = split.successors().stream().mapToInt(Split::epoch).max().orElse(Integer.MAX_VALUE);
+        reader.readUntilEpoch = Math.max(reader.readUntilEpoch, sealedIn);
+        for (Split successor : split.successors()) {
+            Entry next = discover(successor);
+            if (next != null && !entry.reached) next.await(entry.awaited);
+        }
+    }
+
+    private void settle(long checkpoint) {
+        for (Iterator<Entry> all = entries.values().iterator(); all.hasNext(); ) {
+            Entry entry = all.next();
+            if (entry.reachedIn <= checkpoint) entry.awaited = Messages.Milestone.NONE;
+            if (entry.finishedIn > checkpoint) continue;
+            subtasks[entry.owner].forget.add(entry.split.id());
+            all.remove();
+        }
+    }
+
+    /** Returns the splits that start now. Adds to {@code delayed} those that wait only for a checkpoint. */
+    private Map<Integer, List<Split>> place(Set<Long> delayed) {
+        int[] load = new int[subtasks.length];
+        BitSet starting = new BitSet();
+        Map<Entry, Set<Integer>> ready = new LinkedHashMap<>();
+        for (Entry entry : entries.values()) {
+            if (entry.stage == Stage.RESTORING) {
+                throw new IllegalStateException("the restored state has no offset for segment " + entry.split.splitId()
+                        + " of stream " + stream + ". Restore a complete checkpoint or savepoint");
+            }
+            if (entry.stage == Stage.READING) ++load[entry.owner];
+            if (entry.stage == Stage.READING && entry.awaited == Messages.Milestone.FLOWING) starting.set(entry.owner);
+            Set<Integer> tentative = entry.stage == Stage.WAITING ? tentativeOwners(entry.split) : null;
+            if (tentative != null) ready.put(entry, tentative);
+        }
+        Map<Long, Integer> homes = new HashMap<>();
+        for (Hold hold : holds.values()) {
+            hold.split.successors().forEach(next -> homes.merge(next.id(), hold.owner, Math::min));
+        }
+        Map<Entry, Integer> targets = new LinkedHashMap<>();
+        List<Entry> homeless = ready.keySet().stream()
+                .filter(entry -> !homes.containsKey(entry.split.id()))
+                .sorted(Comparator.comparingDouble(entry -> entry.split.low()))
+                .toList();
+        int[] takers = takers();
+        // Neighbours share a subtask, so that most merges need no checkpoint.
+        for (int i = 0; i < homeless.size(); ++i) {
+            int target = takers[(int) ((long) i * takers.length / homeless.size())];
+            targets.put(homeless.get(i), target);
+            ++load[target];
+        }
+        for (Entry entry : ready.keySet()) {
+            if (targets.containsKey(entry)) continue;
+            int home = homes.get(entry.split.id());
+            int target = choose(entry.split, home, load, starting);
+            targets.put(entry, target);
+            ++load[target];
+            if (target != home && entry.split.kind() == Split.Kind.LARGE) starting.set(target);
+        }
+        Map<Integer, List<Split>> assignments = new TreeMap<>();
+        targets.forEach((entry, target) -> {
+            if (!Set.of(target).containsAll(ready.get(entry))) {
+                delayed.add(entry.split.id());
+                return;
+            }
+            if (!target.equals(homes.getOrDefault(entry.split.id(), target))) {
+                boolean large = entry.split.kind() == Split.Kind.LARGE;
+                entry.await(large ? Messages.Milestone.FLOWING : Messages.Milestone.CAUGHT_UP);
+            }
+            entry.stage = Stage.READING;
+            entry.owner = target;
+            assignments.computeIfAbsent(target, none -> new ArrayList<>()).add(entry.split);
+        });
+        return assignments;
+    }
+
+    /** Returns the subtasks whose tentative ends precede the split, or null if an unfinished segment precedes it. */
+    private @Nullable Set<Integer> tentativeOwners(Split split) {
+        Set<Integer> owners = new HashSet<>();
+        long firstOfEpoch = SegmentId.of(split.epoch(), 0).value();
+        for (Entry older : entries.headMap(firstOfEpoch, false).descendingMap().values()) {
+            if (!older.split.precedes(split)) continue;
+            if (older.stage != Stage.FINISHED) return null;
+            owners.add(older.owner);
+        }
+        return owners;
+    }
+
+    /** Returns the subtasks for splits without a predecessor's subtask: preferably those that have no watermark yet. */
+    private int[] takers() {
+        if (!hasCheckpoints) return new int[] {0};
+        int[] fresh = IntStream.range(0, subtasks.length)
+                .filter(index -> !subtasks[index].welcomed)
+                .toArray();
+        return fresh.length > 0 ? fresh : IntStream.range(0, subtasks.length).toArray();
+    }
+
+    /**
+     * A subtask cannot take back a watermark. So a split may go to one that is ahead of it only if it will soon catch
+     * up, because its home holds the job's watermark back until then.
+     */
+    private int choose(Split split, int home, int[] load, BitSet starting) {
+        if (!hasCheckpoints || split.kind() == Split.Kind.SMALL) return home;
+        int best = home;
+        for (int other = 0; other < subtasks.length; ++other) {
+            boolean isBehind =
+                    load[other] == 0 && subtasks[other].readUntilEpoch <= (alignsWatermarks ? -1 : split.epoch());
+            boolean catchesUp = split.kind() == Split.Kind.TAIL && !alignsWatermarks && !starting.get(other);
+            if ((isBehind || catchesUp) && load[other] < load[best]) best = other;
+        }
+        return best;
+    }
+
+    /**
+     * In history, a merge goes to the lowest of its predecessors' subtasks, so that subtask must still hold its
+     * watermark. Its share of the keys then only grows, and the merges that cost a checkpoint soon cease.
+     */
+    private boolean needsHome(Split next) {
+        Entry entry = entries.get(next.id());
+        return !alignsWatermarks && next.kind() == Split.Kind.SMALL && entry != null && entry.stage == Stage.WAITING;
+    }
+
+    /** Any other successor that waits for an unfinished segment needs no hold: that segment has older events. */
+    private Map<Integer, List<Long>> release(Set<Long> delayed) {
+        List<Entry> moved = entries.values().stream()
+                .filter(entry -> entry.awaited != Messages.Milestone.NONE)
+                .toList();
+        Map<Integer, List<Long>> released = new HashMap<>();
+        for (Iterator<Hold> all = holds.values().iterator(); all.hasNext(); ) {
+            Hold hold = all.next();
+            if (hold.split.successors().stream().anyMatch(next -> delayed.contains(next.id()) || needsHome(next))
+                    || moved.stream().anyMatch(next -> next.owner != hold.owner && hold.split.precedes(next.split))) {
+                continue;
+            }
+            released.computeIfAbsent(hold.owner, none -> new ArrayList<>()).add(hold.split.id());
+            all.remove();
+        }
+        return released;
+    }
+}

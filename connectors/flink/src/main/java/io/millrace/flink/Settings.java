@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace.flink;
+
+import io.millrace.ClientOptions;
+import io.millrace.MillraceClient;
+import io.millrace.MillraceException;
+import io.millrace.Position;
+import io.millrace.StreamName;
+import io.millrace.Streams;
+import java.io.Serializable;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.OffsetDateTime;
+import java.time.format.DateTimeParseException;
+import java.util.function.Function;
+import org.apache.flink.configuration.ConfigOption;
+import org.apache.flink.configuration.Configuration;
+
+/** The checked options of a source, sink or catalog. Every error names its option. */
+final class Settings implements Serializable {
+    private static final long serialVersionUID = 1;
+
+    private final Configuration options;
+
+    /** Reads no file, because the files may exist only on the machines that run the job. */
+    Settings(Configuration given) {
+        options = new Configuration(given);
+        needsBoth(MillraceOptions.USER, MillraceOptions.PASSWORD);
+        needsBoth(MillraceOptions.TLS_CERT, MillraceOptions.TLS_KEY);
+        if (has(MillraceOptions.PASSWORD) && has(MillraceOptions.TOKEN_FILE)) {
+            throw invalid(MillraceOptions.TOKEN_FILE, "give either a password or a token");
+        }
+        configure(ClientOptions.of("127.0.0.1:9090"));
+        Duration lease = get(MillraceOptions.LEASE);
+        if (lease.compareTo(Duration.ofSeconds(10)) < 0 || lease.compareTo(Duration.ofDays(1)) > 0) {
+            throw invalid(MillraceOptions.LEASE, "it can be 10 s up to the server's transaction-lease-max-seconds");
+        }
+    }
+
+    static Settings ofStream(Configuration given) {
+        Settings settings = new Settings(given);
+        settings.stream();
+        settings.place(MillraceOptions.START);
+        if (settings.isBounded()) settings.place(MillraceOptions.END);
+        return settings;
+    }
+
+    static IllegalArgumentException invalid(ConfigOption<?> option, String why) {
+        return new IllegalArgumentException("invalid option '" + option.key() + "': " + why);
+    }
+
+    <T> T get(ConfigOption<T> option) {
+        return options.get(option);
+    }
+
+    boolean has(ConfigOption<?> option) {
+        return options.contains(option);
+    }
+
+    boolean isBounded() {
+        return has(MillraceOptions.END);
+    }
+
+    StreamName stream() {
+        if (!has(MillraceOptions.STREAM)) throw invalid(MillraceOptions.STREAM, "it is missing");
+        return parse(MillraceOptions.STREAM, StreamName::parse);
+    }
+
+    MillraceClient connect() {
+        ClientOptions client = has(MillraceOptions.PROFILE)
+                ? parse(MillraceOptions.PROFILE, file -> ClientOptions.fromProfile(Path.of(file)))
+                : ClientOptions.of("127.0.0.1:9090");
+        return MillraceClient.create(configure(client));
+    }
+
+    /** Returns the way to find the position of {@code scan.start} or {@code scan.end}. */
+    Function<Streams, Position> place(ConfigOption<String> option) {
+        StreamName stream = stream();
+        String text = get(option).strip();
+        if (text.equals("earliest")) return streams -> streams.head(stream);
+        if (text.equals("latest")) return streams -> streams.tail(stream);
+        if (text.contains("/")) {
+            Position position = parse(option, given -> Position.parse(text));
+            if (position.stream().equals(stream)) return streams -> position;
+            throw invalid(option, "the position belongs to stream " + position.stream() + ", not to " + stream);
+        }
+        try {
+            Instant time = OffsetDateTime.parse(text.replace(' ', 'T')).toInstant();
+            return streams -> streams.positionAt(stream, time);
+        } catch (DateTimeParseException notATime) {
+            throw invalid(
+                    option,
+                    "'" + text + "' is not earliest, latest, a time with a zone such as 2026-12-18T10:00Z, or a"
+                            + " position such as " + stream + ":0.0@1234");
+        }
+    }
+
+    private ClientOptions configure(ClientOptions client) {
+        apply(MillraceOptions.CONTROLLER, client::controllers);
+        apply(MillraceOptions.TLS_CA, file -> client.trust(Path.of(file)));
+        apply(
+                MillraceOptions.TLS_CERT,
+                file -> client.certificate(Path.of(file), Path.of(get(MillraceOptions.TLS_KEY))));
+        apply(MillraceOptions.TLS_SERVER_NAME, client::serverName);
+        apply(MillraceOptions.USER, user -> client.password(user, get(MillraceOptions.PASSWORD)));
+        apply(MillraceOptions.TOKEN_FILE, file -> client.tokenFile(Path.of(file)));
+        return client;
+    }
+
+    private void apply(ConfigOption<String> option, Function<String, ClientOptions> setter) {
+        if (has(option)) parse(option, setter);
+    }
+
+    private <T> T parse(ConfigOption<String> option, Function<String, T> parser) {
+        try {
+            return parser.apply(get(option));
+        } catch (MillraceException | IllegalArgumentException refusal) {
+            throw invalid(option, refusal.getMessage());
+        }
+    }
+
+    private void needsBoth(ConfigOption<String> one, ConfigOption<String> other) {
+        if (has(one) == has(other)) return;
+        throw invalid(has(one) ? one : other, "it needs the option '" + (has(one) ? other : one).key() + "'");
+    }
+}

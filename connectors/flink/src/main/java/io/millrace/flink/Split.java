@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace.flink;
+
+import io.millrace.KeyRange;
+import io.millrace.Segment;
+import io.millrace.SegmentId;
+import io.millrace.SegmentSpan;
+import io.millrace.Segments;
+import java.io.Serializable;
+import java.util.List;
+import org.apache.flink.api.connector.source.SourceSplit;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The unread part of a segment.
+ *
+ * @param low the start of the segment's key range
+ * @param high the end of that range
+ * @param end the offset at which a bounded source stops, or {@link SegmentSpan#OPEN}
+ * @param successors null until the split is finished
+ */
+record Split(
+        long id,
+        double low,
+        double high,
+        long offset,
+        long end,
+        Kind kind,
+        @Nullable List<Split> successors) implements SourceSplit, Serializable {
+    /** Reading this much takes longer than the wait for a typical checkpoint. */
+    static final long LARGE_BYTES = 64 << 20;
+
+    /** Tells whether a move to another subtask is worth the wait for a checkpoint. */
+    enum Kind {
+        /** The segment is sealed, and soon read. */
+        SMALL,
+        /** The segment takes events, and has few so far. */
+        TAIL,
+        LARGE;
+
+        static Kind of(Segments.State state) {
+            if (state.stored().end() - state.stored().begin() >= LARGE_BYTES) return LARGE;
+            return state.sealed() ? SMALL : TAIL;
+        }
+    }
+
+    static Split of(Segment segment, long offset, Kind kind) {
+        KeyRange keys = segment.keys();
+        return new Split(segment.id().value(), keys.low(), keys.high(), offset, SegmentSpan.OPEN, kind, null);
+    }
+
+    @Override
+    public String splitId() {
+        return segment().toString();
+    }
+
+    SegmentId segment() {
+        return new SegmentId(id);
+    }
+
+    int epoch() {
+        return (int) (id >> 32);
+    }
+
+    /** Returns whether this segment has older events of some of the other's keys. */
+    boolean precedes(Split other) {
+        return epoch() < other.epoch() && low < other.high && other.low < high;
+    }
+
+    Split at(long newOffset) {
+        return new Split(id, low, high, newOffset, end, kind, successors);
+    }
+
+    Split finish(List<Split> next) {
+        return new Split(id, low, high, offset, end, kind, List.copyOf(next));
+    }
+
+    /** Returns the part before the offsets of {@code ends}, or null if the whole segment lies behind them. */
+    @Nullable
+    Split before(List<Split> ends) {
+        Split part = this;
+        for (Split last : ends) {
+            if (last.precedes(this)) return null;
+            if (last.id == id) part = new Split(id, low, high, offset, Math.max(offset, last.offset), kind, null);
+        }
+        return part;
+    }
+}

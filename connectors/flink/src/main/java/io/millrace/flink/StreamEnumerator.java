@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace.flink;
+
+import io.millrace.MillraceClient;
+import io.millrace.Position;
+import io.millrace.StreamName;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import org.apache.flink.api.connector.source.SourceEvent;
+import org.apache.flink.api.connector.source.SplitEnumerator;
+import org.apache.flink.api.connector.source.SplitEnumeratorContext;
+import org.apache.flink.api.connector.source.SplitsAssignment;
+import org.apache.flink.configuration.ConfigOption;
+import org.jspecify.annotations.Nullable;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/** Connects the {@link Planner} of a streaming job to Flink and to the server. */
+final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, Planner.Readers {
+    private static final Logger LOG = LoggerFactory.getLogger(StreamEnumerator.class);
+    private static final long MEASURE_EVERY_MS = 2000;
+
+    private final SplitEnumeratorContext<Split> context;
+    private final Settings settings;
+    private final Checkpointing checkpointing;
+    private final Planner.@Nullable State restored;
+    private @Nullable MillraceClient client;
+    /** Null if the start has failed. Flink then still delivers some calls, until it has replaced the enumerator. */
+    private @Nullable Planner planner;
+
+    private volatile Planner.State frontier;
+    private volatile long unassignedBytes;
+    private long reportedBytes;
+    private double meanEventBytes;
+    private boolean planIsDue;
+    private boolean ended;
+
+    StreamEnumerator(
+            SplitEnumeratorContext<Split> context,
+            Settings settings,
+            Checkpointing checkpointing,
+            Planner.@Nullable State restored) {
+        this.context = context;
+        this.settings = settings;
+        this.checkpointing = checkpointing;
+        this.restored = restored;
+    }
+
+    /** Waits for the server, so that even the first checkpoint has a position. */
+    @Override
+    public void start() {
+        StreamName stream = settings.stream();
+        if (checkpointing == Checkpointing.UNALIGNED && settings.get(MillraceOptions.KEY_ORDER)) {
+            throw Settings.invalid(
+                    MillraceOptions.KEY_ORDER,
+                    "unaligned checkpoints can reorder the events of a key when " + stream + " scales. Turn off"
+                            + " execution.checkpointing.unaligned.enabled, or set this option to false");
+        }
+        if (restored != null && !restored.stream().equals(stream.toString())) {
+            throw Settings.invalid(
+                    MillraceOptions.STREAM,
+                    "the restored state belongs to stream " + restored.stream() + ", not to " + stream
+                            + ". Give the source another uid");
+        }
+        boolean hasCheckpoints = checkpointing != Checkpointing.NONE;
+        if (!hasCheckpoints && context.currentParallelism() > 1) {
+            LOG.warn("The job takes no checkpoints, so one subtask reads all of {} to keep its keys in order", stream);
+        }
+        client = settings.connect();
+        frontier = restored != null
+                ? restored
+                : new Planner.State(
+                        stream.toString(),
+                        splitsAt(MillraceOptions.START),
+                        List.of(),
+                        settings.isBounded() ? splitsAt(MillraceOptions.END) : List.of());
+        planner = new Planner(frontier, context.currentParallelism(), hasCheckpoints);
+        context.metricGroup()
+                .setUnassignedSplitsGauge(() -> (long) frontier.waiting().size());
+        Lookahead lookahead = new Lookahead(client.segments(), stream);
+        context.callAsync(
+                () -> unassignedBytes = lookahead.unassignedBytes(frontier),
+                (bytes, failure) -> {
+                    if (failure != null) LOG.debug("Cannot measure the backlog of {}", stream, failure);
+                },
+                MEASURE_EVERY_MS / 2,
+                MEASURE_EVERY_MS);
+    }
+
+    private List<Split> splitsAt(ConfigOption<String> option) {
+        Position position = settings.place(option).apply(client.streams());
+        LOG.info("{} is {}", option.key(), position);
+        List<Split> splits = new ArrayList<>();
+        client.segments().at(position).forEach((at, offset) -> splits.add(Split.of(at, offset, Split.Kind.SMALL)));
+        return splits;
+    }
+
+    @Override
+    public void handleSourceEvent(int subtask, SourceEvent event) {
+        if (planner == null) return;
+        planner.report(subtask, event);
+        if (event instanceof Messages.Progress progress) {
+            if (progress.meanEventBytes() > 0) meanEventBytes = progress.meanEventBytes();
+            if (subtask == 0 && !ended && (unassignedBytes > 0 || reportedBytes > 0)) {
+                reportedBytes = unassignedBytes;
+                context.sendEventToSourceReader(0, new Messages.Unassigned(reportedBytes, meanEventBytes));
+            }
+        } else if (!planIsDue) {
+            // One plan then serves all reports in the queue.
+            planIsDue = true;
+            context.runInCoordinatorThread(this::plan);
+        }
+    }
+
+    private void plan() {
+        planIsDue = false;
+        // Flink unregisters a failed reader some time before it resets it. The reader's return brings the next plan.
+        if (context.registeredReaders().size() < context.currentParallelism()) return;
+        planner.plan(this);
+        frontier = planner.state();
+    }
+
+    @Override
+    public void assign(int subtask, List<Split> splits) {
+        LOG.debug("Subtask {} reads {}", subtask, splits);
+        context.assignSplits(new SplitsAssignment<>(Map.of(subtask, splits)));
+    }
+
+    @Override
+    public void order(int subtask, Messages.Orders orders) {
+        context.sendEventToSourceReader(subtask, orders);
+    }
+
+    @Override
+    public void end(int subtask) {
+        ended = true;
+        context.signalNoMoreSplits(subtask);
+    }
+
+    @Override
+    public void addSplitsBack(List<Split> splits, int subtask) {
+        if (planner != null) planner.reset(subtask, splits);
+    }
+
+    @Override
+    public Planner.State snapshotState(long checkpoint) {
+        if (planner == null) throw new IllegalStateException("the source of " + settings.stream() + " did not start");
+        return planner.snapshot(checkpoint);
+    }
+
+    @Override
+    public void addReader(int subtask) {}
+
+    @Override
+    public void handleSplitRequest(int subtask, @Nullable String host) {}
+
+    @Override
+    public void close() {
+        if (client != null) client.close();
+    }
+}
