@@ -16,6 +16,7 @@
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
 #   java_client our Java client: ten kills, a cluster with dead and silent nodes, 10,000 segments, a million fuzzed inputs
+#   flink       our Flink connector on both versions: kills, a secure cluster, the quick start, 30,000 seeds of the enumerator
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories
 #   security    Java and Python with tokens that expire often, also on a cluster; the schema registry; Compose's variants as local processes
@@ -29,7 +30,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java java_client s3 erasure security console schemas upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java java_client flink s3 erasure security console schemas upgrade compose kubernetes machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -119,6 +120,15 @@ night_java_client() {
     export JAVA_CLIENT_BUILD=$root/build/release/java-client
     mvn -q -B -f client/java -Dmillrace.build="$JAVA_CLIENT_BUILD" -Dfuzz.rounds=200000 -Dfuzz.seed="$RANDOM" test
     JAVA_CLIENT_LONG=1 python3 -B "$system/clients/java_client_test.py"
+}
+night_flink() {
+    scripts/build.sh release millrace
+    for version in 1.20 2.3; do
+        FLINK_VERSION=$version FLINK_LONG=1 python3 -B "$system/clients/flink_connector_test.py"
+        FLINK_VERSION=$version scripts/quickstart.sh --flink
+    done
+    java -Dseeds=30000 -Dseed="$((RANDOM * 30000))" -cp "build/connectors/2.3/test-classes:build/connectors/2.3/classes:build/connectors/2.3/lib/*" \
+        org.junit.runner.JUnitCore io.millrace.flink.PlannerTest
 }
 
 night_s3() {

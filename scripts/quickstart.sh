@@ -7,16 +7,18 @@
 # reads everything back and checks every line. FILE: by default the system's own package log.
 # With --cluster, three nodes run instead of the server, and the killed node stays dead.
 # With --bookkeeper, the nodes use three of Apache's bookies instead of their own.
+# quickstart.sh --flink shows a Flink job that grows and shrinks with its stream instead.
 # The variable MILLRACE names an executable to use instead of building one.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-usage="Usage: scripts/quickstart.sh [--cluster [--bookkeeper]] [FILE]"
-cluster='' bookkeeper='' own_file=''
+usage="Usage: scripts/quickstart.sh [--cluster [--bookkeeper]] [FILE], or scripts/quickstart.sh --flink"
+cluster='' bookkeeper='' flink='' own_file=''
 for argument; do
     case $argument in
     --cluster) cluster=yes ;;
     --bookkeeper) bookkeeper=yes ;;
+    --flink) flink=yes ;;
     -h | --help) say "$usage" && exit ;;
     -*) die "quickstart.sh: '$argument' is not an option. $usage" ;;
     *)
@@ -27,6 +29,7 @@ for argument; do
     esac
 done
 [[ -z $bookkeeper || -n $cluster ]] || die "quickstart.sh: --bookkeeper needs --cluster. $usage"
+[[ -z $flink || -z $cluster$own_file ]] || die "quickstart.sh: --flink takes no other argument. $usage"
 resolve_millrace
 
 millrace=${MILLRACE:-$root/build/release/bin/millrace}
@@ -39,14 +42,14 @@ stream=quickstart/events
 # The package is the fourth word of a line of dpkg.log, and the fifth of its "status" lines.
 package_key='^\S+ \S+ (?:status \S+|\S+) (\S+)'
 
-work='' server='' writer='' feeder='' step=preparing finished=''
+work='' server='' writer='' feeder='' demo='' step=preparing finished=''
 
 on_exit() {
     local code=$?
     set +e
     exec 3>&-
-    for pid in $feeder $writer $server; do kill "$pid" 2>/dev/null; done
-    for pid in $feeder $writer $server; do wait "$pid" 2>/dev/null; done
+    for pid in $demo $feeder $writer $server; do kill "$pid" 2>/dev/null; done
+    for pid in $demo $feeder $writer $server; do wait "$pid" 2>/dev/null; done
     if [[ -z $finished ]]; then
         [[ -z $work || ! -d $work/cluster ]] || cluster_do stop
         ((code != 0)) || code=1
@@ -163,6 +166,23 @@ fi
 mkdir -p "$root/build"
 work=$(mktemp -d "$root/build/quickstart.XXXXXX")
 input=$work/input
+
+if [[ -n $flink ]]; then
+    announce "building the connector and downloading Flink (some minutes the first time)"
+    command -v python3 >/dev/null || install_packages "quick start packages" install-quickstart.log python3
+    "$root/scripts/flink.sh" jar 2>&1 | indent
+    announce "starting a server on $work/data"
+    start_server 0 0 0
+    announce "running a job that counts by key, while the load rises eightfold and falls again (about two minutes)"
+    MILLRACE=$millrace python3 -B "$root/scripts/flink_demo.py" "$work" "$root/build/flink.svg" &
+    demo=$!
+    wait "$demo"
+    demo='' finished=yes
+    say
+    say "The job grew and shrank with its stream, and counted every event once and in order."
+    say "The plot is in $root/build/flink.svg. docs/use/flink.md shows how to go on."
+    exit
+fi
 
 announce "choosing lines to write"
 if [[ ! -r $file ]]; then

@@ -1,0 +1,251 @@
+# SPDX-License-Identifier: Apache-2.0
+"""flink_demo.py WORK_DIRECTORY PLOT_FILE: the steps of `quickstart.sh --flink` after the start of the server.
+
+Runs a counting job under a load that rises eightfold and falls again, checks its output, and plots the run. The samples
+stay in WORK_DIRECTORY/run.json. MILLRACE names the executable, and MILLRACE_CONTROLLER the server.
+"""
+
+import collections
+import contextlib
+import itertools
+import json
+import os
+import signal
+import subprocess
+import sys
+import threading
+import time
+import urllib.request
+from collections.abc import Callable
+from pathlib import Path
+from typing import IO, Any, NamedTuple
+
+from local_cluster.ports import free_block
+
+ROOT = Path(__file__).resolve().parents[1]
+MILLRACE = os.environ.get("MILLRACE", str(ROOT / "build/release/bin/millrace"))
+INPUT, OUTPUT = "quickstart/clicks", "quickstart/counts"
+KEYS = 1000
+LOW, HIGH = 500, 4000
+# A split aims at 80% of the target, so HIGH needs eight segments.
+TARGET = 660
+SLOTS = 8
+PLATEAU_S = 15
+PATIENCE_S = 300
+
+
+class Sample(NamedTuple):
+    seconds: float
+    load: int
+    segments: int
+    parallelism: int
+
+
+def say(text: str) -> None:
+    print(f"     {text}", flush=True)
+
+
+def millrace(*arguments: str) -> str:
+    return subprocess.run([MILLRACE, *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+class Load(threading.Thread):
+    """Writes lines "KEY NUMBER" at a rate, until that rate is 0."""
+
+    def __init__(self, pipe: IO[str]) -> None:
+        super().__init__(daemon=True)
+        self.pipe = pipe
+        self.rate = LOW
+        self.written = 0
+
+    def run(self) -> None:
+        due, last = 0.0, time.monotonic()
+        with contextlib.suppress(BrokenPipeError), self.pipe:
+            while self.rate > 0:
+                time.sleep(0.02)
+                now = time.monotonic()
+                due, last = due + self.rate * (now - last), now
+                self.pipe.write("".join(f"user{n % KEYS} {n}\n" for n in range(self.written, int(due))))
+                self.pipe.flush()
+                self.written = int(due)
+
+
+class Demo:
+    def __init__(self, work: Path, stack: contextlib.ExitStack) -> None:
+        self.work, self.stack = work, stack
+        self.port = free_block()
+        self.processes: dict[str, subprocess.Popen[str]] = {}
+        self.samples: list[Sample] = []
+
+    def start(self, name: str, *command: str, stdout: int | None = None) -> subprocess.Popen[str]:
+        log = self.stack.enter_context((self.work / f"{name}.log").open("w"))
+        environment = {**os.environ, "JAVA_TOOL_OPTIONS": f"-Djava.io.tmpdir={self.work} -XX:TieredStopAtLevel=1"}
+        process = subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=stdout or log, stderr=log, text=True, env=environment
+        )
+        self.stack.callback(process.wait)
+        self.stack.callback(process.kill)
+        self.processes[name] = process
+        return process
+
+    def flink(self, path: str) -> Any:
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with direct.open(f"http://127.0.0.1:{self.port}{path}", timeout=60) as reply:
+            return json.load(reply)
+
+    def parallelism(self) -> int:
+        """Returns 0 while the job does not run."""
+        with contextlib.suppress(OSError):
+            for listed in self.flink("/jobs")["jobs"]:
+                job = self.flink(f"/jobs/{listed['id']}")
+                if all(vertex["status"] == "RUNNING" for vertex in job["vertices"]):
+                    return int(job["vertices"][0]["parallelism"])
+        return 0
+
+    def wait_for(self, what: str, condition: Callable[[], object]) -> None:
+        until = time.monotonic() + PATIENCE_S
+        while not condition():
+            for name, process in self.processes.items():
+                if process.poll() is not None:
+                    sys.exit(f"{name} ended while we waited for {what}; see {self.work}/{name}.log.")
+            if time.monotonic() > until:
+                sys.exit(f"Waited {PATIENCE_S} s in vain for {what}.")
+            time.sleep(0.5)
+
+    def start_job(self) -> None:
+        millrace("scope", "create", "quickstart")
+        millrace("stream", "create", INPUT, "--target-rate", f"{TARGET}events/s")
+        millrace("stream", "create", OUTPUT, "--segments", "2")
+        settings = {
+            "jobmanager.scheduler": "adaptive",
+            # The cooldown has one name in Flink 1.20, and another in 2.3. Its default is 30 s.
+            "jobmanager.adaptive-scheduler.scaling-interval.min": "5s",
+            "jobmanager.adaptive-scheduler.executing.cooldown-after-rescaling": "5s",
+            "parallelism.default": 1,
+            "taskmanager.numberOfTaskSlots": SLOTS,
+            "execution.checkpointing.interval": "2s",
+            "execution.checkpointing.dir": (self.work / "checkpoints").as_uri(),
+            "jobmanager.bind-host": "127.0.0.1",
+            "rest.bind-address": "127.0.0.1",
+            "rest.bind-port": self.port,
+            "web.refresh-interval": 500,
+        }
+        program = (str(ROOT / "scripts/flink.sh"), "run", str(ROOT / "connectors/flink/local/Counts.java"))
+        words = [f"{name}={value}" for name, value in settings.items()]
+        self.start("flink", *program, os.environ["MILLRACE_CONTROLLER"], INPUT, OUTPUT, *words)
+        self.wait_for("the job to start", self.parallelism)
+        follow = ("flink", "follow", INPUT, "--max", str(SLOTS), "--down-after-seconds", "20")
+        say(f"the job runs; starting: millrace {' '.join(follow)}")
+        address = f"http://127.0.0.1:{self.port}"
+        decisions = self.start("follow", MILLRACE, *follow, "--flink", address, stdout=subprocess.PIPE).stdout
+
+        def show() -> None:
+            for line in decisions or ():
+                say(f"{'':44}follow: {line.partition(' ')[2].strip()}")
+
+        threading.Thread(target=show, daemon=True).start()
+
+    def run_load(self) -> int:
+        """Returns the number of lines."""
+        writer = self.start("write", MILLRACE, "write", INPUT, "--key-field", "1")
+        assert writer.stdin
+        load = Load(writer.stdin)
+        began = time.monotonic()
+        load.start()
+
+        def sample() -> Sample:
+            segments = len(json.loads(millrace("stream", "describe", INPUT, "--output", "json"))["segments"])
+            before = self.samples[-1] if self.samples else Sample(0, 0, 0, 1)
+            now = Sample(time.monotonic() - began, load.rate, segments, self.parallelism() or before.parallelism)
+            if now[1:] != before[1:]:
+                say(f"{now.seconds:7.0f} {now.load:9,} {now.segments:9} {now.parallelism:12}")
+            self.samples.append(now)
+            return now
+
+        def phase(rate: int, what: str, is_reached: Callable[[Sample], bool]) -> None:
+            load.rate = rate
+            self.wait_for(what, lambda: is_reached(sample()))
+            end = self.samples[-1].seconds + PLATEAU_S
+            self.wait_for("the end of the phase", lambda: sample().seconds > end)
+
+        say("seconds  events/s  segments  parallelism")
+        phase(LOW, "the start", lambda _: True)
+        phase(HIGH, "the job to grow", lambda now: now.parallelism >= SLOTS // 2)
+        phase(LOW, "the job to shrink", lambda now: now.parallelism <= SLOTS // 4)
+        load.rate = 0
+        load.join()
+        if self.processes.pop("write").wait() != 0:
+            sys.exit(f"The writer failed; see {self.work}/write.log.")
+        return load.written
+
+    def check(self, lines: int) -> None:
+        # The job ends with its input, so no line can come after the check.
+        millrace("stream", "seal", INPUT)
+        if self.processes["flink"].wait(PATIENCE_S) != 0:
+            sys.exit(f"The job failed; see {self.work}/flink.log.")
+        seen: collections.Counter[str] = collections.Counter()
+        for line in millrace("read", OUTPUT).splitlines():
+            key = line.partition(" ")[0]
+            wanted = f"{key} {int(key.removeprefix('user')) + seen[key] * KEYS} {seen[key] + 1}"
+            if line != wanted:
+                sys.exit(f"The job wrote '{line}' instead of '{wanted}': this is a bug in Millrace.")
+            seen[key] += 1
+        if seen.total() != lines:
+            sys.exit(f"The job counted {seen.total()} of {lines} lines: this is a bug in Millrace.")
+        say(f"{lines:,} lines of {len(seen):,} keys: every count is right, none lost, doubled or reordered")
+
+
+def plot(samples: list[Sample]) -> str:
+    """Returns an SVG picture with one panel for each curve."""
+    left, width, height, pitch = 60, 680, 80, 125
+    end = samples[-1].seconds
+    parts = ['<rect width="100%" height="100%" fill="white"/>']
+    panels = (
+        ("Load, in events a second", "#555555", [sample.load for sample in samples]),
+        ("Segments of the stream", "#1f6fb2", [sample.segments for sample in samples]),
+        ("Parallelism of the Flink job", "#c2570c", [sample.parallelism for sample in samples]),
+    )
+    places = [left + width * sample.seconds / end for sample in samples]
+    for number, (title, colour, values) in enumerate(panels):
+        floor = 35 + height + number * pitch
+        parts.append(f'<text x="{left}" y="{floor - height - 12}" fill="{colour}" font-weight="bold">{title}</text>')
+        for level in sorted({min(values), max(values)}):
+            y = floor - height * level / max(values)
+            parts.append(f'<path d="M{left} {y:.0f}h{width}" stroke="#dddddd"/>')
+            parts.append(f'<text x="{left - 8}" y="{y + 4:.0f}" text-anchor="end">{level:,}</text>')
+        changes = [next(run) for _, run in itertools.groupby(zip(places, values, strict=True), lambda pair: pair[1])]
+        steps = "".join(f"H{x:.0f}V{floor - height * value / max(values):.0f}" for x, value in changes[1:])
+        curve = f"M{left} {floor - height * values[0] / max(values):.0f}{steps}H{left + width}"
+        parts.append(f'<path d="{curve}V{floor}H{left}Z" fill="{colour}" fill-opacity="0.12"/>')
+        parts.append(f'<path d="{curve}" fill="none" stroke="{colour}" stroke-width="2"/>')
+    bottom = 35 + height + 2 * pitch + 20
+    for seconds in range(0, int(end) + 1, 15 if end < 200 else 60):
+        parts.append(
+            f'<text x="{left + width * seconds / end:.0f}" y="{bottom}" text-anchor="middle">{seconds} s</text>'
+        )
+    size = f'width="{left + width + 25}" height="{bottom + 15}"'
+    head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" font-size="13">'
+    return "\n".join([head, *parts, "</svg>", ""])
+
+
+def main() -> None:
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    work, picture = (Path(argument).resolve() for argument in sys.argv[1:])
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: sys.exit("Interrupted."))
+    with contextlib.ExitStack() as stack:
+        demo = Demo(work, stack)
+        demo.start_job()
+        lines = demo.run_load()
+        demo.processes.pop("follow").terminate()
+        demo.check(lines)
+    rise = next(sample for sample in demo.samples if sample.load == HIGH)
+    answer = next(sample for sample in demo.samples if sample.load == HIGH and sample.parallelism > rise.parallelism)
+    say(f"the job's parallelism rose {answer.seconds - rise.seconds:.0f} s after the load")
+    (work / "run.json").write_text(json.dumps([sample._asdict() for sample in demo.samples]))
+    picture.write_text(plot(demo.samples))
+
+
+if __name__ == "__main__":
+    main()
