@@ -194,8 +194,9 @@ class Kafka(JavaProcesses):
     def __init__(self, directory):
         super().__init__(directory, ":".join(map(str, jars("kafka"))), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn")
 
-    def start(self):
+    def start(self, **more):
         settings = {
+            **more,
             "process.roles": "broker,controller",
             "node.id": 1,
             "controller.quorum.bootstrap.servers": f"{HOST}:9093",

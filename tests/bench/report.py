@@ -145,6 +145,7 @@ PARTS = [
     store("loops", "B16", quick=("--shape", "500 writers")),
     Peers("peers", ["B17"], "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
     JavaClient("java-client", [], "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "lone", "read")),
+    JavaClient("flink", [], "flink_bench", (), ("--epochs", "50", "history")),
     Part("idle", [], "store_bench", ("idle",), ("idle",)),
     Part("client-read", [], "client_bench", ("read",), ("--events", "500000", "--old-events", "50000", "read")),
     Part("client-lines", [], "client_bench", ("lines",), ("--lines-mb", "20", "lines")),
