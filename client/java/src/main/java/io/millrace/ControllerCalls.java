@@ -102,7 +102,8 @@ final class ControllerCalls {
                             throw new MillraceException(
                                     Code.FAILED_PRECONDITION,
                                     "segment " + stream.nameOf(segment) + " was truncated so long ago that the server"
-                                            + " no longer knows the way from there to the head. Start again at the head");
+                                            + " no longer knows the way from there to the"
+                                            + " head. Start again at the head");
                         }
                         Segment next = Messages.segment(entry.getSegment());
                         if (next.id().compareTo(segment) <= 0) {
