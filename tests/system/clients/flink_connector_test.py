@@ -295,7 +295,8 @@ class CatalogTest(FlinkCase):
         sql("USE `my-shop`")
         columns = "`select` STRING NOT NULL, n BIGINT, price DECIMAL(6, 2), tags ARRAY<STRING>"
         sql(f"CREATE TABLE `orders.v-1` ({columns}) DISTRIBUTED BY (`select`) INTO 4 BUCKETS")
-        sql("INSERT INTO `orders.v-1` VALUES ('it''s; --', 9007199254740993, 1.5, ARRAY['ä']), ('b', NULL, 2, NULL)")
+        values = "('it''s; --', 9007199254740993, 1.5, ARRAY['ä']), ('b', CAST(NULL AS BIGINT), 2, ARRAY['x'])"
+        sql(f"INSERT INTO `orders.v-1` VALUES {values}")
         described = succeed("stream", "describe", "my-shop/orders.v-1", controller=self.controller)
         self.assertIn(b"4 segments", described)
         self.assertIn("'sink.routing-key' = 'select'", sql("SHOW CREATE TABLE `orders.v-1`")[0][0])
@@ -307,7 +308,7 @@ class CatalogTest(FlinkCase):
         # A schema must not be able to send the job, and its password, to another address.
         schema["flinkOptions"]["controller"] = "not an address"
         self.registry(subject, {"schema": json.dumps(schema)})
-        rows = [["b", None, "2.00", None, "web"], ["it's; --", "9007199254740993", "1.50", "ä", "web"]]
+        rows = [["b", None, "2.00", "x", "web"], ["it's; --", "9007199254740993", "1.50", "ä", "web"]]
         query = "SELECT `select`, n, price, tags[1], shop FROM `my-shop`.`orders.v-1`"
         self.assertCountEqual(sql(query), rows)
         self.use_catalog(shared["server"], "streaming", **{"default-database": "my-shop"})

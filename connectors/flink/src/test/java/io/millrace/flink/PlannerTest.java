@@ -8,8 +8,10 @@ import io.millrace.KeyRange;
 import io.millrace.Segment;
 import io.millrace.SegmentId;
 import java.io.IOException;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.stream.IntStream;
 import org.apache.flink.api.connector.source.SourceEvent;
@@ -48,6 +50,7 @@ public class PlannerTest {
     /** Records where each segment starts. */
     private static final class Placement implements Planner.Readers {
         final Map<String, Integer> owners = new TreeMap<>();
+        final Set<Long> released = new HashSet<>();
         final Planner planner;
 
         Placement(int parallelism, Split... first) {
@@ -60,6 +63,11 @@ public class PlannerTest {
             planner.plan(this);
         }
 
+        void checkpoint(long id) {
+            planner.snapshot(id);
+            report(0, new Messages.Completed(id));
+        }
+
         void finish(Split split, Split... successors) {
             report(owners.remove(split.splitId()), new Messages.Finished(List.of(split.finish(List.of(successors)))));
         }
@@ -70,7 +78,9 @@ public class PlannerTest {
         }
 
         @Override
-        public void order(int subtask, Messages.Orders orders) {}
+        public void order(int subtask, Messages.Orders orders) {
+            released.addAll(orders.release());
+        }
 
         @Override
         public void end(int subtask) {}
@@ -104,9 +114,27 @@ public class PlannerTest {
         job.finish(left, whole);
         job.finish(right, whole);
         assertEquals(Map.of(), job.owners);
-        job.planner.snapshot(1);
-        job.report(1, new Messages.Completed(1));
+        job.checkpoint(1);
         assertEquals(Map.of("1.2", 0), job.owners);
+    }
+
+    @Test
+    public void aHoldLastsUntilTheMovedKeysHaveCaughtUpOrArePaused() {
+        Split whole = split(0, 0, 0, 1, Split.Kind.TAIL);
+        Split moved = split(1, 2, 0.5, 1, Split.Kind.TAIL);
+        Split heir = split(2, 3, 0.5, 1, Split.Kind.TAIL);
+        SourceEvent caughtUp = new Messages.Progress(Map.of(heir.id(), Messages.Milestone.CAUGHT_UP), 0);
+        for (SourceEvent event : List.of(caughtUp, new Messages.Paused())) {
+            Placement job = new Placement(2, whole);
+            job.finish(whole, split(1, 1, 0, 0.5, Split.Kind.TAIL), moved);
+            job.checkpoint(1);
+            job.finish(moved, heir);
+            job.checkpoint(2);
+            assertEquals(Set.of(moved.id()), job.released);
+            job.report(1, event);
+            job.checkpoint(3);
+            assertEquals(Set.of(moved.id(), whole.id()), job.released);
+        }
     }
 
     @Test
