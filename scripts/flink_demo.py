@@ -98,7 +98,7 @@ class Demo:
         with contextlib.suppress(OSError):
             for listed in self.flink("/jobs")["jobs"]:
                 job = self.flink(f"/jobs/{listed['id']}")
-                if all(vertex["status"] == "RUNNING" for vertex in job["vertices"]):
+                if {vertex["status"] for vertex in job["vertices"]} == {"RUNNING"}:
                     return int(job["vertices"][0]["parallelism"])
         return 0
 
