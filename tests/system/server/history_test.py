@@ -11,6 +11,7 @@ import subprocess
 import unittest
 
 from lib.harness import Server, SystemTest, run, spawn, wait_for
+from lib.nodes import ClusterCase
 from lib.raw_calls import OK, Http2, field, fields
 
 EPOCHS = int(os.environ.get("HISTORY_EPOCHS", "70"))
@@ -21,7 +22,7 @@ FREE_PORTS = ("--controller-port", "0", "--segmentstore-port", "0", "--http-port
 LATE = {b"%d late" % key for key in range(40)}
 
 
-class HistoryTest(SystemTest):
+class HistoryCase(SystemTest):
     def cli(self, *arguments, stdin=b"", **options):
         return run(*arguments, controller=self.at.controller, stdin=stdin, **options)
 
@@ -71,6 +72,8 @@ class HistoryTest(SystemTest):
         self.assertEqual(writer.returncode, 0)
         self.assertCountEqual(self.events(), LATE)
 
+
+class HistoryTest(HistoryCase):
     def test_idle_clients_across_dropped_epochs(self):
         self.at = self.server(*FORGETFUL)
         self.create()
@@ -125,6 +128,36 @@ class HistoryTest(SystemTest):
         self.assertEqual(self.at.terminate(), 0)
         refusal = run("standalone", "--data-dir", self.path("data"), *FREE_PORTS, executable=OLDER)
         self.refused(refusal, 1, "format")
+
+
+class ClusterHistoryTest(HistoryCase, ClusterCase):
+    def test_znodes_follow_neither_scales_nor_deletions(self):
+        nodes = self.cluster(*FORGETFUL, "--containers", "4", count=2).start()
+        self.at = nodes[1]
+        self.create()
+        before = nodes.ensemble.count_znodes()
+        self.age(EPOCHS)
+        self.assertGreater(nodes.ensemble.count_znodes(), before + EPOCHS)
+        self.done(self.cli("stream", "truncate", "s/old", "--at", "tail"))
+        self.assert_history_is_short()
+        self.assertLess(nodes.ensemble.count_znodes(), before + 80)
+
+        self.done(self.cli("write", "s/old", stdin=b"kept\n"))
+        self.done(self.cli("storage", "flush"))
+        self.done(run("cluster", "save-metadata", "--zookeeper", nodes.zookeeper, "--storage", nodes.storage))
+        plan = self.done(run("admin", "recover", "--storage", nodes.storage, "--dry-run", "--output", "json")).out
+        self.assertNotIn(b"unusable", plan)
+        self.assertEqual([(one["stream"], one["bytes"]) for one in json.loads(plan)["streams"]], [("s/old", 12)])
+
+        calls = Http2(self.at.controller)
+        self.addCleanup(calls.close)
+        before = nodes.ensemble.count_znodes()
+        for number in range(max(EPOCHS // 4, 400)):
+            name = field(1, "s") + field(2, f"brief-{number}")
+            config = field(1, name) + field(2, field(4, 1))
+            for method, request in (("createStream", config), ("sealStream", name), ("deleteStream", name)):
+                self.assertEqual(calls.call(method, request), (OK, "", b""), method)
+        self.assertLessEqual(nodes.ensemble.count_znodes(), before + 256, "only the buckets of retired names stay")
 
 
 if __name__ == "__main__":
