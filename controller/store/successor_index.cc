@@ -124,8 +124,9 @@ void SuccessorIndex::remember(const StoredStream& stream, const SharedChunk& chu
 
 Task<Result<std::vector<stream::Successor>>> SuccessorIndex::forgotten(StreamName name, SharedStream stream,
                                                                        SegmentId segment) {
+    // Clients retry after most other codes, or take them for a deleted stream.
     if (stream::is_stand_in(segment)) {
-        co_return Error{ErrorCode::kFailedPrecondition,
+        co_return Error{ErrorCode::kInvalidArgument,
                         "the position in epoch " + to_string(segment.epoch()) + " of stream '" + name.to_string() +
                             "' was truncated so long ago that the server no longer knows the way from there to the "
                             "head. Start again at the head, or reset the reader group"};

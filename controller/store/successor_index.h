@@ -19,7 +19,7 @@ public:
     explicit SuccessorIndex(StreamStore& store) : store_{store} {}
 
     // Returns nothing if the segment is current, or ended together with its stream. A running scale counts once it has
-    // published its segments. Errors: kNotFound (the stream never had the segment), kFailedPrecondition (a reader has
+    // published its segments. Errors: kNotFound (the stream never had the segment), kInvalidArgument (a reader has
     // followed stream::successors_of_forgotten()).
     Task<Result<std::vector<stream::Successor>>> find(StreamName name, SharedStream stream, SegmentId segment);
 

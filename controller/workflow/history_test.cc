@@ -96,7 +96,7 @@ std::string judge_forgotten(AgedCluster& cluster, const HistoryModel& model, con
         if (heir <= segment.id) return "clients refuse an older successor";
         if (std::ranges::all_of(entry.value(), [&](std::int64_t one) { return one == segment.id.value; })) {
             const auto next = cluster.ask_successors(heir);
-            if (next || !next.error().is(ErrorCode::kFailedPrecondition)) return "a reader goes on, and skips events";
+            if (next || !next.error().is(ErrorCode::kInvalidArgument)) return "a reader goes on, and skips events";
         }
         if (entry.value().empty()) continue;
         if (keys.low != std::exchange(covered, keys.high)) return "a writer finds a gap";
@@ -305,6 +305,7 @@ TEST(DroppedEpochs, AnswersNameTheCause) {
     EXPECT_THAT(between.error().detail(), HasSubstr("was truncated long ago"));
     EXPECT_EQ(cluster.truncate(kAged, model.start_of(5)), pb::UpdateStreamStatus::FAILURE);
     EXPECT_EQ(cluster.ask_successors(SegmentId::of(500, StreamEpoch{5})).error().code(), ErrorCode::kNotFound);
+    cluster.restart();  // empties the cache
     // NOT_FOUND would tell a client that its stream was deleted.
     const auto late = cluster.world().run([&] { return cluster.store().epoch_record(kAged, stale, 5); });
     EXPECT_EQ(late.error().code(), ErrorCode::kUnavailable);
