@@ -29,7 +29,8 @@ FIELDS = {
 
 def line_of(number: int) -> str:
     placed = f"2026-12-18T10:00:{number % 60:02}.000Z"
-    return f'{{"id":{number},"customer":"user{number % 1000}","total":{number % 9999 / 100},"placed":"{placed}","note":null}}\n'
+    start = f'{{"id":{number},"customer":"user{number % 1000}","total":{number % 9999 / 100}'
+    return f'{start},"placed":"{placed}","note":null}}\n'
 
 
 def seconds_on_one_core(controller: str, output: Path, *arguments: str) -> float:

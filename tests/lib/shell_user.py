@@ -58,6 +58,6 @@ class ShellTest(SystemTest):
 
         def probe():
             now = datetime.now(UTC)
-            return None if self.lines("read", "s/t", "--from", now.isoformat()) else now
+            return None if self.done(self.cli("read", "s/t", "--from", now.isoformat())).out else now
 
         return wait_for(probe, "a time after the last event", pause_s=0.3)

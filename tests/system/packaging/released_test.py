@@ -452,6 +452,12 @@ class ClusterDataTest(DataCase):
         self.controller = self.script("start", directory).strip().removeprefix("ready controllers=")
         self.cli("cluster", "wait-healthy", "--timeout-seconds", "100")
 
+    def check_schemas_wait_for_the_upgrade(self):
+        self.cli("scope", "create", "with-schemas")
+        refused = run("schema", "register", "with-schemas/t", "-", controller=self.controller, stdin=b'"int"')
+        self.refused(refused, 1, "feature level 3", "finish-upgrade")
+        self.cli("scope", "delete", "with-schemas")
+
     def test_cluster_directories_open_whole_and_go_on(self):
         for archive in files_of_releases(CLUSTER_ARCHIVE):
             with self.subTest(archive=archive):
@@ -463,6 +469,7 @@ class ClusterDataTest(DataCase):
 
                 try:
                     self.start(directory)
+                    self.check_schemas_wait_for_the_upgrade()
                     self.check_opens_whole_and_goes_on(archive, restart)
                 finally:
                     self.script("stop", directory)

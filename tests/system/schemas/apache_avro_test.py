@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Compares our Avro with Apache's Python library, on schemas and values from seeds. Run it with build/schemas/bin/python.
+"""Compares our Avro with Apache's Python library, by seed. Run it with build/schemas/bin/python.
 
 AVRO_SEEDS=FIRST-LAST chooses the seeds. Each makes 40 schemas, a changed copy of each, and 400 values.
 """
@@ -158,6 +158,11 @@ def plain(value):
     return decimal.Decimal(repr(value)) if isinstance(value, float) else value
 
 
+def number_in(text):
+    """A large double has several spellings. A decimal, which has three places here, keeps all its digits."""
+    return decimal.Decimal(text if text[-4:-3] == "." and "e" not in text else repr(float(text)))
+
+
 def is_close(ours, theirs):
     """Apache's library leaves a promoted number as it is."""
     if isinstance(ours, dict):
@@ -209,7 +214,7 @@ class ApacheTest(SchemaTest):
         header = header_of(self.register(row, target=stream)["id"])
         values = [maker.value(row) for _ in range(ROWS)]
         self.write_events([header + encode(apache, value) for value in values], stream)
-        self.assertEqual(self.decoded(stream=stream, parse_float=decimal.Decimal), plain(values))
+        self.assertEqual(self.decoded(stream=stream, parse_float=number_in), plain(values))
         self.lines("write", stream, "--schema", stdin=self.cli("read", stream, "--decode").out)
         self.assertEqual([decode(apache, apache, event[5:]) for event in self.events(stream)[ROWS:]], values)
 

@@ -132,7 +132,8 @@ class CommandsTest(SchemaTest):
                 reply = self.rest.ask("registerSchema", body, scope="s", subject=subject_of(number))
                 if reply.status != 200:
                     self.assertEqual(reply.body["error_code"], 42205, reply.body)
-                    return number
+                    break
+            return number
 
         self.lines("schema", "compatibility", "s", "FULL")
         self.assertEqual(fill(lambda _: "t-value"), 900)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Other people's programs on the registry: Confluent's serializers, and DuckDB. Run it with build/schemas/bin/python."""
+"""Confluent's serializers and DuckDB on the registry. Run it with build/schemas/bin/python."""
 
 import json
 import os
@@ -26,7 +26,8 @@ from lib.schemas import SchemaTest, record
 CONTEXT = SerializationContext("t", MessageField.VALUE)
 MONEY = 'syntax = "proto3"; package shop; message Money { int64 cents = 1; }'
 ORDER = """syntax = "proto3"; package shop; import "money.proto"; import "google/protobuf/timestamp.proto";
-message Batch { map<string, string> tags = 1; message Order { %s Money price = 2; google.protobuf.Timestamp at = 3; } }"""
+message Batch { map<string, string> tags = 1;
+message Order { %s Money price = 2; google.protobuf.Timestamp at = 3; } }"""
 
 
 class SerializersTest(SchemaTest):
@@ -120,7 +121,8 @@ class ValidationTest(SchemaTest):
         }
         counts = "minimum exclusiveMaximum multipleOf minLength maxLength minItems maxItems maxProperties minContains"
         keywords |= dict.fromkeys(counts.split(), lambda: dice.randint(1, 2))
-        keywords |= dict.fromkeys("items contains additionalProperties propertyNames not if then else".split(), inner)
+        nested = ("items", "contains", "additionalProperties", "propertyNames", "not", "if", "then", "else")
+        keywords |= dict.fromkeys(nested, inner)
         keywords |= dict.fromkeys(("allOf", "anyOf", "oneOf", "prefixItems"), lambda: [inner(), inner()])
         keywords |= dict.fromkeys(("properties", "patternProperties", "dependentSchemas"), lambda: {"a": inner()})
         return {key: keywords[key]() for key in dice.sample(sorted(keywords), 4)}

@@ -212,7 +212,6 @@ class ConsoleTest(InBrowser, ShellTest):
             config = field(1, field(1, "s") + field(2, name)) + field(2, field(4, segments))
             self.assertEqual(calls.call("createStream", config).status, OK)
 
-    @unittest.skipUnless(IS_LONG, "takes long, so only scripts/nightly.sh runs it")
     def test_schemas_decode_events_and_stay_text(self):
         self.visit("console/#/streams/s/t?tab=schema")
         browser.see("No schema")
@@ -237,6 +236,7 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.script("document.querySelector('pre.schema').scrollIntoView()")
         browser.screenshot("schema")
 
+    @unittest.skipUnless(IS_LONG, "takes long, so only scripts/nightly.sh runs it")
     def test_many_streams_and_segments(self):
         def timed(what, action, text):
             begin = time.monotonic()
