@@ -86,14 +86,14 @@ class GrowthCase(SystemTest):
         return sizes
 
     def interleave(self, mebibytes, kept):
-        """Writes to a large segment, and puts a few bytes of a kept one into each window. Returns the large length."""
+        """Writes to two segments in runs large enough to share objects. Returns the length of the one not kept."""
         start = self.port.info("large")[1]
         large, small = os.urandom(16), os.urandom(16)
         self.port.set_up("large", large)
         self.port.set_up("kept", small)
         for number in range(1, 4 * mebibytes + 1):
             self.port.append(large, number, bytes(MIB // 4))
-            kept.append(os.urandom(2000))
+            kept.append(os.urandom(MIB // 4))
             self.port.append(small, number, kept[-1])
         self.cli("storage", "flush")
         return start + 4 * mebibytes * (MIB // 4 + 8)
@@ -216,8 +216,8 @@ class LongGrowthTest(GrowthCase):
         self.port.create("kept")
         kept, draw = [], random.Random(1)
         for _ in range(int(os.environ.get("GROWTH_KILLS", "5"))):
-            self.port.truncate("large", self.interleave(6, kept))
-            enough = draw.randrange(1, 20_000)
+            self.port.truncate("large", self.interleave(2, kept))
+            enough = draw.randrange(1, MIB)
             wait_for(
                 lambda enough=enough: self.metric("compacted_bytes_total") >= enough,
                 "compaction to begin",
@@ -227,7 +227,7 @@ class LongGrowthTest(GrowthCase):
             self.server_.start()
             self.connect()
             self.check_kept(kept)
-        self.wait_until_settled(2008 * len(kept))
+        self.wait_until_settled(MIB // 4 * len(kept))
         self.cli("storage", "erase")
         self.assertEqual(self.metric("storage_dead_bytes"), 0)
         self.check_kept(kept)
