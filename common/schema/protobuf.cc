@@ -94,6 +94,37 @@ Result<void> parse_proto_text(std::string_view text, gpb::FileDescriptorProto& f
     return ok();
 }
 
+// The library aborts when a dynamic message has a weak field.
+bool makes_field_weak(const gpb::Message& part) {
+    if (const auto* const options = dynamic_cast<const gpb::FieldOptions*>(&part)) return options->weak();
+    const auto* const name = dynamic_cast<const gpb::UninterpretedOption::NamePart*>(&part);
+    return name != nullptr && (name->name_part() == "weak" || name->name_part().ends_with(".weak"));
+}
+
+// Removes the options whose value is a message in braces. Returns whether there were any.
+bool drop_message_options(gpb::Message& part) {
+    const gpb::Reflection& access = *part.GetReflection();
+    std::vector<const gpb::FieldDescriptor*> fields;
+    access.ListFields(part, &fields);
+    bool dropped = false;
+    for (const gpb::FieldDescriptor* const field : fields) {
+        if (field->message_type() == nullptr) continue;
+        if (!field->is_repeated()) dropped |= drop_message_options(*access.MutableMessage(&part, field));
+        for (int i = field->is_repeated() ? access.FieldSize(part, field) : 0; i-- > 0;) {
+            gpb::Message& item = *access.MutableRepeatedMessage(&part, field, i);
+            const auto* const option = dynamic_cast<const gpb::UninterpretedOption*>(&item);
+            if (option == nullptr || !option->has_aggregate_value()) {
+                dropped |= drop_message_options(item);
+                continue;
+            }
+            access.SwapElements(&part, field, i, access.FieldSize(part, field) - 1);
+            access.RemoveLast(&part, field);
+            dropped = true;
+        }
+    }
+    return dropped;
+}
+
 class ProtobufSchema final : public Schema {
 public:
     Result<void> load(const Source& source) {
@@ -151,6 +182,7 @@ private:
         if (type == "DescriptorProto" && ++messages_ > kProtoMessagesMax)
             return too_much(kProtoMessagesMax, "messages");
         if (type.ends_with("Range") && ++ranges_ > kProtoRangesMax) return too_much(kProtoRangesMax, "reserved ranges");
+        if (makes_field_weak(part)) return invalid("weak fields are not supported");
         // The library builds messages from custom options when it prints them.
         if (type.ends_with("Options") && part.ByteSizeLong() > kProtoOptionBytesMax) {
             return too_much(static_cast<int>(kProtoOptionBytesMax), "bytes in an option list");
@@ -188,6 +220,11 @@ private:
     Result<const gpb::FileDescriptor*> link(const gpb::FileDescriptorProto& file) {
         for (const std::string& name : file.dependency()) MR_TRY_VOID(provide(name));
         FirstError errors;
+        // The library builds the value of an option before it has validated the value's type.
+        if (gpb::FileDescriptorProto bare = file; drop_message_options(bare)) {
+            gpb::DescriptorPool trial{&pool_};
+            if (trial.BuildFileCollectingErrors(bare, &errors) == nullptr) return errors.error();
+        }
         const gpb::FileDescriptor* const linked = pool_.BuildFileCollectingErrors(file, &errors);
         if (linked == nullptr) return errors.error();
         return linked;

@@ -159,6 +159,20 @@ TEST(Protobuf, PrintsEveryFieldAndWholeNumbers) {
     EXPECT_THAT(through(kProtobuf, text, "{'a':1,'b':{}}"), HasSubstr("oneof k"));
 }
 
+TEST(Protobuf, RefusesTypesOnWhichTheLibraryAborts) {
+    const std::string option =
+        "import 'google/protobuf/descriptor.proto';"
+        "extend google.protobuf.FileOptions { optional M m = 5000; } option (m) = { a {} };";
+    EXPECT_EQ(refusal_of(kProtobuf, option + "message M { optional M a = 1; }"), "accepted");
+    for (const std::string name : {"weak", "(google.protobuf.FieldOptions.weak)"}) {
+        EXPECT_THAT(refusal_of(kProtobuf, option + "message M { optional M a = 1 [" + name + " = true]; }"),
+                    HasSubstr("weak fields"));
+    }
+    EXPECT_THAT(refusal_of(kProtobuf, option + "message M { map<M, M> a = 1; }"), HasSubstr("Key in map"));
+    EXPECT_THAT(refusal_of(kProtobuf, option + "message M { option map_entry = true; repeated M a = 1; }"),
+                HasSubstr("map_entry"));
+}
+
 TEST(Protobuf, BoundsTheMemoryOfEmptyMessages) {
     std::string fields = "repeated M m = 1;";
     for (int i = 2; i < 1000; ++i) fields += "int64 f" + std::to_string(i) + " = " + std::to_string(i) + ";";
