@@ -162,7 +162,9 @@ Task<Result<void>> Coordinator::try_round(const Requests& requests) {
     if (state_->listed && clock_.now() - last_unfinished_ >= kUnlistAfter) state_->changed = state_->unlist = true;
     const bool changed = std::exchange(state_->changed, false);
     book.follow_stream();
-    if (state_->changed) basis = Basis::kRecordAndStream;
+    // Calls interrupt the polls of wait_for_work(), so they must notice the end of a workflow that holds commits up.
+    const bool is_blocked = state_->record.admitted() == 0 && !state_->record.committing().empty();
+    if (state_->changed || is_blocked) basis = Basis::kRecordAndStream;
     state_->changed = state_->changed || changed;
     if (state_->changed || !requests.empty())
         MR_CO_TRY_VOID(co_await context_.store.save(name_, *state_, purpose, basis));
