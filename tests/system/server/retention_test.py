@@ -14,7 +14,7 @@ OPTIONS = ("--retention-period-seconds", "1s", "--tiering-window-bytes", "64KiB"
 class RetentionTest(SystemTest):
     def setUp(self):
         super().setUp()
-        self.at = self.server(*OPTIONS)
+        self.at = self.server(*OPTIONS, "--compaction-grace-seconds", "0")
         self.cli("scope", "create", "s")
 
     def cli(self, *arguments, stdin=b""):
