@@ -8,7 +8,9 @@
 #include "segmentstore/container/testing/container_fixture.h"
 #include "segmentstore/container/testing/fake_storage.h"
 #include "segmentstore/tiering/history.h"
+#include "segmentstore/tiering/snapshot_encoder.h"
 #include "segmentstore/tiering/snapshot_row.h"
+#include "tests/sim/scoped_mutant.h"
 
 namespace millrace::container {
 namespace {
@@ -20,6 +22,31 @@ WriterId numbered_writer(std::uint64_t number) {
     std::memcpy(id.bytes.data(), &number, sizeof number);
     return id;
 }
+
+// Can hold up one read while all others go on.
+class SlowReadStorage final : public storage::ObjectStorage {
+public:
+    explicit SlowReadStorage(storage::ObjectStorage& real) : real_{real} {}
+    void hold_next_read() { holds_next_ = true; }
+    void release_read() { released_.notify_all(); }
+
+    Task<Result<Bytes>> read(storage::ObjectName name, std::uint64_t offset, std::size_t length) override {
+        if (std::exchange(holds_next_, false)) co_await released_.wait();
+        co_return co_await real_.read(name, offset, length);
+    }
+    Task<Result<std::unique_ptr<storage::ObjectWriter>>> create(storage::ObjectName name,
+                                                                storage::Claim claim) override {
+        return real_.create(name, claim);
+    }
+    Task<Result<std::uint64_t>> size(storage::ObjectName name) override { return real_.size(name); }
+    Task<Result<void>> remove(storage::ObjectName name) override { return real_.remove(name); }
+    Task<Result<std::vector<storage::ObjectName>>> list(ContainerId id) override { return real_.list(id); }
+
+private:
+    storage::ObjectStorage& real_;
+    bool holds_next_ = false;
+    Signal released_;
+};
 
 class CompactionTest : public ContainerTest {
 protected:
@@ -410,6 +437,104 @@ TEST_F(CompactionTest, AnUnknownObjectIsNamedAndStays) {
     ASSERT_TRUE(completes(container->erase_now()));
     (void)first_with(ObjectTable::Role::kIndex);
     EXPECT_EQ(world.run([&] { return container->unknown_objects(); }).value(), std::vector{foreign});
+}
+
+// Seeds rarely find these races. Each runs twice: with the parameter set, a planted mistake must change the result.
+class CompactionRace : public CompactionTest, public ::testing::WithParamInterface<bool> {
+protected:
+    void SetUp() override {
+        CompactionTest::SetUp();
+        options.storage = &slow;
+        restart();
+    }
+    void TearDown() override {
+        slow.release_read();
+        storage.hold(false);
+        ContainerTest::TearDown();
+    }
+    void plant(const char* mistake) {
+        if (GetParam()) mutant.emplace(mistake);
+    }
+
+    SlowReadStorage slow{storage};
+    std::optional<sim::ScopedMutant> mutant;
+};
+INSTANTIATE_TEST_SUITE_P(Planted, CompactionRace, ::testing::Bool());
+
+TEST_P(CompactionRace, ASlowReaderFollowsBytesThatHaveMoved) {
+    plant("compaction.reader_does_not_look_again");
+    write("kept", "kept");
+    write("deleted", "deleted");
+    end_window();
+    ASSERT_EQ(container->remove("deleted").status, Status::kOk);
+    restart();
+    slow.hold_next_read();
+    const auto reading = start_read(0, "kept");
+    ASSERT_TRUE(completes(container->erase_now()));
+    slow.release_read();
+    settle();
+    ASSERT_TRUE(reading->outcome);
+    EXPECT_EQ(as_text(reading->outcome->data.view()) == "kept", !GetParam());
+}
+
+TEST_P(CompactionRace, ASlowRecallDoesNotBringBackAnOldNumber) {
+    plant("compaction.trust_stale_recall");
+    const auto write_all = [this] {
+        for (std::uint64_t writer = 0; writer < 100; ++writer) write(kName, "e", writer);
+        world.run_for(11min);
+    };
+    write_all();
+    slow.hold_next_read();
+    ASSERT_EQ(recall(kName, numbered_writer(1)).error().code(), ErrorCode::kTimedOut);
+    write_all();
+    ASSERT_TRUE(container->find(kName)->attributes.empty());
+    slow.release_read();
+    settle();
+    ASSERT_TRUE(recall(kName, numbered_writer(1)).ok());
+    EXPECT_EQ(container->setup_append(kName, numbered_writer(1)).last_event_number, GetParam() ? 1 : 2);
+}
+
+TEST_P(CompactionRace, AnIndexIsAbandonedWhenAMergeTakesItsExtents) {
+    plant("compaction.index_without_looking_again");
+    allowed = false;
+    options.tiering.fan_in = 2;
+    options.tiering.large_run_bytes = 1;
+    restart();
+    for (int window = 0; window < 4; ++window) {
+        write("target", "t");
+        write("source", "s");
+        end_window();
+    }
+    storage.hold(true);
+    allowed = true;
+    ASSERT_TRUE(world.run_until([this] { return storage.held() == 1; }, 10min));
+    ASSERT_EQ(container->merge("target", "source").status, Status::kOk);
+    ASSERT_TRUE(commits(container->admitted()));
+    container->tier_now();
+    ASSERT_TRUE(world.run_until([this] { return container->segments().size() == 1; }, 1min));
+    storage.hold(false);
+    ASSERT_TRUE(world.run_until([this] { return container->counts().compactions > 0; }, 1h));
+    EXPECT_EQ(check_references(*container).empty(), !GetParam());
+    if (!GetParam()) EXPECT_EQ(read_all(0, "target"), "ttttssss");
+}
+
+TEST_P(CompactionRace, ASnapshotUnderWayKeepsTheOldPlaces) {
+    plant("compaction.surprise_snapshot");
+    DataCache cache{kKiB};
+    SegmentTable table{cache};
+    const ObjectId before{OwnerEpoch{1}, 1};
+    const ObjectId after{OwnerEpoch{1}, 2};
+    const auto segment = table.make("s", SegmentKey{1}, {});
+    segment->committed = {.exists = true, .length = 10};
+    segment->tiered.add({before, 0, 64, 10, 0});
+    ASSERT_TRUE(table.restore(segment));
+    table.objects().put({before, false, true, 1, Lsn{}});
+    table.objects().plan_aside(after);
+    tiering::SnapshotEncoder encoder{table, {}, kCompactedSnapshotVersion};
+    table.begin_rearranging(5);
+    table.relocate(*segment, std::vector<TieredExtent>{{after, 0, 64, 10, 0}});
+    const Snapshot snapshot = decode_snapshot(encoder.next_piece(SIZE_MAX).view()).value();
+    EXPECT_EQ(snapshot.segments.at(0).extents.at(0).object == before, !GetParam());
 }
 
 TEST_F(CompactionTest, CopyingKeepsItsRate) {

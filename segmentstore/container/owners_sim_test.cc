@@ -133,11 +133,9 @@ TEST_P(CompactionMutants, IsCaught) { EXPECT_NE(owners_seed_that_catches(GetPara
 INSTANTIATE_TEST_SUITE_P(Owners, CompactionMutants,
                          ::testing::Values("compaction.copy_from_extent_start", "compaction.drop_unread_index",
                                            "compaction.erase_without_marks", "compaction.forget_changed_writer",
-                                           "compaction.index_without_looking_again", "compaction.never_erase",
-                                           "compaction.never_recall", "compaction.older_run_wins",
-                                           "compaction.overlook_cut_extent", "compaction.reader_does_not_look_again",
-                                           "compaction.snapshot_without_removals", "compaction.surprise_snapshot",
-                                           "compaction.trust_earlier_snapshot", "compaction.trust_stale_recall"),
+                                           "compaction.never_erase", "compaction.never_recall",
+                                           "compaction.older_run_wins", "compaction.overlook_cut_extent",
+                                           "compaction.snapshot_without_removals", "compaction.trust_earlier_snapshot"),
                          [](const auto& info) { return std::string{std::strchr(info.param, '.') + 1}; });
 
 TEST(OwnersMutants, ALogThatForgetsItsPromiseIsCaught) {
