@@ -38,8 +38,9 @@ final class DroppedEpochs implements Case {
                 cluster.controller().noteTimestampFromWriter("writer", stream, time, tail).join();
                 marks.await(time);
             }
+            // A reader leaves a segment only at a checkpoint.
             ReaderGroupConfig fromTail = ReaderGroupConfig.builder().stream(stream, cluster.tail(stream))
-                    .disableAutomaticCheckpoints().groupRefreshTimeMillis(100).build();
+                    .automaticCheckpointIntervalMillis(200).groupRefreshTimeMillis(100).build();
             cluster.groups.createReaderGroup("idle", fromTail);
             for (int i = 0; i < 70; ++i) scale(cluster, stream, 1, i % 2 == 0 ? Map.of(0.2, 1.0) : Map.of(0.2, 0.7, 0.7, 1.0));
             Check.that(cluster.streams.truncateStream(cluster.scope, "old", cluster.tail(stream)), "the stream is truncated");
