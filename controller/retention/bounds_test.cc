@@ -223,6 +223,17 @@ TEST_F(Bounds, AReleaseFreesItsEventsUpToTheMinimum) {
     }
 }
 
+TEST_F(Bounds, AMaximumTakesReleasedEventsBeforeOlderOnes) {
+    stream_.create(2, 10, 1500);
+    stream_.subscribe();
+    stream_.write(0, 100, 10);
+    wait(2s);
+    stream_.write(1, 100, 10);
+    stream_.release({{0, 0}, {1, 400}});
+    stream_.retain();
+    EXPECT_EQ(cluster_.head(stream_.name), (Cluster::Offsets{{0, 100}, {1, 400}}));
+}
+
 // Returns the first violation.
 std::string run_sized_stream(std::uint64_t seed) {
     constexpr std::int64_t kEventMax = 300;
@@ -236,17 +247,16 @@ std::string run_sized_stream(std::uint64_t seed) {
     const bool subscribed = least > 0 && random.one_in(2);
     stream.create(1 + static_cast<int>(below(3)), least, most);
     if (subscribed) stream.subscribe();
-    std::int64_t written = 0;
-    std::int64_t released = 0;
-    std::deque<std::pair<Cluster::Offsets, std::int64_t>> tails;  // and the bytes before each
+    using Lengths = std::map<std::string, segments::FakeSegments::Segment>;
+    Lengths released;
+    std::deque<std::pair<Cluster::Offsets, Lengths>> tails;
     for (int step = 0; step < 40; ++step) {
         const std::vector<std::int64_t> current = cluster.current(stream.name);
         for (std::int64_t i = below(8); i > 0; --i) {
             const std::int64_t bytes = 8 + below(kEventMax - 8);
             stream.write(current[below(current.size())], bytes, 3);
-            written += 3 * bytes;
         }
-        tails.emplace_back(stream.tail(), written);
+        tails.emplace_back(stream.tail(), cluster.segments.segments);
         if (random.one_in(2)) cluster.world().run_for(std::chrono::milliseconds{below(3000)});
         if (random.one_in(4)) {
             // Replace one or two neighbours by up to three segments.
@@ -273,15 +283,18 @@ std::string run_sized_stream(std::uint64_t seed) {
         if (!random.one_in(3)) continue;
         if (random.one_in(5)) cluster.restart();
         const std::int64_t before = stream.left();
+        std::int64_t unreleased = 0;
+        for (const auto& [segment, now] : cluster.segments.segments)
+            unreleased += now.length - std::max(now.start, released[segment].length);
         stream.retain();
         const std::int64_t left = stream.left();
         const std::string state = " at step " + std::to_string(step) + ": " + std::to_string(left) + " of " +
                                   std::to_string(before) + " bytes, least " + std::to_string(least) + ", most " +
-                                  std::to_string(most) + ", unreleased " + std::to_string(written - released);
+                                  std::to_string(most) + ", unreleased " + std::to_string(unreleased);
         if (!stream.is_cut_between_events()) return "a cut within an event" + state;
         if (!cluster.valid(stream.name, cluster.head(stream.name))) return "an invalid head" + state;
         if (left < std::min(before, std::max<std::int64_t>(least, 1))) return "below the minimum" + state;
-        std::int64_t wanted = least == 0 ? most : subscribed ? std::max(least, written - released) : least;
+        std::int64_t wanted = least == 0 ? most : subscribed ? std::max(least, unreleased) : least;
         if (most > 0) wanted = std::min(wanted, most);
         const std::int64_t slack = wanted / 64 + kEventMax * std::ssize(cluster.head(stream.name));
         // The release and the minimum can each hold back other segments.

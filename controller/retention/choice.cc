@@ -8,6 +8,17 @@ namespace millrace::controller::retention {
 
 using stream::Cut;
 
+namespace {
+
+// The bytes to delete of `left`, so that at most `most` stay, but never fewer than `least` and never none.
+Drop drop_for_maximum(std::int64_t left, std::int64_t most, std::int64_t least) {
+    const std::int64_t aim = left - most;
+    const std::int64_t limit = left - std::max<std::int64_t>(least, 1);
+    return {.aim = aim, .low = aim, .high = std::min(aim + stream::precision_of(most), limit), .limit = limit};
+}
+
+}  // namespace
+
 Task<Result<std::size_t>> count_cuts(store::StreamStore& store, StreamName name, store::SharedStream stream,
                                      const std::vector<records::RetentionCutRecord>& cuts,
                                      std::function<bool(const Cut&)> is_true) {
@@ -71,7 +82,20 @@ Task<Result<Choice::Outcome>> Choice::run(std::vector<Release> releases) {
     MR_CO_TRY(Cut cut, co_await finder.released(lower, upper, places));
     if (policy.most > 0) {
         MR_CO_TRY(Cut forced, co_await for_maximum());
-        if (!cut.at_or_after(forced)) cut = std::move(forced);
+        if (!cut.at_or_after(forced) && (by_time || forced.at_or_after(cut))) {
+            cut = std::move(forced);
+        } else if (!cut.at_or_after(forced)) {
+            // Each cut is ahead in some segment. Released events go first, so count the excess from the release.
+            const std::size_t next = allowed ? *allowed + 1 : 0;
+            const records::StreamCutRecord& beyond = next < cuts.size() ? cuts[next].cut() : tail;
+            MR_CO_TRY(upper, co_await store::accepted_cut(store, name, stream, beyond));
+            MR_CO_TRY(const std::int64_t between, co_await finder.bytes_between(cut, upper));
+            const std::int64_t left = between + (next < cuts.size() ? stream::left_by(policy, marks[next], end) : 0);
+            const Drop drop = drop_for_maximum(left, std::max(policy.most, policy.least), policy.least);
+            if (drop.aim > 0) {
+                MR_CO_TRY(cut, co_await finder.after(cut, upper, drop));
+            }
+        }
     }
     const bool is_held = !cut.at_or_after(wanted);
     Outcome result = outcome(std::move(cut));
@@ -124,11 +148,7 @@ Task<Result<Cut>> Choice::by_size(std::int64_t bytes, bool is_maximum) {
 
     const std::int64_t aim = after_lower - bytes;
     Drop drop{.aim = aim, .low = aim - stream::precision_of(bytes), .high = aim, .limit = aim};
-    if (is_maximum) {
-        drop.low = aim;
-        drop.limit = after_lower - std::max<std::int64_t>(policy.least, 1);
-        drop.high = std::min(aim + stream::precision_of(bytes), drop.limit);
-    }
+    if (is_maximum) drop = drop_for_maximum(after_lower, bytes, policy.least);
     if (drop.low <= 0) co_return lower;
     if (after_lower - after_upper <= drop.high) co_return upper;
     co_return co_await finder.after(lower, upper, drop);
