@@ -127,6 +127,9 @@ void Mover::start(const Executor& executor, Gate* gate) {
 
 Task<void> Mover::run() {
     int failures = 0;
+    // The end of the sleep that began when the next window had its first bytes. Other wake-ups must not put it off.
+    std::optional<MonotonicTime> window_due;
+    std::uint64_t windows_seen = 0;
     removals_due_ = anchored().has_value();
     if (!parts_.log.is_exclusive() && !MR_MUTANT("container.forget_late_objects")) {
         snapshots_.expect_late_objects_until(parts_.clock.now() + options_.late_objects);
@@ -149,7 +152,10 @@ Task<void> Mover::run() {
         if (*done || parts_.container.stopped()) continue;
         steps_.set_idle();
         report_stored_bytes();
-        co_await wake_.wait_until(parts_.clock, next_check_time());
+        const MonotonicTime now = parts_.clock.now();
+        if (std::exchange(windows_seen, windows_moved_) != windows_moved_ || window_due <= now) window_due.reset();
+        if (!window_due && untiered_bytes_ > 0) window_due = now + options_.max_age;
+        co_await wake_.wait_until(parts_.clock, std::min(next_check_time(), window_due.value_or(MonotonicTime::max())));
         const auto late = snapshots_.late_removal();
         if (late && parts_.clock.now() >= *late) removals_due_ = true;
     }
