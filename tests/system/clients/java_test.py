@@ -42,16 +42,11 @@ class Behind(Server):
             "--scaling-window-seconds",
             "1s",
         )
-        super().__init__(
-            directory, "--advertise", self.TOLD, *periods, ports=(0, self.proxy.port, 0)
-        )
+        super().__init__(directory, "--advertise", self.TOLD, *periods, ports=(0, self.proxy.port, 0))
 
     def start(self):
         super().start()
-        self.controller, self.http = (
-            f"{self.OWN}:{self.ports[0]}",
-            f"{self.OWN}:{self.ports[2]}",
-        )
+        self.controller, self.http = f"{self.OWN}:{self.ports[0]}", f"{self.OWN}:{self.ports[2]}"
         return self
 
     def close(self):
@@ -59,9 +54,7 @@ class Behind(Server):
         self.proxy.close()
 
 
-@unittest.skipUnless(
-    shutil.which("mvn") and shutil.which("java"), "needs Java and Maven"
-)
+@unittest.skipUnless(shutil.which("mvn") and shutil.which("java"), "needs Java and Maven")
 class JavaTest(JavaCases):
     def setUp(self):
         super().setUp()
@@ -74,31 +67,23 @@ class JavaTest(JavaCases):
     def assert_nothing_went_wrong_here(self):
         """Also checks that the client used no call that the server lacks."""
         with open(self.store.log_path, encoding="utf-8", errors="replace") as log:
-            loud = [
-                line for line in log if re.search(r"^\S+ error |UNIMPLEMENTED", line)
-            ]
+            loud = [line for line in log if re.search(r"^\S+ error |UNIMPLEMENTED", line)]
         self.assertEqual(loud, [])
         self.assert_calls_are_offered()
         self.assertIn(raw_frames.HELLO, self.store.proxy.replies.kinds)
-        self.assertNotIn(
-            raw_frames.OPERATION_UNSUPPORTED, self.store.proxy.replies.kinds
-        )
+        self.assertNotIn(raw_frames.OPERATION_UNSUPPORTED, self.store.proxy.replies.kinds)
 
     def assert_calls_are_offered(self):
         """Calls that are answered UNIMPLEMENTED are counted, and not logged."""
         others = re.findall(
-            r'^millrace_rpc_calls_total{method="other"} (\S+)$',
-            self.store.get("/metrics")[1],
-            re.MULTILINE,
+            r'^millrace_rpc_calls_total{method="other"} (\S+)$', self.store.get("/metrics")[1], re.MULTILINE
         )
         self.assertEqual(others, ["0"])
 
     def case(self, *names, histories=True):
         """Runs the cases side by side, which saves time when they mostly wait."""
         self.store.start()
-        for name, process in [
-            (name, self.launch(name, stdin=subprocess.DEVNULL)) for name in names
-        ]:
+        for name, process in [(name, self.launch(name, stdin=subprocess.DEVNULL)) for name in names]:
             with self.subTest(case=name):
                 self.assert_done(process, name)
                 if histories:
@@ -167,15 +152,11 @@ class JavaTest(JavaCases):
         self.case("batches")
 
     def test_groups_and_formats_shared_with_cpp(self):
-        self.case(
-            "mixed_groups", "formats", histories=False
-        )  # they compare the events themselves
+        self.case("mixed_groups", "formats", histories=False)  # they compare the events themselves
 
     def test_watermarks_and_seeking_by_time(self):
         self.store.start()
-        windows = self.launch(
-            "time_windows", stdin=subprocess.PIPE, stdout=subprocess.PIPE
-        )
+        windows = self.launch("time_windows", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.addCleanup(windows.stdout.close)
         self.assert_done(self.launch("times", stdin=subprocess.DEVNULL), "times")
         with windows.stdin:
@@ -187,9 +168,7 @@ class JavaTest(JavaCases):
 
     def survive(self, harm):
         """Checks that two writers and a reader survive `harm`, and that every event is stored once."""
-        process = self.launch(
-            "survivors", stdin=subprocess.PIPE, stdout=subprocess.PIPE
-        )
+        process = self.launch("survivors", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.addCleanup(process.stdout.close)
         self.assert_says(process, "running")
         harm(lambda: self.assertIsNone(process.poll(), "the client lives"))
@@ -286,18 +265,12 @@ class JavaTest(JavaCases):
 
     def test_the_program_of_the_page(self):
         self.store.start()
-        with open(
-            os.path.join(ROOT, "docs", "use", "java.md"), encoding="utf-8"
-        ) as page:
-            programs = re.findall(
-                r"^```java\n(.*?)^```$", page.read(), re.MULTILINE | re.DOTALL
-            )
+        with open(os.path.join(ROOT, "docs", "use", "java.md"), encoding="utf-8") as page:
+            programs = re.findall(r"^```java\n(.*?)^```$", page.read(), re.MULTILINE | re.DOTALL)
         (program,) = (text for text in programs if "import io.pravega." in text)
         with open(self.path("Orders.java"), "w", encoding="utf-8") as source:
             source.write(program)
-        self.assertEqual(
-            self.run_source(self.path("Orders.java")).stdout, "order 1\norder 2\n"
-        )
+        self.assertEqual(self.run_source(self.path("Orders.java")).stdout, "order 1\norder 2\n")
 
     def test_a_reader_group_of_a_released_server_goes_on(self):
         for archive in glob.glob(os.path.join(RELEASED, "*", "java.tar.xz")):
@@ -306,16 +279,11 @@ class JavaTest(JavaCases):
                 with tarfile.open(archive) as packed:
                     packed.extractall(self.directory)
                 self.store.start()
-                done = self.run_source(
-                    os.path.join(os.path.dirname(archive), "Readers.java"), "go-on"
-                )
-                with open(
-                    archive.replace(".tar.xz", ".json"), encoding="utf-8"
-                ) as expected:
+                done = self.run_source(os.path.join(os.path.dirname(archive), "Readers.java"), "go-on")
+                with open(archive.replace(".tar.xz", ".json"), encoding="utf-8") as expected:
                     before = json.load(expected)["read_by_the_group"]
                 self.assertEqual(
-                    sorted(before + done.stdout.splitlines()),
-                    sorted(f"event {number}" for number in range(300)),
+                    sorted(before + done.stdout.splitlines()), sorted(f"event {number}" for number in range(300))
                 )
                 self.assertEqual(self.store.terminate(), 0)
 
@@ -326,12 +294,7 @@ class JavaTest(JavaCases):
         text = "".join(line + "\n" for line in lines)
         self.assertEqual(command("scope", "create", "interop").code, 0)
         for stream in ("from-java", "to-java"):
-            self.assertEqual(
-                command(
-                    "stream", "create", "interop/" + stream, "--segments", "4"
-                ).code,
-                0,
-            )
+            self.assertEqual(command("stream", "create", "interop/" + stream, "--segments", "4").code, 0)
 
         process = self.launch("writes_for_others", stdin=subprocess.PIPE)
         process.stdin.write(text)
@@ -339,15 +302,8 @@ class JavaTest(JavaCases):
         self.assert_done(process, "writes_for_others")
         with open(self.path("lines"), "w", encoding="utf-8") as file:
             file.write(text)
-        self.assertEqual(
-            command(
-                "write", "interop/to-java", self.path("lines"), "--key-field", "1"
-            ).code,
-            0,
-        )
-        process = self.launch(
-            "reads_of_others", stdin=subprocess.DEVNULL, stdout=subprocess.PIPE
-        )
+        self.assertEqual(command("write", "interop/to-java", self.path("lines"), "--key-field", "1").code, 0)
+        process = self.launch("reads_of_others", stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
         theirs = process.stdout.read().splitlines()
         self.assert_done(process, "reads_of_others")
         process.stdout.close()
@@ -358,16 +314,9 @@ class JavaTest(JavaCases):
                 keys.setdefault(event.split()[0], []).append((segment, event))
             return keys
 
-        ours = [
-            json.loads(line)
-            for line in command(
-                "read", "interop/from-java", "--output", "json"
-            ).out.splitlines()
-        ]
+        ours = [json.loads(line) for line in command("read", "interop/from-java", "--output", "json").out.splitlines()]
         from_java = by_key((event["segment"], event["payload"]) for event in ours)
-        to_java = by_key(
-            (int(line.split(" ", 1)[0]), line.split(" ", 1)[1]) for line in theirs
-        )
+        to_java = by_key((int(line.split(" ", 1)[0]), line.split(" ", 1)[1]) for line in theirs)
         self.assertEqual(sum(map(len, from_java.values())), EVENTS)
         # The same events of a key, in the same order, in the same segment: both sides hash keys alike.
         self.assertEqual(from_java, to_java)

@@ -30,11 +30,7 @@ class HistoryCase(SystemTest):
         """Creates a stream whose first segment, of epoch 1, outlives all later epochs."""
         self.done(self.cli("scope", "create", "s"))
         self.done(self.cli("stream", "create", "s/old"))
-        self.done(
-            self.cli(
-                "stream", "scale", "s/old", "--seal", "0", "--ranges", "0-0.25,0.25-1"
-            )
-        )
+        self.done(self.cli("stream", "scale", "s/old", "--seal", "0", "--ranges", "0-0.25,0.25-1"))
         self.age(1)
 
     def age(self, epochs):
@@ -42,31 +38,17 @@ class HistoryCase(SystemTest):
         calls = Http2(self.at.controller)
         self.addCleanup(calls.close)
         for _ in range(epochs):
-            ranges = [
-                fields(one)
-                for one in fields(calls.call("getCurrentSegments", STREAM).message)[1]
-            ][1:]
+            ranges = [fields(one) for one in fields(calls.call("getCurrentSegments", STREAM).message)[1]][1:]
             borders = (0.25, 1.0) if len(ranges) > 1 else (0.25, 0.5, 1.0)
-            request = field(1, STREAM) + b"".join(
-                field(2, fields(one[1][0])[2][0]) for one in ranges
-            )
-            request += b"".join(
-                field(3, field(1, low) + field(2, high))
-                for low, high in itertools.pairwise(borders)
-            )
+            request = field(1, STREAM) + b"".join(field(2, fields(one[1][0])[2][0]) for one in ranges)
+            request += b"".join(field(3, field(1, low) + field(2, high)) for low, high in itertools.pairwise(borders))
             reply = calls.call("scale", request)
             self.assertEqual((reply.status, fields(reply.message)[1]), (OK, []), reply)
             check = field(1, STREAM) + field(2, fields(reply.message)[3][0])
-            wait_for(
-                lambda check=check: fields(calls.call("checkScale", check).message)[1],
-                "the scale",
-                pause_s=0.001,
-            )
+            wait_for(lambda check=check: fields(calls.call("checkScale", check).message)[1], "the scale", pause_s=0.001)
 
     def kept_epochs(self):
-        shown = json.loads(
-            self.done(self.cli("stream", "epochs", "s/old", "--output", "json")).out
-        )
+        shown = json.loads(self.done(self.cli("stream", "epochs", "s/old", "--output", "json")).out)
         return [epoch["epoch"] for epoch in shown["epochs"]]
 
     def assert_history_is_short(self):
@@ -78,13 +60,7 @@ class HistoryCase(SystemTest):
 
     def idle_writer(self, **options):
         writer = spawn(
-            "write",
-            "s/old",
-            "--key-field",
-            "1",
-            controller=self.at.controller,
-            stdin=subprocess.PIPE,
-            **options,
+            "write", "s/old", "--key-field", "1", controller=self.at.controller, stdin=subprocess.PIPE, **options
         )
         self.addCleanup(writer.wait)
         self.addCleanup(writer.kill)
@@ -113,28 +89,17 @@ class HistoryTest(HistoryCase):
         self.at.kill()
         self.at.start()
 
-        self.refused(
-            self.cli("read", "s/old", "--from", "@" + self.path("early")),
-            1,
-            "truncated so long ago",
-        )
-        self.refused(
-            self.cli("read", "s/old", "--group", "idle"), 1, "truncated so long ago"
-        )
+        self.refused(self.cli("read", "s/old", "--from", "@" + self.path("early")), 1, "truncated so long ago")
+        self.refused(self.cli("read", "s/old", "--group", "idle"), 1, "truncated so long ago")
         self.done(self.cli("group", "reset", "s/idle", "--to", "head"))
         self.assertEqual(set(self.events("--group", "idle")), LATE)
         self.assertCountEqual(self.events("--from", "2001-01-01T00:00:00Z"), LATE)
         history = json.loads(self.at.get("/api/v1/streams/s/old/history")[1])
-        self.assertIn(
-            1 << 32 | 1, [int(segment["id"]) for segment in history["segments"]]
-        )
+        self.assertIn(1 << 32 | 1, [int(segment["id"]) for segment in history["segments"]])
 
         self.done(self.cli("stream", "delete", "s/old", "--seal"))
         self.done(self.cli("stream", "create", "s/old"))
-        self.assertIn(
-            "earlier stream",
-            self.cli("read", "s/old", "--from", "@" + self.path("early")).err,
-        )
+        self.assertIn("earlier stream", self.cli("read", "s/old", "--from", "@" + self.path("early")).err)
 
     def test_a_refused_scale_names_its_reason(self):
         self.at = self.server()
@@ -142,10 +107,7 @@ class HistoryTest(HistoryCase):
         self.done(self.cli("stream", "create", "s/old", "--segments", "2"))
         calls = Http2(self.at.controller)
         self.addCleanup(calls.close)
-        reply = calls.call(
-            "scale",
-            field(1, STREAM) + field(2, 0) + field(2, 1) + field(3, field(2, 1.0)),
-        )
+        reply = calls.call("scale", field(1, STREAM) + field(2, 0) + field(2, 1) + field(3, field(2, 1.0)))
         self.assertIn(b"the stream's minimum is 2", fields(reply.message)[1000][0])
 
     @unittest.skipUnless(OLDER, "needs OLDER_MILLRACE")
@@ -166,9 +128,7 @@ class HistoryTest(HistoryCase):
         self.assert_history_is_short()
         self.finish(writer)
         self.assertEqual(self.at.terminate(), 0)
-        refusal = run(
-            "standalone", "--data-dir", self.path("data"), *FREE_PORTS, executable=OLDER
-        )
+        refusal = run("standalone", "--data-dir", self.path("data"), *FREE_PORTS, executable=OLDER)
         self.refused(refusal, 1, "format")
 
 
@@ -186,32 +146,10 @@ class ClusterHistoryTest(HistoryCase, ClusterCase):
 
         self.done(self.cli("write", "s/old", stdin=b"kept\n"))
         self.done(self.cli("storage", "flush"))
-        self.done(
-            run(
-                "cluster",
-                "save-metadata",
-                "--zookeeper",
-                nodes.zookeeper,
-                "--storage",
-                nodes.storage,
-            )
-        )
-        plan = self.done(
-            run(
-                "admin",
-                "recover",
-                "--storage",
-                nodes.storage,
-                "--dry-run",
-                "--output",
-                "json",
-            )
-        ).out
+        self.done(run("cluster", "save-metadata", "--zookeeper", nodes.zookeeper, "--storage", nodes.storage))
+        plan = self.done(run("admin", "recover", "--storage", nodes.storage, "--dry-run", "--output", "json")).out
         self.assertNotIn(b"unusable", plan)
-        self.assertEqual(
-            [(one["stream"], one["bytes"]) for one in json.loads(plan)["streams"]],
-            [("s/old", 12)],
-        )
+        self.assertEqual([(one["stream"], one["bytes"]) for one in json.loads(plan)["streams"]], [("s/old", 12)])
 
         calls = Http2(self.at.controller)
         self.addCleanup(calls.close)
@@ -219,17 +157,9 @@ class ClusterHistoryTest(HistoryCase, ClusterCase):
         for number in range(max(EPOCHS // 4, 400)):
             name = field(1, "s") + field(2, f"brief-{number}")
             config = field(1, name) + field(2, field(4, 1))
-            for method, request in (
-                ("createStream", config),
-                ("sealStream", name),
-                ("deleteStream", name),
-            ):
+            for method, request in (("createStream", config), ("sealStream", name), ("deleteStream", name)):
                 self.assertEqual(calls.call(method, request), (OK, "", b""), method)
-        self.assertLessEqual(
-            nodes.ensemble.count_znodes(),
-            before + 256,
-            "only the buckets of retired names stay",
-        )
+        self.assertLessEqual(nodes.ensemble.count_znodes(), before + 256, "only the buckets of retired names stay")
 
 
 if __name__ == "__main__":
