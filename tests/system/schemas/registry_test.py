@@ -129,9 +129,9 @@ class CommandsTest(SchemaTest):
         def fill(subject_of, padding=""):
             for number in itertools.count():
                 body = body_of(record() | {"doc": f"{number}{padding}"})
-                reply = self.rest.ask("registerSchema", body, scope="s", subject=subject_of(number))
+                reply = self.rest.send("POST", f"/registry/s/subjects/{subject_of(number)}/versions", json.dumps(body))
                 if reply.status != 200:
-                    self.assertEqual(reply.body["error_code"], 42205, reply.body)
+                    self.assertEqual(json.loads(reply.body)["error_code"], 42205, reply.body)
                     break
             return number
 
