@@ -152,6 +152,11 @@ class OperationsTest(RestCase):
         self.assertEqual((history["complete"], newest["complete"]), (True, False))
         self.assertEqual(newest["segments"], history["segments"][3:])
 
+        storage = rest("getStorage", **ORDERS)
+        self.assertGreaterEqual(storage["containers"], 1)
+        self.assertEqual(storage["live_bytes"], 8 + len(b"first") + 8 + len(b"second"))
+        self.refusal(404, "getStorage", scope="shop", stream="none")
+
     def check_load(self):
         rest = self.rest
         rest("createScope", {"scopeName": "shop2"})
