@@ -88,10 +88,10 @@ class Demo:
         self.processes[name] = process
         return process
 
-    def flink(self, path: str) -> Any:
+    def flink(self, path: str) -> dict[str, Any]:
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         with direct.open(f"http://127.0.0.1:{self.port}{path}", timeout=60) as reply:
-            return json.load(reply)
+            return dict(json.load(reply))
 
     def parallelism(self) -> int:
         """Returns 0 while the job does not run."""

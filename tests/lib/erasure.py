@@ -58,9 +58,7 @@ class Deletions:
             for stream in ("deleted", "truncated"):
                 secret = self.secret()
                 lines = "".join(f"{key} {secret}\n" for key in range(20)).encode()
-                self.cli(
-                    "write", f"{self.scope}/{stream}", "--key-field", "1", stdin=lines
-                )
+                self.cli("write", f"{self.scope}/{stream}", "--key-field", "1", stdin=lines)
             self.cli("table", "put", f"{self.scope}/table", "replaced", self.secret())
             self.cli("table", "put", f"{self.scope}/dropped", "key", self.secret())
             if flushes:
@@ -84,7 +82,4 @@ class Deletions:
     def is_intact(self) -> bool:
         events = self.cli("read", f"{self.scope}/kept").splitlines()
         value = self.cli("table", "get", f"{self.scope}/table", "replaced").decode()
-        return (
-            sorted(events) == sorted(self.kept.splitlines())
-            and value == self.value + "\n"
-        )
+        return sorted(events) == sorted(self.kept.splitlines()) and value == self.value + "\n"

@@ -74,9 +74,7 @@ class CompactionTest(SystemTest):
                 run_commands(commands_of("backup.md", "Copy with a pause"), places),
             )
 
-        live = 200_008 + WINDOWS * (
-            10 * len(event(reading(SENSORS[0], 0))) + 10 * len(event(b"once"))
-        )
+        live = 200_008 + WINDOWS * (10 * len(event(reading(SENSORS[0], 0))) + 10 * len(event(b"once")))
         storage = f"{server.directory}/storage/00000000"
         wait_for(
             lambda: bytes_below(storage) <= 1.3 * live + 2**20,
@@ -84,9 +82,7 @@ class CompactionTest(SystemTest):
         )
 
         def writers_in_memory():
-            return self.admin("segments", server.directory, "--match", SHARED)[0][
-                "attributes"
-            ]
+            return self.admin("segments", server.directory, "--match", SHARED)[0]["attributes"]
 
         wait_for(
             lambda: writers_in_memory() < 50,
@@ -98,11 +94,7 @@ class CompactionTest(SystemTest):
             len(self.admin("extents", server.directory, SENSORS[3])),
             min(WINDOWS // 2, 45),
         )
-        snapshots = [
-            row
-            for row in self.admin("objects", server.directory)
-            if row["kind"] == "snapshot"
-        ]
+        snapshots = [row for row in self.admin("objects", server.directory) if row["kind"] == "snapshot"]
         self.assertLessEqual(max(row["bytes"] for row in snapshots), 32_000)
         self.done(run("admin", "verify", server.directory))
 
@@ -110,15 +102,11 @@ class CompactionTest(SystemTest):
         connection = Connection(server.segmentstore)
         self.addCleanup(connection.close)
         for sensor in SENSORS:
-            expected = b"".join(
-                event(reading(sensor, window)) for window in range(WINDOWS)
-            )
+            expected = b"".join(event(reading(sensor, window)) for window in range(WINDOWS))
             self.assertEqual(connection.read_all(sensor, len(expected)), expected)
         for number in range(0, 10 * WINDOWS, 7):
             self.assertEqual(connection.set_up(SHARED, writer_of(number)), number + 1)
-        self.done(
-            run("write", "s/shared", controller=server.controller, stdin=b"new\n")
-        )
+        self.done(run("write", "s/shared", controller=server.controller, stdin=b"new\n"))
         read = self.done(run("read", "s/shared", controller=server.controller)).out
         self.assertEqual(read, b"once\n" * 10 * WINDOWS + b"new\n")
 

@@ -54,18 +54,14 @@ class StandaloneTest(ErasureCase):
         return server
 
     def storage(self):
-        return json.loads(
-            self.cli("stream", "describe", "s/kept", "--storage", "--output", "json")
-        )["storage"]
+        return json.loads(self.cli("stream", "describe", "s/kept", "--storage", "--output", "json"))["storage"]
 
     def test_the_command_erases_at_once_and_names_an_unknown_object(self):
         server = self.start(*THREE_LOOPS)
         self.cli("storage", "flush")
         self.data.delete()
         storage = self.storage()
-        self.assertEqual(
-            storage["live_bytes"], len(self.data.kept) + 7 * self.data.kept.count(b"\n")
-        )
+        self.assertEqual(storage["live_bytes"], len(self.data.kept) + 7 * self.data.kept.count(b"\n"))
         self.assertGreater(storage["container_dead_bytes"], 0)
         self.assertEqual(
             json.loads(server.get("/api/v1/streams/s/kept/storage")[1]).keys(),
@@ -220,31 +216,18 @@ class S3Test(ErasureCase):
                 f"{os.environ['AWS_ENDPOINT_URL']}/{BUCKET}{path}",
                 {"Authorization": "AWS test:test"},
             )
-            with urllib.request.urlopen(
-                urllib.request.Request(url, headers=headers), timeout=PATIENCE_S
-            ) as reply:
+            with urllib.request.urlopen(urllib.request.Request(url, headers=headers), timeout=PATIENCE_S) as reply:
                 return reply.read()
 
-        keys = [
-            key.text
-            for key in ElementTree.fromstring(get("?list-type=2")).findall(
-                "{*}Contents/{*}Key"
-            )
-        ]
+        keys = [key.text for key in ElementTree.fromstring(get("?list-type=2")).findall("{*}Contents/{*}Key")]
         objects = {key: get(f"/{key}") for key in keys}
-        return [
-            key
-            for key, contents in objects.items()
-            if any(secret in contents for secret in self.data.secrets)
-        ]
+        return [key for key, contents in objects.items() if any(secret in contents for secret in self.data.secrets)]
 
     def test_the_command_erases_the_objects_of_a_bucket(self):
         isolate_from_aws()
         s3 = S3Server("moto", self.directory)
         self.addCleanup(s3.close)
-        os.environ.update(
-            KEYS, AWS_ENDPOINT_URL=f"http://127.0.0.1:{s3.wait_until_ready().port}"
-        )
+        os.environ.update(KEYS, AWS_ENDPOINT_URL=f"http://127.0.0.1:{s3.wait_until_ready().port}")
         server = self.server(*SMALL, "--storage", f"s3://{BUCKET}/prefix")
         self.fill(server.controller, server.directory)
         self.data.delete()

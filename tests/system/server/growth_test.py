@@ -51,17 +51,11 @@ class GrowthCase(SystemTest):
         return self.connect()
 
     def cli(self, *arguments, stdin=b""):
-        return self.done(
-            run(*arguments, controller=self.server_.controller, stdin=stdin)
-        ).out
+        return self.done(run(*arguments, controller=self.server_.controller, stdin=stdin)).out
 
     def metric(self, name):
         found = self.server_.metrics().items()
-        return sum(
-            value
-            for series, value in found
-            if series.startswith(f"millrace_segmentstore_{name}")
-        )
+        return sum(value for series, value in found if series.startswith(f"millrace_segmentstore_{name}"))
 
     def wait_until_settled(self, live, containers=1):
         self.cli("storage", "flush")
@@ -142,9 +136,7 @@ class GrowthTest(GrowthCase):
                 table = Table(port, "s/t").create()
                 for number in range(1, 40 * size + 1):
                     value = os.urandom(1000)
-                    port.socket.sendall(
-                        table.update_frame([(b"key", value, ANY)]) * 100
-                    )
+                    port.socket.sendall(table.update_frame([(b"key", value, ANY)]) * 100)
                     for _ in range(100):
                         table.versions()
                     port.append(writer, number, b"slow")
@@ -155,12 +147,9 @@ class GrowthTest(GrowthCase):
         table = Table(self.start(*ONE_CONTAINER), "s/t").create()
         for _ in range(2):
             checkpoints = self.metric("table_checkpoints_total")
-            table.update(
-                [(b"%d" % number, os.urandom(4000), ANY) for number in range(1000)]
-            )
+            table.update([(b"%d" % number, os.urandom(4000), ANY) for number in range(1000)])
             wait_for(
-                lambda before=checkpoints: self.metric("table_checkpoints_total")
-                > before,
+                lambda before=checkpoints: self.metric("table_checkpoints_total") > before,
                 "a checkpoint",
             )
         self.wait_until_settled(4000 * 1000)
@@ -185,9 +174,7 @@ class GrowthTest(GrowthCase):
                 )
                 port = self.restart()
                 for number in random.Random(1).sample(range(len(writers)), 50):
-                    self.assertEqual(
-                        port.set_up("segment", writers[number]), number + 1
-                    )
+                    self.assertEqual(port.set_up("segment", writers[number]), number + 1)
 
 
 class LongGrowthTest(GrowthCase):
@@ -272,9 +259,7 @@ class LongGrowthTest(GrowthCase):
                 live = self.metric("storage_live_bytes")
                 self.cli("storage", "erase")
                 self.assertLess(sum(self.sizes_of(DATA)), 1.3 * live + 20_000)
-                self.assertTrue(
-                    sorted(self.cli("read", streams[0]).splitlines()) == kept
-                )
+                self.assertTrue(sorted(self.cli("read", streams[0]).splitlines()) == kept)
                 self.assertEqual(self.server_.terminate(), 0)
                 report = json.loads(
                     self.done(

@@ -53,16 +53,11 @@ class TableRecoveryTest(SystemTest):
         return self.store.metrics()[f"millrace_segmentstore_table_{name}"]
 
     def batch(self, numbers, size):
-        return [
-            (b"%06d" % number, self.random.randbytes(size), ANY) for number in numbers
-        ]
+        return [(b"%06d" % number, self.random.randbytes(size), ANY) for number in numbers]
 
     def note(self, batch, versions):
         self.expected.update(
-            {
-                key: (key, value, version)
-                for (key, value, _), version in zip(batch, versions, strict=True)
-            }
+            {key: (key, value, version) for (key, value, _), version in zip(batch, versions, strict=True)}
         )
 
     def write(self, numbers, size=1000):
@@ -86,15 +81,11 @@ class TableRecoveryTest(SystemTest):
         for _ in range(int(os.environ.get("TABLE_KILLS", "6"))):
             length = self.table.info()[1]
             sizes = self.random.choices((10, 1000, 5000), k=100)
-            batches = [
-                self.batch(self.random.sample(range(1000), 5), size) for size in sizes
-            ]
+            batches = [self.batch(self.random.sample(range(1000), 5), size) for size in sizes]
             acknowledged = self.random.randrange(80)
             for batch in batches[:acknowledged]:
                 self.table.update(batch)
-            self.table.connection.socket.sendall(
-                b"".join(map(self.table.update_frame, batches[acknowledged:]))
-            )
+            self.table.connection.socket.sendall(b"".join(map(self.table.update_frame, batches[acknowledged:])))
             self.store.kill()
             if self.random.random() < 0.3:
                 shutil.rmtree(self.local)
@@ -115,9 +106,7 @@ class TableRecoveryTest(SystemTest):
 
     def test_recovery_replays_only_the_tail_and_repairs_local_files(self):
         self.begin()
-        self.assertFalse(
-            os.path.exists(self.local), "no store opens before a table is used"
-        )
+        self.assertFalse(os.path.exists(self.local), "no store opens before a table is used")
         self.write_checkpoint(range(3000))
         self.assertLessEqual(self.metric("hot_bytes"), MIB)
         self.write(range(10))
@@ -128,9 +117,7 @@ class TableRecoveryTest(SystemTest):
         self.assertLess(self.metric("replayed_bytes_total"), 20_000)
 
         def damage():
-            with open(
-                max(glob.glob(f"{self.local}/0/db/*.sst"), key=os.path.getsize), "r+b"
-            ) as file:
+            with open(max(glob.glob(f"{self.local}/0/db/*.sst"), key=os.path.getsize), "r+b") as file:
                 file.seek(MIB)
                 file.write(b"damage")
 
@@ -208,10 +195,7 @@ class TableRecoveryTest(SystemTest):
         )
         self.assertEqual(self.store.terminate(), 0)
         self.store.options = self.store.options[:-1]
-        moved = {
-            path: self.path(f"lost-{number}")
-            for number, path in enumerate(files_with([marker], storage))
-        }
+        moved = {path: self.path(f"lost-{number}") for number, path in enumerate(files_with([marker], storage))}
         for path, aside in moved.items():
             os.rename(path, aside)
         return moved
@@ -245,9 +229,7 @@ class TableRecoveryTest(SystemTest):
         version = new.put(b"k", b"v")
         for _ in range(2):
             self.assertEqual(new.entries(), [(b"k", b"v", version)])
-            with self.assertRaisesRegex(
-                Refused, "lost the rows of 's/t'. Restore the object, or delete"
-            ):
+            with self.assertRaisesRegex(Refused, "lost the rows of 's/t'. Restore the object, or delete"):
                 self.table.entries()
             self.assertIn("'s/t'", self.store.get("/health")[1])
             new = restart()
@@ -256,9 +238,7 @@ class TableRecoveryTest(SystemTest):
             shutil.copy(aside, path)
         # Without a checkpoint in between, the objects can be lost once more.
         self.store.options += ("--tiering-age-max-seconds=300",)
-        self.store.options = tuple(
-            option for option in self.store.options if not option.endswith("seconds=1s")
-        )
+        self.store.options = tuple(option for option in self.store.options if not option.endswith("seconds=1s"))
         new = restart()
         self.check()
         self.assertEqual(new.entries(), [(b"k", b"v", version)])
@@ -296,12 +276,7 @@ class TableRecoveryTest(SystemTest):
     def test_a_full_disk_refuses_with_a_reason_and_loses_nothing(self):
         disk = self.path("disk")
         os.mkdir(disk)
-        if (
-            os.geteuid() != 0
-            or subprocess.run(
-                ["mount", "-t", "tmpfs", "-o", "size=160m", "tmpfs", disk]
-            ).returncode
-        ):
+        if os.geteuid() != 0 or subprocess.run(["mount", "-t", "tmpfs", "-o", "size=160m", "tmpfs", disk]).returncode:
             self.skipTest("needs to mount a file system")
         self.addCleanup(subprocess.run, ["umount", "-l", disk], check=True)
         self.begin(name="disk/data")
