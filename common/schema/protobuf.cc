@@ -101,6 +101,18 @@ bool makes_field_weak(const gpb::Message& part) {
     return name != nullptr && (name->name_part() == "weak" || name->name_part().ends_with(".weak"));
 }
 
+// The library validates an entry type only where a map uses it, but trusts the mark everywhere, also in extensions.
+bool misuses_map_entry(const gpb::Message& part) {
+    if (const auto* const message = dynamic_cast<const gpb::DescriptorProto*>(&part))
+        return message->options().map_entry() && message->field_size() != 2;
+    if (const auto* const field = dynamic_cast<const gpb::FieldDescriptorProto*>(&part)) {
+        return field->has_extendee() && field->label() == gpb::FieldDescriptorProto::LABEL_REPEATED &&
+               field->type_name().ends_with("Entry");
+    }
+    const auto* const name = dynamic_cast<const gpb::UninterpretedOption::NamePart*>(&part);
+    return name != nullptr && (name->name_part() == "map_entry" || name->name_part().ends_with(".map_entry"));
+}
+
 // Removes the options whose value is a message in braces. Returns whether there were any.
 bool drop_message_options(gpb::Message& part) {
     const gpb::Reflection& access = *part.GetReflection();
@@ -183,6 +195,7 @@ private:
             return too_much(kProtoMessagesMax, "messages");
         if (type.ends_with("Range") && ++ranges_ > kProtoRangesMax) return too_much(kProtoRangesMax, "reserved ranges");
         if (makes_field_weak(part)) return invalid("weak fields are not supported");
+        if (misuses_map_entry(part)) return invalid("map_entry is only for fields that are declared with map<>");
         // The library builds messages from custom options when it prints them.
         if (type.ends_with("Options") && part.ByteSizeLong() > kProtoOptionBytesMax) {
             return too_much(static_cast<int>(kProtoOptionBytesMax), "bytes in an option list");

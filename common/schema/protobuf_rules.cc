@@ -43,7 +43,7 @@ public:
 
     // Any message of the file can be the type of an event.
     void add_by_name(const Descriptor& writer, const google::protobuf::DescriptorPool& readers) {
-        if (writer.map_key() != nullptr) return;
+        if (writer.options().map_entry()) return;
         if (const Descriptor* const reader = readers.FindMessageTypeByName(writer.full_name())) {
             add(writer, *reader);
         } else {

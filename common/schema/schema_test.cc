@@ -171,6 +171,15 @@ TEST(Protobuf, RefusesTypesOnWhichTheLibraryAborts) {
     EXPECT_THAT(refusal_of(kProtobuf, option + "message M { map<M, M> a = 1; }"), HasSubstr("Key in map"));
     EXPECT_THAT(refusal_of(kProtobuf, option + "message M { option map_entry = true; repeated M a = 1; }"),
                 HasSubstr("map_entry"));
+    for (const std::string misuse :
+         {"message M { option map_entry = true; }",
+          "extend google.protobuf.FileOptions { optional group G = 5000 { option map_entry = true; } }"
+          "option (g) = {};",
+          "message X { map<int32, int32> e = 1; extensions 2 to 9; }"
+          "message Y { extend X { repeated X.EEntry e = 2; } }"}) {
+        EXPECT_THAT(refusal_of(kProtobuf, "import 'google/protobuf/descriptor.proto';" + misuse),
+                    HasSubstr("map_entry"));
+    }
 }
 
 TEST(Protobuf, BoundsTheMemoryOfEmptyMessages) {
