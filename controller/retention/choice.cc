@@ -147,6 +147,7 @@ Task<Result<Cut>> Choice::by_size(std::int64_t bytes, bool is_maximum) {
     }
 
     const std::int64_t aim = after_lower - bytes;
+    if (aim <= 0) co_return lower;
     Drop drop{.aim = aim, .low = aim - stream::precision_of(bytes), .high = aim, .limit = aim};
     if (is_maximum) drop = drop_for_maximum(after_lower, bytes, policy.least);
     if (drop.low <= 0) co_return lower;
