@@ -18,7 +18,7 @@ ByteBuffer encoded_body(const Snapshot& snapshot) {
     container::encode_snapshot_head(snapshot.head, body);
     for (const auto& segment : snapshot.segments)
         container::encode_snapshot_segment(segment, body, snapshot.head.version);
-    for (const auto& object : snapshot.objects) container::encode_snapshot_object(object, body);
+    for (const auto& object : snapshot.objects) container::encode_snapshot_object(object, body, snapshot.head.version);
     return body;
 }
 
