@@ -78,6 +78,11 @@ Task<Result<bool>> State::can_use_local_store() {
 // the old checkpoint.
 Task<Result<void>> State::recover_remainder() {
     MR_CO_TRY(const Archive::Remainder remainder, co_await archive_.find_remainder());
+    // A node cannot always prove that its local store is current, but that store may be the last intact copy.
+    if (store_ && !shared_.is_only_owner && written_.offset > remainder.offset && remainder.lost_through != 0) {
+        MR_CO_TRY(const auto partial, co_await store_->get(store_key(0, Family::kPartial)));
+        if (!partial && archive_.loss()) co_return archive_.loss()->error;
+    }
     co_await close_store();
     MR_CO_TRY_VOID(co_await shared_.engine.destroy(shared_.runtime, directory()));
     MR_CO_TRY_VOID(co_await open_store());
