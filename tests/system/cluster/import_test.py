@@ -13,7 +13,7 @@ from lib.harness import MILLRACE, PATIENCE_S, Server, run, spawn, wait_for
 from lib.loads import by_key, lines
 from lib.nodes import PORTS, ClusterCase
 from lib.pages import commands_of, run_commands
-from lib.releases import FIRST_RELEASE, is_part_of, split_events
+from lib.releases import FIRST_RELEASE, before_retention, is_as_described, split_events
 from lib.secure import Secrets, SecureNodes, owner_of, secure_server
 
 
@@ -43,12 +43,13 @@ class ImportTest(ClusterCase):
 
         def check(content, stream, *options):
             events = split_events(self.done(nodes.run("read", stream, "--framing", "length", *options)).out)
+            events = before_retention(stream, events)
             digest = hashlib.sha256(b"\n".join(sorted(events))).hexdigest()
             self.assertEqual((len(events), digest), (content["events"], content["sha256_of_sorted"]), stream)
 
         for stream, content in expected["streams"].items():
             # The cluster finishes the changes that were in progress when the released server died.
-            wait_for(lambda: is_part_of(content["description"], described(stream)), f"{stream} to be as described")
+            wait_for(lambda: is_as_described(content, described(stream)), f"{stream} to be as described")
             check(content, stream)
         for position in expected["positions"]:
             check(position, position["stream"], "--from", position["text"])

@@ -16,7 +16,7 @@ import unittest
 from lib import ROOT
 from lib.bookies import HAS_ZOOKEEPER
 from lib.harness import MILLRACE, PATIENCE_S, Result, Server, SystemTest, run, wait_for
-from lib.releases import FIRST_RELEASE, RELEASES, is_part_of, split_events
+from lib.releases import FIRST_RELEASE, RELEASES, before_retention, is_as_described, split_events
 
 CLUSTER_ARCHIVE = "cluster.tar.xz"
 NEW_EVENTS = [b"written by today's version %d" % number for number in range(100)]
@@ -287,12 +287,11 @@ class DataCase(SystemTest):
         expected = expectations_of(archive)
         for stream, content in expected["streams"].items():
             # The new server finishes a change that was in progress when the released server died.
-            wait_for(
-                lambda: is_part_of(content["description"], self.description_of(stream)), f"{stream} is as described"
-            )
-            self.assert_holds(content, self.events_of(stream), stream)
+            wait_for(lambda: is_as_described(content, self.description_of(stream)), f"{stream} is as described")
+            self.assert_holds(content, before_retention(stream, self.events_of(stream)), stream)
             # A seek must not skip events, even those of a release that kept no time index.
-            self.assert_holds(content, self.events_of(stream, "--from", "2020-01-01T00:00:00Z"), stream)
+            events = self.events_of(stream, "--from", "2020-01-01T00:00:00Z")
+            self.assert_holds(content, before_retention(stream, events), stream)
         for position in expected["positions"]:
             self.assert_holds(
                 position, self.events_of(position["stream"], "--from", position["text"]), position["text"]
@@ -305,7 +304,7 @@ class DataCase(SystemTest):
             self.cli("write", stream, "--key", "new", "--framing", "length", stdin=with_lengths(NEW_EVENTS))
         restart()
         for stream, content in expected["streams"].items():
-            events = self.events_of(stream)
+            events = before_retention(stream, self.events_of(stream))
             if stream in active:
                 self.assertEqual([event for event in events if event in NEW_EVENTS], NEW_EVENTS, stream)
                 events = [event for event in events if event not in NEW_EVENTS]
