@@ -308,7 +308,7 @@ void ClusterNode::report(telemetry::Health& health) const {
     health.degraded("cluster", view_.is_registered_here(options_.id) ? lack : "");
     if (!registration_.data) return health.degraded("addresses", view_.strangers().trouble());
     // The registration leaves this out, because the cluster can still lose a node.
-    health.degraded("compaction", store_->store().compaction_trouble());
+    health.degraded("compaction in long-term storage", store_->store().compaction_trouble());
     for (cluster::Trouble& trouble : store_troubles()) {
         // The status has a count for this, so the registration leaves it out.
         if (trouble.part == "copies" && trouble.sentence.empty()) {

@@ -164,7 +164,7 @@ void StandaloneServer::update_health() {
                          : "");
     if (metadata_) health_.degraded("metadata store", metadata_->lack_of_space());
     health_.degraded("long-term storage", store_->storage_trouble());
-    health_.degraded("compaction", store_->compaction_trouble());
+    health_.degraded("compaction in long-term storage", store_->compaction_trouble());
     health_.degraded("damage", store_->halted());
 }
 
