@@ -50,12 +50,12 @@ class PermissionsTest(SecureTest):
         )
         for command in ("describe", "describe --storage", "epochs", "heatmap"):
             self.may("viewer", f"stream {command} shop/orders")
+        for command in ("storage erase", "storage flush"):
+            self.may_not("viewer", command, "user 'viewer' needs READ_UPDATE on prn::/,")
         for command in (
             "write shop/orders",
             "write shop/orders --atomic",
             "stream seal shop/orders",
-            "storage erase",
-            "storage flush",
         ):
             self.may_not(
                 "viewer",
