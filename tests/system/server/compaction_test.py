@@ -14,7 +14,7 @@ from lib.harness import SystemTest, bytes_below, run, wait_for
 from lib.pages import commands_of, run_commands
 from lib.raw_frames import NONE, Connection, event
 
-WINDOWS = int(os.environ.get("MILLRACE_WINDOWS", "24"))
+WINDOWS = int(os.environ.get("MILLRACE_WINDOWS", "40"))
 SENSORS = [f"s/sensor/{number}.#epoch.0" for number in range(10)]
 BUSY = "s/busy/0.#epoch.0"
 SHARED = "s/shared/0.#epoch.0"
@@ -89,11 +89,12 @@ class CompactionTest(SystemTest):
             "the past writers to leave memory",
             pause_s=0.2,
         )
-        server.kill()
-        self.assertLessEqual(
-            len(self.admin("extents", server.directory, SENSORS[3])),
-            min(WINDOWS // 2, 45),
+        wait_for(
+            lambda: len(self.admin("extents", server.directory, SENSORS[3])) <= min(WINDOWS // 2, 45),
+            "a sensor's extents to be joined",
+            pause_s=0.2,
         )
+        server.kill()
         snapshots = [row for row in self.admin("objects", server.directory) if row["kind"] == "snapshot"]
         self.assertLessEqual(max(row["bytes"] for row in snapshots), 32_000)
         self.done(run("admin", "verify", server.directory))
