@@ -40,7 +40,7 @@ ABOVE_ITS_SIZE = "more/by-size"
 def is_as_described(content, description):
     """Whether a stream has its recorded description. Only retention may move a start, and never below its bound."""
     expected = content["description"]
-    if f"{expected['scope']}/{expected['stream']}" == ABOVE_ITS_SIZE:
+    if f"{description['scope']}/{description['stream']}" == ABOVE_ITS_SIZE:
         (was,), (now,) = expected["segments"], description["segments"]
         if was["start_offset"] <= now["start_offset"] <= was["length"] - expected["retention"]["keep_at_least_bytes"]:
             expected = {**expected, "segments": [{**was, "start_offset": now["start_offset"]}]}
