@@ -256,13 +256,15 @@ class DamagedDirectoryTest(FaultTest):
                 self.assertEqual(kind, ERROR_MESSAGE)
                 self.assertIn(path.encode() if damage is lose else os.path.basename(path).encode(), answer)
                 # The connection, the rest of this segment and the other segment still work.
-                end = first["length"]
-                self.assertTrue(
-                    connection.read_all(SEGMENTS[0], len(WHOLE), -(-end // len(WHOLE)) * len(WHOLE)) == WHOLE
-                )
                 self.assertTrue(connection.read_all(SEGMENTS[1], 80 * len(WHOLE)) == WHOLE * 80)
                 self.assertEqual(connection.set_up(SEGMENTS[0], WRITER), 80)
                 connection.append(WRITER, 81, PAYLOAD)
+                # Compaction may have joined several extents in the object.
+                hit = [one for one in extents if one["in"] == first["in"]] if damage is lose else [first]
+                end = sum(one["length"] for one in hit)
+                self.assertTrue(
+                    connection.read_all(SEGMENTS[0], len(WHOLE), -(-end // len(WHOLE)) * len(WHOLE)) == WHOLE
+                )
                 self.assertEqual(store.terminate(), 0)
                 self.make_whole(store)
         store.start()
