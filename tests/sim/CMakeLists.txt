@@ -3,7 +3,7 @@
 # sim: the simulator: virtual time, disks that tear, networks that break, one thread, one seed.
 set(MILLRACE_OPTIMIZE speed)
 millrace_library(sim
-  SOURCES fault_plan.cc message_fabric.cc node.cc node_executor.cc probes.cc sim_clock.cc sim_disk.cc
+  SOURCES fault_plan.cc message_fabric.cc node.cc probes.cc run_queue.cc sim_clock.cc sim_disk.cc
     sim_disk_session.cc sim_link.cc sim_loops.cc sim_network.cc trace.cc world.cc world_hook.cc
   USES runtime base)
 millrace_test(sim SOURCES faults_test.cc seeded_run_test.cc sim_test.cc USES sim telemetry LABELS sim)

@@ -46,14 +46,17 @@ public:
     }
 
     bool blocked(const std::string& from, const std::string& to) const {
+        if (blocked_.empty() && down_.empty()) return false;
         return blocked_.contains({from, to}) || (from != to && (down_.contains(from) || down_.contains(to)));
     }
     // Returns a past time if the path is not clogged.
     MonotonicTime clogged_until(const std::string& from, const std::string& to) const {
+        if (clogged_.empty()) return {};
         const auto found = clogged_.find({from, to});
         return found == clogged_.end() ? MonotonicTime{} : found->second;
     }
     std::chrono::nanoseconds slowness(const std::string& from, const std::string& to) const {
+        if (slow_.empty()) return {};
         const auto found = slow_.find({from, to});
         return found == slow_.end() ? std::chrono::nanoseconds{0} : found->second;
     }

@@ -2,7 +2,7 @@
 #include "tests/sim/node.h"
 
 #include "common/runtime/rare.h"
-#include "tests/sim/node_executor.h"
+#include "tests/sim/run_queue.h"
 
 namespace millrace::sim {
 
@@ -30,15 +30,15 @@ private:
 
 struct Node::Process {
     Process(Node& node)
-        : executor{node.seams_.executor},
+        : executor{node.seams_.queue.add_process()},
           clock{node.seams_.clock, node.clock_rate_, node.time_},
           disk{node.disk_.attach()},
           network{node.seams_.fabric.attach(node.name_, clock)},
           messages{node.seams_.fabric.attach_messages(node.name_)},
           random{node.random_.next()},
-          blocking{node.seams_.executor, node.seams_.clock, node.random_.next()} {}
+          blocking{node.seams_.queue.executor(), node.seams_.clock, node.random_.next()} {}
 
-    NodeExecutor executor;
+    NodeExecutor& executor;
     NodeClock clock;
     std::unique_ptr<DiskSession> disk;
     std::unique_ptr<NetworkSession> network;

@@ -17,10 +17,12 @@
 
 namespace millrace::sim {
 
+class RunQueue;
+
 class Node {
 public:
     struct Seams {
-        Executor executor;
+        RunQueue& queue;
         SimClock& clock;
         Trace& trace;
         NetworkFabric& fabric;

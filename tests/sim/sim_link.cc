@@ -28,6 +28,7 @@ std::chrono::nanoseconds NetworkFabric::Impl::latency(const std::string& from, c
 LinkPtr NetworkFabric::Impl::make_link(const std::string& from, const std::string& to) {
     auto link = std::make_shared<Link>();
     link->hosts = {from, to};
+    link->name = from + ">" + to;
     link->number = ++last_link;
     if (links.size() >= prune_links_at_) {
         std::erase_if(links, [](const std::weak_ptr<Link>& old) { return old.expired(); });

@@ -46,6 +46,7 @@ struct Pipe {
 struct Link {
     std::array<Pipe, 2> pipes;  // pipes[s] carries what side s writes
     std::array<std::string, 2> hosts;
+    std::string name;  // in the trace
     std::array<bool, 2> closed{};
     std::array<bool, 2> broken{};
     std::array<bool, 2> gives_up{};  // a timer is running that breaks this side if the path stays blocked
@@ -76,7 +77,7 @@ public:
     std::chrono::nanoseconds latency(const std::string& from, const std::string& to);
     bool strikes(std::uint32_t one_in) { return one_in > 0 && random.one_in(one_in); }
     void note(std::string_view what, const Link& link, std::uint64_t a = 0) {
-        trace.note(clock.now(), what, link.hosts[0] + ">" + link.hosts[1], link.number, a);
+        trace.note(clock.now(), what, link.name, link.number, a);
     }
     void after(std::chrono::nanoseconds delay, UniqueFunction<void()> work) {
         clock.schedule(clock.now() + delay, executor, std::move(work));

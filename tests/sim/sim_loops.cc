@@ -9,13 +9,39 @@
 
 namespace millrace::sim {
 
-namespace {
+// The loop sleeps whenever it runs out of work.
+struct SimLoop::State : std::enable_shared_from_this<State> {
+    State(Clock& world, Executor executor, std::uint64_t seed)
+        : clock{world}, process{std::move(executor)}, random{seed} {}
 
-// An Asio executor that sleeps whenever it runs out of work.
-class SleepingLoop {
+    void add(UniqueFunction<void()> work) {
+        queue.push_back(std::move(work));
+        if (queue.size() > 1) return;
+        const std::uint64_t most_us = random.one_in(200) ? 5000 : 50;
+        const std::chrono::microseconds delay{random.between(0, most_us)};
+        clock.schedule(clock.now() + delay, process, [self = shared_from_this()] { self->run_next(); });
+    }
+    void run_next() {
+        if (frozen)
+            held.push_back(std::move(queue.front()));
+        else
+            std::exchange(queue.front(), nullptr)();
+        queue.pop_front();
+        if (!queue.empty()) post(process, [self = shared_from_this()] { self->run_next(); });
+    }
+
+    Clock& clock;
+    Executor process;
+    SeededRandom random;
+    std::deque<UniqueFunction<void()>> queue;  // the first is running
+    bool frozen = false;
+    std::deque<UniqueFunction<void()>> held;
+};
+
+// A minimal Asio executor that always posts.
+class SimLoop::Door {
 public:
-    SleepingLoop(Clock& clock, Executor process, std::uint64_t seed)
-        : state_{std::make_shared<State>(clock, std::move(process), SeededRandom{seed})} {}
+    explicit Door(std::shared_ptr<State> state) : state_{std::move(state)} {}
 
     boost::asio::execution_context& query(boost::asio::execution::context_t) const {
         return boost::asio::query(state_->process, boost::asio::execution::context);
@@ -25,41 +51,29 @@ public:
     }
     template <class F>
     void execute(F&& work) const {
-        add(state_, std::forward<F>(work));
+        state_->add(std::forward<F>(work));
     }
-    friend bool operator==(const SleepingLoop& a, const SleepingLoop& b) noexcept { return a.state_ == b.state_; }
+    friend bool operator==(const Door& a, const Door& b) noexcept { return a.state_ == b.state_; }
 
 private:
-    struct State {
-        Clock& clock;
-        Executor process;
-        SeededRandom random;
-        std::deque<UniqueFunction<void()>> queue{};  // the first is running
-    };
-
-    static void add(const std::shared_ptr<State>& state, UniqueFunction<void()> work) {
-        state->queue.push_back(std::move(work));
-        if (state->queue.size() > 1) return;
-        const std::uint64_t most_us = state->random.one_in(200) ? 5000 : 50;
-        const std::chrono::microseconds delay{state->random.between(0, most_us)};
-        state->clock.schedule(state->clock.now() + delay, state->process, [state] { run_next(state); });
-    }
-    static void run_next(const std::shared_ptr<State>& state) {
-        std::exchange(state->queue.front(), nullptr)();
-        state->queue.pop_front();
-        if (!state->queue.empty()) post(state->process, [state] { run_next(state); });
-    }
-
     std::shared_ptr<State> state_;
 };
 
-}  // namespace
+SimLoop::SimLoop(Clock& clock, Executor process, std::uint64_t seed)
+    : state_{std::make_shared<State>(clock, std::move(process), seed)} {}
+
+Executor SimLoop::executor() const { return Door{state_}; }
+void SimLoop::freeze() { state_->frozen = true; }
+
+void SimLoop::thaw() {
+    state_->frozen = false;
+    for (UniqueFunction<void()>& work : std::exchange(state_->held, {})) state_->add(std::move(work));
+}
 
 SimLoops::SimLoops(World& world, const Runtime& main, std::size_t others, std::uint64_t seed) {
     SeededRandom seeds{seed};
     for (std::size_t loop = 0; loop < others; ++loop) {
-        const NodeExecutor& executor =
-            executors_.emplace_back(SleepingLoop{world.clock(), main.executor, seeds.next()});
+        const SimLoop& executor = executors_.emplace_back(world.clock(), main.executor, seeds.next());
         loops_.runtimes.push_back({executor.executor(), main.clock, main.disk, main.network,
                                    randoms_.emplace_back(seeds.next()), main.blocking, main.remote_disk});
     }

@@ -8,12 +8,27 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <memory>
 
 #include "common/runtime/other_loops.h"
-#include "tests/sim/node_executor.h"
 #include "tests/sim/world.h"
 
 namespace millrace::sim {
+
+class SimLoop {
+public:
+    SimLoop(Clock& clock, Executor process, std::uint64_t seed);
+
+    Executor executor() const;
+    // Work that becomes ready while the loop is frozen runs in order after the thaw.
+    void freeze();
+    void thaw();
+
+private:
+    struct State;
+    class Door;
+    std::shared_ptr<State> state_;
+};
 
 class SimLoops {
 public:
@@ -22,10 +37,10 @@ public:
 
     loops::OtherLoops& loops() { return loops_; }
     // Freezes and thaws the loop, which counts from 1.
-    NodeExecutor& executor_of(std::size_t loop) { return executors_[loop - 1]; }
+    SimLoop& executor_of(std::size_t loop) { return executors_[loop - 1]; }
 
 private:
-    std::deque<NodeExecutor> executors_;
+    std::deque<SimLoop> executors_;
     std::deque<SeededRandom> randoms_;
     loops::OtherLoops loops_;
 };

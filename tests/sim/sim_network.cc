@@ -62,6 +62,14 @@ public:
             });
         }
         if (fabric->strikes(fabric->options.silence_one_in)) fabric->silence(link);
+        ByteBuffer joined;
+        ByteView whole;
+        if (pieces.size() > 1 && fabric->options.scatter_one_in != 1 &&
+            !fabric->strikes(fabric->options.scatter_one_in)) {
+            for (const ByteView piece : pieces) joined.append(piece);
+            whole = joined.view();
+            pieces = {&whole, 1};
+        }
         for (ByteView piece : pieces) {
             while (!piece.empty()) {
                 if (link->closed[side]) co_return closed_here(*link, side);

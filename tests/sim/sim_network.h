@@ -38,6 +38,8 @@ struct NetworkOptions {
     // The buffer sizes for each direction of a stream.
     std::size_t send_buffer_bytes = 32 * 1024;
     std::size_t receive_buffer_bytes = 32 * 1024;
+    // One gathering write in N travels as separate pieces. The others travel whole, which takes fewer steps.
+    std::uint32_t scatter_one_in = 1;
     // A write breaks its connection, or makes it die silently.
     std::uint32_t break_one_in = 0;
     std::uint32_t silence_one_in = 0;

@@ -79,8 +79,7 @@ private:
     Page& own(std::uint64_t number) {
         std::shared_ptr<Page>& page = pages_[number];
         if (page == nullptr) {
-            page = std::make_shared<Page>();
-            page->fill(std::byte{0});
+            page = std::make_shared<Page>();  // zeros
         } else if (page.use_count() > 1) {
             page = std::make_shared<Page>(*page);
         }

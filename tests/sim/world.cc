@@ -1,23 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/world.h"
 
-#include <boost/asio/executor_work_guard.hpp>
-#include <boost/asio/io_context.hpp>
 #include <cstdio>
 #include <cstdlib>
 
-namespace millrace::sim {
+#include "tests/sim/run_queue.h"
 
-struct World::Loop {
-    boost::asio::io_context io{1};
-    boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work = boost::asio::make_work_guard(io);
-};
+namespace millrace::sim {
 
 World::World(std::uint64_t seed)
     : seed_{seed},
       random_{seed},
-      loop_{std::make_unique<Loop>()},
-      fabric_{NetworkFabric::Seams{loop_->io.get_executor(), clock_, trace_, random_.next()}} {}
+      queue_{std::make_unique<RunQueue>()},
+      fabric_{NetworkFabric::Seams{queue_->executor(), clock_, trace_, random_.next()}} {}
 
 World::~World() {
     const WorldHook::Scope scope{hook_};
@@ -27,20 +22,20 @@ World::~World() {
     // never check whether their node is alive.
     constexpr int kStepsMax = 1'000'000;
     for (int steps = 0; steps < kStepsMax; ++steps) {
-        if (step()) continue;
+        if (queue_->step()) continue;
         if (!clock_.next_due()) break;
         clock_.fire_next();
     }
     clock_.clear();
-    while (step()) {
+    while (queue_->step()) {
     }
 }
 
-Executor World::executor() const { return loop_->io.get_executor(); }
+Executor World::executor() const { return queue_->executor(); }
 
 Node& World::add_node(std::string name, DiskOptions disk) {
-    nodes_.push_back(std::make_unique<Node>(Node::Seams{executor(), clock_, trace_, fabric_, random_.next()},
-                                            std::move(name), disk));
+    nodes_.push_back(
+        std::make_unique<Node>(Node::Seams{*queue_, clock_, trace_, fabric_, random_.next()}, std::move(name), disk));
     return *nodes_.back();
 }
 
@@ -90,8 +85,6 @@ void World::after(std::chrono::nanoseconds delay, UniqueFunction<void()> work) {
     clock_.schedule(now() + delay, executor(), std::move(work));
 }
 
-bool World::step() { return loop_->io.poll_one() > 0; }
-
 bool World::run_until(UniqueFunction<bool()> done, std::chrono::nanoseconds limit) {
     const WorldHook::Scope scope{hook_};
     const MonotonicTime end = now() + limit;
@@ -100,7 +93,7 @@ bool World::run_until(UniqueFunction<bool()> done, std::chrono::nanoseconds limi
     std::uint64_t steps = 0;
     for (;;) {
         if (done()) return true;
-        if (step()) {
+        if (queue_->step()) {
             if (++steps > kStepsPerInstantMax) stuck();
             continue;
         }

@@ -100,15 +100,12 @@ public:
 private:
     void spawn_named(const Executor& executor, UniqueFunction<Task<void>()> start, std::string name);
     [[noreturn]] void stuck() const;
-    bool step();  // returns false if nothing is ready to run
-
-    struct Loop;  // the io_context, which stays out of this header
 
     std::uint64_t seed_;
     SeededRandom random_;
     Trace trace_;
     // Destroyed after the members below, because the coroutines that they drop unwind on it.
-    std::unique_ptr<Loop> loop_;
+    std::unique_ptr<RunQueue> queue_;
     SimClock clock_{trace_};
     WorldHook hook_{seed_, clock_, trace_};
     NetworkFabric fabric_;

@@ -36,11 +36,9 @@ public:
                 co_return count;
             }
             if (meddle()) continue;
-            const std::size_t before = arrived_.size();
-            arrived_.resize(before + kReadAtOnce);
-            const auto count = co_await inner_->read_some(MutableByteView{arrived_}.subspan(before));
-            arrived_.resize(before + (count ? *count : 0));
+            const auto count = co_await inner_->read_some({read_.get(), kReadAtOnce});
             if (!count) co_return count;
+            arrived_.append(ByteView{read_.get(), *count});
             if (*count == 0) {
                 // The stream has ended, possibly inside a frame.
                 if (arrived_.empty()) co_return count;
@@ -103,6 +101,7 @@ private:
     Clock& clock_;
     SeededRandom random_;
     const std::shared_ptr<const ReplyFaults> faults_;
+    const std::unique_ptr<std::byte[]> read_ = std::make_unique_for_overwrite<std::byte[]>(kReadAtOnce);
     ByteBuffer arrived_;  // received bytes whose fate is not decided yet
     ByteBuffer ready_;    // bytes that the reader may take
     ByteBuffer again_;    // a duplicate that follows the next frame

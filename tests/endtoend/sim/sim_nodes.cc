@@ -74,6 +74,7 @@ SimNodes::SimNodes(sim::World& world, Options options)
           world.executor(), world.clock(), world.fork_seed(), {.session_timeout = kSessionTimeout, .heartbeats = true}},
       storage_{world.fork_seed(), {}},
       own_sessions_{std::make_unique<Sessions>(world.add_node("operator").runtime(), ensemble_)} {
+    world_.network().options().scatter_one_in = 8;
     for (Roles roles : options_.machines) {
         const auto number = static_cast<std::uint32_t>(machines_.size() + 1);
         if (roles.id == cluster::kNoNode) roles.id = number;

@@ -33,7 +33,11 @@ std::chrono::milliseconds random_ms(Random& random, std::uint64_t low, std::uint
 std::string make_payload(const std::string& writer, const std::string& key, std::uint64_t sequence,
                          std::size_t filler) {
     std::string payload = writer + " " + key + " " + std::to_string(sequence) + " ";
-    for (std::size_t i = 0; i < filler; ++i) payload += static_cast<char>('a' + (sequence + i) % 26);
+    constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyz";
+    const std::size_t size = payload.size() + filler;
+    payload += kLetters.substr(sequence % kLetters.size());
+    while (payload.size() < size) payload += kLetters;
+    payload.resize(size);
     return payload;
 }
 
