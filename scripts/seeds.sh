@@ -16,8 +16,8 @@
 #   history         streams that drop old epochs, with crashes and a feature level that rises
 #   tls             damaged TLS handshakes at a listener
 #   ledger          the model of the ledger client, for a thousand times COUNT; the log lists the planted mistakes that it noticed
-# A failure prints the command that replays its seed. MILLRACE_FIRST_SEED=n begins elsewhere. At the end: what it took in
-# core-hours, and which unlikely places were reached (probes.py).
+# The seeds run on all cores. A failure prints the command that replays its seed. MILLRACE_FIRST_SEED=n begins elsewhere.
+# At the end: what it took in core-hours, and which unlikely places were reached (probes.py).
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
@@ -59,7 +59,12 @@ run_seeds() {
         # The rarest mistakes need luck. One that stays "clean" in the log for many nights is a gap in the model.
         nice "$root/build/release/$1" $((100 * count)) "${MILLRACE_FIRST_SEED:-1}" mistakes || true
     else
-        MILLRACE_SEEDS=$count nice "$root/build/release/$1" --gtest_filter='Seeds/*'
+        # Batches keep all cores busy, and a seed that aborts takes only the rest of its batch along.
+        local first=${MILLRACE_FIRST_SEED:-1} batch=$((count < 1000 ? (count + 3) / 4 : 250)) offset
+        # shellcheck disable=SC2016 # the inner shell expands $0
+        for ((offset = 0; offset < count; offset += batch)); do
+            echo "MILLRACE_FIRST_SEED=$((first + offset)) MILLRACE_SEEDS=$((count - offset < batch ? count - offset : batch))"
+        done | xargs -P "$(nproc)" -I '{}' bash -c '{} nice "$0" --gtest_filter="Seeds/*" || exit 1' "$root/build/release/$1"
     fi
 }
 failed=0
