@@ -17,6 +17,7 @@ from pathlib import Path
 
 from lib import ROOT
 from lib.harness import MILLRACE, SystemTest, wait_for
+from lib.pages import commands_of
 
 from local_cluster.ports import free_block
 
@@ -113,6 +114,22 @@ class ComposeTest(SystemTest):
         lean = "! command -v java && stat -c %s /usr/local/bin/millrace"
         size = int(self.compose("run", "--rm", "-T", "--entrypoint", "sh", "cli", "-c", lean))
         self.assertLess(size, Path(MILLRACE).stat().st_size / 2, "the executable is stripped")
+        self.rebuild_from_long_term_storage()
+
+    def rebuild_from_long_term_storage(self) -> None:
+        before = sorted(self.millrace("read", "a/b").splitlines())
+        self.millrace("storage", "flush")
+        default = (ROOT / "docker/.env").read_text().split("COMPOSE_PROJECT_NAME=")[1].split()[0]
+        for line in commands_of("docker.md", "Rebuild from long-term storage").splitlines():
+            words = shlex.split(line)
+            if words[:2] == ["docker", "compose"]:
+                self.compose(*words[2:])
+            else:
+                self.assertEqual(words[:3], ["docker", "volume", "rm"])
+                volumes = [f"{self.project}_{name.removeprefix(default + '_')}" for name in words[3:]]
+                self.assertTrue(succeeds(*words[:3], *volumes), line)
+        self.up(services=4)
+        self.assertEqual(sorted(self.millrace("read", "a/b").splitlines()), before)
 
     def test_apaches_bookies(self) -> None:
         self.files += ["-f", "docker/compose.bookkeeper.yml"]
