@@ -141,6 +141,7 @@ night_erasure() {
     scripts/build.sh release millrace
     python3 -B "$system/server/erasure_test.py"
     GROWTH_SIZES=1,10 GROWTH_KILLS=50 python3 -B "$system/server/growth_test.py"
+    python3 -B "$system/packaging/released_test.py" ClusterSheddingTest
 }
 night_security() {
     scripts/build.sh release millrace

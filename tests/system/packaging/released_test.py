@@ -15,7 +15,7 @@ import unittest
 
 from lib import ROOT
 from lib.bookies import HAS_ZOOKEEPER
-from lib.harness import MILLRACE, PATIENCE_S, Result, Server, SystemTest, run, wait_for
+from lib.harness import MILLRACE, PATIENCE_S, Result, Server, SystemTest, bytes_below, run, wait_for
 from lib.releases import FIRST_RELEASE, RELEASES, before_retention, is_as_described, split_events
 
 CLUSTER_ARCHIVE = "cluster.tar.xz"
@@ -436,7 +436,7 @@ class DataTest(DataCase):
 
 
 @unittest.skipUnless(HAS_ZOOKEEPER, "needs Debian's package zookeeper")
-class ClusterDataTest(DataCase):
+class ClusterCase(DataCase):
     def script(self, command, directory):
         done = subprocess.run(
             [os.path.join(ROOT, "scripts", "cluster.sh"), command, directory],
@@ -451,6 +451,8 @@ class ClusterDataTest(DataCase):
         self.controller = self.script("start", directory).strip().removeprefix("ready controllers=")
         self.cli("cluster", "wait-healthy", "--timeout-seconds", "100")
 
+
+class ClusterDataTest(ClusterCase):
     def check_schemas_wait_for_the_upgrade(self):
         self.cli("scope", "create", "with-schemas")
         refused = run("schema", "register", "with-schemas/t", "-", controller=self.controller, stdin=b'"int"')
@@ -472,6 +474,39 @@ class ClusterDataTest(DataCase):
                     self.check_opens_whole_and_goes_on(archive, restart)
                 finally:
                     self.script("stop", directory)
+
+
+class ClusterSheddingTest(ClusterCase):
+    """scripts/nightly.sh runs this."""
+
+    def test_an_upgraded_cluster_sheds_its_dead_bytes(self):
+        for archive in files_of_releases(CLUSTER_ARCHIVE):
+            directory = self.unpack(archive)
+            with open(os.path.join(directory, "cluster.json"), "r+", encoding="utf-8") as file:
+                plan = json.load(file)
+                plan["node_options"] += ["--compaction-grace-seconds", "0", "--tiering-age-max-seconds", "1"]
+                file.seek(0)
+                json.dump(plan, file, indent=2)
+                file.truncate()
+            self.addCleanup(self.script, "stop", directory)
+            self.start(directory)
+            kept = self.events_of("old/auto")
+            # The promise allows 1 MiB for each container, which is more than the sample has.
+            bound = 1.3 * sum(len(event) + 8 for event in kept) + 2**20
+            storage = os.path.join(directory, "storage")
+            self.assertGreater(bytes_below(storage), 2 * bound)
+            for scope in self.cli("scope", "list").decode().split():
+                for stream in self.cli("stream", "list", scope).decode().split():
+                    if f"{scope}/{stream}" != "old/auto":
+                        self.cli("stream", "delete", f"{scope}/{stream}", "--seal")
+
+            self.cli("cluster", "finish-upgrade")
+            wait_for(lambda: bytes_below(storage) <= bound, "the dead bytes to leave", pause_s=0.5)
+            self.cli("storage", "erase")
+            self.script("stop", directory)
+            self.start(directory)
+            self.assertCountEqual(self.events_of("old/auto"), kept)
+            self.assert_prints(expectations_of(archive)["commands"]["table list old/prices"], "table list old/prices")
 
 
 if __name__ == "__main__":
