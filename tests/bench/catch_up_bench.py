@@ -8,81 +8,23 @@ and the writer's p99 with its earlier value:
 the median over the seconds of each, in an open loop. Needs three times GIGABYTES on disk.
 """
 
-import json
-import math
 import os
-import statistics
-import subprocess
 import tempfile
-import threading
 
 from bench_server import BenchServer, limits, measured
 from figures import BenchParser, Figures
 from process import drop_from_page_cache
-
-from lib.harness import spawn, wait_for
+from steady_writer import SteadyWriter, p99
 
 EVENT_BYTES = 10_000
-WRITE_EVENT_BYTES = 1_000
 WRITES_PER_SECOND = 50_000
-# Longer than any run takes. The benchmark stops the writer when the reader is done.
-WRITE_SECONDS_MAX = 3600
-
-
-class Writer(threading.Thread):
-    """Writes at a fixed rate until it is stopped, and records the statistics of each second."""
-
-    def __init__(self, server):
-        super().__init__(daemon=True)
-        self.seconds = []
-        self.process = spawn(
-            "bench",
-            "write",
-            server.stream("now", 4),
-            "--events",
-            str(WRITES_PER_SECOND * WRITE_SECONDS_MAX),
-            "--size",
-            str(WRITE_EVENT_BYTES),
-            "--rate",
-            str(WRITES_PER_SECOND),
-            "--every",
-            "1s",
-            "--output",
-            "json",
-            controller=server.controller,
-            stdout=subprocess.PIPE,
-        )
-        self.start()
-
-    def run(self):
-        for line in self.process.stdout:
-            self.seconds.append(json.loads(line))
-
-    def wait_for_seconds(self, count):
-        def enough():
-            if self.process.poll() is not None:
-                raise SystemExit("the writer ended early")
-            return len(self.seconds) >= count
-
-        wait_for(enough, f"second {count} of the writer")
-
-    def end(self):
-        self.process.kill()
-        self.process.wait()
-        self.join()
-        self.process.stdout.close()
-
-
-def p99(seconds):
-    # A second without an acknowledgement counts as the worst possible latency.
-    return statistics.median(second["latency_us"]["p99"] if second["events"] else math.inf for second in seconds)
 
 
 def one_round(server, directory, arguments, figures):
     server.start()
     drop_from_page_cache(server.directory)
     disk = limits(directory)["direct_read_mb_s"]
-    writer = Writer(server)
+    writer = SteadyWriter(server, WRITES_PER_SECOND)
     try:
         # Skip the first second, in which the writer opens its connections.
         alone = 1 + arguments.alone_seconds

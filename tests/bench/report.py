@@ -134,6 +134,7 @@ PARTS = [
     client("tail", "B8"),
     store("fan_out", "B8"),
     Part("catch_up", ["B9"], "catch_up_bench", (), ("--gigabytes", "0.5", "--alone-seconds", "2")),
+    Part("compaction", [], "compaction_bench", (), ("--megabytes", "200", "--alone-seconds", "2")),
     Part("scale-pause", ["B10"], "segments_bench", ("pause",), ("--scales", "3", "pause")),
     Part("scaling", ["B10"], "scaling_bench"),
     Part("java-scale-pause", [], "java_scale_pause", (), ("--rates", "250"), rounds=False, needs=JAVA),
