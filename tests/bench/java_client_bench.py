@@ -202,7 +202,8 @@ def build(with_peers):
         os.environ[CLASSPATH] = maven.build(PROJECTS.parent / "java", BUILD / "client")
     maven.build(ROOT / "client/java", OUR_BUILD)
     source = PROJECTS.parent / "java_client" / "OurClient.java"
-    subprocess.run(["javac", "-cp", OUR_CLASSPATH, "-d", OUR_BUILD / "bench", source], check=True)
+    shared = ("-sourcepath", PROJECTS.parent / "java/src/main/java")
+    subprocess.run(["javac", "-cp", OUR_CLASSPATH, *shared, "-d", OUR_BUILD / "bench", source], check=True)
 
 
 def main():

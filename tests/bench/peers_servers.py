@@ -35,6 +35,10 @@ def properties(settings):
     return [f"{name}={value}" for name, value in settings.items()]
 
 
+def new_cluster_id():
+    return base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
+
+
 class JavaProcesses:
     """The virtual machines of one product or client. Each runs in `directory` and writes its log there."""
 
@@ -54,11 +58,11 @@ class JavaProcesses:
         path.write_text("\n".join([*lines, ""]))
         return path
 
-    def launch(self, name, *arguments, talks=False):
-        """With `talks`, the caller writes to the process and reads its answers."""
+    def launch(self, name, *arguments, talks=False, program=None):
+        """With `talks`, the caller writes to the process and reads its answers. `program` runs instead of Java."""
         with open(self.directory / f"{name}.log", "ab") as log:
             self.processes[name] = subprocess.Popen(
-                [*self.java, *arguments],
+                [*([program] if program else self.java), *arguments],
                 cwd=self.directory,
                 stdin=subprocess.PIPE if talks else subprocess.DEVNULL,
                 stdout=subprocess.PIPE if talks else log,
@@ -205,12 +209,17 @@ class Kafka(JavaProcesses):
             "log.dirs": self.directory / "topics",
         }
         path = self.write("kafka.properties", properties(settings))
-        cluster = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
-        self.run("format", "kafka.tools.StorageTool", "format", "--standalone", f"--cluster-id={cluster}", "-c", path)
+        self.format(path, new_cluster_id(), "--standalone")
+        self.launch_broker("broker", path)
+        self.wait_for("Kafka", lambda: apache.listens(HOST, 9092))
+
+    def format(self, path, cluster, *options):
+        self.run("format", "kafka.tools.StorageTool", "format", *options, f"--cluster-id={cluster}", "-c", path)
+
+    def launch_broker(self, name, path):
         # Kafka's own start script passes these options.
         collector = ("-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35")
-        self.launch("broker", "-Xms1g", "-Xmx1g", *collector, "kafka.Kafka", path)
-        self.wait_for("Kafka", lambda: apache.listens(HOST, 9092))
+        self.launch(name, "-Xms1g", "-Xmx1g", *collector, "kafka.Kafka", path)
 
 
 class Millrace(BenchServer):

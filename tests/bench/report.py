@@ -145,6 +145,7 @@ PARTS = [
     client("cost", "B13", quick=("--events", "500000", "--cost-seconds", "1")),
     store("loops", "B16", quick=("--shape", "500 writers")),
     Peers("peers", ["B17"], "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
+    JavaClient("cluster-peers", ["B18"], "cluster_peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "steady")),
     JavaClient("java-client", [], "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "lone", "read")),
     JavaClient("flink", [], "flink_bench", (), ("--epochs", "50", "history")),
     Part("idle", [], "store_bench", ("idle",), ("idle",)),

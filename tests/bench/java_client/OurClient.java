@@ -23,6 +23,7 @@ import java.util.Map;
 import java.util.SplittableRandom;
 import java.util.concurrent.CountDownLatch;
 import java.util.function.BiConsumer;
+import java.util.function.Consumer;
 
 /**
  * Millrace's client for java_client_bench.py. Like PeerClient, it reads one command per line, answers each with one
@@ -37,9 +38,10 @@ import java.util.function.BiConsumer;
  * replay NAME                the same with a new client, which knows no segment yet
  * scale NAME EPOCHS          splits and merges the stream, with events in each epoch
  * steady NAME                writes steadily until the next line, and reports the longest wait
+ * paced, follow, first       as in PeerClient
  * </pre>
  */
-public final class OurClient {
+public final class OurClient implements Destination {
     private static final byte[] EVENT = new byte[100];
     private static final BufferedReader INPUT =
             new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
@@ -72,7 +74,36 @@ public final class OurClient {
         return ProcessHandle.current().info().totalCpuDuration().orElseThrow().toNanos() / 1e9;
     }
 
+    @Override
+    public void write(String key, byte[] event, Consumer<Throwable> done) {
+        writer.write(key, event, done::accept);
+    }
+
+    @Override
+    public void flush() {
+        writer.flush().join();
+    }
+
+    @Override
+    public Feed feed(boolean fromStart) {
+        EventReader reader = fromStart ? client.reader(stream) : client.reader(client.streams().tail(stream));
+        Duration patience = Duration.ofSeconds(1);
+        return new Feed() {
+            @Override
+            public void poll(Consumer<byte[]> each) {
+                Event event = reader.next(patience);
+                if (event != null) each.accept(event.payload());
+            }
+
+            @Override
+            public void close() {
+                reader.close();
+            }
+        };
+    }
+
     private String measure(String[] words) throws Exception {
+        if (List.of("paced", "follow", "first").contains(words[0])) return Paced.run(this, words);
         double cpu = cpuSeconds();
         long begin = System.nanoTime();
         long events =

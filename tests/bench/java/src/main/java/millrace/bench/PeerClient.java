@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package millrace.bench;
 
+import static millrace.bench.Paced.exitIfFailed;
+
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
@@ -20,8 +22,13 @@ import java.util.function.Consumer;
  * <pre>
  * stream NAME CONTROLLER SCOPE STREAM POOLING       opens a writer to an existing stream
  * topic NAME PARTITIONS SYNCED SETTING=VALUE...     creates a topic, and opens a producer with these settings
+ * nats NAME SUBJECTS SERVER,SERVER...                creates a stream of NATS JetStream
  * write NAME EVENTS KEYS                            writes as fast as possible, with random keys unless KEYS is 0
  * latency NAME EVENTS                               writes one event at a time
+ * paced NAME EVENTS RATE                            writes at a steady rate
+ * follow NAME EVENTS RATE                           the same, and reports the latencies of a reader at the tail
+ * first NAME EVENTS                                 reads the first events
+ * leader NAME                                       names a server that takes writes, once all copies are current
  * </pre>
  */
 public final class PeerClient {
@@ -46,12 +53,6 @@ public final class PeerClient {
         System.exit(0);  // the clients' threads would delay the exit
     }
 
-    private static void exitIfFailed(Throwable failure) {
-        if (failure == null) return;
-        failure.printStackTrace();
-        System.exit(1);
-    }
-
     private String run(String[] words) throws Exception {
         String name = words[1];
         switch (words[0]) {
@@ -66,6 +67,13 @@ public final class PeerClient {
                 }
                 destinations.put(name, new KafkaTopic(name, Integer.parseInt(words[2]), Boolean.parseBoolean(words[3]), settings));
                 return "{}";
+            case "nats":
+                destinations.put(name, new NatsStream(name, Integer.parseInt(words[2]), words[3].split(",")));
+                return "{}";
+            case "leader":
+                return "{\"leader\": " + destinations.get(name).leader() + "}";
+            case "paced", "follow", "first":
+                return Paced.run(destinations.get(name), words);
             case "write":
                 return write(destinations.get(name), Integer.parseInt(words[2]), Integer.parseInt(words[3]));
             case "latency":

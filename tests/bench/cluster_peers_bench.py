@@ -1,0 +1,209 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""cluster_peers_bench.py DIRECTORY [SCENARIO...]: three nodes against three of Kafka and of NATS JetStream, in turns.
+
+docs/peers.md explains the method. The benchmark needs root, Java, Maven and Go. Scenarios, by default all:
+
+    steady  2,000 and 20,000 events a second on 12 segments: latency, and the servers' CPU for each event
+    tail    2,000 events a second: the time until a reader has an event
+    read    one reader from the start
+    kill    the longest wait of a writer when a server that takes writes gets kill -9
+    rate    as fast as possible, on 12 and on 1,000 segments; then the servers' memory
+"""
+
+import contextlib
+import math
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+
+from bench_server import measured
+from figures import BenchParser, Figures, rotated
+from java_client_bench import OurClient, build
+from peers_bench import KEYS, JavaClient, at_once, kafka_producer, obstacle, resident_bytes, settle
+from peers_clusters import KafkaCluster, MillraceCluster, NatsCluster, build_nats
+from peers_loads import JAVA, KAFKA_DEFAULT, KAFKA_SYNCED, OURS, Load
+from peers_servers import properties
+from process import cpu_seconds
+
+from lib import namespaces
+from lib.harness import wait_for
+
+SCENARIOS = ("steady", "tail", "read", "kill", "rate")
+NATS = "NATS"
+OURS_CPP = "Millrace, C++ client"
+PEERS = (KAFKA_DEFAULT, KAFKA_SYNCED, NATS)
+SEGMENTS = 12
+READ_EVENTS = 200_000
+# A steady load is longer than a full one, because the kernel counts CPU time in steps of 10 ms.
+STEADY_TURNS = 3
+
+
+class Target:
+    """A new stream or topic, and the client that writes it."""
+
+    def __init__(self, system, cluster, client, name, segments, full_speed):
+        self.system, self.cluster, self.client = system, cluster, client
+        self.name = f"{name}-{system}".lower().replace(", ", "-").replace("++ ", "pp-")
+        self.load = Load(name, JAVA, segments)
+        self.events = self.load.events_min
+        if system == NATS:
+            client.ask("nats", self.name, segments, cluster.address)
+        elif system in PEERS:
+            settings = {**(kafka_producer(self.load) if full_speed else {}), "bootstrap.servers": cluster.address}
+            client.ask("topic", self.name, segments, system == KAFKA_SYNCED, *properties(settings))
+        else:
+            self.name = f"bench/{self.name}"
+            measured("stream", "create", self.name, "--segments", str(segments), controller=cluster.controllers)
+            client.ask("stream", self.name, cluster.controllers)
+
+    def ask(self, command, *words):
+        return self.client.ask(command, self.name, *words)
+
+    def write(self, seconds):
+        """The rate decides how many events the next call needs to last `seconds`."""
+        if self.system == OURS_CPP:
+            options = ("--events", str(self.events), "--keys", str(KEYS))
+            done = measured("bench", "write", self.name, *options, controller=self.cluster.controllers)
+        else:
+            done = self.ask("write", self.events, KEYS)
+        self.events = max(self.load.events_min, int(done["events"] / done["seconds"] * seconds))
+        return done
+
+    def with_cpu(self, run):
+        before = sum(map(cpu_seconds, self.cluster.pids()))
+        done = run()
+        settle(1)
+        return {**done, "cpu_us": (sum(map(cpu_seconds, self.cluster.pids())) - before) / done["events"] * 1e6}
+
+    def leader(self):
+        if self.system == OURS:
+            return self.cluster.status()["leader"]
+        return wait_for(lambda: self.ask("leader")["leader"], f"all copies of {self.name} to be current", pause_s=0.5)
+
+
+class Bench:
+    def __init__(self, arguments, directory, stack):
+        def make(kind, name):
+            return stack.enter_context(contextlib.closing(kind(f"{directory}/{name}")))
+
+        self.arguments = arguments
+        self.figures = Figures(arguments.json)
+        ours, kafka, nats = make(MillraceCluster, "millrace"), make(KafkaCluster, "kafka"), make(NatsCluster, "nats")
+        self.clusters = {OURS: ours, "Kafka": kafka, NATS: nats}
+        at_once(lambda cluster: cluster.start(), self.clusters.values())
+        our_client, producer = make(OurClient, "our-client"), make(JavaClient, "kafka-client")
+        self.systems = {
+            OURS: (ours, our_client),
+            OURS_CPP: (ours, our_client),
+            KAFKA_DEFAULT: (kafka, producer),
+            KAFKA_SYNCED: (kafka, producer),
+            NATS: (nats, make(JavaClient, "nats-client")),
+        }
+
+    def targets(self, name, segments=SEGMENTS, systems=(OURS, *PEERS), full_speed=False):
+        return [Target(system, *self.systems[system], name, segments, full_speed) for system in systems]
+
+    def rounds(self, targets, run, warm_up=True):
+        """Yields the results of each round that counts, by system."""
+        for number in range(-self.arguments.warm_ups if warm_up else 0, self.arguments.rounds):
+            results = {target.system: run(target) for target in rotated(targets, number)}
+            if number >= 0:
+                yield {target.system: results[target.system] for target in targets}
+
+    def compare(self, figure, results, value, goals=None):
+        """Adds each system's figure, and ours divided by each peer's. `goals` has targets by these two systems."""
+        values = {system: value(done) for system, done in results.items()}
+        for system, each in values.items():
+            self.figures.add("B18", f"{figure}: {system}", each)
+        for ours, peer in ((ours, peer) for ours in values for peer in values if ours not in PEERS and peer in PEERS):
+            ratio = values[ours] / values[peer] if values[peer] else math.inf
+            self.figures.add("B18", f"{figure}: {ours} / {peer}", ratio, **(goals or {}).get((ours, peer), {}))
+
+    def paced(self, target, command, rate):
+        return target.with_cpu(lambda: target.ask(command, int(rate * STEADY_TURNS * self.arguments.seconds), rate))
+
+    def compare_latencies(self, figure, results, p99_goals=None):
+        self.compare(f"{figure}, p50 in ms", results, lambda done: done["latency_us"]["p50"] / 1e3)
+        self.compare(f"{figure}, p99 in ms", results, lambda done: done["latency_us"]["p99"] / 1e3, p99_goals)
+
+    def steady(self):
+        targets = self.targets("steady")
+        # The higher rate comes first, because it makes Java compile sooner.
+        for rate in (20_000, 2_000):
+            p99, cpu = ({(OURS, KAFKA_DEFAULT): {"at_most": most}} if rate == 2_000 else None for most in (0.25, 0.5))
+            for results in self.rounds(targets, lambda target: self.paced(target, "paced", rate)):
+                self.compare_latencies(f"{rate:,} events/s", results, p99)
+                self.compare(f"{rate:,} events/s, us of CPU", results, lambda done: done["cpu_us"], cpu)
+
+    def tail(self):
+        for results in self.rounds(self.targets("tail"), lambda target: self.paced(target, "follow", 2_000)):
+            self.compare_latencies("to a reader at the tail", results)
+
+    def read(self):
+        targets = self.targets("read", systems=(OURS, KAFKA_DEFAULT, NATS), full_speed=True)
+        for target in targets:
+            target.ask("write", READ_EVENTS, KEYS)
+        for results in self.rounds(targets, lambda target: target.ask("first", READ_EVENTS)):
+            self.compare("events/s read from the start", results, lambda done: done["events"] / done["seconds"])
+
+    def kill(self):
+        def pause(target):
+            victim = target.leader()
+            # The kill falls into the four seconds of events.
+            killer = threading.Timer(1, target.cluster.kill, (victim,))
+            killer.start()
+            done = target.ask("paced", 1600, 400)
+            killer.join()
+            target.cluster.restart(victim)
+            target.leader()
+            settle(10)
+            return done
+
+        goals = {(OURS, peer): {"at_most": 1} for peer in PEERS}
+        for results in self.rounds(self.targets("kill", systems=(OURS, KAFKA_DEFAULT, NATS)), pause, warm_up=False):
+            self.compare("s of pause after kill -9", results, lambda done: done["latency_us"]["max"] / 1e6, goals)
+
+    def rate(self):
+        def write(target):
+            return target.with_cpu(lambda: target.write(self.arguments.seconds))
+
+        goals = {(ours, peer): {"at_least": least} for ours, least in ((OURS, 1.5), (OURS_CPP, 3)) for peer in PEERS}
+        for segments in (SEGMENTS, 1000):
+            targets = self.targets(f"rate{segments}", segments, self.systems, full_speed=True)
+            for results in self.rounds(targets, write):
+                figure = f"{segments:,} segments"
+                self.compare(f"{figure}, events/s", results, lambda done: done["events"] / done["seconds"], goals)
+                self.compare(f"{figure}, us of CPU", results, lambda done: done["cpu_us"])
+        for name, size in resident_bytes(self.clusters).items():
+            self.figures.add("B18", f"resident MiB at the end: {name}", size / 2**20)
+
+
+def main():
+    parser = BenchParser(__doc__, SCENARIOS)
+    parser.add_argument("--seconds", type=float, default=1.0, help="length of a turn at full speed; default: 1")
+    parser.add_argument("--warm-ups", type=int, default=3, help="rounds that do not count; default: 3")
+    arguments = parser.parse()
+    if arguments.seconds <= 0 or arguments.warm_ups < 0:
+        parser.error("--seconds must be above 0, and --warm-ups at least 0")
+    if not namespaces.is_isolated():
+        if reason := obstacle():
+            parser.error(reason)
+        build(with_peers=True)
+        build_nats()
+        return namespaces.run_isolated()
+    # The first process of a namespace ignores signals that it does not handle.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
+        bench = Bench(arguments, directory, stack)
+        for scenario in arguments.scenarios:
+            getattr(bench, scenario)()
+        bench.figures.summary()
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
