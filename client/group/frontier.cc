@@ -178,7 +178,7 @@ Task<Result<Frontier>> find_frontier(ClientCore& client, StreamName stream, Cut 
     co_return co_await search.run(std::move(offsets), std::move(until));
 }
 
-Task<Result<std::int64_t>> bytes_after(ClientCore& client, StreamName stream, Frontier from, Cut until) {
+Task<Result<std::vector<UnreadPart>>> parts_after(ClientCore& client, StreamName stream, Frontier from, Cut until) {
     Frontier end;
     if (!until.empty()) {
         MR_CO_TRY(end, co_await find_frontier(client, stream, std::move(until), {}));
@@ -186,16 +186,25 @@ Task<Result<std::int64_t>> bytes_after(ClientCore& client, StreamName stream, Fr
     MR_CO_TRY(const auto segments,
               co_await client.controller.segments_between(stream, from.stream_cut(), end.stream_cut()));
     SegmentQuestions ask{client};
-    std::int64_t bytes = 0;
+    std::vector<UnreadPart> parts;
     const auto measure = [&](std::size_t i) -> Task<Result<void>> {
         const SegmentId id = segments[i];
         const auto info = co_await ask.info(stream, id);
         if (!info) co_return info.error().is(ErrorCode::kNotFound) ? ok() : info.error();
         const std::int64_t last = end.active.contains(id) ? end.active.at(id) : info->write_offset;
-        bytes += std::max<std::int64_t>(0, last - std::max(info->start_offset, from.active[id]));
+        const std::int64_t first = std::max(info->start_offset, from.active[id]);
+        parts.push_back({id, first, std::max<std::int64_t>(0, last - first), info->last_modified_ms});
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(client.runtime.executor, segments.size(), measure));
+    std::ranges::sort(parts, {}, &UnreadPart::segment);
+    co_return parts;
+}
+
+Task<Result<std::int64_t>> bytes_after(ClientCore& client, StreamName stream, Frontier from, Cut until) {
+    MR_CO_TRY(const auto parts, co_await parts_after(client, std::move(stream), std::move(from), std::move(until)));
+    std::int64_t bytes = 0;
+    for (const UnreadPart& part : parts) bytes += part.bytes;
     co_return bytes;
 }
 

@@ -27,7 +27,16 @@ struct Frontier {
 // Errors: kNotFound (the stream or a segment), kInvalidArgument (some keys have no segment).
 Task<Result<Frontier>> find_frontier(ClientCore& client, StreamName stream, Cut offsets, Cut until);
 
-// The bytes between the frontier and `until` or the tail, except for truncated ones.
+struct UnreadPart {
+    SegmentId segment;
+    std::int64_t offset = 0;
+    std::int64_t bytes = 0;
+    std::int64_t last_modified_ms = 0;  // of the segment
+};
+
+// The bytes of each segment between the frontier and `until` or the tail, except for truncated ones. Sorted by segment.
+Task<Result<std::vector<UnreadPart>>> parts_after(ClientCore& client, StreamName stream, Frontier from, Cut until);
+// The sum of those bytes.
 Task<Result<std::int64_t>> bytes_after(ClientCore& client, StreamName stream, Frontier from, Cut until);
 
 }  // namespace millrace::client::group

@@ -28,8 +28,24 @@ public:
     }
 
     Result<std::optional<TableEntry>> next() override {
-        if (!drained_.empty()) MR_TRY_VOID(refill());
-        if (heap_.empty()) return std::optional<TableEntry>{};
+        if (!drained_.empty()) MR_TRY_VOID(block_on<void>(core_->home(), [this] { return refill(); }));
+        return pop();
+    }
+
+    Task<Result<void>> refill() {
+        const auto fetch_one = [this](std::size_t index) { return fetch(*drained_[index]); };
+        MR_CO_TRY_VOID(co_await for_each_at_once(core_->home().executor, drained_.size(), fetch_one));
+        for (auto& cursor : std::exchange(drained_, {})) {
+            if (cursor->page.empty()) continue;
+            heap_.push_back(std::move(cursor));
+            std::ranges::push_heap(heap_, later);
+        }
+        co_return ok();
+    }
+
+    // REQUIRES: no cursor is drained.
+    std::optional<TableEntry> pop() {
+        if (heap_.empty()) return std::nullopt;
         std::ranges::pop_heap(heap_, later);
         std::vector<TableEntry>& page = heap_.back()->page;
         std::optional<TableEntry> entry{std::move(page.back())};
@@ -52,18 +68,6 @@ private:
 
     static bool later(const std::unique_ptr<Cursor>& a, const std::unique_ptr<Cursor>& b) {
         return a->page.back().key > b->page.back().key;
-    }
-
-    Result<void> refill() {
-        const auto fetch_one = [this](std::size_t index) { return fetch(*drained_[index]); };
-        const Home& home = core_->home();
-        MR_TRY_VOID(block_on<void>(home, [&] { return for_each_at_once(home.executor, drained_.size(), fetch_one); }));
-        for (auto& cursor : std::exchange(drained_, {})) {
-            if (cursor->page.empty()) continue;
-            heap_.push_back(std::move(cursor));
-            std::ranges::push_heap(heap_, later);
-        }
-        return ok();
     }
 
     Task<Result<void>> fetch(Cursor& cursor) {
@@ -91,6 +95,19 @@ Result<std::unique_ptr<TableIterator>> make_iterator(std::shared_ptr<TableCore> 
     MR_TRY(auto spans, core->layout().spans(scan));
     return std::unique_ptr<TableIterator>{
         std::make_unique<MergingIterator>(std::move(core), std::move(spans), scan.keys_only)};
+}
+
+Task<Result<std::vector<TableEntry>>> first_keys(std::shared_ptr<TableCore> core, std::vector<Span> spans,
+                                                 std::size_t count) {
+    MergingIterator merged{std::move(core), std::move(spans), true};
+    std::vector<TableEntry> entries;
+    while (entries.size() < count) {
+        MR_CO_TRY_VOID(co_await merged.refill());
+        std::optional<TableEntry> entry = merged.pop();
+        if (!entry) break;
+        entries.push_back(std::move(*entry));
+    }
+    co_return entries;
 }
 
 }  // namespace millrace::client::table

@@ -9,4 +9,8 @@ namespace millrace::client::table {
 
 Result<std::unique_ptr<TableIterator>> make_iterator(std::shared_ptr<TableCore> core, const TableScan& scan);
 
+// Returns the first `count` entries of the spans, without their values. Runs on the client's executor.
+Task<Result<std::vector<TableEntry>>> first_keys(std::shared_ptr<TableCore> core, std::vector<Span> spans,
+                                                 std::size_t count);
+
 }  // namespace millrace::client::table

@@ -20,6 +20,7 @@
 #include "server/os/output.h"
 #include "server/os/signals.h"
 #include "server/rest/api.h"
+#include "server/rest/node_record.h"
 #include "server/security/http_guard.h"
 
 namespace millrace::server {
@@ -154,9 +155,14 @@ Task<Result<void>> ServerProcess::start_pages() {
     telemetry::HttpServerOptions options = settings_.http();
     // Password checks for pages may take half of the connections, so an eighth remains for probes.
     if (settings_.http_api->word == "on") {
+        const std::string storage = settings_.storage_root();
+        const auto node = std::make_shared<rest::NodeRecord>(runtime_, settings_.data_dir->text,
+                                                             storage.starts_with("s3://") ? "" : storage);
+        repeat(kSampleEvery, [node]() -> Task<void> { co_return node->sample(); });
         options.service =
             rest::make_api(security_.controller_runtime(), local_calls_,
-                           {.authenticator = security_.auth() != nullptr ? &security_.auth()->authenticator() : nullptr,
+                           {.node = node,
+                            .authenticator = security_.auth() != nullptr ? &security_.auth()->authenticator() : nullptr,
                             .uses_tls = security_.certificate() != nullptr,
                             .advertised = settings_.advertised(),
                             .inside = [this](const Endpoint& store) { return assembly_->address_inside(store); },

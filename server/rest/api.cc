@@ -200,6 +200,7 @@ private:
 
     Answer handle(Job& job, client::ClientCore& client) {
         Call call{.client = client, .schema_work = schema_work_, .caller = {}, .path = {}, .query = {}, .body = {}};
+        call.node = options_.node.get();
         // The guard checks each call again. This check makes a wrong password count as one failed attempt.
         if (options_.authenticator != nullptr) {
             Result<auth::Identity> caller = co_await options_.authenticator->authenticate(job.credentials);

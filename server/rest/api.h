@@ -19,7 +19,10 @@ class Authenticator;
 
 namespace millrace::server::rest {
 
+class NodeRecord;
+
 struct ApiOptions {
+    std::shared_ptr<NodeRecord> node;
     auth::Authenticator* authenticator = nullptr;  // null with security off
     bool uses_tls = false;
     std::string advertised;  // the host that clients use

@@ -28,6 +28,8 @@ using Answer = Task<Result<HttpResponse>>;
 
 inline constexpr std::int64_t kAnyNumber = std::numeric_limits<std::int64_t>::max();
 
+class NodeRecord;
+
 struct Call {
     // A client with the caller's credentials. It lasts for this request.
     client::ClientCore& client;
@@ -38,6 +40,7 @@ struct Call {
     std::map<std::string, std::string> path;
     std::map<std::string, std::string> query;
     Body body;  // an object for POST and PUT
+    NodeRecord* node = nullptr;
 
     const std::string& scope() const { return path.at("scope"); }
     StreamName stream() const { return {scope(), path.at("stream")}; }

@@ -9,6 +9,7 @@
 #include "server/frontend/status_json.h"
 #include "server/frontend/stream_json.h"
 #include "server/frontend/version.h"
+#include "server/rest/node_record.h"
 #include "server/rest/openapi.h"
 #include "server/rest/routes.h"
 #include "server/security/http_guard.h"
@@ -77,17 +78,26 @@ Answer get_cluster(Call& call) {
 Answer get_node_latency(Call& call) {
     // This is a part of /metrics, and needs the same permission.
     if (call.caller) MR_CO_TRY_VOID(check_metrics_reader(*call.caller));
-    const std::vector<double>& bounds = telemetry::duration_bounds();
-    // A node without a segment store lacks the metric.
-    telemetry::Histogram::Snapshot appends{.counts = std::vector<std::uint64_t>(bounds.size() + 1)};
-    for (const telemetry::MetricAbout& metric : telemetry::all_metrics()) {
-        if (metric.name != "millrace_segmentstore_append_seconds") continue;
-        appends = telemetry::histogram(metric.name, metric.help).snapshot();
+    const NodeRecord::Latency now = call.node->latency_now();
+    Json recent = Json::array();
+    for (const NodeRecord::Latency& sample : call.node->recent())
+        recent.push_back({{"time_ms", sample.time_ms}, {"counts", sample.appends.counts}});
+    co_return json_reply({{"time_ms", now.time_ms},
+                          {"bounds_seconds", telemetry::duration_bounds()},
+                          {"counts", now.appends.counts},
+                          {"sum_seconds", now.appends.sum},
+                          {"recent", std::move(recent)}});
+}
+
+Answer get_node_space(Call& call) {
+    if (call.caller) MR_CO_TRY_VOID(check_metrics_reader(*call.caller));
+    const std::vector<NodeRecord::Volume> volumes = co_await call.node->volumes();
+    Json disks = Json::array();
+    for (const NodeRecord::Volume& volume : volumes) {
+        if (volume.space.total == 0) continue;
+        disks.push_back({{"use", volume.use}, {"free_bytes", volume.space.free}, {"total_bytes", volume.space.total}});
     }
-    co_return json_reply({{"time_ms", call.now_ms()},
-                          {"bounds_seconds", bounds},
-                          {"counts", appends.counts},
-                          {"sum_seconds", appends.sum}});
+    co_return json_reply({{"disks", std::move(disks)}});
 }
 
 Answer describe_stream(Call& call) {

@@ -48,6 +48,7 @@ Answer get_open_api(Call& call);
 Answer who_am_i(Call& call);
 Answer get_cluster(Call& call);
 Answer get_node_latency(Call& call);
+Answer get_node_space(Call& call);
 Answer describe_stream(Call& call);
 Answer get_history(Call& call);
 Answer get_storage(Call& call);
@@ -58,6 +59,20 @@ Answer truncate_stream(Call& call);
 // search_routes.cc
 Answer search_streams(Call& call);
 Answer search_groups(Call& call);
+Answer search_tables(Call& call);
+
+// group_lag.cc
+Answer get_group_lag(Call& call);
+
+// table_routes.cc
+Answer describe_table(Call& call);
+Answer list_table_entries(Call& call);
+
+// older_events.cc
+Answer get_older_events(Call& call);
+
+// segment_times.cc
+Answer get_event_times(Call& call);
 
 // newest_events.cc
 Answer get_newest_events(Call& call);

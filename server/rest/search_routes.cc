@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The routes that search streams and reader groups. They list all names, but fetch details only for one page.
+// The routes that search streams, reader groups and tables. They list all names, but fetch details only for one page.
 #include <algorithm>
 #include <span>
 
 #include "client/group/group_admin.h"
 #include "client/streams/stream_admin.h"
+#include "client/table/calls.h"
 #include "common/base/text.h"
 #include "common/load/rates.h"
 #include "common/runtime/at_once.h"
@@ -125,6 +126,10 @@ Answer search_streams(Call& call) {
                       {"segment_count", segments ? segments->size() : 0},
                       {"events_per_second", page[i].events_per_second},
                       {"bytes_per_second", page[i].bytes_per_second}};
+        if (call.text("sizes") != "true") co_return ok();
+        // One segment without a store must not hide the other streams.
+        const Result<StreamStorage> storage = co_await admin.storage(page[i].stream);
+        streams[i]["stored_bytes"] = storage ? Json(storage->live_bytes) : Json{};
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, page.size(), describe));
@@ -160,6 +165,21 @@ Answer search_groups(Call& call) {
     std::erase(groups, "");
     co_return json_text_reply("{\"total\":" + std::to_string(names.size()) + ",\"groups\":[" + join(groups, ",") +
                               "],\"failed\":" + json_text(failed) + "}");
+}
+
+Answer search_tables(Call& call) {
+    MR_CO_TRY(const Paging paging, Paging::of(call, 50, 500));
+    const auto list = [&](const std::string& scope) {
+        return client::table::list_tables(call.client.controller, scope);
+    };
+    MR_CO_TRY(std::vector<TableName> names, co_await names_in_scopes<TableName>(call, list));
+    const std::string search = lower_case(call.text("search"));
+    std::erase_if(
+        names, [&](const TableName& name) { return lower_case(name.to_string()).find(search) == std::string::npos; });
+    Json tables = Json::array();
+    for (const TableName& name : paging.page_of(names))
+        tables.push_back({{"scope", name.scope}, {"table", name.table}});
+    co_return json_reply({{"total", names.size()}, {"tables", std::move(tables)}});
 }
 
 }  // namespace millrace::server::rest

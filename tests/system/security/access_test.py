@@ -184,6 +184,7 @@ class RoutesTest(AccessCase):
             "truncateStream": {"at": "tail"},
         }
         names = {"scope": "empty" if name == "deleteScope" else SCOPE, "stream": "orders", "group": "printers"}
+        names["table"] = "prices"
         values = {key: value for key, value in names.items() if f"{{{key}}}" in OPERATIONS[name].path}
         reply = rest.ask(name, bodies.get(name), **values, **({"from": 0, "to": 1} if "Scaling" in name else {}))
         if reply.status >= 400:
@@ -210,6 +211,7 @@ class RoutesTest(AccessCase):
         secrets.add_user("lister", f"{RESOURCES['scope']},READ")
         self.start()
         self.admin("group", "create", f"{SCOPE}/printers", "orders")
+        self.admin("table", "create", f"{SCOPE}/prices")
 
         wrong_callers = self.wrong_callers()
         self.revoke("leaver")
@@ -241,9 +243,9 @@ class RoutesTest(AccessCase):
             return b"orders" in before and b"orders" in after
 
         wait_for(only_the_owner_sees_the_rate, "the stream's rate", pause_s=0.2)
-        for name in ("listStreams", "listReaderGroups", "searchStreams", "searchGroups"):
-            self.assertRegex(str(self.ask(by_certificate, name).body), "orders|printers")
-            self.assertNotRegex(str(self.ask(self.rest(secrets.basic("lister")), name).body), "orders|printers")
+        for name in ("listStreams", "listReaderGroups", "searchStreams", "searchGroups", "searchTables"):
+            self.assertRegex(str(self.ask(by_certificate, name).body), "orders|printers|prices")
+            self.assertNotRegex(str(self.ask(self.rest(secrets.basic("lister")), name).body), "orders|printers|prices")
         self.assertEqual(self.rest(secrets.basic("stranger"))("listScopes"), {"scopes": []})
 
         for name in sorted(rows, key=lambda name: (name.startswith("delete"), name == "updateStreamState")):

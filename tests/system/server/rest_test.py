@@ -5,8 +5,10 @@ import base64
 import json
 import random
 import re
+import shutil
 import signal
 import struct
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
@@ -76,6 +78,7 @@ class OperationsTest(RestCase):
         self.check_history()
         self.check_load()
         self.check_groups()
+        self.check_tables()
         use_every_route(self.rest, "shop")
         self.check_the_end()
         self.assertEqual(self.rest.succeeded, set(OPERATIONS))
@@ -180,7 +183,12 @@ class OperationsTest(RestCase):
         self.assertEqual((first["stream"], first["state"], first["segment_count"]), ("orders", "active", 2))
         self.assertTrue(rest("getHeatmap", **ORDERS)["columns"])
         self.assertEqual(rest("getHeatmap", **ORDERS, since_ms=2**62)["columns"], [])
-        self.assertGreater(sum(rest("getNodeLatency")["counts"]), 0)
+        latency = rest("getNodeLatency")
+        self.assertGreater(sum(latency["counts"]), sum(latency["recent"][0]["counts"]))
+        (disk,) = rest("getNodeSpace")["disks"]
+        self.assertEqual((disk["use"], disk["total_bytes"]), ("data", shutil.disk_usage(self.directory).total))
+        sizes = [each["stored_bytes"] for each in rest("searchStreams", scope="shop", sizes="true")["streams"]]
+        self.assertEqual(sizes, [0, rest("getStorage", **ORDERS)["live_bytes"]])
 
     def check_groups(self):
         rest = self.rest
@@ -195,14 +203,43 @@ class OperationsTest(RestCase):
         groups = rest("searchGroups", stream="shop/orders")["groups"]
         self.assertEqual(groups, [self.json("group", "describe", "shop/billing")])
         self.assertEqual(groups[0]["unread_bytes"], len(b"unread") + 8)
+        lag = rest("getGroupLag", scope="shop", group="billing")
+        (newest,) = rest("getOlderEvents", **ORDERS, limit=1)["events"]
+        place = f"{newest['segment']}:{newest['offset']}"
+        self.assertEqual(rest("getEventTimes", **ORDERS, at=f"{place},99:0")["times_ms"], [newest["time_ms"], None])
+        unread = {each["id"]: (each["unread_bytes"], each["oldest_unread_ms"]) for each in lag["segments"]}
+        self.assertEqual(unread.pop(newest["segment"]), (len(b"unread") + 8, newest["time_ms"]))
+        self.assertEqual((list(unread.values()), lag["group"]), ([(0, None)], groups[0]))
         rest("deleteReaderGroup", scope="shop", group="billing")
-        for name in ("getReaderGroup", "deleteReaderGroup"):
+        for name in ("getGroupLag", "getReaderGroup", "deleteReaderGroup"):
             self.refusal(404, name, scope="shop", group="billing")
+
+    def check_tables(self):
+        rest, prices = self.rest, {"scope": "shop2", "table": "prices"}
+        self.cli("table", "create", "shop2/prices", "--key-bytes", "8", "--secondary-key-bytes", "2")
+        rows = [(f"k{number // 2:02}", str(number % 2), f"value {number}") for number in range(30)]
+        self.cli("table", "load", "shop2/prices", stdin="\n".join(map("\t".join, rows)).encode())
+        self.assertEqual(rest("searchTables", search="RIC"), {"total": 1, "tables": [prices]})
+        self.assertEqual(rest("describeTable", **prices), self.json("table", "describe", "shop2/prices"))
+
+        def listed(**query):
+            page = {"next": ""}
+            while page["next"] is not None:
+                page = rest("listTableEntries", **prices, limit=7, **{"from": page["next"]}, **query)
+                for each in page["entries"]:
+                    yield tuple(base64.b64decode(each[name]).decode() for name in ("key", "secondary_key", "data"))
+
+        self.assertEqual(list(listed()), rows)
+        self.assertEqual(list(listed(prefix="k1", max_bytes=2)), [(*row[:2], "va") for row in rows[20:]])
+        for query in ({"from": "!"}, {"from": "AA"}, {"prefix": "longer than a key"}):
+            self.refusal(400, "listTableEntries", **prices, **query)
+        self.refusal(404, "describeTable", scope="shop2", table="none")
 
     def check_the_end(self):
         rest = self.rest
         head = rest("truncateStream", {"at": "tail"}, **ORDERS)["head"]
         self.assertEqual(rest("getNewestEvents", **ORDERS), {"events": [], "skipped_segments": 0})
+        self.assertEqual(rest("getOlderEvents", **ORDERS), {"events": [], "before": None, "skipped_segments": 0})
         # Unlike the command line, the server must not take this for a file.
         Path(self.path("position")).write_text(head)
         self.refusal(400, "truncateStream", {"at": "@" + self.path("position")}, **ORDERS)
@@ -247,6 +284,53 @@ class OperationsTest(RestCase):
                 self.assertEqual(data_of(sample), [event[:300] for event in newest])
                 shown = [(each["size"], each["inferred"]) for each in sample["events"]]
                 self.assertEqual(shown, [(len(event), True) for event in newest])
+
+
+class OlderEventsTest(RestCase):
+    def pages(self, before="", **query):
+        events = []
+        while before is not None:
+            page = self.rest("getOlderEvents", **ORDERS, before=before, **query)
+            self.assertEqual(page["skipped_segments"], 0)
+            events, before = events + page["events"], page["before"]
+        return events
+
+    def test_pages_have_each_event_once_and_the_newest_first(self):
+        self.start()
+        written, seconds = [], []
+        for segments in (4, 2, 3):
+            wait_for(lambda: not seconds or int(time.time()) > seconds[-1][1], "the next second")
+            self.cli("stream", "scale", "shop/orders", "--segments", str(segments))
+            # Each segment gets more than the first window that the server reads.
+            batch = [b"key%d %d %s" % (n % 13, len(written) + n, b"x" * (n % 7 * 1500)) for n in range(120)]
+            began = int(time.time())
+            self.cli("write", "shop/orders", "--key-field", "1", stdin=b"\n".join(batch))
+            written += batch
+            seconds.append((began, int(time.time())))
+
+        def numbers(events):
+            return [int(data.split()[1]) for data in data_of({"events": events})]
+
+        events = self.pages(limit=37, max_bytes=16)
+        found = numbers(events)
+        self.assertCountEqual(found, range(360))
+        self.assertEqual([number // 120 for number in found], [2] * 120 + [1] * 120 + [0] * 120)
+        for key in range(13):
+            self.assertEqual(of_key := [n for n in found if n % 120 % 13 == key], sorted(of_key, reverse=True))
+        for number, event in zip(found, events, strict=True):
+            began, ended = seconds[number // 120]
+            self.assertTrue(began <= event["time_ms"] / 1000 <= ended, (event, began, ended))
+
+        matches = [number for number, data in enumerate(written) if b"key7 " in data]
+        self.assertEqual(numbers(self.pages(limit=4, contains="key7 ")), matches[::-1])
+        self.assertEqual(self.pages(contains="absent"), [])
+        self.assertCountEqual(numbers(self.pages(str(seconds[1][1]), limit=100)), range(240))
+        for before in ("soon", "-1", "5,0", "5,0:-1", str(2**62)):
+            self.refusal(400, "getOlderEvents", **ORDERS, before=before)
+
+        before = self.rest("getOlderEvents", **ORDERS, limit=5)["before"]
+        self.cli("stream", "seal", "shop/orders")
+        self.assertCountEqual(numbers(self.pages(before, limit=100)), found[5:])
 
 
 class RefusalsTest(RestCase):

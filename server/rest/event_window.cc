@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/rest/event_window.h"
+
+#include <algorithm>
+
+#include "common/base/base64.h"
+#include "common/base/binary.h"
+#include "server/rest/registry_routes.h"
+
+namespace millrace::server::rest {
+namespace {
+
+constexpr auto kWindowHeaderBytes = static_cast<std::size_t>(kFramingBytes);
+constexpr std::size_t kSampleDecodedBytesMax = 64 * 1024;
+
+// Returns the end of the event whose header is at `at`, or 0 if no event fits there.
+std::size_t end_of_event(ByteView window, std::size_t at) {
+    if (window.size() - at < kWindowHeaderBytes) return 0;
+    BigEndianReader header{window.subspan(at, kWindowHeaderBytes)};
+    if (header.u32() != 0) return 0;
+    const std::size_t end = at + kWindowHeaderBytes + header.u32();
+    return end <= window.size() ? end : 0;
+}
+
+// Returns the start of the chain whose non-empty events cover the most bytes, or the window's size if there is none.
+// Empty events do not count, because any run of zeros looks like them.
+std::size_t likeliest_start(ByteView window) {
+    constexpr std::int32_t kNoChain = -1;
+    std::vector<std::int32_t> covered(window.size() + 1, kNoChain);
+    std::size_t best = window.size();
+    covered[best] = 0;
+    for (std::size_t at = window.size(); at-- > 0;) {
+        const std::size_t end = end_of_event(window, at);
+        if (end == 0 || covered[end] == kNoChain) continue;
+        covered[at] = covered[end] + static_cast<std::int32_t>(end - at > kWindowHeaderBytes ? end - at : 0);
+        if (covered[at] > covered[best]) best = at;
+    }
+    return best;
+}
+
+// Returns the starts of the events from `at` to the window's end, or nothing if these bytes are not events.
+std::vector<std::size_t> event_starts(ByteView window, std::size_t at) {
+    std::vector<std::size_t> starts;
+    while (at < window.size()) {
+        starts.push_back(at);
+        at = end_of_event(window, at);
+        if (at == 0) return {};
+    }
+    return starts;
+}
+
+}  // namespace
+
+WindowEvents events_in(const EventWindow& window, const EventChoice& choice) {
+    const ByteView bytes = window.bytes;
+    std::vector<std::size_t> starts = event_starts(bytes, window.inferred ? likeliest_start(bytes) : 0);
+    // A chain's first link may be payload that happens to point at a real event. In the widest window, a single link is
+    // more likely a large event.
+    const bool is_one_large = starts.size() == 1 && std::ssize(bytes) == kWindowBytesMax;
+    const std::size_t doubtful = window.inferred && !is_one_large ? 1 : 0;
+    WindowEvents found{{}, window.begin + std::ssize(bytes)};
+    for (; starts.size() > doubtful && found.events.size() < choice.most; starts.pop_back()) {
+        const std::size_t at = starts.back();
+        const std::size_t size = end_of_event(bytes, at) - at - kWindowHeaderBytes;
+        const std::string_view payload = as_text(bytes.subspan(at + kWindowHeaderBytes, size));
+        found.begin = window.begin + static_cast<std::int64_t>(at);
+        if (payload.find(choice.contains) == std::string_view::npos) continue;
+        found.events.push_back({{"segment", window.segment.value},
+                                {"offset", found.begin},
+                                {"size", size},
+                                {"data", to_base64(payload.substr(0, choice.shown_bytes))},
+                                {"inferred", window.inferred}});
+        if (choice.decodes && schema::schema_id_of(payload))
+            found.events.back()["whole"] = std::string{payload.substr(0, kSampleDecodedBytesMax + 1)};
+    }
+    return found;
+}
+
+Task<Result<void>> decode_window_events(Call& call, std::vector<Json>& events) {
+    schema::EventDecoder decoder;
+    for (Json& event : events) {
+        if (!event.contains("whole")) continue;
+        const std::string whole = event["whole"].get<std::string>();
+        event.erase("whole");
+        event["schema_id"] = schema::schema_id_of(whole).value_or(0);
+        DecodedEvent decoded;
+        if (whole.size() <= kSampleDecodedBytesMax) {
+            MR_CO_TRY(decoded, co_await decode_event(call, decoder, whole));
+        }
+        if (std::max(whole.size(), decoded.json.size()) > kSampleDecodedBytesMax) {
+            decoded.fault = "it is too large for this view; use millrace read --decode";
+        }
+        event[decoded.fault.empty() ? "decoded" : "decode_error"] =
+            decoded.fault.empty() ? decoded.json : decoded.fault;
+    }
+    co_return ok();
+}
+
+}  // namespace millrace::server::rest

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Finds events from their end. A segment has no index of its events, and an event's header only leads to the next
+// event. So a route reads a window of bytes that ends with an event, and looks for a chain of headers that ends there.
+// Thread rule: events_in() on any thread, the rest on the controller's executor.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "common/base/bytes.h"
+#include "server/rest/call.h"
+
+namespace millrace::server::rest {
+
+inline constexpr std::int64_t kFramingBytes = 8;  // an event's header: a type of 0 and a length
+// A route multiplies the window's size by 8 until it finds enough.
+inline constexpr std::int64_t kFirstWindowBytes = 64 * 1024;
+inline constexpr std::int64_t kWindowBytesMax = 4 * 1024 * 1024;
+inline constexpr std::int64_t kSampleReadBytesMax = 16 * 1024 * 1024;  // for all windows of a request
+
+struct EventWindow {
+    ByteView bytes;
+    SegmentId segment;
+    std::int64_t begin = 0;
+    bool inferred = false;  // the window may begin inside an event
+};
+
+struct EventChoice {
+    std::size_t most = 0;
+    std::size_t shown_bytes = 0;
+    bool decodes = false;
+    std::string contains{};
+};
+
+struct WindowEvents {
+    std::vector<Json> events;  // newest first
+    std::int64_t begin = 0;    // the start of the oldest event that was examined, or else the window's end
+};
+
+WindowEvents events_in(const EventWindow& window, const EventChoice& choice);
+// Completes the events of a choice that decodes.
+Task<Result<void>> decode_window_events(Call& call, std::vector<Json>& events);
+
+// A truncation can remove a segment or its bytes at any time.
+inline bool is_truncated_away(const Error& error) {
+    return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kTruncated);
+}
+
+}  // namespace millrace::server::rest

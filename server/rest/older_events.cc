@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Pages backwards through a stream. The route merges the segments by the second in which they stored their events.
+//
+// The parameter `before` is "SECOND,ID:OFFSET,...". It stands for the events that were stored up to that second, and in
+// the named segments also before that offset. So it names few segments, even of a wide stream with a long history.
+#include <algorithm>
+#include <deque>
+#include <tuple>
+
+#include "client/streams/segment_questions.h"
+#include "common/base/text.h"
+#include "common/runtime/at_once.h"
+#include "server/rest/event_window.h"
+#include "server/rest/routes.h"
+#include "server/rest/segment_times.h"
+
+namespace millrace::server::rest {
+namespace {
+
+constexpr std::size_t kMergedSegmentsMax = 16'384;
+constexpr std::int64_t kEndOfSeconds = std::int64_t{1} << 40;
+
+class BackwardPage {
+public:
+    BackwardPage(Call& call, EventChoice choice) : call_{call}, stream_{call.stream()}, choice_{std::move(choice)} {}
+
+    Task<Result<void>> open(std::int64_t second, std::map<SegmentId, std::int64_t> ends) {
+        client::ControllerClient& controller = call_.client.controller;
+        MR_CO_TRY(const auto head, co_await controller.head(stream_));
+        MR_CO_TRY(std::vector<SegmentId> ids, co_await controller.segments_between(stream_, head, {}));
+        std::ranges::sort(ids, std::greater{});
+        skipped_ = ids.size() - std::min(ids.size(), kMergedSegmentsMax);
+        const auto add = [&](std::size_t i) -> Task<Result<void>> {
+            const auto info = co_await questions_.info(stream_, ids[i]);
+            if (!info) co_return is_truncated_away(info.error()) ? ok() : info.error();
+            Cursor& cursor =
+                cursors_.emplace_back(Cursor{.id = ids[i],
+                                             .times = {call_.client, stream_, ids[i], info->last_modified_ms},
+                                             .generation = info->is_sealed ? ids[i].epoch().number() : INT32_MAX,
+                                             .start = info->start_offset,
+                                             .length = info->write_offset,
+                                             .second = std::min(second, info->last_modified_ms / 1000),
+                                             .is_named = ends.contains(ids[i])});
+            MR_CO_TRY(cursor.end, co_await end_after(cursor, second));
+            if (cursor.is_named) cursor.end = std::min(cursor.end, ends.at(cursor.id));
+            enqueue(cursor);
+            co_return ok();
+        };
+        co_return co_await for_each_at_once(call_.client.runtime.executor, ids.size() - skipped_, add);
+    }
+
+    Task<Result<void>> fill() {
+        const Deadline deadline = Deadline::after(call_.client.runtime.clock, kTimeSearchMax);
+        for (bool moved = false; !queue_.empty() && events_.size() < choice_.most;) {
+            if (moved && deadline.passed(call_.client.runtime.clock)) break;
+            // The windows of one search add up to less than twice the widest.
+            if (queue_.front()->found.empty() && read_bytes_ + 2 * kWindowBytesMax > kSampleReadBytesMax) break;
+            std::ranges::pop_heap(queue_, comes_later);
+            Cursor& cursor = *queue_.back();
+            queue_.pop_back();
+            if (cursor.is_dated) {
+                MR_CO_TRY_VOID(co_await step_back(cursor));
+                moved = true;
+            } else {
+                MR_CO_TRY(cursor.stored, co_await cursor.times.second_of(cursor.end - 1));
+                cursor.second = std::min(cursor.second, cursor.stored.value_or(cursor.second));
+                cursor.is_dated = true;
+            }
+            enqueue(cursor);
+        }
+        co_return co_await decode_window_events(call_, events_);
+    }
+
+    Answer reply() {
+        Json before;
+        if (!queue_.empty()) {
+            const std::int64_t second = queue_.front()->second;
+            std::string text = std::to_string(second);
+            for (Cursor& cursor : cursors_) {
+                if (!cursor.is_named) continue;
+                MR_CO_TRY(const std::int64_t implied, co_await end_after(cursor, second));
+                if (cursor.end < implied)
+                    text += "," + std::to_string(cursor.id.value) + ":" + std::to_string(cursor.end);
+            }
+            before = text;
+        }
+        co_return co_await run_blocking(call_.client.runtime.blocking, [&] {
+            return json_reply({{"events", events_}, {"before", before}, {"skipped_segments", skipped_}});
+        });
+    }
+
+private:
+    // The page has passed a segment's bytes from `end` on.
+    struct Cursor {
+        SegmentId id;
+        SegmentTimes times;
+        std::int32_t generation = 0;  // lower than that of each successor
+        std::int64_t start = 0;
+        std::int64_t length = 0;
+        std::int64_t end = 0;
+        std::int64_t second = 0;  // no byte before `end` is newer
+        bool is_named = false;    // `end` may differ from what the second implies
+        bool is_dated = false;    // `stored` belongs to the event before `end`
+        std::optional<std::int64_t> stored{};
+        std::vector<Json> found{};  // all chosen events from `examined` to `end`, oldest first
+        std::int64_t examined = 0;
+        std::int64_t turns = 0;
+    };
+
+    // Within a second, successors precede their predecessors, and the other segments take turns.
+    static bool comes_later(const Cursor* a, const Cursor* b) {
+        return std::tie(a->second, a->generation, b->turns, a->is_dated, b->id) <
+               std::tie(b->second, b->generation, a->turns, b->is_dated, a->id);
+    }
+
+    void enqueue(Cursor& cursor) {
+        if (cursor.end <= cursor.start) return;
+        queue_.push_back(&cursor);
+        std::ranges::push_heap(queue_, comes_later);
+    }
+
+    static Task<Result<std::int64_t>> end_after(Cursor& cursor, std::int64_t second) {
+        if (cursor.times.last_second() <= second) co_return cursor.length;
+        MR_CO_TRY(const auto end, co_await cursor.times.offset_at(second + 1));
+        co_return std::min(cursor.length, end.value_or(cursor.length));
+    }
+
+    static std::int64_t end_of(const Json& event) {
+        return event.at("offset").get<std::int64_t>() + kFramingBytes + event.at("size").get<std::int64_t>();
+    }
+
+    // Takes the event before the cursor if it is chosen, and moves on to the end of the next chosen one.
+    Task<Result<void>> step_back(Cursor& cursor) {
+        if (cursor.found.empty()) MR_CO_TRY_VOID(co_await examine(cursor));
+        if (!cursor.found.empty() && end_of(cursor.found.back()) == cursor.end) {
+            events_.push_back(std::move(cursor.found.back()));
+            events_.back()["time_ms"] = cursor.stored ? Json(*cursor.stored * 1000) : Json{};
+            cursor.found.pop_back();
+            ++cursor.turns;
+        }
+        cursor.end = cursor.found.empty() ? cursor.examined : end_of(cursor.found.back());
+        cursor.is_named = true;
+        cursor.is_dated = false;
+        co_return ok();
+    }
+
+    Task<Result<void>> examine(Cursor& cursor) {
+        cursor.examined = cursor.start;
+        const std::int64_t first_size = choice_.contains.empty() ? kFirstWindowBytes : 8 * kFirstWindowBytes;
+        for (std::int64_t size = first_size; size <= kWindowBytesMax; size *= 8) {
+            const std::int64_t begin = std::max(cursor.start, cursor.end - size);
+            read_bytes_ += cursor.end - begin;
+            const Result<ByteBuffer> window = co_await questions_.bytes(stream_, cursor.id, begin, cursor.end);
+            if (!window) co_return is_truncated_away(window.error()) ? ok() : window.error();
+            WindowEvents found = co_await run_blocking(call_.client.runtime.blocking, [&] {
+                return events_in({window->view(), cursor.id, begin, begin > cursor.start}, choice_);
+            });
+            if (found.begin < cursor.end) {
+                cursor.examined = found.begin;
+                cursor.found = std::move(found.events);
+                std::ranges::reverse(cursor.found);
+                co_return ok();
+            }
+            if (begin == cursor.start) break;
+        }
+        ++skipped_;
+        co_return ok();
+    }
+
+    Call& call_;
+    const StreamName stream_;
+    const EventChoice choice_;
+    client::SegmentQuestions questions_{call_.client};
+    std::deque<Cursor> cursors_;
+    std::vector<Cursor*> queue_;  // a heap, with the cursor of the newest event on top
+    std::vector<Json> events_;
+    std::size_t skipped_ = 0;
+    std::int64_t read_bytes_ = 0;
+};
+
+}  // namespace
+
+Answer get_older_events(Call& call) {
+    MR_CO_TRY(const std::int64_t limit, call.number("limit", 1, 100, 20));
+    MR_CO_TRY(const std::int64_t shown_bytes, call.number("max_bytes", 0, 65'536, 4096));
+    const std::string before = call.text("before");
+    std::string_view rest = before;
+    const auto second = before.empty() ? kEndOfSeconds : parse_number<std::int64_t>(take_until(rest, ',')).value_or(-1);
+    if (second < 0 || second > kEndOfSeconds)
+        co_return bad_input("before must be a time in seconds since 1970, or the field before of an earlier reply");
+    MR_CO_TRY(const std::vector<EventPlace> places, parse_event_places(rest, "after its time, before"));
+    std::map<SegmentId, std::int64_t> ends;
+    for (const EventPlace& place : places) ends[place.segment] = place.offset;
+
+    BackwardPage page{call,
+                      {static_cast<std::size_t>(limit), static_cast<std::size_t>(shown_bytes),
+                       call.text("decode") == "true", call.text("contains")}};
+    MR_CO_TRY_VOID(co_await page.open(second, std::move(ends)));
+    MR_CO_TRY_VOID(co_await page.fill());
+    co_return co_await page.reply();
+}
+
+}  // namespace millrace::server::rest

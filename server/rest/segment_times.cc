@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/rest/segment_times.h"
+
+#include <algorithm>
+#include <functional>
+
+#include "client/streams/segment_questions.h"
+#include "common/base/text.h"
+#include "common/model/store_attributes.h"
+#include "common/runtime/at_once.h"
+#include "server/rest/routes.h"
+
+namespace millrace::server::rest {
+
+Task<Result<std::optional<std::int64_t>>> SegmentTimes::offset_at(std::int64_t second) {
+    using Offset = std::optional<std::int64_t>;
+    if (const auto known = offsets_.find(second); known != offsets_.end()) co_return Offset{known->second};
+    client::SegmentQuestions questions{*client_};
+    const auto offset = co_await questions.attribute(stream_, segment_, offset_at_attribute(second * 1000));
+    if (!offset && !offset.error().is(ErrorCode::kNotFound)) co_return offset.error();
+    if (!offset || *offset < 0) co_return Offset{};
+    offsets_[second] = *offset;
+    co_return Offset{*offset};
+}
+
+Task<Result<std::optional<std::int64_t>>> SegmentTimes::second_of(std::int64_t offset) {
+    using Second = std::optional<std::int64_t>;
+    // The byte was stored at or after `low`, and before `high`.
+    std::int64_t low = -1;
+    std::int64_t high = last_second_ + 1;
+    for (const auto& [second, end] : offsets_) {
+        if (second < high) (end <= offset ? low : high) = second;
+    }
+    // Most bytes in question are recent, so the search starts with small steps back.
+    for (std::int64_t step = 1; high - low > 1; step = std::min(2 * step, high)) {
+        const std::int64_t second = std::max(high - step, low + (high - low) / 2);
+        MR_CO_TRY(const auto end, co_await offset_at(second));
+        if (!end) co_return Second{};
+        (*end <= offset ? low : high) = second;
+    }
+    co_return low < 0 ? Second{} : Second{low};
+}
+
+Result<std::vector<EventPlace>> parse_event_places(std::string_view text, const std::string& parameter) {
+    std::vector<EventPlace> places;
+    for (std::string_view pair : split(text, ",")) {
+        const auto segment = parse_number<std::int64_t>(take_until(pair, ':'));
+        const auto offset = parse_number<std::int64_t>(pair);
+        if (!segment || !offset || *segment < 0 || *offset < 0)
+            return bad_input(parameter + " must list pairs of a segment's id and an offset, such as 0:120,1:4500");
+        places.push_back({SegmentId{*segment}, *offset});
+    }
+    return places;
+}
+
+Answer get_event_times(Call& call) {
+    MR_CO_TRY(const std::vector<EventPlace> places, parse_event_places(call.text("at"), "at"));
+    if (places.size() > 100) co_return bad_input("at may name at most 100 events");
+    const StreamName stream = call.stream();
+    MR_CO_TRY_VOID(co_await call.client.controller.configuration(stream));
+    std::map<SegmentId, std::map<std::int64_t, Json, std::greater<>>> found;
+    std::vector<SegmentId> segments;
+    for (const EventPlace& place : places) {
+        if (!found.contains(place.segment)) segments.push_back(place.segment);
+        found[place.segment][place.offset] = nullptr;
+    }
+    const Deadline deadline = Deadline::after(call.client.runtime.clock, kTimeSearchMax);
+    client::SegmentQuestions questions{call.client};
+    const auto search = [&](std::size_t i) -> Task<Result<void>> {
+        const auto info = co_await questions.info(stream, segments[i]);
+        if (!info) co_return info.error().is(ErrorCode::kNotFound) ? ok() : info.error();
+        SegmentTimes times{call.client, stream, segments[i], info->last_modified_ms};
+        for (auto& [offset, time_ms] : found.at(segments[i])) {
+            if (offset < info->start_offset || offset >= info->write_offset) continue;
+            if (deadline.passed(call.client.runtime.clock)) break;
+            MR_CO_TRY(const auto second, co_await times.second_of(offset));
+            if (second) time_ms = *second * 1000;
+        }
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, segments.size(), search));
+    Json times_ms = Json::array();
+    for (const EventPlace& place : places) times_ms.push_back(found.at(place.segment).at(place.offset));
+    co_return json_reply({{"times_ms", std::move(times_ms)}});
+}
+
+}  // namespace millrace::server::rest

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Finds the second in which a segment stored a byte. A store maps only times to offsets, so this searches over times.
+// Thread rule: the controller's executor, one call at a time. Lifetime: the client core outlives this object.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "client/client_core.h"
+
+namespace millrace::server::rest {
+
+// An old time can cost a read from long-term storage. A request stops searching after this long, and replies without.
+inline constexpr std::chrono::seconds kTimeSearchMax{3};
+
+struct EventPlace {
+    SegmentId segment;
+    std::int64_t offset = 0;
+};
+// Parses "ID:OFFSET,ID:OFFSET". The error names `parameter`.
+Result<std::vector<EventPlace>> parse_event_places(std::string_view text, const std::string& parameter);
+
+// Seconds count from 1970. A result is empty if the bytes are gone, or if the store has no time index.
+class SegmentTimes {
+public:
+    SegmentTimes(client::ClientCore& client, StreamName stream, SegmentId segment, std::int64_t last_modified_ms)
+        : client_{&client}, stream_{std::move(stream)}, segment_{segment}, last_second_{last_modified_ms / 1000} {}
+
+    // The segment has stored no byte after this second.
+    std::int64_t last_second() const { return last_second_; }
+    // The end of the bytes that the segment stored before `second`.
+    Task<Result<std::optional<std::int64_t>>> offset_at(std::int64_t second);
+    // Needs the fewest questions if the offsets of successive calls descend. The result is late where the store has
+    // thinned its index out.
+    Task<Result<std::optional<std::int64_t>>> second_of(std::int64_t offset);
+
+private:
+    client::ClientCore* client_;
+    StreamName stream_;
+    SegmentId segment_;
+    std::int64_t last_second_;
+    std::map<std::int64_t, std::int64_t> offsets_;  // the store's answers, by second
+};
+
+}  // namespace millrace::server::rest
