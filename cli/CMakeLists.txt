@@ -7,14 +7,14 @@ millrace_library(cli
     bench/bench_null_server.cc bench/bench_read.cc bench/bench_write.cc bench/histogram.cc bench/null_controller.cc
     bench/null_server.cc client_login.cc client_profile.cc command.cc command_tree.cc commands.cc commands/admin.cc
     commands/bench.cc commands/cluster_command.cc commands/completion_command.cc commands/flink_command.cc
-    commands/group.cc
+    commands/group.cc commands/listing.cc
     commands/metrics_command.cc commands/migrate_commands.cc commands/read.cc commands/reader_lock.cc
     commands/schema.cc commands/scope.cc
     commands/secrets_command.cc commands/servers.cc commands/settings_command.cc commands/stream.cc
     commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_policy.cc commands/stream_scale.cc
     commands/table.cc commands/top_command.cc commands/transaction.cc commands/user_command.cc
     commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc commands/write.cc completion.cc
-    controller_call.cc flink/flink_rest.cc flink/follower.cc
+    controller_call.cc flink/flink_rest.cc flink/follower.cc help_format.cc
     input/arguments.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc
     input/secret_file.cc input/stream_place.cc input/table_input.cc input/table_text.cc input/wire_capture.cc
     input/wire_stream.cc reference_page.cc registry_call.cc
@@ -22,8 +22,8 @@ millrace_library(cli
     render/event_printer.cc render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc
     render/heatmap_view.cc render/recovery_report.cc render/saved_file.cc render/table_entries.cc render/text_table.cc
     render/top_view.cc render/write_progress.cc run.cc settings_options.cc terminal.cc transfer/acknowledgements.cc
-    transfer/atomic_write.cc transfer/group_read.cc transfer/stream_read.cc transfer/stream_write.cc
-    transfer/write_run.cc wall_time.cc
+    transfer/atomic_write.cc transfer/group_read.cc transfer/last_events.cc transfer/stream_read.cc
+    transfer/stream_write.cc transfer/write_run.cc wall_time.cc
   USES access auth base bookie client cluster config controller frontend http inspect keyvalue_rocksdb limits load log
     migrate model node node_process os process proto rpc rpc_grpc runtime runtime_asio schema security settings store
     standalone state storage_s3 tables telemetry tls transport wire

@@ -6,7 +6,9 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/client_login.h"
+#include "cli/help_format.h"
 #include "cli/settings_options.h"
+#include "common/base/text.h"
 #include "common/runtime/network.h"
 #include "server/os/files.h"
 #include "server/os/output.h"
@@ -26,6 +28,18 @@ std::string controller_advice(const ControllersSetting& controller) {
            (controller.get().size() == 1 ? " For a cluster, list all nodes there, separated by commas." : "");
 }
 
+// Empty unless the error says that a scope is missing.
+std::string scope_advice(const CommandLine& line, const Error& error) {
+    const std::vector<std::string_view> words = split(error.detail(), " '");
+    if (!error.is(ErrorCode::kNotFound) || words.size() != 5 || words[0] != "scope" ||
+        !error.detail().ends_with(" does not exist")) {
+        return "";
+    }
+    const std::string list = "'millrace scope list' shows the scopes.";
+    if (line.command.ends_with("delete")) return list;
+    return "'millrace scope create " + std::string{words[1]} + "' creates it; " + list;
+}
+
 }  // namespace
 
 void add_output_option(CLI::App& command, CommandLine& line) { add_setting_flag(command, line, line.client.output); }
@@ -35,6 +49,8 @@ void add_client_options(CLI::App& command, CommandLine& line) {
     add_output_option(command, line);
     add_setting_flag(command, line, line.client.timeout);
     add_setting_flag(command, line, line.client.config_file);
+    for (const char* name : {"--controller", "--output", "--timeout", "--config"})
+        command.get_option(name)->group(kCommonGroup);
     add_login_options(command, line);
 }
 
@@ -53,6 +69,7 @@ int fail(const CommandLine& line, const Error& error) {
     if (asked_controller && error.is(ErrorCode::kUnavailable)) {
         std::cerr << controller_advice(line.client.controller) << std::endl;
     }
+    if (const std::string advice = scope_advice(line, error); !advice.empty()) std::cerr << advice << std::endl;
     if (const std::string advice = login_advice(line, error); !advice.empty()) std::cerr << advice << std::endl;
     return kFailed;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// All commands, in the order in which help shows them.
+// All commands, in the order of the reference page.
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
@@ -8,6 +8,7 @@
 #include "cli/commands/secrets_command.h"
 #include "cli/commands/top_command.h"
 #include "cli/commands/user_command.h"
+#include "cli/help_format.h"
 #include "server/frontend/version.h"
 
 namespace millrace::cli {
@@ -15,11 +16,12 @@ namespace millrace::cli {
 void add_commands(CLI::App& root, CommandLine& line) {
     root.description("Millrace: a durable, elastic stream store.");
     root.name("millrace");
+    set_help_format(root);
     root.set_help_flag("-h,--help", "Print this help and exit");
     root.set_version_flag("--version", std::string{"millrace "} + server::kVersion);
     root.footer(
         "Begin with 'millrace standalone --data-dir DIR'; every command has a --help with examples, and\n"
-        "'millrace help --markdown' prints all of it as one page.\n"
+        "'millrace help --markdown' prints all of it as one page. 'ls' is short for 'list'.\n"
         "Exit codes: 0 done, 1 refused or failed, 2 wrong usage.");
     root.require_subcommand(1);
     add_standalone_command(root, line);

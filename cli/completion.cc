@@ -40,7 +40,9 @@ Cases cases_of(const CLI::App& root) {
             const std::string name = "--" + option->get_lnames().front();
             next.push_back(name);
             if (!takes_value(*option)) continue;
-            cases.values += "        " + case_of(words, name) + ") value=yes";
+            cases.values += "        " + case_of(words, name);
+            for (const std::string& letter : option->get_snames()) cases.values += "|" + case_of(words, "-" + letter);
+            cases.values += ") value=yes";
             if (const auto choices = choices_of(*option); !choices.empty())
                 cases.values += " words=" + bracketed(join(choices, " "));
             if (is_path(*option)) cases.values += " paths=yes";
@@ -176,6 +178,7 @@ std::string fish_completion(const CLI::App& root) {
         }
         for (const CLI::Option* option : flags_of(command)) {
             script += at + " -l " + option->get_lnames().front() + " -d " + fish_quoted(option->get_description());
+            for (const std::string& letter : option->get_snames()) script += " -s " + letter;
             if (takes_value(*option)) script += is_path(*option) ? " -r -F" : " -x";
             if (const auto choices = choices_of(*option); takes_value(*option) && !choices.empty()) {
                 script += " -a " + fish_quoted(join(choices, " "));

@@ -49,6 +49,7 @@ std::string table_of(const CLI::App& command) {
     const auto add = [&](const std::string& name, const CLI::Option& option) {
         const std::string initial = option.get_required() ? "" : option.get_default_str();
         rows += "| `" + cell(name) + "` | " + cell(option.get_description()) +
+                (option.get_snames().empty() ? "" : ". Short form: `-" + option.get_snames().front() + "`") +
                 (initial.empty() ? "" : " (" + cell(initial) + ")") + " |\n";
     };
     for (const CLI::Option* argument : positionals_of(command)) add(argument->get_name(true), *argument);

@@ -3,6 +3,7 @@
 // Turns arguments into an action. Reports unknown commands and options, and suggests the likely one.
 #include <algorithm>
 #include <iostream>
+#include <map>
 #include <optional>
 #include <sstream>
 
@@ -21,11 +22,39 @@
 namespace millrace::cli {
 namespace {
 
-// Checks the leading command words, and collects the valid ones in `command`.
-std::optional<std::string> check_command_words(const CLI::App& root, const std::vector<std::string>& arguments,
+// Knows the words of other stream stores' tools, which no spelling leads from.
+std::string command_hint(const std::string& word, const std::vector<std::string>& known) {
+    static const std::multimap<std::string, std::string> kMeant{{"produce", "write"},
+                                                                {"publish", "write"},
+                                                                {"pub", "write"},
+                                                                {"consume", "read"},
+                                                                {"subscribe", "read"},
+                                                                {"sub", "read"},
+                                                                {"tail", "read --last 10"},
+                                                                {"topic", "stream"},
+                                                                {"topics", "stream list"},
+                                                                {"namespace", "scope"},
+                                                                {"consumer", "group"},
+                                                                {"kv", "table"},
+                                                                {"status", "cluster status"},
+                                                                {"status", "describe"},
+                                                                {"info", "describe"},
+                                                                {"rm", "delete"},
+                                                                {"add", "create"},
+                                                                {"ls", "stream list"},
+                                                                {"list", "stream list"}};
+    for (const auto& [typed, meant] : kMeant) {
+        if (typed == word && std::ranges::count(known, meant.substr(0, meant.find(' '))) > 0)
+            return " Did you mean '" + meant + "'?";
+    }
+    return config::hint_for(word, known);
+}
+
+// Checks the leading command words, spells "ls" out, and collects the valid words in `command`.
+std::optional<std::string> check_command_words(const CLI::App& root, std::vector<std::string>& arguments,
                                                std::string& command) {
     const CLI::App* app = &root;
-    for (const std::string& word : arguments) {
+    for (std::string& word : arguments) {
         const std::vector<std::string> known = command_names(*app);
         if (known.empty()) return std::nullopt;
         if (word.starts_with('-')) {
@@ -34,9 +63,10 @@ std::optional<std::string> check_command_words(const CLI::App& root, const std::
             const std::string name = word.substr(0, word.find('='));
             return "unknown option '" + name + "'; options follow the command." + config::hint_for(name, options);
         }
+        if (word == "ls" && std::ranges::count(known, "list") > 0) word = "list";
         if (std::ranges::find(known, word) == known.end()) {
-            return "unknown command '" + word + "'." + config::hint_for(word, known) +
-                   " Commands: " + join(known, ", ") + ".";
+            return "unknown command '" + word + "'." + command_hint(word, known) + " Commands: " + join(known, ", ") +
+                   ".";
         }
         command += (command.empty() ? "" : " ") + word;
         app = app->get_subcommand(word);

@@ -28,8 +28,9 @@ bool path_exists(const std::string& path) {
 void add_setting_flag(CLI::App& command, CommandLine& line, const config::SettingBase& setting) {
     const std::string name = setting.name();
     const auto keep = [&line, name](const std::string& text) { line.flags.emplace_back(name, text); };
-    CLI::Option* option = command.add_option_function<std::string>(
-        setting.flag(), keep, setting.about() + (setting.required() ? " (required)" : ""));
+    CLI::Option* option =
+        command.add_option_function<std::string>((&setting == &line.client.output ? "-o," : "") + setting.flag(), keep,
+                                                 setting.about() + (setting.required() ? " (required)" : ""));
     option->type_name(setting.placeholder())->default_str(setting.default_text());
 }
 

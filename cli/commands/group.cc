@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/listing.h"
 #include "cli/input/stream_place.h"
 #include "cli/render/group_description.h"
 #include "cli/render/saved_file.h"
@@ -22,7 +23,8 @@ namespace millrace::cli {
 namespace {
 
 struct GroupArguments {
-    std::string group;  // a group's name, or a scope's
+    std::string group;
+    ListWords list;
     std::vector<std::string> streams;
     std::string from = "head";
     std::string reset_to;
@@ -210,9 +212,10 @@ int list_groups(const CommandLine& line, const std::string& scope, GroupManager&
 
 // Without an action, lists the groups of a scope.
 int run_group_command(const CommandLine& line, const GroupArguments& arguments, GroupAction action) {
+    if (action == nullptr && arguments.list.wants_details(line)) return list_groups_in_detail(line, arguments.list);
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    if (action == nullptr) return list_groups(line, arguments.group, (*client)->groups());
+    if (action == nullptr) return list_groups(line, *arguments.list.scope, (*client)->groups());
     const auto name = parse_group_name(arguments.group);
     if (!name) return fail_usage(line, name.error());
     return (GroupCommand{line, arguments, *name, **client}.*action)();
@@ -226,9 +229,7 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     const auto arguments = std::make_shared<GroupArguments>();
     const auto add = [&](const char* name, GroupAction action, const char* about, const char* footer) {
         CLI::App* command = group->add_subcommand(name, about)->footer(footer);
-        const bool of_group = action != nullptr;
-        command->add_option(of_group ? "SCOPE/GROUP" : "SCOPE", arguments->group, of_group ? "The group" : "The scope")
-            ->required();
+        if (action != nullptr) command->add_option("SCOPE/GROUP", arguments->group, "The group")->required();
         add_client_options(*command, line);
         return command->callback([&line, arguments, action] {
             line.action = [&line, arguments, action] { return run_group_command(line, *arguments, action); };
@@ -255,7 +256,10 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     create->add_flag("--if-not-exists", arguments->if_not_exists,
                      "Succeed if the group already exists, and leave it unchanged");
 
-    add("list", nullptr, "List the reader groups of a scope, one per line", "Examples:\n  millrace group list logs");
+    CLI::App* list = add("list", nullptr, "List reader groups with their readers and their lag",
+                         "Examples:\n  millrace group list\n  millrace group list logs");
+    add_text_option(*list, "SCOPE", arguments->list.scope, "List only this scope");
+    add_long_flag(*list, arguments->list);
     add("describe", &GroupCommand::describe, "Show a group's readers, their segments and the unread bytes",
         "Examples:\n"
         "  millrace group describe logs/indexer\n"

@@ -19,17 +19,21 @@ void add_read_command(CLI::App& root, CommandLine& line) {
                                         "Where to start reading; @FILE loads a position that --save-position wrote")
                             ->type_name("head|tail|TIME|POSITION|@FILE")
                             ->default_str("head");
-    add_text_option(*read, "--since", arguments->since, "Start at this age or time, such as 2h")
-        ->type_name("AGE|TIME")
-        ->excludes(from);
+    CLI::Option* since = add_text_option(*read, "--since", arguments->since, "Start at this age or time, such as 2h")
+                             ->type_name("AGE|TIME")
+                             ->excludes(from);
+    CLI::Option* last = read->add_option("--last", arguments->last, "Start N events before the tail, or before --until")
+                            ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1} << 62))
+                            ->type_name("N")
+                            ->excludes(from, since);
     CLI::Option* until =
         read->add_option("--until", arguments->until, "Where to stop reading; tail is the current end of the stream")
             ->type_name("tail|TIME|POSITION|@FILE")
             ->capture_default_str();
-    CLI::Option* follow =
-        read->add_flag("--follow", arguments->follow, "Wait for new events, until interrupted or the stream is sealed");
+    CLI::Option* follow = read->add_flag("-f,--follow", arguments->follow,
+                                         "Wait for new events, until interrupted or the stream is sealed");
     follow->excludes(until);
-    read->add_option("--count", arguments->count, "Stop after N events")
+    read->add_option("-n,--count", arguments->count, "Stop after N events")
         ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1} << 62))
         ->type_name("N");
     CLI::Option* save =
@@ -49,11 +53,11 @@ void add_read_command(CLI::App& root, CommandLine& line) {
                     "With --decode: give all events the fields of this version of the stream's schema")
         ->type_name("N|latest")
         ->needs(decode);
-    CLI::Option* group = add_text_option(*read, "--group", arguments->group,
+    CLI::Option* group = add_text_option(*read, "-g,--group", arguments->group,
                                          "Share the stream with the other readers of this group, and continue at the "
                                          "group's position; a missing group is created at --from")
                              ->type_name("NAME")
-                             ->excludes(until, save);
+                             ->excludes(until, save, last);
     read->add_option("--reader", arguments->reader, "This reader's name in the group; random by default")
         ->type_name("NAME")
         ->needs(group);
@@ -76,6 +80,7 @@ void add_read_command(CLI::App& root, CommandLine& line) {
         "Examples:\n"
         "  millrace read logs/dpkg\n"
         "  millrace read logs/dpkg --from tail --follow\n"
+        "  millrace read logs/dpkg --last 10 -f\n"
         "  millrace read logs/dpkg --since 2h --until 1h\n"
         "  millrace read shop/orders --decode --schema-version latest\n"
         "  millrace read logs/dpkg --group indexer --follow\n"

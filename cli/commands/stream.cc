@@ -9,11 +9,13 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/listing.h"
 #include "cli/commands/stream_policy.h"
 #include "cli/commands/stream_scale.h"
 #include "cli/input/arguments.h"
 #include "cli/input/stream_place.h"
 #include "cli/render/text_table.h"
+#include "cli/terminal.h"
 #include "cli/wall_time.h"
 #include "common/base/text.h"
 #include "server/frontend/stream_json.h"
@@ -34,7 +36,8 @@ struct ScaleWords {
 };
 
 struct StreamArguments {
-    std::string stream;  // a stream's name, or a scope's
+    std::string stream;
+    ListWords list;
     std::int32_t segments = 1;
     ScaleWords scale;
     std::string at;
@@ -69,42 +72,61 @@ int create_stream(const CommandLine& line, const StreamArguments& arguments) {
 }
 
 int list_streams(const CommandLine& line, const StreamArguments& arguments) {
-    if (auto legal = check_internal_name("scope", arguments.stream); !legal) return fail_usage(line, legal.error());
+    if (arguments.list.wants_details(line)) return list_streams_in_detail(line, arguments.list);
+    const std::string& scope = *arguments.list.scope;
+    if (auto legal = check_internal_name("scope", scope); !legal) return fail_usage(line, legal.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    const auto streams = (*client)->streams().list_streams(arguments.stream);
+    const auto streams = (*client)->streams().list_streams(scope);
     if (!streams) return fail(line, streams.error());
     if (line.json()) {
-        return print_line(line, Json{{"scope", arguments.stream}, {"streams", *streams}}.dump()) ? kDone : kFailed;
+        return print_line(line, Json{{"scope", scope}, {"streams", *streams}}.dump()) ? kDone : kFailed;
     }
     return streams->empty() || print_line(line, join(*streams, "\n")) ? kDone : kFailed;
+}
+
+// Scripts rely on the other layout, which has exact numbers and the id first.
+bool describes_for_person(const CommandLine& line) { return !line.json() && is_terminal(kStandardOutput); }
+
+std::string segment_table(const std::vector<SegmentDescription>& segments, bool for_person) {
+    std::vector<std::vector<std::string>> rows{{"ID", "EPOCH.NUMBER", "MIN_KEY", "MAX_KEY", "START", "LENGTH"}};
+    if (for_person) rows = {{"SEGMENT", "MIN_KEY", "MAX_KEY", "START", "LENGTH", "SIZE"}};
+    for (const SegmentDescription& segment : segments) {
+        std::vector<std::string> row{spell_segment(segment.id), spell_exactly(segment.range.low),
+                                     spell_exactly(segment.range.high), std::to_string(segment.start_offset),
+                                     std::to_string(segment.length)};
+        if (for_person) {
+            row.push_back(rounded_size(static_cast<double>(segment.length - segment.start_offset)));
+        } else {
+            row.insert(row.begin(), std::to_string(segment.id.value));
+        }
+        rows.push_back(std::move(row));
+    }
+    return format_table(rows);
 }
 
 int print_description(const CommandLine& line, const StreamName& name, const StreamDescription& stream,
                       const std::optional<StreamStorage>& storage = std::nullopt) {
     if (line.json()) return print_line(line, server::description_json(name, stream, storage)) ? kDone : kFailed;
+    const bool for_person = describes_for_person(line);
     const std::string state = stream.sealed ? "sealed" : "active";
     const std::int64_t writer_timeout_ms = stream.config.writer_timeout ? stream.config.writer_timeout->count() : 0;
     std::string text = name.to_string() + ": " + state + ", epoch " + std::to_string(stream.epoch.number()) + ", " +
                        std::to_string(stream.segments.size()) + " segments, at least " +
                        std::to_string(stream.config.min_segments) + ", " + spelled(stream.config.scaling) + ", " +
-                       spelled(stream.config.retention);
+                       spelled(stream.config.retention, for_person);
     if (writer_timeout_ms != 0) text += ", writer timeout " + std::to_string(writer_timeout_ms) + " ms";
-    if (storage) {
+    if (storage && for_person) {
+        text += "\nstored: " + rounded_size(static_cast<double>(storage->live_bytes)) + "; its containers have " +
+                rounded_size(static_cast<double>(storage->container_live_bytes)) + " live and " +
+                rounded_size(static_cast<double>(storage->container_dead_bytes)) + " dead in long-term storage";
+    } else if (storage) {
         text += "\nstorage: " + std::to_string(storage->live_bytes) + " live bytes; in " +
                 counted(static_cast<std::uint64_t>(storage->containers), "shared container") + ", " +
                 std::to_string(storage->container_live_bytes) + " live and " +
                 std::to_string(storage->container_dead_bytes) + " dead bytes of long-term storage";
     }
-    if (!stream.segments.empty()) {
-        std::vector<std::vector<std::string>> rows{{"ID", "EPOCH.NUMBER", "MIN_KEY", "MAX_KEY", "START", "LENGTH"}};
-        for (const SegmentDescription& segment : stream.segments) {
-            rows.push_back({std::to_string(segment.id.value), spell_segment(segment.id),
-                            spell_exactly(segment.range.low), spell_exactly(segment.range.high),
-                            std::to_string(segment.start_offset), std::to_string(segment.length)});
-        }
-        text += "\n" + format_table(rows);
-    }
+    if (!stream.segments.empty()) text += "\n" + segment_table(stream.segments, for_person);
     return print_line(line, text) ? kDone : kFailed;
 }
 
@@ -112,8 +134,9 @@ int describe_stream(const CommandLine& line, const StreamArguments& arguments) {
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
         const auto description = streams.describe(name);
         if (!description) return fail(line, description.error());
-        if (!arguments.with_storage) return print_description(line, name, *description);
+        if (!arguments.with_storage && !describes_for_person(line)) return print_description(line, name, *description);
         const auto storage = streams.storage(name);
+        if (!storage && !arguments.with_storage) return print_description(line, name, *description);
         if (!storage) return fail(line, storage.error());
         return print_description(line, name, *description, *storage);
     });
@@ -264,10 +287,7 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
     const auto add = [&](const char* name, const char* about, const char* footer,
                          int (*act)(const CommandLine&, const StreamArguments&)) {
         CLI::App* command = stream->add_subcommand(name, about);
-        const bool of_scope = act == list_streams;
-        command
-            ->add_option(of_scope ? "SCOPE" : "SCOPE/STREAM", arguments->stream, of_scope ? "The scope" : "The stream")
-            ->required();
+        if (act != list_streams) command->add_option("SCOPE/STREAM", arguments->stream, "The stream")->required();
         add_client_options(*command, line);
         command->footer(footer);
         command->callback(
@@ -289,14 +309,16 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
 
     add_policy_options(*create, arguments->policy);
 
-    add("list", "List the streams of a scope, one per line",
-        "Examples:\n  millrace stream list logs\n  millrace stream list logs --output json", list_streams);
-    add("describe", "Show a stream's state and segments",
+    CLI::App* list = add("list", "List streams with their segments and sizes",
+                         "Examples:\n  millrace stream list\n  millrace stream list logs --output json", list_streams);
+    add_text_option(*list, "SCOPE", arguments->list.scope, "List only this scope");
+    add_long_flag(*list, arguments->list);
+    add("describe", "Show a stream's state, size and segments",
         "Examples:\n  millrace stream describe logs/dpkg\n"
         "  millrace stream describe logs/dpkg --output json | jq '.segments[].id'",
         describe_stream)
         ->add_flag("--storage", arguments->with_storage,
-                   "Also show live and dead bytes; asks every segment that the stream keeps");
+                   "Show live and dead bytes also in a pipe, a file or JSON; asks every segment that the stream keeps");
 
     CLI::App* scale =
         add("scale", "Change the number of segments, or split or merge some of them",

@@ -30,7 +30,10 @@ Result<std::int64_t> parse_kept(std::string_view option, const std::string& text
     return static_cast<std::int64_t>(size->bytes);
 }
 
-std::string spell_kept(std::int64_t amount, Retention type) {
+std::string spell_kept(std::int64_t amount, Retention type, bool in_days = true) {
+    constexpr std::int64_t kDayMs = 86'400'000;
+    if (type == Retention::kMilliseconds && in_days && amount > 0 && amount % kDayMs == 0)
+        return std::to_string(amount / kDayMs) + "d";
     if (type == Retention::kMilliseconds) return config::to_string(config::Duration{std::chrono::milliseconds{amount}});
     return config::to_string(config::ByteSize{static_cast<std::uint64_t>(amount)});
 }
@@ -245,10 +248,10 @@ std::string spelled(const ScalingPolicy& policy) {
            std::to_string(policy.split_max) + ")";
 }
 
-std::string spelled(const RetentionPolicy& policy) {
+std::string spelled(const RetentionPolicy& policy, bool in_days) {
     if (policy.by == Retention::kNothing) return "no retention";
-    return "to keep at least " + spell_kept(policy.least, policy.by) +
-           (policy.most == 0 ? "" : " and at most " + spell_kept(policy.most, policy.by));
+    return "to keep at least " + spell_kept(policy.least, policy.by, in_days) +
+           (policy.most == 0 ? "" : " and at most " + spell_kept(policy.most, policy.by, in_days));
 }
 
 }  // namespace millrace::cli

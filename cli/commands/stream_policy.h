@@ -41,7 +41,7 @@ std::vector<std::string> doubtful_amounts(const PolicyWords& words, const Retent
 
 // "scaled by hand", "to be split at 1000 events/s (scale factor 2)"
 std::string spelled(const ScalingPolicy& policy);
-// "no retention", "to keep at least 168h and at most 720h"
-std::string spelled(const RetentionPolicy& policy);
+// "no retention", "to keep at least 168h and at most 720h". With `in_days`, whole days read "7d".
+std::string spelled(const RetentionPolicy& policy, bool in_days = false);
 
 }  // namespace millrace::cli

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/listing.h"
 #include "cli/input/table_input.h"
 #include "cli/render/table_entries.h"
 #include "cli/render/text_table.h"
@@ -18,6 +19,7 @@ namespace {
 
 struct TableArguments {
     std::string table;
+    ListWords list;  // `table list` keeps its argument here
     TableConfig config;
     TableKey key;
     std::optional<std::string> value;
@@ -38,6 +40,11 @@ public:
         : line_{line}, arguments_{std::move(arguments)}, format_{.hex = arguments_.hex} {}
 
     int run(Action action) {
+        if (action == &TableCommand::list) {
+            arguments_.table = arguments_.list.scope.value_or("");
+            if (names_scope() && arguments_.list.wants_details(line_))
+                return list_tables_in_detail(line_, arguments_.list);
+        }
         if (const auto parsed = parse_arguments(action); !parsed) return fail_usage(line_, parsed.error());
         const Result<int> code = (this->*action)();
         if (code) return *code;
@@ -116,11 +123,16 @@ public:
     }
 
 private:
+    bool names_scope() const {
+        const TableScan& scan = arguments_.scan;
+        const bool selects = scan.primary || scan.from || scan.to || !scan.prefix.empty() || scan.keys_only;
+        return !selects && arguments_.table.find('/') == std::string::npos;
+    }
+
     // Reports every mistake that can be detected without a server.
     Result<void> parse_arguments(Action action) {
         TableScan& scan = arguments_.scan;
-        const bool selects = scan.primary || scan.from || scan.to || !scan.prefix.empty() || scan.keys_only;
-        if (action == &TableCommand::list && !selects && arguments_.table.find('/') == std::string::npos) {
+        if (action == &TableCommand::list && names_scope()) {
             name_.scope = arguments_.table;
             MR_TRY_VOID(check_user_name("scope", name_.scope));
         } else {
@@ -237,9 +249,7 @@ void add_table_commands(CLI::App& root, CommandLine& line) {
     const auto add = [&](const char* name, TableCommand::Action action, const char* about,
                          const char* footer) -> CLI::App& {
         CLI::App& command = *table->add_subcommand(name, about)->footer(footer);
-        const bool lists = action == &TableCommand::list;
-        command.add_option("SCOPE/TABLE", arguments->table, lists ? "The table, or only a scope" : "The table")
-            ->required();
+        if (action != &TableCommand::list) command.add_option("SCOPE/TABLE", arguments->table, "The table")->required();
         add_client_options(command, line);
         const auto act = [&line, arguments, action] { return TableCommand{line, *arguments}.run(action); };
         return *command.callback([&line, act] { line.action = act; });
@@ -283,6 +293,8 @@ void add_table_commands(CLI::App& root, CommandLine& line) {
             "  millrace table list shop\n"
             "  millrace table list shop/prices --prefix app\n"
             "  millrace table list shop/orders --key alice --from 2026-12-01");
+    add_text_option(list, "SCOPE/TABLE", arguments->list.scope, "The table, or only a scope; without it, all tables");
+    add_long_flag(list, arguments->list);
     add_table_scan_options(list, arguments->scan);
     add_table_hex_flag(list, *arguments);
 

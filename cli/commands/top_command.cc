@@ -63,6 +63,7 @@ public:
         co_await ask_controller();
         // Later failures appear in the picture, so that the command outlasts a restart of the server.
         if (!view_.rates) co_return fail(line_, view_.rates.error());
+        if (redraws_ && begin_reading_keys()) background_.spawn(runtime_.executor, [this] { return exit_on_q(); });
         background_.spawn(runtime_.executor, [this] { return follow_groups(); });
         // A person can watch the groups appear, but a script needs them in its first picture.
         const std::chrono::nanoseconds patience = redraws_ ? std::chrono::milliseconds{300} : *line_.client.timeout;
@@ -77,6 +78,13 @@ public:
     }
 
 private:
+    Task<void> exit_on_q() {
+        while (typed_keys().find_first_of("qQ") == std::string::npos)
+            co_await sleep_for(runtime_.clock, std::chrono::milliseconds{100});
+        restore_terminal();
+        exit_at_once(kDone);
+    }
+
     Task<void> ask_controller() {
         asked_ = runtime_.clock.now();
         const Result<std::string> rates =
@@ -140,9 +148,9 @@ private:
         if (!redraws_) return (is_first ? "" : "\n") + draw_top(view_, {.rows = rows});
         // The last line and column stay empty, or the terminal would scroll or wrap.
         const TerminalSize size = terminal_size(kStandardOutput);
-        const TopFrame frame{rows, std::max<std::size_t>(size.columns, 2) - 1,
-                             std::max<std::size_t>(size.lines, 2) - 1};
-        // Overwriting the old picture does not flicker. No mode of the terminal changes, so any signal may end us.
+        const TopFrame frame{rows, std::max<std::size_t>(size.columns, 2) - 1, std::max<std::size_t>(size.lines, 2) - 1,
+                             true};
+        // Overwriting the old picture does not flicker.
         std::string text = is_first ? "\x1b[H\x1b[2J" : "\x1b[H";
         for (const char letter : draw_top(view_, frame)) text += letter == '\n' ? "\x1b[K\n" : std::string(1, letter);
         return text + "\x1b[J";
@@ -168,7 +176,9 @@ int run_top(const CommandLine& line, const TopArguments& arguments) {
         with_controllers(line, [&](Runtime runtime, client::ControllerClient& controllers) -> Task<void> {
             Top top{line, arguments, runtime, controllers, **client};
             // A question to a group may wait for a server that is down. The command only reads, so it need not wait.
-            exit_at_once(co_await top.run());
+            const int code = co_await top.run();
+            restore_terminal();
+            exit_at_once(code);
         });
     return fail(line, begun.error());
 }
@@ -181,7 +191,9 @@ void add_top_command(CLI::App& root, CommandLine& line) {
     command->add_option("--interval-seconds", arguments->interval_seconds, "Time between two refreshes")
         ->check(CLI::Range(1, 3600))
         ->capture_default_str();
-    command->add_option("--count", arguments->count, "Stop after this many refreshes; by default, run until Ctrl-C")
+    command
+        ->add_option("-n,--count", arguments->count,
+                     "Stop after this many refreshes; by default, run until q or Ctrl-C")
         ->check(CLI::Range(1, 1'000'000'000));
     command
         ->add_option("--rows", arguments->rows,

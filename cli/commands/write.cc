@@ -27,7 +27,7 @@ void add_write_command(CLI::App& root, CommandLine& line) {
                                           "routing key; a line that does not match is an error")
                              ->type_name("RE");
     CLI::Option* key =
-        write->add_option("--key", arguments->key, "Use this routing key for all lines")->type_name("KEY");
+        write->add_option("-k,--key", arguments->key, "Use this routing key for all lines")->type_name("KEY");
     field->excludes(regex)->excludes(key);
     regex->excludes(key);
     CLI::Option* number =

@@ -16,4 +16,7 @@ std::string format_table(const std::vector<std::vector<std::string>>& rows);
 // 1234, "byte" -> "1,234 bytes"
 std::string counted_with_commas(std::uint64_t count, std::string_view one);
 
+// "950 B", "37.7 KiB": three digits, as in the console.
+std::string rounded_size(double bytes);
+
 }  // namespace millrace::cli

@@ -45,6 +45,10 @@ std::vector<std::pair<GroupName, GroupLag>> by_lag(const TopView& view, std::siz
     return groups;
 }
 
+std::string top_bytes(double bytes, const TopFrame& frame) {
+    return frame.is_terminal ? rounded_size(bytes) : short_number(bytes);
+}
+
 TopSection node_section(const TopView& view) {
     if (!view.status) return {{}, "nodes: " + view.status.error().detail()};
     TopSection section{{{"NODE", "STATE", "CONTAINERS", "ADDRESS", "TROUBLE"}}, {}};
@@ -66,25 +70,25 @@ TopSection node_section(const TopView& view) {
     return section;
 }
 
-TopSection stream_section(const TopView& view, std::size_t limit) {
+TopSection stream_section(const TopView& view, const TopFrame& frame) {
     if (!view.rates) return {{}, "streams: " + view.rates.error().detail()};
     TopSection section{{{"STREAM", "EVENTS/S", "BYTES/S", "SEGMENTS"}}, {}};
     for (const auto& one : view.rates->streams) {
-        if (section.rows() == limit) break;
+        if (section.rows() == frame.rows) break;
         section.table.push_back({one.stream.to_string(), short_number(one.events_per_second),
-                                 short_number(one.bytes_per_second), with_commas(one.segments)});
+                                 top_bytes(one.bytes_per_second, frame), with_commas(one.segments)});
     }
     if (section.rows() == 0) section.note = "no stream is being written";
     if (!view.rates->complete) section.note = "some streams may be missing, because a controller did not answer";
     return section;
 }
 
-TopSection group_section(const TopView& view, std::size_t limit) {
+TopSection group_section(const TopView& view, const TopFrame& frame) {
     TopSection section{{{"GROUP", "UNREAD BYTES", "READERS"}}, {}};
-    for (const auto& [name, lag] : by_lag(view, limit)) {
-        section.table.push_back({name.to_string(),
-                                 lag.unread_bytes ? short_number(static_cast<double>(*lag.unread_bytes)) : "unknown",
-                                 with_commas(lag.readers)});
+    for (const auto& [name, lag] : by_lag(view, frame.rows)) {
+        section.table.push_back(
+            {name.to_string(), lag.unread_bytes ? top_bytes(static_cast<double>(*lag.unread_bytes), frame) : "unknown",
+             with_commas(lag.readers)});
     }
     if (section.rows() == 0) section.note = "no reader groups";
     if (!view.groups_complete) section.note = "still asking the reader groups";
@@ -92,7 +96,7 @@ TopSection group_section(const TopView& view, std::size_t limit) {
     return section;
 }
 
-std::string top_title(const TopView& view) {
+std::string top_title(const TopView& view, const TopFrame& frame) {
     std::string title = "millrace top  " + format_local(view.time, "%H:%M:%S");
     if (view.status) title += "  " + counted_with_commas(view.status->nodes.size(), "node");
     if (!view.rates) return title;
@@ -102,7 +106,8 @@ std::string top_title(const TopView& view) {
         events += one.events_per_second;
         bytes += one.bytes_per_second;
     }
-    return title + "  " + short_number(events) + " events/s  " + short_number(bytes) + " bytes/s";
+    return title + "  " + short_number(events) + " events/s  " + top_bytes(bytes, frame) +
+           (frame.is_terminal ? "/s  (q quits)" : " bytes/s");
 }
 
 // Escapes control characters, and cuts the line between two characters of UTF-8.
@@ -120,15 +125,14 @@ std::string terminal_line(std::string_view text, std::size_t columns) {
 }  // namespace
 
 std::string draw_top(const TopView& view, const TopFrame& frame) {
-    std::vector<TopSection> sections{node_section(view), stream_section(view, frame.rows),
-                                     group_section(view, frame.rows)};
+    std::vector<TopSection> sections{node_section(view), stream_section(view, frame), group_section(view, frame)};
     const auto height = [&] { return 1 + sections[0].lines() + sections[1].lines() + sections[2].lines(); };
     while (height() > frame.lines) {
         TopSection& longest = *std::ranges::max_element(sections, {}, &TopSection::rows);
         if (longest.rows() == 0) break;
         longest.table.pop_back();
     }
-    std::vector<std::string> lines{top_title(view)};
+    std::vector<std::string> lines{top_title(view, frame)};
     for (const TopSection& section : sections) {
         lines.emplace_back();
         std::istringstream table{section.rows() > 0 ? format_table(section.table) : ""};

@@ -38,6 +38,7 @@ struct TopFrame {
     // The size of a terminal. The picture drops rows and cuts lines to fit.
     std::size_t columns = SIZE_MAX;
     std::size_t lines = SIZE_MAX;
+    bool is_terminal = false;  // shows bytes as the console does; a script may rely on the other form
 };
 
 // Every line ends with a newline. The text has no other control characters, whatever the server sends.

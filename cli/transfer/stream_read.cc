@@ -12,6 +12,7 @@
 #include "cli/render/event_printer.h"
 #include "cli/render/saved_file.h"
 #include "cli/transfer/group_read.h"
+#include "cli/transfer/last_events.h"
 #include "server/os/files.h"
 #include "server/os/output.h"
 #include "server/os/signals.h"
@@ -90,6 +91,14 @@ Result<ReaderOptions> locate_span(const ReadSpan& span, bool follow, StreamManag
     return options;
 }
 
+Result<ReaderOptions> locate_last(const ReadSpan& span, const ReadArguments& arguments, Client& client) {
+    ReaderOptions options;
+    MR_TRY(const Position end, locate(span.until, span.stream, client.streams()));
+    MR_TRY(options.position, position_before(client, end, arguments.last));
+    if (!arguments.follow) options.until = end;
+    return options;
+}
+
 int read_alone(const CommandLine& line, const ReadArguments& arguments, const ReadSpan& span, DecodedEvents* decoded) {
     std::optional<SavedFile> save_to;
     if (arguments.save_position && arguments.save_position->empty()) {
@@ -103,7 +112,8 @@ int read_alone(const CommandLine& line, const ReadArguments& arguments, const Re
 
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
-    const auto options = locate_span(span, arguments.follow, (*client)->streams());
+    const auto options = arguments.last > 0 ? locate_last(span, arguments, **client)
+                                            : locate_span(span, arguments.follow, (*client)->streams());
     if (!options) return fail(line, options.error());
     auto reader = (*client)->create_reader(span.stream, *options);
     if (!reader) return fail_to_read(line, reader.error());

@@ -15,6 +15,7 @@ struct ReadArguments {
     std::string stream;
     std::optional<std::string> from;
     std::optional<std::string> since;
+    std::uint64_t last = 0;  // start this many events before the end; 0 means not given
     std::string until = "tail";
     bool follow = false;
     std::uint64_t count = 0;  // how many events to read; 0 means all

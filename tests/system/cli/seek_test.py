@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """millrace read --from, --since and --until with times, and the time settings of a stream."""
 
+import subprocess
 import unittest
 from datetime import UTC, datetime, timedelta
 
@@ -42,6 +43,30 @@ class SeekTest(ShellTest):
         self.lines("stream", "seal", "s/t")
         self.assertCountEqual(self.read("--since", "2h"), new)
         self.assertEqual(self.read("--until", "2h"), [])
+
+    def test_the_last_events_are_the_newest_and_exactly_as_many_as_asked(self):
+        self.assertEqual(self.read("--last", "5"), [])
+        old = self.write(200)
+        border = self.time_after_all_events().isoformat()
+        self.rescale("0-0.3,0.3-1")
+        new = self.write(20)
+        self.assertCountEqual(self.read("--last", "20"), new)
+        self.assertCountEqual(self.read("--last", "1000"), old + new)
+        self.assertEqual(len(set(self.read("--last", "1")) & set(new)), 1)
+        some = self.read("--last", "130")
+        self.assertEqual(len(set(some)), 130)
+        self.assertCountEqual(some[110:], new)
+        for key in {line.split()[0] for line in some}:
+            shown, written = ([line for line in lines if line.split()[0] == key] for lines in (some, old + new))
+            self.assertEqual(shown, written[-len(shown) :])
+        self.assertEqual(len(set(self.read("--last", "7", "--until", border)) & set(old)), 7)
+
+        follower = self.start("read", "s/t", "--last", "20", "-f", "-n", "21", stdout=subprocess.PIPE, text=True)
+        self.assertCountEqual([follower.stdout.readline().strip() for _ in new], new)
+        later = self.write(1)
+        self.assertEqual(follower.stdout.read().splitlines(), later)
+        self.lines("stream", "seal", "s/t")
+        self.assertCountEqual(self.read("--last", "21"), new + later)
 
     def test_times_outside_the_stream_and_bad_times(self):
         events = self.write(100)

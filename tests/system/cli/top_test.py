@@ -51,7 +51,7 @@ class TopTest(ShellTest):
         screen, terminal = pty.openpty()
         self.addCleanup(os.close, screen)
         termios.tcsetwinsize(terminal, (12, 40))
-        top = self.start("top", stdout=terminal)
+        top = self.start("top", stdin=terminal, stdout=terminal)
         os.close(terminal)
         shown = b""
         while not (pictures := [one for one in shown.split(b"\x1b[J")[:-1] if b"s/long" in one]):
@@ -63,6 +63,23 @@ class TopTest(ShellTest):
             while os.read(screen, 65536):
                 pass
         self.assertEqual(top.wait(PATIENCE_S), -signal.SIGINT)
+        self.assertTrue(termios.tcgetattr(screen)[3] & termios.ECHO)
+
+    def test_q_ends_it_and_restores_the_terminal(self):
+        self.lines("group", "create", "s/g", "t")
+        self.lines("write", "s/t", stdin=b"x" * (2048 - 8))
+        screen, terminal = pty.openpty()
+        self.addCleanup(os.close, screen)
+        self.addCleanup(os.close, terminal)
+        mode = termios.tcgetattr(terminal)
+        top = self.start("top", stdin=terminal, stdout=terminal)
+        shown = b""
+        while b"s/g" not in shown.rpartition(b"\x1b[J")[0]:
+            shown += os.read(screen, 65536)
+        self.assertRegex(shown, rb"s/g +2 KiB ")
+        os.write(screen, b"xq")
+        self.assertEqual(top.wait(PATIENCE_S), 0)
+        self.assertEqual(termios.tcgetattr(terminal), mode)
 
     def test_it_outlasts_the_server_but_not_its_pipe(self):
         top = self.start("top", "--output", "json", "--timeout", "3", stdout=subprocess.PIPE)

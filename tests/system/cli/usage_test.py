@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests the CLI's messages for wrong input, with and without a server."""
 
+import contextlib
 import json
 import os
+import pty
 import socket
 import subprocess
 import unittest
 
-from lib.harness import MILLRACE, SystemTest, run
+from lib.harness import MILLRACE, PATIENCE_S, SystemTest, run, spawn
 
 
 class UsageTest(SystemTest):
@@ -35,7 +37,7 @@ class UsageTest(SystemTest):
 
     def test_unknown_scope_and_stream(self):
         self.refused(self.cli("stream", "list", "nowhere"), 1, "nowhere")
-        self.refused(self.cli("stream", "create", "nowhere/x"), 1, "nowhere")
+        self.refused(self.cli("stream", "create", "nowhere/x"), 1, "'millrace scope create nowhere'")
         for command in (
             ["stream", "describe"],
             ["stream", "seal"],
@@ -82,6 +84,45 @@ class UsageTest(SystemTest):
         )
         self.assertEqual(self.done(self.cli("scope", "list")).out, b"s\n")
         self.assertEqual(self.done(self.cli("stream", "list", "s")).out, b"t\n")
+
+    def on_terminal(self, *arguments):
+        screen, terminal = pty.openpty()
+        self.addCleanup(os.close, screen)
+        with spawn(*arguments, controller=self.at, stdout=terminal) as process:
+            os.close(terminal)
+            shown = b""
+            with contextlib.suppress(OSError):  # a terminal ends with EIO
+                while part := os.read(screen, 65536):
+                    shown += part
+            self.assertEqual(process.wait(PATIENCE_S), 0)
+        return shown.decode().replace("\r", "")
+
+    def test_people_get_details_and_scripts_keep_their_output(self):
+        def words(*arguments):
+            return [line.split() for line in self.done(self.cli(*arguments)).out.decode().splitlines()]
+
+        for command in ("scope create z", "stream create z/u --retention 7d", "group create z/g u", "table create z/k"):
+            self.done(self.cli(*command.split()))
+        self.done(self.cli("write", "z/u", "-k", "k", stdin=b"x" * (1536 - 8)))
+        streams = [["s/t", "active", "4", "0", "B"], ["z/u", "active", "1", "1.5", "KiB"]]
+        self.assertEqual(words("stream", "ls"), [["STREAM", "STATE", "SEGMENTS", "SIZE"], *streams])
+        self.assertEqual(words("group", "ls")[1:], [["z/g", "0", "1.5", "KiB", "z/u"]])
+        self.assertEqual(words("table", "ls")[1:], [["z/k", "4", "0"]])
+        self.assertEqual(
+            json.loads(self.done(self.cli("stream", "list", "z", "-l", "-o", "json")).out),
+            {"streams": [{"scope": "z", "stream": "u", "state": "active", "segments": 1, "stored_bytes": 1536}]},
+        )
+        for noun, name in (("stream", "u"), ("group", "g"), ("table", "k")):
+            self.assertEqual(words(noun, "list", "z"), [[name]])
+            self.assertIn(f"\nz/{name} ", self.on_terminal(noun, "list", "z"))
+            self.refused(self.cli(noun, "list", "nowhere", "-l"), 1, "nowhere")
+
+        self.assertRegex(
+            self.on_terminal("stream", "describe", "z/u"), r"least 7d\nstored: 1.5 KiB;.*\nSEGMENT .*\n0\.0 "
+        )
+        self.assertRegex(self.done(self.cli("stream", "describe", "z/u")).out, rb"least 168h\nID ")
+        self.done(self.cli("stream", "seal", "z/u"))
+        self.assertIn("stored: 1.5 KiB", self.on_terminal("stream", "describe", "z/u"))
 
     def test_empty_file(self):
         result = self.done(self.cli("write", "s/t", "/dev/null"))
@@ -181,6 +222,16 @@ class NoServerTest(SystemTest):
                 1,
                 address,
             )
+
+    def test_help_puts_the_important_parts_first(self):
+        commands = self.done(run("--help")).out.decode()
+        self.assertRegex(commands, r"(?s)\nWrite and read:\n  write .*\nDiagnose:\n.*  wire-check ")
+        self.assertEqual(
+            [line.split()[0] for line in commands.split("Other:\n")[1].split("\n\n")[0].splitlines()],
+            ["completion", "version"],
+        )
+        own = self.done(run("stream", "create", "--help")).out.decode()
+        self.assertRegex(own, r"(?s)  --segments .*\nExamples:.*\nCommon options:\n  --controller ")
 
     def test_controller_that_is_no_address(self):
         self.refused(run("scope", "list", "--controller", "nonsense"), 2, "nonsense")

@@ -114,6 +114,9 @@ class InterfaceTest(SystemTest):
                 # An option may gain choices; they are compared below.
                 was, required = ([word.split()[0] for word in one.required] for one in (released, now))
                 still_required = [word for word in was if word in required or not word.startswith("--")]
+                # The last argument may become optional. The loop below checks that the command still takes it.
+                if still_required[-1] in released.options and still_required[-1] not in required:
+                    still_required.pop()
                 self.assertEqual(required, still_required, f"{name}: a call of the release has all that is required")
                 self.assertLessEqual(released.groups_of_settings, now.groups_of_settings, name)
                 self.assertLessEqual(released.settings, now.settings, name)
