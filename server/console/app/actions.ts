@@ -159,6 +159,25 @@ export function scaleStream(stream: Stream): void {
   });
 }
 
+export function writeEvent(name: StreamName): void {
+  const event = h("textarea", { name: "event", rows: 6, spellcheck: "false", autofocus: true });
+  const key = textInput("key", { required: false });
+  const encodes = h("input", { type: "checkbox", name: "encode" });
+  confirmChange({
+    title: `Write to ${fullName(name)}`,
+    content: [
+      field("Event", event, "The whole text becomes one event, which every reader gets."),
+      field("Routing key", key, "Events with the same key keep their order. Without one, any segment takes it."),
+      h("label", { class: "choice" }, encodes, "Encode this JSON with the stream's schema"),
+    ],
+    verb: "Write event",
+    async apply() {
+      await api.append(name, event.value, { key: key.value, schema: encodes.checked ? "latest" : "" });
+      return `Stored the event in ${fullName(name)}.`;
+    },
+  });
+}
+
 export function truncateStream(name: StreamName): void {
   const what = select("what", { tail: "All events", position: "The events before a position" });
   const position = textInput("position");

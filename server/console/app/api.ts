@@ -19,7 +19,8 @@ export interface ClusterNode {
   drained?: boolean;
   version?: string | null;
   troubles?: { part: string; sentence: string }[];
-  bookie?: { state: string; ledgers: number } | null;
+  zone?: string;
+  bookie?: { state: string; ledgers: number; free_bytes?: number | null } | null;
 }
 
 export interface Cluster {
@@ -27,11 +28,28 @@ export interface Cluster {
   containers: number;
   under_replicated: number;
   leader: number | null;
+  /** A standalone server and older nodes leave these out. */
+  copies?: number;
+  acks?: number;
+  zones?: { name: string; nodes: number; containers: number }[];
+  unspread?: number;
+  warnings?: string[];
 }
 
-export interface Histogram {
-  bounds_seconds: number[];
+export interface Disk {
+  use: "data" | "storage";
+  free_bytes: number;
+  total_bytes: number;
+}
+
+export interface LatencyCounts {
+  time_ms: number;
   counts: number[];
+}
+
+export interface Latency extends LatencyCounts {
+  bounds_seconds: number[];
+  recent: LatencyCounts[];
 }
 
 export interface Rates {
@@ -47,6 +65,7 @@ export interface StreamName {
 export interface StreamSummary extends StreamName, Rates {
   state: "active" | "sealed" | "unknown";
   segment_count: number;
+  stored_bytes?: number | null;
 }
 
 export interface StreamList extends Rates {
@@ -124,6 +143,13 @@ export interface StoredEvent {
   /** JSON as text, because a parser would round its long numbers. */
   decoded?: string;
   decode_error?: string;
+  time_ms?: number | null | undefined;
+}
+
+export interface EventPage {
+  events: StoredEvent[];
+  position: string;
+  at_tail: boolean;
 }
 
 export interface SchemaVersion {
@@ -134,13 +160,48 @@ export interface SchemaVersion {
   schema: string;
 }
 
-export interface Group {
+export interface GroupName {
   scope: string;
   group: string;
+}
+
+export interface Group extends GroupName {
+  subscription: "none" | "manual" | "checkpoint";
   unread_bytes: number;
   streams: { stream: string; unread_bytes: number; deleted: boolean }[];
-  readers: { name: string }[];
-  unassigned: unknown[];
+  readers: { name: string; sends_heartbeats: boolean; segments: GroupSegment[] }[];
+  unassigned: GroupSegment[];
+}
+
+export interface GroupSegment {
+  stream: string;
+  id: number;
+  offset: number;
+}
+
+export interface SegmentLag extends GroupSegment {
+  unread_bytes: number;
+  oldest_unread_ms: number | null;
+}
+
+export interface TableName {
+  scope: string;
+  table: string;
+}
+
+export interface Table {
+  partitions: number;
+  key_bytes: number;
+  secondary_key_bytes: number;
+  entries: number;
+}
+
+export interface TableEntry {
+  key: string;
+  secondary_key: string;
+  version: string;
+  size: number;
+  data: string;
 }
 
 export interface GroupList {
@@ -159,13 +220,15 @@ export const fullName = (name: StreamName) => `${name.scope}/${name.stream}`;
 /** EPOCH.NUMBER, as the command line shows it. */
 export const segmentName = (id: number) => `${Math.floor(id / 2 ** 32)}.${id % 2 ** 32}`;
 
-type Query = Record<string, string | number>;
+export type Query = Record<string, string | number>;
 
-function get<Reply>(path: string, query: Query = {}): Promise<Reply> {
+function withQuery(path: string, query: Query): string {
   const pairs = Object.entries(query).filter(([, value]) => value !== "");
   const text = pairs.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join("&");
-  return call("GET", text ? `${path}?${text}` : path);
+  return text ? `${path}?${text}` : path;
 }
+
+const get = <Reply>(path: string, query: Query = {}) => call<Reply>("GET", withQuery(path, query));
 
 function inPath(name: string): string {
   // A browser resolves these two names in any spelling, so the request would reach another object.
@@ -174,6 +237,7 @@ function inPath(name: string): string {
 }
 
 const own = (name: StreamName) => `api/v1/streams/${inPath(name.scope)}/${inPath(name.stream)}`;
+const ofTable = (name: TableName) => `api/v1/tables/${inPath(name.scope)}/${inPath(name.table)}`;
 const pravega = (name: StreamName) => `v1/scopes/${inPath(name.scope)}/streams/${inPath(name.stream)}`;
 const subject = (name: StreamName, kind: string) =>
   `registry/${inPath(name.scope)}/${kind}/${inPath(`${name.stream}-value`)}`;
@@ -182,7 +246,8 @@ export const api = {
   session: () => get<Session>("api/v1/whoami"),
   cluster: () => get<Cluster>("api/v1/cluster"),
   troubles: () => get<Record<string, string>>("v1/health/details"),
-  latency: () => get<Histogram>("api/v1/node/latency"),
+  latency: () => get<Latency>("api/v1/node/latency"),
+  disks: async () => (await get<{ disks: Disk[] }>("api/v1/node/space")).disks,
   scopes: async () => (await get<{ scopes: { scopeName: string }[] }>("v1/scopes")).scopes.map((one) => one.scopeName),
   streams: (query: Query) => get<StreamList>("api/v1/streams", query),
   groups: (query: Query) => get<GroupList>("api/v1/groups", query),
@@ -191,8 +256,25 @@ export const api = {
   history: (name: StreamName, epochs: number) => get<History>(`${own(name)}/history`, { epochs }),
   heatmap: (name: StreamName, query: Query) =>
     get<{ scaling: Scaling; columns: HeatColumn[] }>(`${own(name)}/heatmap`, query),
-  events: (name: StreamName) =>
-    get<{ events: StoredEvent[]; skipped_segments: number }>(`${own(name)}/events`, { decode: "true" }),
+  olderEvents: (name: StreamName, query: Query) =>
+    get<{ events: StoredEvent[]; before: string | null; skipped_segments: number }>(`${own(name)}/older-events`, {
+      ...query,
+      decode: "true",
+    }),
+  eventPage: (name: StreamName, query: Query) =>
+    get<EventPage>(`${own(name)}/page`, { ...query, format: "base64", decode: "true", max_bytes: 4096 }),
+  async eventTimes(name: StreamName, events: StoredEvent[]) {
+    const at = events.map((event) => `${event.segment}:${event.offset}`).join();
+    return (await get<{ times_ms: (number | null)[] }>(`${own(name)}/event-times`, { at })).times_ms;
+  },
+  group: (name: GroupName) =>
+    get<{ time_ms: number; group: Group; segments: SegmentLag[] }>(
+      `api/v1/groups/${inPath(name.scope)}/${inPath(name.group)}`,
+    ),
+  tables: (query: Query) => get<{ total: number; tables: TableName[] }>("api/v1/tables", query),
+  table: (name: TableName) => get<Table>(ofTable(name)),
+  entries: (name: TableName, query: Query) =>
+    get<{ entries: TableEntry[]; next: string | null }>(`${ofTable(name)}/entries`, query),
   schemaVersions: (name: StreamName) => get<number[]>(`${subject(name, "subjects")}/versions`),
   schema: (name: StreamName, version: number | "latest") =>
     get<SchemaVersion>(`${subject(name, "subjects")}/versions/${version}`),
@@ -203,6 +285,8 @@ export const api = {
   createScope: (scopeName: string) => call("POST", "v1/scopes", { scopeName }),
   deleteScope: (scope: string) => call("DELETE", `v1/scopes/${inPath(scope)}`),
   createStream: (scope: string, request: StreamRequest) => call("POST", `v1/scopes/${inPath(scope)}/streams`, request),
+  append: (name: StreamName, event: string, query: Query) =>
+    call("POST", withQuery(`${own(name)}/events`, { ...query, format: "raw" }), new Blob([event])),
   scale: (name: StreamName, seal: number[], ranges: number[][]) => call("POST", `${own(name)}/scale`, { seal, ranges }),
   truncate: (name: StreamName, at: string) => call("POST", `${own(name)}/truncate`, { at }),
   seal: (name: StreamName) => call("PUT", `${pravega(name)}/state`, { streamState: "SEALED" }),

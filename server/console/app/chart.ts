@@ -4,6 +4,7 @@
 
 import { h, onResize, render, svg } from "./dom";
 import { axisLimit, clock, timeTicks } from "./format";
+import { keep, kept, keptNames } from "./tab_storage";
 
 /** A value for each series. An undefined value leaves a gap. */
 export interface Sample {
@@ -18,6 +19,22 @@ export interface ChartOptions {
   limit?(highest: number): number;
   /** Appears while the chart has no value. */
   emptyText: string;
+  /** The name under which the tab keeps the samples of add(). */
+  keptAs?: string | undefined;
+}
+
+const KEPT_MS = 300_000;
+
+/** Also drops the charts that have no recent sample, which bounds the storage. */
+function keptSamples(name: string): Sample[] {
+  for (const other of keptNames().filter((one) => one.startsWith("chart "))) {
+    if ((kept<Sample[]>(other)?.at(-1)?.ms ?? 0) < Date.now() - KEPT_MS) keep(other, undefined);
+  }
+  // JSON has turned each gap into null.
+  return (kept<Sample[]>(`chart ${name}`) ?? []).map(({ ms, values }) => ({
+    ms,
+    values: values.map((one) => one ?? undefined),
+  }));
 }
 
 const HEIGHT = 132;
@@ -36,6 +53,7 @@ export class Chart {
     signal: AbortSignal,
     private readonly options: ChartOptions,
   ) {
+    if (options.keptAs) this.samples = keptSamples(options.keptAs);
     onResize(this.picture, signal, () => this.draw());
     this.picture.onpointermove = (event) => this.point(event.clientX - this.picture.getBoundingClientRect().left);
     this.picture.onpointerleave = () => this.point(undefined);
@@ -49,10 +67,11 @@ export class Chart {
   /** For values of which the server keeps no history: the chart keeps the last five minutes. */
   add(values: Sample["values"]): void {
     const ms = Date.now();
-    const kept = this.samples.filter((sample) => sample.ms > ms - 300_000 && sample.ms < ms);
+    const recent = this.samples.filter((sample) => sample.ms > ms - KEPT_MS && sample.ms < ms);
     // No line may cross a time in which the page did not poll.
-    if (ms - (kept.at(-1)?.ms ?? ms) > 20_000) kept.push({ ms: ms - 1, values: [] });
-    this.show([...kept, { ms, values }]);
+    if (ms - (recent.at(-1)?.ms ?? ms) > 20_000) recent.push({ ms: ms - 1, values: [] });
+    this.show([...recent, { ms, values }]);
+    if (this.options.keptAs) keep(`chart ${this.options.keptAs}`, this.samples);
   }
 
   private point(x: number | undefined): void {

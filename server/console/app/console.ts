@@ -4,6 +4,7 @@
 
 import { api, type Session } from "./api";
 import { h, render } from "./dom";
+import { groupPage, groupsPage } from "./group_page";
 import { forgetCredentials } from "./http";
 import { loginPage } from "./login_page";
 import { overviewPage } from "./overview_page";
@@ -11,6 +12,7 @@ import { connection, isOffline, isPaused, poll, setPaused } from "./poll";
 import { currentRoute, type Page } from "./route";
 import { streamPage } from "./stream_page";
 import { streamsPage } from "./streams_page";
+import { tablePage, tablesPage } from "./table_page";
 import { button, empty, loading, problem, toasts } from "./widgets";
 
 const main = h("main", { tabindex: -1 });
@@ -40,11 +42,21 @@ function applyTheme(choice?: "light" | "dark"): void {
   showFrame();
 }
 
+function logOut(): void {
+  shown.abort();
+  forgetCredentials();
+  // The reload drops every trace of the data.
+  location.reload();
+}
+
 function showFrame(): void {
   const section = currentRoute().parts[0] ?? "";
   const link = (name: string, label: string) =>
     h("a", { href: `#/${name}`, "aria-current": name === section && "page" }, label);
-  render(navigation, session && [link("", "Overview"), link("streams", "Streams")]);
+  render(
+    navigation,
+    session && [link("", "Overview"), link("streams", "Streams"), link("groups", "Groups"), link("tables", "Tables")],
+  );
   const state = isOffline() ? "Offline" : isPaused() ? "Paused" : "Live";
   const isLoggedIn = session?.security === true;
   render(
@@ -52,8 +64,7 @@ function showFrame(): void {
     session && h("span", { class: `live ${state.toLowerCase()}` }, state),
     session && button(isPaused() ? "Resume" : "Pause", () => setPaused(!isPaused())),
     button(isDark() ? "Light mode" : "Dark mode", () => applyTheme(isDark() ? "light" : "dark")),
-    // A reload drops the credentials, and also every trace of the data.
-    isLoggedIn && button(`Log out ${session?.user}`, () => location.reload()),
+    isLoggedIn && button(`Log out ${session?.user}`, logOut),
   );
   const notice = "The server does not answer, so the page may be out of date. The console keeps trying.";
   render(banner, isOffline() && h("p", {}, notice));
@@ -76,10 +87,14 @@ function show(make: (signal: AbortSignal) => Page): void {
 }
 
 function pageAtAddress(signal: AbortSignal): Page {
-  const [section, scope, stream, ...rest] = currentRoute().parts;
+  const [section, scope, name, ...rest] = currentRoute().parts;
   if (!section) return overviewPage(signal);
-  if (section === "streams" && rest.length === 0) {
-    return scope && stream ? streamPage(signal, { scope, stream }) : streamsPage(signal, scope ?? "");
+  if (rest.length === 0) {
+    const isOne = scope && name;
+    if (section === "streams")
+      return isOne ? streamPage(signal, { scope, stream: name }) : streamsPage(signal, scope ?? "");
+    if (section === "groups") return isOne ? groupPage(signal, { scope, group: name }) : groupsPage(signal);
+    if (section === "tables") return isOne ? tablePage(signal, { scope, table: name }) : tablesPage(signal);
   }
   const title = "No such page";
   return { title, element: h("div", {}, h("h1", {}, title), empty("", h("a", { href: "#/" }, "Go to the overview"))) };

@@ -11,11 +11,13 @@ const HIDDEN = /[^\P{Cc}\t\n]|[\p{Bidi_Control}\ufeff]/gu;
 const visible = (text: string) =>
   text.replace(HIDDEN, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`);
 
+const hexDigits = (data: number[]) => data.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
+
 function asHex(data: Uint8Array): string {
   const lines = [];
   for (let at = 0; at < data.length; at += 16) {
     const row = [...data.subarray(at, at + 16)];
-    const digits = row.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
+    const digits = hexDigits(row);
     const letters = row.map((byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : ".")).join("");
     lines.push(`${at.toString(16).padStart(4, "0")}  ${digits.padEnd(47)}  ${letters}`);
   }
@@ -40,12 +42,26 @@ function asJson(text: string): string | undefined {
   });
 }
 
-/** Returns the text and the format that it has: an event that is not JSON appears as text. */
-export function decode(data: Uint8Array, format: Format, isCut: boolean): { format: Format; text: string } {
+/** Returns nothing for data that should appear as hex. */
+function asText(data: Uint8Array, format: Format, isCut: boolean): string | undefined {
   // The cut may have split the last character, which is no sign of binary data.
   const text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(data, { stream: isCut });
   const isBinary = /[^\P{Cc}\t\n\r]|\ufffd/u.test(text);
-  if (format === "hex" || (format === "auto" && isBinary)) return { format: "hex", text: asHex(data) };
+  return format === "hex" || (format === "auto" && isBinary) ? undefined : text;
+}
+
+/** The start of the data, without line breaks. */
+export function oneLine(data: Uint8Array, format: Format, isCut: boolean): string {
+  const text = asText(data, format, isCut);
+  return text === undefined
+    ? hexDigits([...data.subarray(0, 100)])
+    : visible(text.slice(0, 300)).replace(/[\t\n]/g, " ");
+}
+
+/** Returns the text and the format that it has: an event that is not JSON appears as text. */
+export function decode(data: Uint8Array, format: Format, isCut: boolean): { format: Format; text: string } {
+  const text = asText(data, format, isCut);
+  if (text === undefined) return { format: "hex", text: asHex(data) };
   const json = format === "text" || isCut ? undefined : asJson(text);
   return { format: json === undefined ? "text" : "json", text: visible(json ?? text) };
 }

@@ -4,7 +4,7 @@
 
 import { type Child, h, render } from "./dom";
 import { messageOf } from "./http";
-import { refresh } from "./poll";
+import { connection, refresh } from "./poll";
 import { button, toast } from "./widgets";
 
 let fields = 0;
@@ -87,6 +87,7 @@ export function confirmChange(change: Change): void {
     const report = await change.apply();
     dialog.close();
     toast(report);
+    connection.dispatchEvent(new Event("edited"));
     refresh();
   });
   document.body.append(dialog);

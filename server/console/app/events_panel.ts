@@ -1,77 +1,171 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The newest events of a stream.
+// The event browser: pages from either end of a stream or from a time, a filter, and following the tail.
 
-import { api, fullName, type StoredEvent, type StreamName, segmentName } from "./api";
-import { decode, type Format, fromBase64 } from "./decode";
+import { writeEvent } from "./actions";
+import { fullName, type StoredEvent, type StreamName, segmentName } from "./api";
 import { h, render } from "./dom";
-import { bytes, count, counted } from "./format";
-import { poll } from "./poll";
-import { badge, choice, empty, loading, problem } from "./widgets";
+import { type EventList, EventLoader, keyOfEvent, listFrom } from "./event_list";
+import { bytes, count, counted, dateTime } from "./format";
+import { Payloads } from "./payload";
+import { connection, poll } from "./poll";
+import { remember, remembered } from "./route";
+import { button, type Column, choice, empty, PAGE_ROWS, problem, searchInput, stepButton, table } from "./widgets";
 
-const FORMATS: [Format, string][] = [
-  ["auto", "Automatic"],
-  ["text", "Text"],
-  ["json", "JSON"],
-  ["hex", "Hex"],
+const STARTS: [string, string][] = [
+  ["newest", "Newest"],
+  ["oldest", "Oldest"],
+  ["after", "From a time on"],
+  ["before", "Up to a time"],
 ];
 
-function eventItem(event: StoredEvent, wanted: Format): HTMLElement {
-  const decoded = wanted === "auto" || wanted === "json" ? event.decoded : undefined;
-  const data = decoded === undefined ? fromBase64(event.data) : new TextEncoder().encode(decoded);
-  const isCut = decoded === undefined && data.length < event.size;
-  const { format, text } = decode(data, wanted, isCut);
-  return h(
-    "li",
-    { "data-key": `${event.segment} ${event.offset}` },
-    h(
-      "div",
-      { class: "about" },
-      h("span", {}, `Segment ${segmentName(event.segment)}, offset ${count(event.offset)}`),
-      h("span", {}, isCut ? `first ${bytes(data.length)} of ${bytes(event.size)}` : bytes(event.size)),
-      event.decoded !== undefined && h("span", {}, `schema ${event.schema_id}`),
-      event.decode_error !== undefined && h("span", {}, `Not decoded: ${event.decode_error}`),
-      wanted === "json" && format !== "json" && badge("not JSON", "warn"),
-    ),
-    h("pre", { class: format, tabindex: 0 }, text),
-  );
-}
-
 export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement {
-  const content = loading();
-  let reply: Awaited<ReturnType<typeof api.events>> | undefined;
-  const format = choice("Show as", "format", FORMATS, "auto", () => show());
+  const content = h("div", { class: "events" });
+  const footer = h("div", { class: "pager" });
+  const payloads = new Payloads(() => show());
+  const start = choice("Events", "start", STARTS, "newest", () => go([]));
+  const time = h("input", {
+    type: "datetime-local",
+    name: "time",
+    step: 1,
+    "aria-label": "Time, in this browser's zone",
+  });
+  const filter = searchInput("contains", "Filter by text");
   const follow = h("input", { type: "checkbox", name: "follow", checked: true });
+  // The address has an instant, so that it means the same in every zone.
+  time.value = dateTime(Date.parse(remembered("time")) || Date.now() - 300_000).replace(" ", "T");
+  filter.value = remembered("contains");
+
+  // The start of each page after the first, up to the one that is shown.
+  let trail: string[] = [];
+  let list = listFrom("");
+  let loads: AbortController | undefined;
+  const isForward = () => start.value() === "oldest" || start.value() === "after";
+  const isNewest = () => start.value() === "newest" && trail.length === 0;
+  const follows = () => follow.checked && (isNewest() || (isForward() && list.events.length < PAGE_ROWS));
+
+  const columns: Column<StoredEvent>[] = [
+    { title: "Stored", cell: (event) => (event.time_ms ? stamp(event.time_ms) : "–") },
+    { title: "Segment", cell: (event) => segmentName(event.segment), class: "minor" },
+    { title: "Offset", cell: (event) => count(event.offset), class: "number minor" },
+    { title: "Size", cell: (event) => bytes(event.size), class: "number minor" },
+    { title: "Event", cell: (event) => payloads.cell(keyOfEvent(event), event), class: "wide" },
+  ];
+
+  function nothing(): HTMLElement {
+    if (!list.isComplete) return empty("", filter.value ? "Searching…" : "Loading…");
+    if (filter.value) return empty("No event matches", "The filter tells upper case from lower case.");
+    if (trail.length > 0 || !time.hidden) return empty("No events here");
+    return empty("No events", "Write some with ", h("code", {}, `millrace write ${fullName(name)}`), ".");
+  }
+
+  function status(): string {
+    const reached = Number.parseInt(list.next ?? "", 10);
+    if (!list.isComplete)
+      return filter.value && !isForward() && reached ? `Searching, now at ${dateTime(1000 * reached)}…` : "Loading…";
+    if (follows() && payloads.opened.size > 0) return "The list holds still while an event is open.";
+    return `Page ${trail.length + 1}, ${isForward() ? "oldest" : "newest"} first`;
+  }
 
   function show(): void {
-    if (!reply) return;
-    const { events, skipped_segments: skipped } = reply;
-    const items = events.map((event) => eventItem(event, format.value() as Format));
-    const advice = ["Write some with ", h("code", {}, `millrace write ${fullName(name)}`), "."];
+    const { events, next, skipped = 0 } = list;
     render(
       content,
-      items.length > 0 ? h("ol", { class: "events" }, items) : skipped === 0 && empty("No events", advice),
+      events.length > 0 ? table("Events", columns, events, keyOfEvent) : nothing(),
       skipped > 0 &&
-        h("p", { class: "hint" }, `The server found no event near the end of ${counted(skipped, "segment")}.`),
+        h(
+          "p",
+          { class: "hint" },
+          `The server cannot go further back in ${counted(skipped, "segment")}. Start at the oldest event or at a time.`,
+        ),
+    );
+    const hasNext = next !== undefined && events.length >= PAGE_ROWS;
+    render(
+      footer,
+      h("span", {}, status()),
+      stepButton(isForward() ? "Older" : "Newer", trail.length > 0 && (() => go(trail.slice(0, -1)))),
+      stepButton(isForward() ? "Newer" : "Older", hasNext && (() => go([...trail, next]))),
     );
   }
 
-  // The list holds still while the user reads or copies an event.
-  const holds = () => !follow.checked || content.contains(document.activeElement);
-  follow.onchange = poll(signal, {
-    everyMs: 2000,
-    load: () => api.events(name),
-    show(newest) {
-      if (reply && holds()) return;
-      reply = newest;
-      show();
-    },
-    fail(error) {
-      reply = undefined;
-      render(content, problem(error));
-    },
-  });
-  const hint = h("p", { class: "hint" }, "The last events of each segment. Segments share no order.");
-  const tools = h("div", { class: "tools" }, format.element, h("label", { class: "choice" }, follow, "Follow"));
-  return h("div", {}, h("div", { class: "bar" }, hint, tools), content);
+  function load(): void {
+    loads?.abort();
+    const own = new AbortController();
+    loads = own;
+    const loader = new EventLoader(name, filter.value);
+    poll(own.signal, {
+      get everyMs() {
+        return list.isComplete ? 1000 : 0;
+      },
+      load: () => (isNewest() ? loader.newest(list) : isForward() ? loader.forward(list) : loader.backward(list)),
+      show(loaded) {
+        if (list.isComplete && payloads.opened.size > 0) return;
+        list = loaded;
+        if (list.isComplete && !follows()) own.abort();
+        show();
+      },
+      fail(error) {
+        // A position may have become invalid, so the next attempt starts the page again.
+        render(content, problem(error));
+        own.abort();
+        setTimeout(() => loads === own && !signal.aborted && go(trail), 3000);
+      },
+    });
+  }
+
+  function firstList(): EventList {
+    const ms = Math.max(0, new Date(time.value).getTime() || 0);
+    const first = { oldest: "head", after: String(ms), before: String(Math.floor(ms / 1000)) }[start.value()];
+    return listFrom(trail.at(-1) ?? first ?? "");
+  }
+
+  function go(to: string[]): void {
+    trail = to;
+    time.hidden = start.value() !== "after" && start.value() !== "before";
+    remember("time", time.hidden ? "" : (new Date(time.value).toJSON() ?? ""));
+    remember("contains", filter.value);
+    payloads.opened.clear();
+    list = firstList();
+    show();
+    load();
+  }
+
+  let typing: number | undefined;
+  filter.oninput = time.oninput = () => {
+    clearTimeout(typing);
+    typing = setTimeout(() => signal.aborted || go([]), 250);
+  };
+  follow.onchange = () => {
+    if (list.isComplete && follows()) load();
+    else if (list.isComplete) loads?.abort();
+    show();
+  };
+  connection.addEventListener("edited", () => go([]), { signal });
+  signal.addEventListener("abort", () => loads?.abort());
+  go([]);
+
+  const tools = [
+    start.element,
+    time,
+    filter,
+    payloads.format.element,
+    h("label", { class: "choice" }, follow, "Follow"),
+  ];
+  return h(
+    "div",
+    {},
+    h(
+      "div",
+      { class: "bar" },
+      tools,
+      button("Write an event", () => writeEvent(name)),
+    ),
+    footer,
+    content,
+  );
+}
+
+function stamp(ms: number): HTMLElement {
+  const [day, clock] = dateTime(ms).split(" ");
+  return h("time", { datetime: new Date(ms).toISOString() }, h("span", { class: "minor" }, `${day} `), clock);
 }

@@ -20,6 +20,9 @@ export const counted = (value: number, noun: string) => `${count(value)} ${noun}
 export const latency = (ms: number) => (ms >= 1000 ? `${rounded(ms / 1000)} s` : `${rounded(ms)} ms`);
 export const clock = (ms: number) => new Date(ms).toLocaleTimeString("en-GB");
 
+/** "2026-12-18 10:00:30", in local time. */
+export const dateTime = (ms: number) => new Date(ms).toLocaleString("sv");
+
 export function duration(ms: number): string {
   const seconds = ms / 1000;
   if (seconds >= 86_400) return `${rounded(seconds / 86_400)} d`;

@@ -126,7 +126,7 @@ export function livesIn(columns: HeatColumn[]): Life[] {
 }
 
 // The scale of `millrace stream heatmap`. Its brightness rises steadily, so it needs no colour vision.
-const STOPS = [
+const DARK_STOPS = [
   [18, 16, 52],
   [72, 28, 118],
   [144, 44, 124],
@@ -134,11 +134,21 @@ const STOPS = [
   [248, 146, 62],
   [252, 228, 128],
 ];
+// On a light page the scale runs the other way, so that an idle segment fades into the page.
+const LIGHT_STOPS = [[238, 237, 244], ...DARK_STOPS.slice(1).reverse()];
+
+/**
+ * A rate's place on the colour scale. The scale is logarithmic above `knee`, so that one burst does not make all other
+ * load look like none. Any load differs visibly from none.
+ */
+export const heatShare = (rate: number, limit: number, knee: number) =>
+  rate > knee / 1000 ? 0.1 + (0.9 * Math.log1p(rate / knee)) / Math.log1p(limit / knee) : 0;
 
 /** `share` runs from 0 (idle) to 1 (hottest). */
 export function heatColour(share: number): string {
-  const place = Math.min(1, Math.max(0, share)) * (STOPS.length - 1);
-  const below = Math.min(Math.floor(place), STOPS.length - 2);
-  const mix = (low: number, channel: number) => low + ((STOPS[below + 1]?.[channel] ?? low) - low) * (place - below);
-  return `rgb(${STOPS[below]?.map(mix).map(Math.round).join(" ")})`;
+  const stops = document.documentElement.dataset.theme === "dark" ? DARK_STOPS : LIGHT_STOPS;
+  const place = Math.min(1, Math.max(0, share)) * (stops.length - 1);
+  const below = Math.min(Math.floor(place), stops.length - 2);
+  const mix = (low: number, channel: number) => low + ((stops[below + 1]?.[channel] ?? low) - low) * (place - below);
+  return `rgb(${stops[below]?.map(mix).map(Math.round).join(" ")})`;
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Calls the REST API of the server that served the page. The credentials exist only in this module's memory.
+// Calls the REST API of the server that served the page.
+
+import { forgetAll, keep, kept } from "./tab_storage";
 
 export class ApiError extends Error {
   /** `status` is 0 if no answer arrived. */
@@ -18,7 +20,7 @@ export const messageOf = (error: unknown) => (error instanceof Error ? error.mes
 const READ_TIMEOUT_MS = 15_000;
 const CHANGE_TIMEOUT_MS = 120_000;
 
-let authorization: string | undefined;
+let authorization = kept<string>("authorization");
 
 export function usePassword(user: string, password: string): void {
   authorization = `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
@@ -28,8 +30,13 @@ export function useToken(token: string): void {
   authorization = `Bearer ${token}`;
 }
 
+/** Makes the present credentials outlast a reload. */
+export const keepCredentials = () => keep("authorization", authorization);
+
+/** Also drops the data that the tab has kept for this user. */
 export function forgetCredentials(): void {
   authorization = undefined;
+  forgetAll();
 }
 
 function reasonIn(body: string, response: Response): string {
@@ -46,14 +53,15 @@ export async function call<Reply>(method: string, path: string, request?: unknow
   // X-Requested-With asks the server not to trigger the browser's own login dialog.
   const headers = new Headers({ "X-Requested-With": "millrace-console" });
   if (authorization) headers.set("Authorization", authorization);
-  if (method !== "GET") headers.set("Content-Type", "application/json");
+  if (method !== "GET")
+    headers.set("Content-Type", request instanceof Blob ? "application/octet-stream" : "application/json");
   let response: Response;
   let body: string;
   try {
     response = await fetch(`../${path}`, {
       method,
       headers,
-      body: request === undefined ? null : JSON.stringify(request),
+      body: request === undefined ? null : request instanceof Blob ? request : JSON.stringify(request),
       cache: "no-store",
       signal: AbortSignal.timeout(method === "GET" ? READ_TIMEOUT_MS : CHANGE_TIMEOUT_MS),
     });

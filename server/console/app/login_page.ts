@@ -5,7 +5,7 @@
 import { api, type Session } from "./api";
 import { field, onSubmit, showField, textInput } from "./dialog";
 import { h } from "./dom";
-import { forgetCredentials, statusOf, usePassword, useToken } from "./http";
+import { forgetCredentials, keepCredentials, statusOf, usePassword, useToken } from "./http";
 import type { Page } from "./route";
 
 export function loginPage(reason: string, done: (session: Session) => void): Page {
@@ -26,6 +26,15 @@ export function loginPage(reason: string, done: (session: Session) => void): Pag
     h("label", { class: "choice" }, byToken, "Use a bearer token"),
     alert,
     h("button", { type: "submit", class: "primary" }, "Log in"),
+    h(
+      "p",
+      { class: "hint" },
+      "The first user is ",
+      h("code", {}, "admin"),
+      ". Its password is in the file ",
+      h("code", {}, "admin.password"),
+      " in the server's secrets directory.",
+    ),
   );
   const showFields = () => {
     for (const input of [user, password, token]) showField(input, byToken.checked === (input === token));
@@ -36,7 +45,9 @@ export function loginPage(reason: string, done: (session: Session) => void): Pag
     if (byToken.checked) useToken(token.value.trim());
     else usePassword(user.value.trim(), password.value);
     try {
-      done(await api.session());
+      const session = await api.session();
+      keepCredentials();
+      done(session);
     } catch (error) {
       forgetCredentials();
       throw statusOf(error) === 401 && !byToken.checked ? new Error("The user or the password is wrong.") : error;

@@ -2,26 +2,37 @@
 //
 // The panels that several pages have: throughput, latency, streams and reader groups.
 
-import { api, fullName, type Group, type GroupList, type Histogram, type StreamList } from "./api";
+import { api, fullName, type Group, type GroupList, type Query, type StreamList } from "./api";
 import { Chart } from "./chart";
 import { type Child, h, render } from "./dom";
 import { byteAxisLimit, byteRate, bytes, count, latency, short } from "./format";
 import { sum } from "./heat";
 import { poll } from "./poll";
-import { streamLink } from "./route";
+import { groupLink, streamLink } from "./route";
 import { badge, type Column, card, empty, loading, PAGE_ROWS, pager, pageStart, problem, table } from "./widgets";
 
-export const throughputChart = (signal: AbortSignal) =>
+export const throughputChart = (signal: AbortSignal, keptAs?: string) =>
   new Chart(signal, {
     name: "Throughput",
     series: ["Written"],
     format: byteRate,
     limit: byteAxisLimit,
     emptyText: "No recent writes",
+    keptAs,
+  });
+
+export const lagChart = (signal: AbortSignal, series: string, keptAs: string) =>
+  new Chart(signal, {
+    name: "Reader lag",
+    series: [series],
+    format: bytes,
+    limit: byteAxisLimit,
+    emptyText: "No reader groups",
+    keptAs,
   });
 
 /** Interpolates inside a bucket. Returns milliseconds, or nothing for an empty histogram. */
-function quantile({ bounds_seconds: bounds, counts }: Histogram, share: number): number | undefined {
+function quantile(bounds: number[], counts: number[], share: number): number | undefined {
   let rank = share * sum(counts, (one) => one);
   for (const [bucket, size] of counts.entries()) {
     const low = bounds[bucket - 1] ?? 0;
@@ -33,18 +44,19 @@ function quantile({ bounds_seconds: bounds, counts }: Histogram, share: number):
 
 export function latencyCard(signal: AbortSignal): HTMLElement {
   const options = { name: "Write latency", series: ["Median", "99th percentile"], format: latency };
-  const chart = new Chart(signal, { ...options, emptyText: "No writes since this page opened" });
+  const chart = new Chart(signal, { ...options, emptyText: "No recent writes" });
   const trouble = h("div");
-  let before: number[] | undefined;
   poll(signal, {
-    everyMs: 1000,
+    everyMs: 2000,
     load: api.latency,
     show(now) {
-      const counts = now.counts.map((total, bucket) => total - (before?.[bucket] ?? total));
-      before = now.counts;
-      // A restarted server counts from 0 again.
-      const isValid = counts.every((one) => one >= 0);
-      chart.add(isValid ? [0.5, 0.99].map((share) => quantile({ ...now, counts }, share)) : []);
+      // The present period counts only once it is long enough to have some writes.
+      const totals = now.time_ms - (now.recent.at(-1)?.time_ms ?? 0) < 1000 ? now.recent : [...now.recent, now];
+      const samples = totals.slice(1).map((after, before) => {
+        const counts = after.counts.map((total, bucket) => total - (totals[before]?.counts[bucket] ?? 0));
+        return { ms: after.time_ms, values: [0.5, 0.99].map((share) => quantile(now.bounds_seconds, counts, share)) };
+      });
+      chart.show(samples);
       chart.element.hidden = false;
       render(trouble);
     },
@@ -58,11 +70,34 @@ export function latencyCard(signal: AbortSignal): HTMLElement {
 
 export const stateBadge = (state: string) => badge(state, state === "active" ? "good" : "plain");
 
-export function streamTable(name: string, list: StreamList): Child {
+export type Sizes = Map<string, number | null | undefined>;
+
+/** Polls apart from the list and less often, because the server asks every segment. Returns a function that reloads. */
+export function pollSizes(signal: AbortSignal, query: () => Query, show: (sizes: Sizes) => void): () => void {
+  let tookMs = 0;
+  return poll(signal, {
+    get everyMs() {
+      return 5000 + 10 * tookMs;
+    },
+    async load() {
+      const began = performance.now();
+      const list = await api.streams({ ...query(), sizes: "true" });
+      tookMs = performance.now() - began;
+      return new Map(list.streams.map((one) => [fullName(one), one.stored_bytes]));
+    },
+    show,
+    fail: () => show(new Map()),
+  });
+}
+
+export const bytesOrDash = (size: number | null | undefined) => (typeof size === "number" ? bytes(size) : "–");
+
+export function streamTable(name: string, list: StreamList, sizes: Sizes): Child {
   const columns: Column<StreamList["streams"][number]>[] = [
     { title: "Stream", cell: (one) => h("a", { href: streamLink(one.scope, one.stream) }, fullName(one)) },
     { title: "State", cell: (one) => stateBadge(one.state), class: "minor" },
-    { title: "Segments", cell: (one) => count(one.segment_count), class: "number" },
+    { title: "Segments", cell: (one) => count(one.segment_count), class: "number minor" },
+    { title: "Stored", cell: (one) => bytesOrDash(sizes.get(fullName(one))), class: "number" },
     { title: "Events/s", cell: (one) => short(one.events_per_second), class: "number minor" },
     { title: "Throughput", cell: (one) => byteRate(one.bytes_per_second), class: "number" },
   ];
@@ -91,7 +126,7 @@ export function groupsPanel(signal: AbortSignal, stream: string, onList?: (list?
       ? badge("unknown", "warn")
       : bytes(lagOf(group, stream));
   const columns: Column<Group>[] = [
-    { title: "Group", cell: nameOf },
+    { title: "Group", cell: (group) => h("a", { href: groupLink(group.scope, group.group) }, nameOf(group)) },
     { title: "Streams", cell: (group) => few(links(group)), class: "minor" },
     { title: "Readers", cell: (group) => (group.readers.length > 0 ? few(readers(group)) : badge("none", "warn")) },
     { title: "Unassigned segments", cell: (group) => count(group.unassigned.length), class: "number minor" },

@@ -4,7 +4,10 @@
 
 import { statusOf } from "./http";
 
-/** Announces "change" when isOffline() may have changed, and "unauthenticated" when the server refuses the login. */
+/**
+ * Announces "change" when isOffline() may have changed, "unauthenticated" when the server refuses the login, and
+ * "edited" when the user has changed something on the server.
+ */
 export const connection = new EventTarget();
 
 const wakers = new Set<() => void>();

@@ -14,6 +14,7 @@ export function currentRoute(): { parts: string[]; query: URLSearchParams } {
 
 // Valid names have no character that needs an escape.
 export const streamLink = (scope: string, stream: string) => `#/streams/${scope}/${stream}`;
+export const groupLink = (scope: string, group: string) => `#/groups/${scope}/${group}`;
 export const scopeLink = (scope: string) => `#/streams/${scope}`;
 
 /** Records a choice in the address, without loading the page again or adding to the browser's history. */

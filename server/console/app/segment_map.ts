@@ -6,7 +6,18 @@
 import { type Band, type HeatColumn, type History, type PastSegment, type Rates, segmentName } from "./api";
 import { h, onResize, render } from "./dom";
 import { axisLimit, byteAxisLimit, byteRate, clock, counted, keyRange, short, timeTicks } from "./format";
-import { type Heat, heatColour, keysOf, type Life, lastPeriod, livesIn, segmentsIn, sum, withHistory } from "./heat";
+import {
+  type Heat,
+  heatColour,
+  heatShare,
+  keysOf,
+  type Life,
+  lastPeriod,
+  livesIn,
+  segmentsIn,
+  sum,
+  withHistory,
+} from "./heat";
 import { type Column, card, choice, pagedTable } from "./widgets";
 
 const LEFT = 44;
@@ -188,7 +199,9 @@ export class SegmentMap {
     const hottest = Math.max(0, ...this.columns.map((column) => Math.max(...column.bands.map(heatOf))));
     // The brief overload before a split must not dominate the scale.
     const limit = (inBytes ? byteAxisLimit : axisLimit)(target ? 1.5 * target : hottest);
-    this.describe(limit);
+    // With a target, the differences near it matter most.
+    const knee = target ? target / 2 : inBytes ? 64 : 1;
+    this.describe(limit, knee);
     if (lives.length === 0) return;
 
     const style = getComputedStyle(plot);
@@ -205,11 +218,11 @@ export class SegmentMap {
       pen.roundRect(left, top, Math.max(1, across - gap(across)), Math.max(1, down - gap(down)), down >= 12 ? 3 : 0);
       pen.clip();
       for (const { column, band } of life.cells) {
-        pen.fillStyle = heatColour(heatOf(band) / limit);
+        pen.fillStyle = heatColour(heatShare(heatOf(band), limit, knee));
         pen.fillRect(x(column.begin_ms), top, x(column.end_ms) - x(column.begin_ms) + 1, down + 1);
       }
-      // The outline tells idle tiles apart on a dark page.
-      pen.strokeStyle = "rgb(255 255 255 / 16%)";
+      // The outline tells idle tiles apart.
+      pen.strokeStyle = "rgb(128 124 160 / 30%)";
       pen.lineWidth = 2;
       if (across >= 4 && down >= 4) pen.stroke();
       const now = life.end_ms === this.end && life.cells.at(-1)?.band;
@@ -240,7 +253,7 @@ export class SegmentMap {
   }
 
   /** Updates the summary, the legend and the table. */
-  private describe(limit: number): void {
+  private describe(limit: number, knee: number): void {
     const { target, columns } = this;
     const counts = columns.map(segmentsIn);
     const [fewest, most] = [Math.min(...counts), Math.max(...counts)];
@@ -251,10 +264,10 @@ export class SegmentMap {
     ramp.style.background = `linear-gradient(to right, ${[0, 0.2, 0.4, 0.6, 0.8, 1].map(heatColour)})`;
     if (target) {
       const mark = ramp.appendChild(h("span", {}, `target ${this.inBytes ? byteRate(target) : short(target)}`));
-      mark.style.left = `${(100 * target) / limit}%`;
+      mark.style.left = `${100 * heatShare(target, limit, knee)}%`;
     }
     // Not render(), which would copy the styles as attributes. The security policy forbids that.
-    this.scale.replaceChildren("0", ramp, `${this.spelled(limit)} per segment`);
+    this.scale.replaceChildren("0", ramp, `${this.spelled(limit)} per segment, log scale`);
     if (this.details.open) {
       this.showRows([...this.lives].sort((a, b) => b.end_ms - a.end_ms || a.min_key - b.min_key));
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// One stream: its segment map, throughput, latency and lag, and tabs with its segments, groups, events and schema.
+// One stream: its figures, and tabs with its load, events, segments, groups and schema.
 
 import { deleteStream, scaleStream, sealStream, truncateStream } from "./actions";
 import {
@@ -14,13 +14,12 @@ import {
   type StreamName,
   segmentName,
 } from "./api";
-import { Chart } from "./chart";
 import { h, render } from "./dom";
 import { eventsPanel } from "./events_panel";
-import { byteAxisLimit, byteRate, bytes, count, counted, duration, keyRange, short } from "./format";
+import { byteRate, bytes, count, counted, duration, keyRange, short } from "./format";
 import { heatLoader, totalOf } from "./heat";
 import { statusOf } from "./http";
-import { groupsPanel, lagOf, latencyCard, stateBadge, throughputChart } from "./panels";
+import { groupsPanel, lagChart, lagOf, stateBadge, throughputChart } from "./panels";
 import { poll } from "./poll";
 import { type Page, remember, remembered, scopeLink } from "./route";
 import { schemaPanel } from "./schema_panel";
@@ -54,8 +53,8 @@ function retentionTile({ retention }: Stream): HTMLElement {
 /** The server counts dead bytes for whole containers, which other streams share. */
 function storageTile(storage: Storage | undefined): HTMLElement {
   if (!storage) return tile("Stored", "–");
-  const dead = `${bytes(storage.container_dead_bytes)} dead in its ${counted(storage.containers, "container")}`;
-  return tile("Stored", bytes(storage.live_bytes), dead);
+  const dead = storage.container_dead_bytes;
+  return tile("Stored", bytes(storage.live_bytes), dead > 0 && `up to ${bytes(dead)} more to be freed`);
 }
 
 /** Tabs as WAI-ARIA describes them. A panel's signal aborts when the user leaves it. */
@@ -90,7 +89,7 @@ function tabs(signal: AbortSignal, panels: [name: string, label: string, open: (
   }
   const linked = panels.findIndex(([name]) => name === remembered("tab"));
   select(Math.max(0, linked));
-  return h("section", { class: "card" }, h("div", { role: "tablist", "aria-label": "Details" }, buttons), panel);
+  return h("div", {}, h("div", { role: "tablist", "aria-label": "Details" }, buttons), panel);
 }
 
 export function streamPage(signal: AbortSignal, name: StreamName): Page {
@@ -137,30 +136,29 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     });
     throughput.show(samples);
   });
-  const lag = new Chart(signal, {
-    name: "Reader lag",
-    series: ["Slowest group"],
-    format: bytes,
-    limit: byteAxisLimit,
-    emptyText: "No reader groups",
-  });
+  const lag = lagChart(signal, "Slowest group", `stream ${title}`);
   const groupList = groupsPanel(signal, title, (list) => {
     groups = list;
     lag.add([worstLag()]);
     showTiles();
   });
-  const charts = [card("Throughput", "", throughput.element), latencyCard(signal), card("Reader lag", "", lag.element)];
+  const charts = h(
+    "div",
+    { class: "columns" },
+    card("Throughput", "", throughput.element),
+    card("Reader lag", "", lag.element),
+  );
+  const framed = (content: Node) => h("section", { class: "card" }, content);
   const body = h(
     "div",
     { class: "page", hidden: true },
     tiles,
-    map.element,
-    h("div", { class: "columns" }, charts),
     tabs(signal, [
-      ["segments", "Segments", () => segments],
-      ["groups", "Reader groups", () => groupList],
-      ["events", "Newest events", (shown) => eventsPanel(shown, name)],
-      ["schema", "Schema", (shown) => schemaPanel(shown, name)],
+      ["load", "Load", () => h("div", { class: "page" }, map.element, charts)],
+      ["events", "Events", (shown) => framed(eventsPanel(shown, name))],
+      ["segments", "Segments", () => framed(segments)],
+      ["groups", "Reader groups", () => framed(groupList)],
+      ["schema", "Schema", (shown) => framed(schemaPanel(shown, name))],
     ]),
   );
   map.element.append(mapTrouble);

@@ -3,22 +3,19 @@
 // Scopes and their streams. The server searches, sorts and cuts the list, so the page stays small with any number.
 
 import { createScope, createStream, deleteScope } from "./actions";
-import { api } from "./api";
+import { api, type StreamList } from "./api";
 import { h, render } from "./dom";
 import { count, counted } from "./format";
-import { streamTable } from "./panels";
+import { pollSizes, type Sizes, streamTable } from "./panels";
 import { poll } from "./poll";
 import { type Page, remember, remembered, scopeLink } from "./route";
-import { button, card, choice, empty, loading, PAGE_ROWS, pager, pageStart, problem } from "./widgets";
+import { button, card, choice, empty, loading, PAGE_ROWS, pager, pageStart, problem, searchInput } from "./widgets";
 
 const SCOPES_SHOWN = 15;
 const ORDERS: [string, string][] = [
   ["name", "Name"],
   ["rate", "Throughput"],
 ];
-
-const searchInput = (name: string, label: string) =>
-  h("input", { type: "search", name, placeholder: label, "aria-label": label, maxlength: 501, spellcheck: "false" });
 
 /** `scope` is empty for the streams of all scopes. */
 export function streamsPage(signal: AbortSignal, scope: string): Page {
@@ -58,6 +55,7 @@ export function streamsPage(signal: AbortSignal, scope: string): Page {
     first = to;
     remember("from", to > 0 ? String(to) : "");
     reload();
+    reloadSizes();
   };
   search.oninput = () => {
     remember("search", search.value);
@@ -67,16 +65,27 @@ export function streamsPage(signal: AbortSignal, scope: string): Page {
     if (search.value) return empty("No stream matches", "The search looks for a part of SCOPE/STREAM.");
     return empty("No streams yet", scope ? "Choose “Create stream”." : "Create a scope, and then a stream in it.");
   };
+  let list: StreamList | undefined;
+  let sizes: Sizes = new Map();
+  const showList = () =>
+    list &&
+    render(results, list.total > 0 ? streamTable("Streams", list, sizes) : nothing(), pager(first, list.total, go));
+  const query = () => ({ scope, search: search.value.trim(), sort: sort.value(), offset: first, limit: PAGE_ROWS });
+  const reloadSizes = pollSizes(signal, query, (loaded) => {
+    sizes = loaded;
+    showList();
+  });
   const reload = poll(signal, {
     everyMs: 2000,
-    load: () =>
-      api.streams({ scope, search: search.value.trim(), sort: sort.value(), offset: first, limit: PAGE_ROWS }),
-    show(list) {
+    load: () => api.streams(query()),
+    show(reply) {
+      list = reply;
       if (first !== pageStart(first, list.total)) go(pageStart(first, list.total));
       render(total, counted(list.total, "stream"));
-      render(results, list.total > 0 ? streamTable("Streams", list) : nothing(), pager(first, list.total, go));
+      showList();
     },
     fail(error) {
+      list = undefined;
       render(total);
       render(results, problem(error));
     },

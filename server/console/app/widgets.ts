@@ -24,6 +24,9 @@ export const empty = (title: string, ...advice: Child[]) =>
 
 export const loading = () => h("div", {}, h("div", { class: "empty" }, "Loading…"));
 
+export const searchInput = (name: string, label: string) =>
+  h("input", { type: "search", name, placeholder: label, "aria-label": label, maxlength: 501, spellcheck: "false" });
+
 export function problem(error: unknown): HTMLElement {
   if (statusOf(error) === 403) return empty("You have no permission to see this", messageOf(error));
   return h("p", { class: "problem", role: "alert" }, messageOf(error));
@@ -54,8 +57,8 @@ export function choice(
 export interface Column<Row> {
   title: string;
   cell(row: Row): Child;
-  /** "number" aligns to the right. A phone leaves "minor" columns out. */
-  class?: "number" | "minor" | "number minor";
+  /** "number" aligns to the right. A phone leaves "minor" columns out. "wide" takes the remaining width. */
+  class?: "number" | "minor" | "number minor" | "wide";
 }
 
 export function table<Row>(name: string, columns: Column<Row>[], rows: Row[], key: (row: Row) => string): HTMLElement {
@@ -81,12 +84,12 @@ export const PAGE_ROWS = 50;
 export const pageStart = (row: number, total: number) =>
   Math.max(0, Math.floor(Math.min(row, total - 1) / PAGE_ROWS)) * PAGE_ROWS;
 
+/** Does nothing without `go`. A disabled button would drop the keyboard's focus. */
+export const stepButton = (label: string, go: (() => void) | false) =>
+  h("button", { type: "button", "aria-disabled": String(!go), onclick: go || undefined }, label);
+
 export function pager(first: number, total: number, go: (first: number) => void): Child {
-  // A disabled button would drop the keyboard's focus.
-  const step = (label: string, to: number) => {
-    const exists = to >= 0 && to < total;
-    return h("button", { type: "button", "aria-disabled": String(!exists), onclick: () => exists && go(to) }, label);
-  };
+  const step = (label: string, to: number) => stepButton(label, to >= 0 && to < total && (() => go(to)));
   return (
     total > PAGE_ROWS &&
     h(

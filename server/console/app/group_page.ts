@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The reader groups, and one group with its readers and its lag in each segment.
+
+import { api, type Group, type GroupName, type GroupSegment, type SegmentLag, segmentName } from "./api";
+import { h, render } from "./dom";
+import { bytes, count, counted, dateTime, duration } from "./format";
+import { statusOf } from "./http";
+import { groupsPanel, lagChart } from "./panels";
+import { poll } from "./poll";
+import type { Page } from "./route";
+import { badge, type Column, card, empty, loading, pagedTable, problem, tile } from "./widgets";
+
+export function groupsPage(signal: AbortSignal): Page {
+  const title = "Reader groups";
+  const list = h("section", { class: "card" }, groupsPanel(signal, ""));
+  return { title, element: h("div", { class: "page" }, h("h1", {}, title), list) };
+}
+
+interface LagRow extends SegmentLag {
+  reader: Node;
+  age: string;
+}
+
+const keyOfSegment = (segment: GroupSegment) => `${segment.stream} ${segment.id}`;
+
+const LAG_COLUMNS: Column<LagRow>[] = [
+  { title: "Stream", cell: (row) => h("a", { href: `#/streams/${row.stream}` }, row.stream), class: "minor" },
+  { title: "Segment", cell: (row) => segmentName(row.id) },
+  { title: "Reader", cell: (row) => row.reader.cloneNode(true) },
+  { title: "Next offset", cell: (row) => count(row.offset), class: "number minor" },
+  { title: "Lag", cell: (row) => bytes(row.unread_bytes), class: "number" },
+  { title: "Oldest unread", cell: (row) => row.age, class: "number" },
+];
+
+const READER_COLUMNS: Column<Group["readers"][number]>[] = [
+  { title: "Reader", cell: (reader) => h("bdi", {}, reader.name) },
+  { title: "If it dies", cell: (reader) => (reader.sends_heartbeats ? "others take over" : "you must remove it") },
+  { title: "Segments", cell: (reader) => count(reader.segments.length), class: "number" },
+];
+
+export function groupPage(signal: AbortSignal, name: GroupName): Page {
+  const title = `${name.scope}/${name.group}`;
+  const tiles = h("dl", { class: "tiles" });
+  const [trouble, segments, readers] = [loading(), h("div"), h("div")];
+  const showSegments = pagedTable(segments, "Lag by segment", LAG_COLUMNS, keyOfSegment);
+  const showReaders = pagedTable(readers, "Readers", READER_COLUMNS, (reader) => reader.name);
+  const chart = lagChart(signal, "Unread", `group ${title}`);
+  const body = h(
+    "div",
+    { class: "page", hidden: true },
+    tiles,
+    h("div", { class: "columns" }, card("Lag", "", chart.element), card("Readers", "", readers)),
+    card("Lag by segment", h("small", {}, "from the positions that the readers last saved"), segments),
+  );
+
+  poll(signal, {
+    everyMs: 2000,
+    load: () => api.group(name),
+    show({ time_ms, group, segments: parts }) {
+      body.hidden = false;
+      const deleted = group.streams.filter((one) => one.deleted);
+      const advice = ["Run ", h("code", {}, `millrace group reset ${title} --to current`), ", or delete the group."];
+      render(
+        trouble,
+        deleted.length > 0 &&
+          h(
+            "p",
+            { class: "problem" },
+            `Deleted since the group began: ${deleted.map((one) => one.stream).join(", ")}. `,
+            advice,
+          ),
+      );
+
+      // The server knows only the second of an event.
+      const age = (ms: number) => duration(Math.max(0, Math.floor((time_ms - ms) / 1000) * 1000));
+      const oldest = parts.reduce((least, part) => Math.min(least, part.oldest_unread_ms ?? least), Infinity);
+      const isPartial = parts.some((part) => part.unread_bytes > 0 && part.oldest_unread_ms === null);
+      const since =
+        oldest < Infinity
+          ? `${isPartial ? "at least, " : ""}stored ${dateTime(oldest)}`
+          : isPartial
+            ? "unknown"
+            : "nothing is unread";
+      render(
+        tiles,
+        tile(
+          "Lag",
+          bytes(group.unread_bytes),
+          deleted.length > 0 ? "at least" : `in ${counted(group.streams.length, "stream")}`,
+        ),
+        tile("Oldest unread event", oldest < Infinity ? age(oldest) : "–", since),
+        tile("Readers", count(group.readers.length), `${counted(group.unassigned.length, "segment")} unassigned`),
+        tile(
+          "Subscriber",
+          group.subscription === "none" ? "No" : "Yes",
+          `retention ${group.subscription === "none" ? "does not wait" : "waits"} for it`,
+        ),
+      );
+      chart.add([group.unread_bytes]);
+
+      const owners = new Map<string, Node>(group.unassigned.map((one) => [keyOfSegment(one), badge("none", "warn")]));
+      for (const reader of group.readers) {
+        for (const one of reader.segments) owners.set(keyOfSegment(one), h("bdi", {}, reader.name));
+      }
+      const later = badge("after its predecessors");
+      showSegments(
+        parts.map((part) => ({
+          ...part,
+          reader: owners.get(keyOfSegment(part)) ?? (part.unread_bytes > 0 ? later : h("span", {}, "–")),
+          age: part.oldest_unread_ms === null ? "–" : age(part.oldest_unread_ms),
+        })),
+      );
+      const command = `millrace read ${group.streams[0]?.stream} --group ${title}`;
+      if (group.readers.length > 0) showReaders(group.readers);
+      else render(readers, empty("No readers", "Start one with ", h("code", {}, command), "."));
+    },
+    fail(error) {
+      body.hidden = true;
+      const back = h("a", { href: "#/groups" }, "Show all groups");
+      render(trouble, statusOf(error) === 404 ? empty(`The group ${title} does not exist`, back) : problem(error));
+    },
+  });
+  const heading = h("h1", {}, h("a", { href: "#/groups" }, name.scope), "/", name.group);
+  return {
+    title,
+    element: h("div", { class: "page" }, h("div", { class: "tools" }, heading, badge("reader group")), trouble, body),
+  };
+}
