@@ -19,7 +19,9 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     std::unique_ptr<ledger::LedgerLogs> logs =
         ledger::make_ledger_logs(runtime_, *records_, bookies_, std::move(options.logs));
     logs_ = logs.get();
-    options.store.knows_its_containers = [this] { return knows_its_containers_; };
+    options.store.knows_its_containers = false;
+    ask_new_formats_ = std::exchange(options.store.new_formats, [this] { return new_formats_.load(); });
+    ask_lack_of_room_ = std::exchange(options.store.logs_lack_room, [this] { return lacks_room_.load(); });
     options.store.container_changed = [this] { view_.wake(); };
     MR_CO_TRY(store_, co_await SegmentStore::start(runtime_, std::move(options.store), data_port, std::move(logs),
                                                    std::move(options.storage)));
@@ -32,7 +34,8 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
 
 cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool is_urgent) {
     hand_overs_->follow(is_urgent);
-    knows_its_containers_ = knows_its_containers_ || view_.is_registered_here(node_);
+    new_formats_ = ask_new_formats_();
+    lacks_room_ = ask_lack_of_room_ && ask_lack_of_room_();
     const MonotonicTime now = runtime_.clock.now();
     const auto storage_missing_for = now - storage_missing_since_.value_or(now);
     cluster::ContainerReport report =
@@ -42,6 +45,7 @@ cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool is_urgent) 
                               .lost_storage = storage_missing_for >= kStorageOutageMax,
                               .awaited = hand_overs_->awaited(),
                               .fenced = logs_->fenced()});
+    if (view_.is_registered_here(node_) && !std::exchange(knows_its_containers_, true)) store_->learn_containers();
     report.released = hand_overs_->released();
     report.awaited = hand_overs_->awaited();
     report.under_replicated = logs_->under_replicated();

@@ -20,14 +20,24 @@ constexpr std::chrono::milliseconds kCommitsPoll{2};
 
 void HandOvers::follow(bool is_urgent) {
     urgent_hand_over_ = is_urgent;
+    for (auto& [container, wait] : waits_) {
+        if (!must_await(container)) wait.notify_all();
+    }
     if (!view_.is_current()) return;
     for (std::uint32_t number = 0; number < view_.state().containers(); ++number) {
         const Move move{ContainerId{number}, view_.state().map.assigned[number]};
         if (move.successor == node_ || move.successor == cluster::kNoNode) continue;
-        if (!store_.directory().find(move.container) || !store_.status(move.container).wanted) continue;
-        if (leaving_.insert(move.container).second)
-            gate_.spawn(runtime_.executor, [this, move] { return hand_over(move); });
+        const ContainerStatus status = store_.status(move.container);
+        if (status.serving && status.wanted && !leaving_.contains(move.container)) queued_[move.container] = move;
     }
+    std::erase_if(queued_, [this](const auto& one) {
+        const Move move = one.second;
+        // A move that has ended in the queue only sends the clients on, which needs no place.
+        if (is_in_progress(move) && (leaving_.size() >= kMovesMax || !successor_is_ready(move))) return false;
+        leaving_.insert(move.container);
+        gate_.spawn(runtime_.executor, [this, move] { return hand_over(move); });
+        return true;
+    });
 }
 
 bool HandOvers::is_in_progress(const Move& move) const {
@@ -44,18 +54,19 @@ bool HandOvers::successor_is_ready(const Move& move) const {
 
 Task<void> HandOvers::hand_over(Move move) {
     Clock& clock = runtime_.clock;
-    ContainerHandle container = store_.directory().find(move.container);
+    bool must_release = true;
     std::optional<Deadline> tier_until;
     MonotonicTime tier_again = clock.now();
     bool redirected = false;
-    while (container && is_in_progress(move)) {
+    while (must_release && is_in_progress(move)) {
         if (successor_is_ready(move) && clock.now() >= tier_again) {
             if (!tier_until) tier_until = Deadline::after(clock, kTieringMax);
-            co_await tier_ahead(move, container, *tier_until);
+            co_await tier_ahead(move, *tier_until);
             // The log grows again if the container must wait for its turn.
             tier_again = clock.now() + kPauseMax;
         } else if (successor_is_ready(move) && paused_ < kPausedMax) {
-            redirected = co_await pause_and_release(move, std::exchange(container, nullptr));
+            must_release = false;
+            redirected = co_await pause_and_release(move);
         } else {
             co_await view_.wait();
         }
@@ -68,43 +79,45 @@ Task<void> HandOvers::hand_over(Move move) {
 }
 
 // Writers keep writing, so each round moves the data that they added during the previous round.
-Task<void> HandOvers::tier_ahead(Move move, ContainerHandle container, Deadline deadline) {
+Task<void> HandOvers::tier_ahead(Move move, Deadline deadline) {
     std::uint64_t left = std::numeric_limits<std::uint64_t>::max();
     while (left >= kReplayBytes) {
-        const std::uint64_t before = container->counts().appended_bytes;
-        if (!co_await tier_once(move, container, deadline)) co_return;
-        const std::uint64_t added = container->counts().appended_bytes - before;
+        const std::optional<ContainerProgress> before = co_await store_.progress(move.container);
+        if (!before || !co_await tier_once(move, before->committed, deadline)) co_return;
+        const std::optional<ContainerProgress> after = co_await store_.progress(move.container);
+        if (!after) co_return;
+        const std::uint64_t added = after->appended_bytes - before->appended_bytes;
         // Writers are faster than the storage, so another round would leave more.
         if (added >= std::exchange(left, added)) co_return;
     }
 }
 
-Task<bool> HandOvers::tier_once(Move move, ContainerHandle container, Deadline deadline) {
-    const container::Lsn end = container->committed();
+Task<bool> HandOvers::tier_once(Move move, std::uint64_t end, Deadline deadline) {
     std::optional<std::uint64_t> snapshots;  // the snapshot count when the data had moved
     while (is_in_progress(move) && !urgent_hand_over_ && !deadline.passed(runtime_.clock)) {
-        if (container->stopped() || !container->tiering_trouble().empty()) break;
-        if (container->cursor().lsn < end) {
-            container->tier_now();
+        const std::optional<ContainerProgress> now = co_await store_.progress(move.container);
+        if (!now || now->is_stopped || now->tiering_fails) break;
+        if (now->tiered < end) {
+            store_.shorten_log(move.container);
         } else {
             // The log becomes shorter only with the next snapshot.
-            if (!snapshots) snapshots = container->counts().snapshots;
-            const bool is_idle = container->tiering_step() == container::TieringStep::kIdle;
-            if (is_idle || container->counts().snapshots > *snapshots) co_return true;
+            if (!snapshots) snapshots = now->snapshots;
+            if (now->tiering_is_idle || now->snapshots > *snapshots) co_return true;
         }
         co_await sleep_for(runtime_.clock, kTieringPoll);
     }
     co_return false;
 }
 
-Task<bool> HandOvers::pause_and_release(Move move, ContainerHandle container) {
+Task<bool> HandOvers::pause_and_release(Move move) {
     Clock& clock = runtime_.clock;
     ++paused_;
-    store_.directory().set_paused(move.container, true);
+    store_.set_paused(move.container, true);
     const Deadline deadline = Deadline::after(clock, kPauseMax);
     // Answer what was admitted, so that no client has to guess whether its request took effect.
-    while (is_in_progress(move) && !deadline.passed(clock) && !container->stopped() &&
-           !container->committed(container->admitted())) {
+    while (is_in_progress(move) && !deadline.passed(clock)) {
+        const std::optional<ContainerProgress> now = co_await store_.progress(move.container);
+        if (!now || now->is_stopped || !now->has_uncommitted) break;
         co_await sleep_for(clock, kCommitsPoll);
     }
     MR_PROBE("cluster.container_released");
@@ -116,7 +129,7 @@ Task<bool> HandOvers::pause_and_release(Move move, ContainerHandle container) {
                     {"to_node", move.successor});
     }
     const bool redirected = co_await redirect_if_moved(move.container);
-    store_.directory().set_paused(move.container, false);
+    store_.set_paused(move.container, false);
     --paused_;
     view_.wake();
     co_return redirected;
@@ -127,9 +140,8 @@ Task<bool> HandOvers::redirect_if_moved(ContainerId container) {
     if (gate_.closed() || !state.is_in_place(container) || state.assignee(container)->id == node_) co_return false;
     store_.redirect(container);
     // Held requests must not reach the container in the moment before it closes.
-    while (store_.directory().find(container) && !store_.status(container).wanted) {
-        co_await store_.directory().changed().wait_until(runtime_.clock, runtime_.clock.now() + kTieringPoll);
-    }
+    while (!gate_.closed() && store_.status(container).serving && !store_.status(container).wanted)
+        co_await view_.wait();
     co_return true;
 }
 
@@ -143,22 +155,27 @@ bool HandOvers::has_owner_to_wait_for(ContainerId container) const {
     });
 }
 
+bool HandOvers::must_await(ContainerId container) const {
+    return !gate_.closed() && view_.is_registered_here(node_) &&
+           view_.state().map.assigned[container.number()] == node_ && has_owner_to_wait_for(container);
+}
+
 Task<bool> HandOvers::await_release(ContainerId container) {
     if (!has_owner_to_wait_for(container)) co_return false;
     awaited_.insert(container);
     view_.wake();
     const Deadline deadline = Deadline::after(runtime_.clock, kReleaseTimeout);
-    while (!gate_.closed() && view_.is_registered_here(node_) &&
-           view_.state().map.assigned[container.number()] == node_ && has_owner_to_wait_for(container) &&
-           !deadline.passed(runtime_.clock)) {
-        co_await view_.wait();
-    }
+    Signal& wait = waits_[container];
+    while (must_await(container) && !deadline.passed(runtime_.clock))
+        co_await wait.wait_until(runtime_.clock, deadline.when());
+    waits_.erase(container);
     awaited_.erase(container);
     co_return true;
 }
 
 Task<void> HandOvers::close() {
     gate_.shut();
+    for (auto& [container, wait] : waits_) wait.notify_all();
     view_.wake();
     co_await gate_.close();
 }

@@ -9,10 +9,11 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <set>
 
 #include "common/cluster/view.h"
-#include "segmentstore/store/container_directory.h"
+#include "common/runtime/signal.h"
 #include "segmentstore/store/segment_store.h"
 
 namespace millrace::segmentstore {
@@ -26,6 +27,8 @@ public:
     static constexpr std::chrono::seconds kPauseMax{2};
     // Takeovers slow each other down, so the owner releases only a few containers at a time.
     static constexpr std::size_t kPausedMax = 8;
+    // Each move that is under way wakes with every change of the cluster, so further moves wait in a queue.
+    static constexpr std::size_t kMovesMax = 32;
     // The successor fences an owner that has not released the container within this time.
     static constexpr std::chrono::seconds kReleaseTimeout{30};
 
@@ -51,25 +54,28 @@ private:
     };
 
     Task<void> hand_over(Move move);
-    Task<void> tier_ahead(Move move, ContainerHandle container, Deadline deadline);
-    // Moves all that is committed now to long-term storage. Returns false if it gave up.
-    Task<bool> tier_once(Move move, ContainerHandle container, Deadline deadline);
+    Task<void> tier_ahead(Move move, Deadline deadline);
+    // Moves the operations up to `end` to long-term storage. Returns false if it gave up.
+    Task<bool> tier_once(Move move, std::uint64_t end, Deadline deadline);
     // Returns true if it has redirected the clients.
-    Task<bool> pause_and_release(Move move, ContainerHandle container);
+    Task<bool> pause_and_release(Move move);
     // Closes the container here if another node serves it now, and sends its clients there.
     Task<bool> redirect_if_moved(ContainerId container);
     bool is_in_progress(const Move& move) const;
     bool successor_is_ready(const Move& move) const;
     bool has_owner_to_wait_for(ContainerId container) const;
+    bool must_await(ContainerId container) const;
 
     const Runtime runtime_;
     SegmentStore& store_;
     cluster::View& view_;
     const cluster::NodeId node_;
     bool urgent_hand_over_ = false;
+    std::map<ContainerId, Move> queued_;
     std::set<ContainerId> leaving_;  // each has a hand_over() running
     std::set<ContainerId> released_;
     std::set<ContainerId> awaited_;
+    std::map<ContainerId, Signal> waits_;  // follow() ends the wait for an awaited container
     std::size_t paused_ = 0;
     Gate gate_;
 };

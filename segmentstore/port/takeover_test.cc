@@ -12,6 +12,7 @@
 #include "segmentstore/port/testing/store_fixture.h"
 #include "segmentstore/storage/testing/shared_storage.h"
 #include "segmentstore/store/segment_store.h"
+#include "tests/sim/sim_loops.h"
 #include "tests/sim/world.h"
 
 namespace millrace::segmentstore {
@@ -86,11 +87,13 @@ private:
     bool closed_ = false;
 };
 
-class TakeoverTest : public ::testing::Test {
+// The parameter is the number of event loops.
+class TakeoverTest : public ::testing::TestWithParam<std::size_t> {
 protected:
     struct Store {
         explicit Store(sim::Node& its_node) : node{its_node} {}
         sim::Node& node;
+        std::optional<sim::SimLoops> loops;
         std::unique_ptr<SegmentStore> store;
     };
 
@@ -99,6 +102,7 @@ protected:
         options.listen = {"0.0.0.0", 12345};
         options.containers = kContainers;
         options.cache_bytes = 16 * 1024 * 1024;
+        options.loops = &at.loops.emplace(world_, at.node.runtime(), GetParam() - 1, 1).loops();
         auto started = world_.run([&] {
             const Runtime runtime = at.node.runtime();
             return SegmentStore::start(runtime, options, data_port,
@@ -138,7 +142,7 @@ protected:
     sim::Node& client_node_ = world_.add_node("client");
 };
 
-TEST_F(TakeoverTest, ASecondStoreTakesOverAndClientsAreSentAway) {
+TEST_P(TakeoverTest, ASecondStoreTakesOverAndClientsAreSentAway) {
     start(first_);
     wait_until_opened(first_);
     const auto writer = connect(first_);
@@ -174,7 +178,7 @@ TEST_F(TakeoverTest, ASecondStoreTakesOverAndClientsAreSentAway) {
     for (const auto& client : {&writer, &reader, &next}) world_.run([client] { return (*client)->close(); });
 }
 
-TEST_F(TakeoverTest, AWriterWithItsOwnConnectionHearsOfAMoveAtOnce) {
+TEST_P(TakeoverTest, AWriterWithItsOwnConnectionHearsOfAMoveAtOnce) {
     start(first_);
     wait_until_opened(first_);
     const auto writer = connect(first_);
@@ -190,7 +194,7 @@ TEST_F(TakeoverTest, AWriterWithItsOwnConnectionHearsOfAMoveAtOnce) {
     world_.run([&] { return writer->close(); });
 }
 
-TEST_F(TakeoverTest, AWriterGetsAnAnswerWhenItsErrorIsGivenUp) {
+TEST_P(TakeoverTest, AWriterGetsAnAnswerWhenItsErrorIsGivenUp) {
     start(first_);
     wait_until_opened(first_);
     const auto writer = connect(first_);
@@ -204,7 +208,7 @@ TEST_F(TakeoverTest, AWriterGetsAnAnswerWhenItsErrorIsGivenUp) {
     world_.run([&] { return writer->close(); });
 }
 
-TEST_F(TakeoverTest, ThePortIsOpenWhileLogsWait) {
+TEST_P(TakeoverTest, ThePortIsOpenWhileLogsWait) {
     servers_.answer = false;
     start(first_);
     const auto client = connect(first_);
@@ -221,10 +225,11 @@ TEST_F(TakeoverTest, ThePortIsOpenWhileLogsWait) {
     world_.run([&] { return client->close(); });
 }
 
-TEST_F(TakeoverTest, OneLogThatCannotBeOpenedHoldsUpNoOther) {
+TEST_P(TakeoverTest, OneLogThatCannotBeOpenedHoldsUpNoOther) {
     servers_.refused = ContainerId{1};
     start(first_);
     wait_until_opened(first_);
+    world_.run_for(2s);  // the report of another loop lags
     EXPECT_EQ(first_.store->halted(), "container 1 does not open: a tool has changed the log");
     const auto client = connect(first_);
     std::uint32_t other = 0;
@@ -235,7 +240,7 @@ TEST_F(TakeoverTest, OneLogThatCannotBeOpenedHoldsUpNoOther) {
     world_.run([&] { return client->close(); });
 }
 
-TEST_F(TakeoverTest, ClosesWhileLogsWait) {
+TEST_P(TakeoverTest, ClosesWhileLogsWait) {
     servers_.answer = false;
     start(first_);
     world_.run_for(1s);
@@ -243,7 +248,7 @@ TEST_F(TakeoverTest, ClosesWhileLogsWait) {
     first_.store.reset();
 }
 
-TEST_F(TakeoverTest, ClosesWithAppendsThatNobodyConfirms) {
+TEST_P(TakeoverTest, ClosesWithAppendsThatNobodyConfirms) {
     start(first_);
     wait_until_opened(first_);
     const auto client = connect(first_);
@@ -260,7 +265,7 @@ TEST_F(TakeoverTest, ClosesWithAppendsThatNobodyConfirms) {
     world_.run([&] { return client->close(); });
 }
 
-TEST_F(TakeoverTest, AContainerClosesAndOpensWhileItsClientsStay) {
+TEST_P(TakeoverTest, AContainerClosesAndOpensWhileItsClientsStay) {
     start(first_);
     wait_until_opened(first_);
     const auto client = connect(first_);
@@ -274,6 +279,32 @@ TEST_F(TakeoverTest, AContainerClosesAndOpensWhileItsClientsStay) {
     EXPECT_TRUE(call<wire::StreamSegmentInfo>(*client, wire::GetStreamSegmentInfo{3, segment_of(0), ""}));
     world_.run([&] { return client->close(); });
 }
+
+TEST_P(TakeoverTest, TheStatusFollowsTheLastRequestAndShowsAWait) {
+    start(first_);
+    wait_until_opened(first_);
+    SegmentStore& store = *first_.store;
+    std::uint32_t segment = 0;
+    while (container_of(segment_of(segment), kContainers) != ContainerId{1}) ++segment;
+    const auto status = [&] { return store.status(ContainerId{1}); };
+    for (const bool here : {false, true, false, true}) store.serve(ContainerId{1}, here);
+    EXPECT_FALSE(world_.run_until([&] { return !status().wanted; }, 2s)) << "an old report has undone a request";
+    EXPECT_TRUE(status().serving);
+
+    const auto client = connect(first_);
+    servers_.answer = false;
+    client->send(wire::CreateSegment{1, segment_of(segment), 0, 0, "", 0});
+    EXPECT_TRUE(world_.run_until([&] { return status().waiting_since.has_value(); }, 2s));
+    EXPECT_TRUE(world_.run([&] { return store.progress(ContainerId{1}); }).value().has_uncommitted);
+    servers_.answer = true;
+    EXPECT_TRUE(world_.run_until([&] { return !status().waiting_since; }, 2s));
+    store.serve(ContainerId{1}, false);
+    EXPECT_TRUE(world_.run_until([&] { return !status().serving; }, 2s));
+    EXPECT_FALSE(world_.run([&] { return store.progress(ContainerId{1}); }));
+    world_.run([&] { return client->close(); });
+}
+
+INSTANTIATE_TEST_SUITE_P(Loops, TakeoverTest, ::testing::Values(1, 4));
 
 }  // namespace
 }  // namespace millrace::segmentstore

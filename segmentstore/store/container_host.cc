@@ -22,6 +22,7 @@ ContainerHost::~ContainerHost() { MR_CHECK(gate_.inside() == 0); }
 // Opens all containers concurrently: a journal takes over their logs in one batch, and replay waits for the disk.
 void ContainerHost::start() {
     for (Place& place : places_) {
+        if (place.id.number() % options_.loops != options_.loop) continue;
         if (place.wanted) enter(place, State::kOpening);
         expect_stale_tables(place);
         gate_.spawn(parts_.runtime.executor, [this, &place] { return run(place); });
@@ -43,6 +44,11 @@ ContainerStatus ContainerHost::status(ContainerId id) const {
             .halted = place.halted,
             .failing = place.failing && place.wanted,
             .waiting_since = serving ? serving->uncommitted_since() : place.taking_over_since};
+}
+
+void ContainerHost::for_each_status(const std::function<void(ContainerId, const ContainerStatus&)>& visit) const {
+    for (std::size_t number = options_.loop; number < places_.size(); number += options_.loops)
+        visit(places_[number].id, status(places_[number].id));
 }
 
 Task<void> ContainerHost::run(Place& place) {
@@ -140,7 +146,7 @@ void ContainerHost::enter(Place& place, State state) {
     else if (state != State::kServing)
         parts_.directory.set_away(place.id);
     changed_.notify_all();
-    if (events_.changed) events_.changed();
+    events_.changed(place.id);
 }
 
 void ContainerHost::on_failed(Place& place, Error error) {
@@ -209,13 +215,13 @@ bool ContainerHost::any_in(State state) const {
     return std::ranges::any_of(places_, [state](const Place& place) { return place.state == state; });
 }
 
-Task<void> ContainerHost::close() {
+void ContainerHost::stop() {
     closing_ = true;
     for (Place& place : places_) place.changed.notify_all();
+}
+
+Task<void> ContainerHost::stopped() {
     while (any_in(State::kServing) || any_in(State::kClosing)) co_await changed_.wait();
-    // Cancels pending log takeovers.
-    co_await parts_.logs.close();
-    co_await gate_.close();
 }
 
 }  // namespace millrace::segmentstore

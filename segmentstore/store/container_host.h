@@ -66,10 +66,13 @@ public:
         // it.
         std::function<bool()> journal_has_failed;
         tables::Shared* tables = nullptr;  // null: the store has no tables
+        // The host runs the containers whose number is `loop` modulo `loops`, and leaves the files of the others alone.
+        std::size_t loop = 0;
+        std::size_t loops = 1;
     };
     struct Events {
         std::function<void(Error)> journal_failed;  // the process must end
-        std::function<void()> changed;              // a container's state has changed; may be empty
+        std::function<void(ContainerId)> changed;   // a container's state has changed
         // The container has stopped, so its users should drop their handles.
         std::function<void(const container::Container&)> closed;
     };
@@ -82,6 +85,7 @@ public:
     // Sets whether a container should serve here; initially none does. Calling it again retries a halted container.
     void serve(ContainerId id, bool here);
     ContainerStatus status(ContainerId id) const;
+    void for_each_status(const std::function<void(ContainerId, const ContainerStatus&)>& visit) const;
 
     // Completes after one attempt to open each container that should serve. Returns the error of a container that
     // neither serves nor is halted.
@@ -95,8 +99,11 @@ public:
     void begin_chore(cluster::Chore chore);
     void add_progress(cluster::Chore chore, ChoreProgress& progress) const;
 
-    // Commits what was admitted, closes the containers and their logs, then `logs`.
-    Task<void> close();
+    // The steps of closing, in their order. The serving containers commit what was admitted, and close their logs. Then
+    // the caller closes `logs`, which ends the takeovers that close() would wait for.
+    void stop();
+    Task<void> stopped();
+    Task<void> close() { return gate_.close(); }
 
 private:
     enum class State : std::uint8_t { kAway, kOpening, kServing, kClosing };

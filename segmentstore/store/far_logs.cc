@@ -16,7 +16,7 @@ namespace {
 using log::DurableLog;
 using log::Index;
 
-// The journal's side of one log. Thread rule: the journal's loop.
+// The near side of one log. Thread rule: the loop of the logs.
 class HomeLog {
 public:
     HomeLog(std::unique_ptr<DurableLog> log, const std::function<bool()>& refusing)
@@ -28,7 +28,7 @@ public:
     Task<Result<Index>> append(std::vector<Bytes> body, std::uint32_t crc, std::uint64_t turn,
                                std::uint64_t refusals_seen) {
         // While the journal refuses entries, an earlier append may have been refused without knowing it yet.
-        while (turn != next_turn_ || (in_flight_ > 0 && refusing_())) co_await changed_.wait();
+        while (turn != next_turn_ || (in_flight_ > 0 && refusing_ && refusing_())) co_await changed_.wait();
         ++next_turn_;
         changed_.notify_all();
         // The caller has sent this entry before it learned of a refusal. The entry must not take the refused one's
@@ -58,22 +58,21 @@ private:
 // Keeps a copy of the log's position. Only its own calls change that position, so the copy is always current.
 class FarLog final : public DurableLog {
 public:
-    // Call this on the journal's loop.
+    // Call this on the loop of the logs.
     FarLog(Executor home, std::unique_ptr<HomeLog> at_home)
         : home_{std::move(home)},
           at_home_{std::move(at_home)},
           first_{at_home_->log().first()},
           next_{at_home_->log().next()},
           epoch_{at_home_->log().epoch()},
-          anchor_{at_home_->log().anchor()} {
-        MR_CHECK(at_home_->log().is_exclusive());
-    }
+          anchor_{at_home_->log().anchor()},
+          is_exclusive_{at_home_->log().is_exclusive()} {}
 
     Index first() const override { return first_; }
     Index next() const override { return next_; }
     OwnerEpoch epoch() const override { return epoch_; }
     const Bytes& anchor() const override { return anchor_; }
-    bool is_exclusive() const override { return true; }
+    bool is_exclusive() const override { return is_exclusive_; }
 
     Task<Result<Index>> append(std::vector<Bytes> body) override {
         const std::uint32_t crc = crc32c_of_pieces(body);
@@ -107,16 +106,21 @@ public:
 
     Task<Result<void>> confirm_ownership() override {
         MR_CO_TRY(const Gate::Pass pass, gate_.enter());
-        co_return ok();
+        if (is_exclusive_) co_return ok();
+        co_return co_await on(home_, [&] { return at_home_->log().confirm_ownership(); });
     }
 
     Task<void> close() override {
-        co_await gate_.close();
         if (!at_home_) co_return;
-        (void)co_await on(home_, [at_home = std::move(at_home_)]() -> Task<bool> {
-            co_await at_home->log().close();
+        // A log on other servers may have lost its quorum. Only closing it ends the calls that wait then.
+        gate_.shut();
+        if (is_exclusive_) co_await gate_.close();
+        (void)co_await on(home_, [&log = at_home_->log()]() -> Task<bool> {
+            co_await log.close();
             co_return true;
         });
+        co_await gate_.close();
+        (void)co_await on(home_, [destroyed_at_home = std::move(at_home_)]() -> Task<bool> { co_return true; });
     }
 
 private:
@@ -126,6 +130,7 @@ private:
     Index next_;
     const OwnerEpoch epoch_;
     Bytes anchor_;
+    const bool is_exclusive_;
     std::uint64_t turns_ = 0;
     std::uint64_t refusals_ = 0;
     Gate gate_;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Gives the containers of one event loop the logs of a journal that runs on another loop. Each call crosses to the
-// journal's loop and back. A log entry holds many operations, so the crossing is rare.
+// Gives the containers of one event loop the logs that run on another loop, in a journal or on bookies. Each call
+// crosses to that loop and back. A log entry holds many operations, so the crossing is rare.
 // Thread rule: the containers' loop. Lifetime: `logs` stays open until all logs from here have closed.
 #pragma once
 
@@ -15,7 +15,7 @@ namespace millrace::segmentstore {
 
 class FarLogs final : public log::Logs {
 public:
-    // `logs` and `refusing` belong to `home`; see LogWriter::Events::refusing. REQUIRES: the logs are exclusive.
+    // `logs` and `refusing` belong to `home`; see LogWriter::Events::refusing, which may be empty.
     FarLogs(Executor home, log::Logs& logs, std::function<bool()> refusing)
         : home_{std::move(home)}, logs_{logs}, refusing_{std::move(refusing)} {}
 

@@ -34,10 +34,21 @@ std::size_t count_loops(const SegmentStoreOptions& options) {
     return 1 + (options.loops != nullptr ? options.loops->runtimes.size() : 0);
 }
 
-// The code that moves containers between the nodes of a cluster works on them directly, so there they stay on the main
-// loop.
-std::size_t count_container_loops(const SegmentStoreOptions& options, bool with_journal) {
-    return with_journal ? std::clamp<std::size_t>(options.containers, 1, count_loops(options)) : 1;
+std::size_t count_container_loops(const SegmentStoreOptions& options) {
+    return std::clamp<std::size_t>(options.containers, 1, count_loops(options));
+}
+
+std::optional<ContainerProgress> progress_of(const ContainerHandle& container) {
+    if (!container) return std::nullopt;
+    const auto counts = container->counts();
+    return ContainerProgress{.is_stopped = container->stopped(),
+                             .has_uncommitted = !container->committed(container->admitted()),
+                             .tiering_fails = !container->tiering_trouble().empty(),
+                             .tiering_is_idle = container->tiering_step() == container::TieringStep::kIdle,
+                             .committed = container->committed().number(),
+                             .tiered = container->cursor().lsn.number(),
+                             .snapshots = counts.snapshots,
+                             .appended_bytes = counts.appended_bytes};
 }
 
 // `opened` is the result of the store's open().
@@ -77,7 +88,7 @@ Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime,
 SegmentStoreImpl::SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, Port port, bool with_journal)
     : runtime_{runtime},
       options_{std::move(options)},
-      commons_{options_, with_journal, count_loops(options_), count_container_loops(options_, with_journal)},
+      commons_{options_, with_journal, count_loops(options_), count_container_loops(options_)},
       placement_{commons_.loops, options_.loops != nullptr ? options_.loops->main_connections : 0},
       cache_shares_{options_.cache_bytes, commons_.container_loops} {
     shards_.emplace_back(runtime_, commons_, 0);
@@ -126,14 +137,10 @@ Task<Result<void>> SegmentStoreImpl::open(std::unique_ptr<log::Logs> logs,
     logs_ = std::move(logs);
     storage_ = std::move(storage);
     make_hosts();
-    Shard& main = shards_.front();
-    if (options_.logs_lack_room) {
-        constexpr std::uint64_t kPlenty = 1ull << 60;
-        main.credits().limit_log([this] { return options_.logs_lack_room() ? 0 : kPlenty; }, 0, [] { return kPlenty; });
-    }
     // Listen before the containers open, so that a client that keeps using this address gets an answer.
     MR_CO_TRY_VOID(co_await listen());
-    main.host()->start();
+    for (std::size_t loop = 0; loop < commons_.container_loops; ++loop)
+        tell(loop, [](Shard& shard) { shard.host()->start(); });
     MR_LOG_INFO("segment store listens", {"address", listener_->local().to_string()},
                 {"containers", options_.containers});
     co_return ok();
@@ -203,25 +210,35 @@ void SegmentStoreImpl::make_hosts() {
     if (journal_ != nullptr) {
         options.log_refusing = [this] { return journal_->stats().full; };
         options.journal_has_failed = [this] { return journal_->stats().failed; };
-        for (std::size_t loop = 0; loop < commons_.container_loops; ++loop) limit_by_journal(shards_[loop]);
     }
+    options.loops = commons_.container_loops;
+    for (std::size_t loop = 0; loop < commons_.container_loops; ++loop)
+        journal_ != nullptr ? limit_by_journal(shards_[loop]) : limit_by_logs(shards_[loop]);
     ContainerHost::Events events;
     events.journal_failed = [this](Error error) { on_journal_failed(std::move(error)); };
-    events.changed = options_.container_changed;
+    events.changed = [this](ContainerId) {
+        if (options_.container_changed) options_.container_changed();
+    };
     shards_.front().make_host(*logs_, *storage_, options, events);
     if (commons_.container_loops == 1) return;
 
-    journal_room_.refresh(*journal_);
+    if (journal_ != nullptr) journal_room_.refresh(*journal_);
     far_logs_.emplace(runtime_.executor, *logs_, std::exchange(options.log_refusing, nullptr));
     far_storage_.emplace(runtime_.executor, *storage_);
     options.journal_has_failed = [this] { return journal_room_.has_failed.load(); };
     events.journal_failed = [this](Error error) {
         post(runtime_.executor, [this, error = std::move(error)] { on_journal_failed(error); });
     };
-    events.changed = nullptr;
-    for (std::size_t loop = 1; loop < commons_.container_loops; ++loop)
-        shards_[loop].make_host(*far_logs_, *far_storage_, options, events);
+    events.changed = [this](ContainerId id) { far_statuses_.report(id, shards_[loop_of(id)].host()->status(id)); };
+    for (options.loop = 1; options.loop < options.loops; ++options.loop)
+        shards_[options.loop].make_host(*far_logs_, *far_storage_, options, events);
     share_cache();
+}
+
+void SegmentStoreImpl::limit_by_logs(Shard& shard) {
+    constexpr std::uint64_t kPlenty = 1ull << 60;
+    if (!options_.logs_lack_room) return;
+    shard.credits().limit_log([this] { return options_.logs_lack_room() ? 0 : kPlenty; }, 0, [] { return kPlenty; });
 }
 
 void SegmentStoreImpl::limit_by_journal(Shard& shard) {
@@ -295,21 +312,36 @@ Task<void> SegmentStoreImpl::close() {
     closed_.notify_all();
     co_await background_.close();
     co_await visit(commons_.loops, [](Shard& shard) -> Task<void> { co_return shard.stop_intake(); });
-    // The main shard closes the logs, so its containers come last.
-    Shard& main = shards_.front();
-    co_await visit(commons_.container_loops, [&main](Shard& shard) -> Task<void> {
-        if (&shard != &main) co_await shard.close_containers();
-    });
-    co_await main.close_containers();
-    if (main.host() == nullptr && logs_) co_await logs_->close();
+    co_await close_containers();
     co_await visit(commons_.loops, [](Shard& shard) -> Task<void> { co_return shard.disconnect_clients(); });
     co_await visit(commons_.loops, [](Shard& shard) { return shard.close_sessions(); });
     // After one more round, no loop has any work left that refers to this store.
     co_await visit(commons_.loops, [](Shard&) { return yield(); });
 }
 
+// The loops close their containers at the same time, because each may wait for logs that have no quorum.
+Task<void> SegmentStoreImpl::close_containers() {
+    const bool has_hosts = shards_.front().host() != nullptr;
+    if (has_hosts) {
+        co_await visit(commons_.container_loops, [](Shard& shard) -> Task<void> { co_return shard.host()->stop(); });
+        co_await visit(commons_.container_loops, [](Shard& shard) { return shard.host()->stopped(); });
+    }
+    if (logs_) co_await logs_->close();
+    if (has_hosts) co_await visit(commons_.container_loops, [](Shard& shard) { return shard.host()->close(); });
+}
+
 void SegmentStoreImpl::serve(ContainerId container, bool here) {
-    tell(loop_of(container), [container, here](Shard& shard) { shard.host()->serve(container, here); });
+    if (loop_of(container) == 0) return shards_.front().host()->serve(container, here);
+    far_statuses_.request(container, here);
+    tell(loop_of(container), [this, container, here](Shard& shard) {
+        shard.host()->serve(container, here);
+        far_statuses_.answer(container, shard.host()->status(container));
+    });
+}
+
+void SegmentStoreImpl::learn_containers() {
+    for (std::size_t loop = 0; loop < commons_.container_loops; ++loop)
+        tell(loop, [](Shard& shard) { shard.learn_containers(); });
 }
 
 void SegmentStoreImpl::shorten_log(ContainerId container) {
@@ -319,8 +351,21 @@ void SegmentStoreImpl::shorten_log(ContainerId container) {
 }
 
 ContainerStatus SegmentStoreImpl::status(ContainerId container) const {
-    MR_CHECK(commons_.container_loops == 1);
-    return shards_.front().host()->status(container);
+    return loop_of(container) == 0 ? shards_.front().host()->status(container) : far_statuses_.of(container);
+}
+
+Task<std::optional<ContainerProgress>> SegmentStoreImpl::progress(ContainerId container) {
+    Shard& shard = shards_[loop_of(container)];
+    const auto look = [&]() -> Task<std::optional<ContainerProgress>> {
+        co_return progress_of(shard.containers().find(container));
+    };
+    const auto pass = background_.enter();
+    if (!pass) co_return std::nullopt;
+    co_return co_await (loop_of(container) == 0 ? look() : on(shard.runtime().executor, look));
+}
+
+void SegmentStoreImpl::set_paused(ContainerId container, bool paused) {
+    tell(loop_of(container), [container, paused](Shard& shard) { shard.containers().set_paused(container, paused); });
 }
 
 ContainerDirectory& SegmentStoreImpl::directory() {
@@ -329,9 +374,11 @@ ContainerDirectory& SegmentStoreImpl::directory() {
 }
 
 void SegmentStoreImpl::redirect(ContainerId container) {
+    tell(loop_of(container), [container](Shard& shard) {
+        shard.containers().set_moved(container);
+        shard.factory().redirect_writers(container);
+    });
     serve(container, false);
-    directory().set_moved(container);
-    shards_.front().factory().redirect_writers(container);
 }
 
 void SegmentStoreImpl::disconnect_clients() {

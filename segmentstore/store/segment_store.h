@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -111,11 +112,12 @@ struct SegmentStoreOptions {
     // up to 256 KiB, so a peer must read 5 KB/s.
     std::chrono::nanoseconds stall_limit = kStallLimit.initial;
 
-    // Called when a container on the main loop has opened or closed. It must not call the store.
+    // Called on the main loop when a container has opened or closed. It must not call the store.
     std::function<void()> container_changed = nullptr;
-    // Returns false until a cluster node knows its containers. Until then the store redirects no writers.
-    std::function<bool()> knows_its_containers = [] { return true; };
-    // While this returns true, appends wait, so that tiering gets the room that is left in the caller's logs.
+    // If this is false, the store redirects no writers until learn_containers().
+    bool knows_its_containers = true;
+    // While this returns true, appends wait, so that tiering gets the room that is left in the caller's logs. Any
+    // thread that runs containers.
     std::function<bool()> logs_lack_room = nullptr;
 
     // Keeps the rows of table segments in <data_directory>/tables. If null, the store rejects table requests as
@@ -132,8 +134,8 @@ struct SegmentStoreOptions {
     // The limits of scopes; they must outlive the store. If null, scopes have no limits.
     limits::Limits* limits = nullptr;
 
-    // The loops beside the main one; they must outlive the store. The store spreads its connections over all loops.
-    // With its own journal, it spreads the containers too. If null, the main loop does everything.
+    // The loops beside the main one; they must outlive the store. The store spreads its connections and its containers
+    // over all loops. The logs and the storage stay on the main loop. If null, the main loop does everything.
     const loops::OtherLoops* loops = nullptr;
     // The store refuses a peer whose Hello asks for another name.
     std::string name = "a standalone server";
@@ -160,16 +162,22 @@ public:
     // Sets whether a container should serve here. It opens or closes in the background, while connections stay open. If
     // damage has halted the container, this retries it once.
     virtual void serve(ContainerId container, bool here) = 0;
+    // Says that the calls of serve() so far have named all containers that should serve here.
+    virtual void learn_containers() = 0;
     // Moves the container's data to long-term storage soon, so that its log can be truncated.
     virtual void shorten_log(ContainerId container) = 0;
     // Starts the store's part of a chore, in place of an earlier one of the same kind. The step must not outlive the
     // store.
     virtual cluster::ChoreStep begin_chore(cluster::Chore chore) = 0;
     // A container closes, and is no longer wanted, when another process takes its log over.
-    // REQUIRES for this and the next two methods: the main loop runs all containers, as it does with the caller's logs.
+    // For a container on another loop, `wanted` follows serve() at once, and the rest lags by up to a second.
     virtual ContainerStatus status(ContainerId container) const = 0;
-    // The containers that serve here.
+    // Empty if the container does not serve here. The answer reflects all earlier calls of the store.
+    virtual Task<std::optional<ContainerProgress>> progress(ContainerId container) = 0;
+    // The containers that serve here. REQUIRES: the main loop runs all of them.
     virtual ContainerDirectory& directory() = 0;
+    // While a container is paused, sessions hold its new requests.
+    virtual void set_paused(ContainerId container, bool paused) = 0;
     // Closes a container that another store serves now, and tells its clients to ask for the new address.
     virtual void redirect(ContainerId container) = 0;
     // Ends every connection, so that clients ask a controller for the address again.

@@ -17,6 +17,7 @@
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/store/cache_shares.h"
 #include "segmentstore/store/far_logs.h"
+#include "segmentstore/store/far_statuses.h"
 #include "segmentstore/store/far_storage.h"
 #include "segmentstore/store/journal_room.h"
 #include "segmentstore/store/placement.h"
@@ -46,10 +47,13 @@ public:
     Endpoint local() const override;
     Task<void> close() override;
     void serve(ContainerId container, bool here) override;
+    void learn_containers() override;
     void shorten_log(ContainerId container) override;
     cluster::ChoreStep begin_chore(cluster::Chore chore) override;
     ContainerStatus status(ContainerId container) const override;
+    Task<std::optional<ContainerProgress>> progress(ContainerId container) override;
     ContainerDirectory& directory() override;
+    void set_paused(ContainerId container, bool paused) override;
     void redirect(ContainerId container) override;
     void disconnect_clients() override;
     Task<std::vector<ContainerId>> take_load(bool roll_call, container::LoadVisitor visit_segment) override;
@@ -68,6 +72,8 @@ private:
     void on_journal_failed(Error error);
     void make_hosts();
     void limit_by_journal(Shard& shard);
+    void limit_by_logs(Shard& shard);
+    Task<void> close_containers();
     void share_cache();
     Task<Result<void>> open_containers();
     Task<Result<void>> listen();
@@ -113,6 +119,7 @@ private:
     std::optional<FarLogs> far_logs_;
     std::optional<FarStorage> far_storage_;
     JournalRoom journal_room_;
+    FarStatuses far_statuses_{runtime_.executor, options_.containers, options_.container_changed};
 
     std::deque<Shard> shards_;                // indexed by loop; the main one is first
     std::vector<Shard::Report> far_reports_;  // of all shards but the first

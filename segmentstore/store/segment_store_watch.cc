@@ -20,8 +20,11 @@ Task<bool> SegmentStoreImpl::pause(std::chrono::nanoseconds time) {
 Task<void> SegmentStoreImpl::collect_reports() {
     std::vector<Shard::Report> collected;
     co_await visit(commons_.loops, [&](Shard& shard) -> Task<void> {
-        if (&shard != &shards_.front()) collected.push_back(shard.report());
-        co_return;
+        if (&shard == &shards_.front()) co_return;
+        collected.push_back(shard.report());
+        // A host announces only that a container opens or closes, not that it waits or keeps failing.
+        if (shard.host() == nullptr) co_return;
+        shard.host()->for_each_status(std::bind_front(&FarStatuses::report, &far_statuses_));
     });
     far_reports_ = std::move(collected);
 }
@@ -69,11 +72,11 @@ Task<void> SegmentStoreImpl::watch_space() {
             !storage_->lack_of_space().empty() || (journal_ != nullptr && !journal_->lack_of_space().empty());
         if (journal_ != nullptr) journal_room_.refresh(*journal_);
         for (std::size_t loop = 0; loop < commons_.container_loops; ++loop) {
-            tell(loop, [is_short](Shard& shard) {
+            tell(loop, [this, is_short](Shard& shard) {
                 shard.containers().for_each([is_short](container::Container& one) { one.space_is_short(is_short); });
+                if (options_.logs_lack_room) shard.credits().changed().notify_all();
             });
         }
-        if (options_.logs_lack_room) shards_.front().credits().changed().notify_all();
     } while (co_await pause(kCheckEvery));
 }
 

@@ -58,7 +58,7 @@ void Shard::report_bad_peer(const std::string& peer, const Error& reason) {
 
 bool Shard::is_elsewhere(ContainerId id) const {
     // A new Rust writer panics on WrongHost, so the store sends it only when it knows that the container is elsewhere.
-    if (commons_.with_journal || !host_ || !commons_.options.knows_its_containers()) return false;
+    if (commons_.with_journal || !host_ || !knows_its_containers_) return false;
     const ContainerHandle& here = containers_.find(id);
     return here ? here->stopped() : !containers_.is_opening(id) && !host_->status(id).halted;
 }
@@ -127,10 +127,6 @@ void Shard::stop_intake() {
 
 void Shard::disconnect_clients() {
     for (const auto& session : sessions_) session->end_after_drain();
-}
-
-Task<void> Shard::close_containers() {
-    if (host_) co_await host_->close();
 }
 
 Task<void> Shard::close_sessions() { return session_gate_.close(); }

@@ -3,7 +3,7 @@
 // The part of a segment store that runs on one event loop: some of the connections, and perhaps some of the containers
 // with their cache and tables. A store with one loop has one shard. See docs/internals/decisions/loops.md.
 // Thread rule: the shard's loop. The main loop constructs a shard and sets it up, before that loop first uses it.
-// Lifetime: close_containers() and close_sessions() must have completed before destruction.
+// Lifetime: the host's close() and close_sessions() must have completed before destruction.
 #pragma once
 
 #include <atomic>
@@ -76,6 +76,7 @@ public:
 
     // Whether clients should look for the container at another store. Always false outside a cluster.
     bool is_elsewhere(ContainerId id) const;
+    void learn_containers() { knows_its_containers_ = true; }
     // Reports a connection that closed because its peer sent bad input or stopped reading.
     void report_bad_peer(const std::string& peer, const Error& reason);
 
@@ -87,7 +88,6 @@ public:
     // Stops reading requests. Admitted ones still commit and get their replies.
     void stop_intake();
     void disconnect_clients();
-    Task<void> close_containers();
     Task<void> close_sessions();
 
 private:
@@ -101,6 +101,7 @@ private:
     std::unique_ptr<SessionFactory> factory_;
     std::optional<tables::Shared> tables_;
     std::unique_ptr<ContainerHost> host_;
+    bool knows_its_containers_ = commons_.options.knows_its_containers;
     std::list<std::unique_ptr<ShardSession>> sessions_;
     Gate session_gate_;
 };
