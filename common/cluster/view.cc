@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/beat.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::cluster {
@@ -53,7 +54,7 @@ Task<Result<void>> View::refresh(Deadline deadline) {
     co_return ok();
 }
 
-Task<void> View::wait() { co_await changed_.wait_until(runtime_.clock, runtime_.clock.now() + kTick); }
+Task<void> View::wait() { co_await changed_.wait_until(runtime_.clock, next_beat(runtime_.clock, kTick)); }
 
 Task<void> View::close() {
     gate_.shut();
@@ -80,7 +81,7 @@ Task<void> View::follow() {
             current_since_.reset();
             watches_->sync = true;
         }
-        if (!gate_.closed()) co_await watches_->work.wait_until(runtime_.clock, runtime_.clock.now() + kTick);
+        if (!gate_.closed()) co_await watches_->work.wait_until(runtime_.clock, next_beat(runtime_.clock, kTick));
     }
 }
 
@@ -99,7 +100,7 @@ Task<Result<void>> View::read_changes() {
     state_ = reading_;
     syncs_done_ = syncs_begun_;
     if (!current_since_) current_since_ = runtime_.clock.now();
-    changed_.notify_all();
+    wake();
     co_return ok();
 }
 

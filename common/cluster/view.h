@@ -50,7 +50,12 @@ public:
     Task<Result<void>> refresh(Deadline deadline);
     // Completes when the state may have changed, at wake(), or after kTick.
     Task<void> wait();
-    void wake() { changed_.notify_all(); }
+    void wake() {
+        ++wakes_;
+        changed_.notify_all();
+    }
+    // Counts the reasons other than kTick for which wait() has completed.
+    std::uint64_t wakes() const { return wakes_; }
 
     Task<void> close();
 
@@ -88,6 +93,7 @@ private:
     std::string error_ = "the state of the cluster is not read yet";
     std::uint64_t syncs_begun_ = 0;
     std::uint64_t syncs_done_ = 0;
+    std::uint64_t wakes_ = 0;
     Signal changed_;
     Gate gate_;
 };

@@ -92,7 +92,8 @@ private:
     void on_session_ended(std::size_t loop);
 
     // Defined in segment_store_watch.cc.
-    // Waits for `time`. Returns false if the store closes.
+    // Waits for `time`, or up to kCheckEvery less, so that the periodic work runs together. Returns false if the store
+    // closes.
     Task<bool> pause(std::chrono::nanoseconds time);
     Task<void> collect_reports();
     // The main shard's state now, followed by the last reports of the others.

@@ -7,13 +7,15 @@
 #include "common/base/text.h"
 #include "common/limits/limits.h"
 #include "common/limits/stored_bytes.h"
+#include "common/runtime/beat.h"
 #include "segmentstore/store/segment_store_impl.h"
 #include "segmentstore/store/stored_meter.h"
 
 namespace millrace::segmentstore {
 
 Task<bool> SegmentStoreImpl::pause(std::chrono::nanoseconds time) {
-    if (!closing_) co_await closed_.wait_until(runtime_.clock, runtime_.clock.now() + time);
+    if (!closing_)
+        co_await closed_.wait_until(runtime_.clock, next_beat(runtime_.clock, kCheckEvery) + (time - kCheckEvery));
     co_return !closing_;
 }
 

@@ -168,8 +168,18 @@ Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
             std::exchange(ready, nullptr)();
         }
         update_metrics();
-        co_await view_.wait();
+        co_await wait_for_next_round();
     }
+}
+
+// A round looks at every container. So a node with hundreds of them rests after each round, which lets one round handle
+// many changes, and skips up to three ticks while nothing changes.
+Task<void> ClusterNode::wait_for_next_round() {
+    const std::uint32_t size = std::min(options_.containers / 256, 4u);
+    const std::uint64_t seen = view_.wakes();
+    if (size == 0) co_return co_await view_.wait();
+    co_await sleep_for(runtime_.clock, size * std::chrono::milliseconds{5});
+    for (std::uint32_t ticks = 0; ticks < size && view_.wakes() == seen; ++ticks) co_await view_.wait();
 }
 
 void ClusterNode::follow_store() {

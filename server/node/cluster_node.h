@@ -88,6 +88,7 @@ private:
     Task<Result<void>> open_controller();
     Task<void> close_controller();
     Task<void> follow_cluster(std::function<void()> ready);
+    Task<void> wait_for_next_round();
     Task<void> leave();
     void follow_store();
     void follow_chores();

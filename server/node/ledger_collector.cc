@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/beat.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
@@ -54,11 +55,18 @@ Task<void> LedgerCollector::run() {
         co_await collect();
         urgent_round_done_ = urgent;
         if (gate_.closed()) co_return;
-        co_await wake_.wait_until(runtime_.clock, runtime_.clock.now() + (is_urgent_ ? kUrgentPause : kEvery));
+        co_await wake_.wait_until(runtime_.clock, next_beat(runtime_.clock, is_urgent_ ? kUrgentPause : kEvery));
     }
 }
 
 Task<void> LedgerCollector::collect() {
+    // With the same ledgers and the same records, a round would find as little as the last one.
+    const std::uint64_t changes = bookie_.status().changes;
+    if (std::exchange(*seen_, changes) == changes && was_clean_) {
+        ++clean_rounds_;
+        co_return;
+    }
+    was_clean_ = false;
     std::vector<bookie::HeldLedger> held = bookie_.ledgers();
     std::erase_if(held, [this](const auto& one) { return one.owner && one.owner->cluster != options_.cluster; });
     std::set<ContainerId> present;
@@ -91,13 +99,17 @@ Task<void> LedgerCollector::collect() {
     }
     co_await removing.close();
     if (is_clean) ++clean_rounds_;
+    was_clean_ = is_clean;
 }
 
 Task<void> LedgerCollector::read_record(ContainerId id) {
     Log& log = logs_[id];  // map elements have stable addresses
     if (*log.is_watched || gate_.closed()) co_return;
     const auto is_watched = std::make_shared<bool>(true);
-    metadata::ReadOptions watch{.watcher = [is_watched](const metadata::WatchEvent&) { *is_watched = false; }};
+    metadata::ReadOptions watch{.watcher = [is_watched, seen = seen_](const metadata::WatchEvent&) {
+        *is_watched = false;
+        seen->reset();
+    }};
     Result<LogRecord> record = co_await ledger::read_log_record(sessions_.current(), id, std::move(watch));
     if (record) {
         log = {.record = std::move(*record), .is_watched = is_watched, .unreadable_since = {}, .error = {}};
@@ -153,6 +165,7 @@ bool LedgerCollector::is_written_to(const ledger::BookieId& member) const {
 }
 
 std::string LedgerCollector::trouble() const {
+    if (was_clean_) return "";
     for (const ContainerId id : present_) {
         const Log& log = logs_.at(id);
         if (!log.unreadable_since || runtime_.clock.now() - *log.unreadable_since < kLagMax) continue;

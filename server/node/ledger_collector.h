@@ -67,6 +67,9 @@ private:
     std::set<ContainerId> present_;    // logs that have a ledger here now
     std::map<ledger::LedgerId, MonotonicTime> ownerless_since_;
     std::uint64_t clean_rounds_ = 0;
+    // The bookie's count of changes when the last round began. A watcher resets it when a record changes.
+    const std::shared_ptr<std::optional<std::uint64_t>> seen_ = std::make_shared<std::optional<std::uint64_t>>();
+    bool was_clean_ = false;
     bool is_urgent_ = false;
     bool urgent_round_done_ = false;  // a whole round has run since speed_up()
     Signal wake_;

@@ -162,6 +162,8 @@ cluster::BookieState NodeBookie::state(const bookie::BookieStatus& status, bool 
 // Chooses the ledgers that their logs should end and truncate: damaged ones, those that keep old files, and the larger
 // ones once they take half of the space.
 std::set<std::int64_t> NodeBookie::pinning(const bookie::BookieStatus& status) const {
+    const bool has_room = !is_nearly_full(status) && status.used_bytes <= status.free_bytes;
+    if (has_room && !status.has_pinning && status.damaged_ledgers == 0) return {};
     std::vector<bookie::HeldLedger> held = store_->ledgers();
     std::uint64_t bytes = 0;
     for (const bookie::HeldLedger& one : held) bytes += one.bytes;

@@ -93,6 +93,8 @@ struct BookieStatus {
     bool slow = false;
     std::uint64_t slow_syncs = 0;  // syncs of more than 250 ms since the start
     std::uint64_t ledgers = 0;
+    std::uint64_t changes = 0;          // rises when a ledger appears, gets its owner, or goes
+    bool has_pinning = false;           // see HeldLedger::pinning
     std::uint64_t damaged_ledgers = 0;  // falls to 0 as they are removed
     std::string damage;                 // the latest finding, as a sentence; empty when no ledger is damaged
     std::string failure;                // why the bookie has stopped; empty while it works

@@ -148,6 +148,7 @@ Task<Result<void>> LedgerStore::load_ledgers() {
         ledger->stored = stored;
         ledger->first_needed = lane->entries.first().number();
         load_entries(*ledger);
+        had_damage_ = had_damage_ || state->lost_entries;
         ledgers_.emplace(state->id, ledger);
         by_lane_.emplace(lane_id.number(), ledger);
     }
@@ -191,6 +192,7 @@ Result<LedgerStore::LedgerPtr> LedgerStore::find_or_create(LedgerId id, bool by_
     ledger->first_needed = ledger->lane->entries.next().number();
     ledgers_.emplace(id, ledger);
     by_lane_.emplace(lane, ledger);
+    ++changes_;
     return ledger;
 }
 
@@ -227,7 +229,10 @@ Task<Status> LedgerStore::add(LedgerId id, EntryId entry, std::vector<Bytes> enc
     Result<LedgerPtr> found = find_or_create(id, kind == Add::kOrdinary);
     if (!found) co_return refuse(Status::kReadOnly, id, found.error().detail());
     ledger = std::move(*found);
-    if (header && !ledger->state.owner) ledger->state.owner = {header->cluster, header->log, header->epoch};
+    if (header && !ledger->state.owner) {
+        ledger->state.owner = {header->cluster, header->log, header->epoch};
+        ++changes_;
+    }
 
     const Writer writer{*ledger};
     ledger->adding.emplace(entry, Adding{++last_ticket_, ledger->lane->entries.next().number()});
@@ -434,6 +439,7 @@ Task<Result<void>> LedgerStore::remove(LedgerId id) {
     }
     const std::uint32_t lane = ledger->lane->id.number();
     ledgers_.erase(id);
+    ++changes_;
     by_lane_.erase(lane);
     pinning_lanes_.erase(lane);
     free_lanes_.insert(lane);
@@ -487,6 +493,7 @@ bool LedgerStore::is_unsure(const Ledger& ledger) const {
 }
 
 void LedgerStore::found_damage(std::string what) {
+    had_damage_ = true;
     damage_ = std::move(what);
     MR_LOG_WARN("bookie found damage", {"damage", damage_});
 }

@@ -183,6 +183,8 @@ private:
     std::uint32_t next_lane_ = 1;
     std::set<std::uint32_t> pinning_lanes_;
     std::uint64_t last_ticket_ = 0;
+    std::uint64_t changes_ = 0;
+    bool had_damage_ = false;  // saves status() a look at every ledger
     bool read_only_ = false;
     std::string damage_;
     std::string failure_;

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/beat.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/bookie/ledger_store.h"
@@ -57,7 +58,7 @@ Task<bool> LedgerStore::pause(std::chrono::nanoseconds duration) {
 }
 
 Task<void> LedgerStore::watch_space() {
-    while (co_await pause(kSpaceCheckEvery)) co_await check_disk();
+    while (co_await pause(next_beat(runtime_.clock, kSpaceCheckEvery) - runtime_.clock.now())) co_await check_disk();
 }
 
 Task<void> LedgerStore::check_disk() {
@@ -96,7 +97,11 @@ BookieStatus LedgerStore::status() const {
     status.slow = is_slow();
     status.slow_syncs = slow_syncs_;
     status.ledgers = ledgers_.size();
-    for (const auto& [id, ledger] : ledgers_) status.damaged_ledgers += is_damaged(*ledger) ? 1 : 0;
+    status.changes = changes_;
+    status.has_pinning = !pinning_lanes_.empty();
+    if (had_damage_ || is_distrusted()) {
+        for (const auto& [id, ledger] : ledgers_) status.damaged_ledgers += is_damaged(*ledger) ? 1 : 0;
+    }
     if (status.damaged_ledgers > 0)
         status.damage = damage_.empty() ? options_.directory + " lost data before this start" : damage_;
     status.failure = failure_;
