@@ -126,6 +126,10 @@ Task<Result<Bytes>> LedgerLog::read(log::Index index, std::size_t offset, std::s
         if (index < first()) co_return Error{ErrorCode::kNotFound, "log entry " + to_string(index)};
         co_return std::move(body).error().while_doing("log entry " + to_string(index));
     }
+    if (index > inherited_read_ && index < inherited_end_) {
+        inherited_read_ = index;
+        if (const auto place = find(index)) ended_bytes_[place->run.id] += body->size();
+    }
     offset = std::min(offset, body->size());
     co_return body->slice(offset, std::min(length, body->size() - offset));
 }

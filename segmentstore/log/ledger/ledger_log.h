@@ -8,6 +8,7 @@
 #pragma once
 
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -55,6 +56,11 @@ public:
     // Starts to get rid of the ledgers that hold the entries so far, and tells whether any of them is left.
     void erase();
     bool is_erasing() const;
+    // The payload in the log's ledgers. Of an earlier owner's ledgers, only the entries that were read here count.
+    std::uint64_t held_bytes();
+    // Like erase() and is_erasing(), but to free space. An erasure never waits for this.
+    void shed() { shed_before_ = next_; }
+    bool is_shedding() const { return has_ledger_before(shed_before_); }
     // Ends recover() with kClosed.
     void abandon();
 
@@ -112,6 +118,7 @@ private:
     // Why a bookie wants the current ledger to end; empty: none does.
     std::string request_to_roll() const;
     std::size_t healthy_members(const LedgerRun& run) const;
+    bool has_ledger_before(log::Index index) const;
     void shed_weak_ledgers();
     void shed_erased_ledgers();
     void look();
@@ -144,6 +151,10 @@ private:
     std::deque<AppendPtr> waiting_;  // not yet sent
     MonotonicTime next_shedding_{};
     log::Index erase_before_{0};  // the ledgers that hold earlier entries must go
+    log::Index shed_before_{0};   // likewise
+    std::map<LedgerId, std::uint64_t> ended_bytes_;
+    log::Index inherited_read_{0};  // the last entry of an earlier owner that ended_bytes_ counts
+    log::Index inherited_end_{0};
     log::ErasureTimer erasure_timer_{context_.options.erase_every, context_.runtime.clock.now()};
     MonotonicTime next_erasure_request_{};
     log::Index next_at_last_check_;

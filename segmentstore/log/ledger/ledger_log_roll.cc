@@ -181,14 +181,20 @@ Task<Result<void>> LedgerLog::switch_ledgers(EntryId last, std::uint64_t ledger_
 }
 
 void LedgerLog::make_current(log::Index first) {
-    if (current_) current_->retire();
+    if (current_) {
+        current_->retire();
+        ended_bytes_[current_->run().id] = counted_bytes_;
+    } else {
+        inherited_end_ = first;
+    }
     current_ = std::exchange(next_ledger_, nullptr);
     current_first_ = first;
     current_since_ = context_.runtime.clock.now();
     counted_bytes_ = kEmptyLedgerBytes;
     roll_request_.clear();
     const std::size_t ledgers = keeper_->record().ledgers.size();
-    if (ledgers >= kLedgersMax / 2 && context_.options.wants_truncation) context_.options.wants_truncation(id_);
+    if ((ledgers >= kLedgersMax / 2 || is_shedding()) && context_.options.wants_truncation)
+        context_.options.wants_truncation(id_);
 }
 
 std::string LedgerLog::reason_to_roll() const {
@@ -204,6 +210,7 @@ std::string LedgerLog::reason_to_roll() const {
         return "more bookies are available again";
     if (next_ == current_first_) return "";
     if (current_first_ < erase_before_ && !MR_MUTANT("ledger.erasure_keeps_current")) return "old entries are erased";
+    if (current_first_ < shed_before_) return "the ledgers of all logs are large";
     if (counted_bytes_ >= options.ledger_bytes_max) return "the ledger is large";
     if (context_.runtime.clock.now() - current_since_ >= options.ledger_age_max) return "the ledger is old";
     if (MR_RARE("ledger.rolls_early")) return "the simulation forced it";
@@ -308,9 +315,21 @@ void LedgerLog::erase() {
 }
 
 // A log that has failed keeps its old ledgers, so it never finishes.
-bool LedgerLog::is_erasing() const {
+bool LedgerLog::is_erasing() const { return has_ledger_before(erase_before_); }
+
+bool LedgerLog::has_ledger_before(log::Index index) const {
     const std::vector<LedgerRun>& ledgers = keeper_->record().ledgers;
-    return !ledgers.empty() && ledgers.front().first < erase_before_;
+    return !ledgers.empty() && ledgers.front().first < index;
+}
+
+std::uint64_t LedgerLog::held_bytes() {
+    if (!current_ || is_over()) return 0;
+    std::erase_if(ended_bytes_, [this](const auto& one) {
+        return !std::ranges::binary_search(keeper_->record().ledgers, one.first, {}, &LedgerRun::id);
+    });
+    std::uint64_t bytes = counted_bytes_;
+    for (const auto& [ledger, its_bytes] : ended_bytes_) bytes += its_bytes;
+    return bytes;
 }
 
 // A truncation deletes only ledgers that have ended, so the request follows the roll.
@@ -332,7 +351,8 @@ void LedgerLog::look() {
     const bool crowds = std::ranges::any_of(keeper_->record().ledgers, [this](const LedgerRun& run) {
         return run.id != current_->run().id && context_.watch.is_pinning(run.id);
     });
-    if (crowds && !is_over() && context_.options.wants_truncation) context_.options.wants_truncation(id_);
+    const bool sheds = is_shedding() && current_first_ >= shed_before_;
+    if ((crowds || sheds) && !is_over() && context_.options.wants_truncation) context_.options.wants_truncation(id_);
     shed_weak_ledgers();
     shed_erased_ledgers();
     if (!rolling_ && !reason_to_roll().empty()) roll_.notify_all();

@@ -101,6 +101,24 @@ public:
 private:
     static constexpr std::chrono::milliseconds kRetry{500};
 
+    // Sheds a quarter more than it must, so that the logs do not take turns at every tick.
+    void limit_space() {
+        std::uint64_t all = 0;
+        std::uint64_t staying = 0;
+        std::vector<std::pair<std::uint64_t, LedgerLog*>> candidates;
+        for (const auto& [id, log] : *living_) all += log != nullptr ? log->held_bytes() : 0;
+        if (all <= options_.all_bytes_max) return;
+        for (const auto& [id, log] : *living_) {
+            if (log != nullptr && !log->is_shedding()) staying += candidates.emplace_back(log->held_bytes(), log).first;
+        }
+        std::ranges::sort(candidates, std::greater{}, [](const auto& one) { return one.first; });
+        for (const auto& [bytes, log] : candidates) {
+            if (staying <= options_.all_bytes_max / 4 * 3) break;
+            log->shed();
+            staying -= bytes;
+        }
+    }
+
     Task<Result<std::unique_ptr<OwnedRecord>>> claim(ContainerId id) {
         while (!gate_.closed()) {
             std::vector<BookieId> members = co_await watch_.choose_reachable(options_.copies, options_.ack_quorum);
@@ -139,6 +157,7 @@ private:
     std::size_t claiming_ = 0;
     std::size_t lacks_bookies_ = 0;  // takeovers that cannot begin
     std::vector<LedgerLog*> opening_;
+    const std::shared_ptr<void> ticker_ = watch_.every_tick([this] { limit_space(); });
     Signal closing_;
     Gate gate_;
 };

@@ -25,6 +25,8 @@ struct LedgerLogsOptions {
     // The log starts a new ledger at this payload size, or at this age if the ledger has entries.
     std::uint64_t ledger_bytes_max = 64ull * 1024 * 1024;
     std::chrono::nanoseconds ledger_age_max = std::chrono::minutes{10};
+    // When the ledgers of all logs together hold more than this, the largest logs leave theirs and ask to be truncated.
+    std::uint64_t all_bytes_max = 512ull * 1024 * 1024;
     // If a member is unreachable for this long, the log starts a new ledger without it.
     std::chrono::nanoseconds member_timeout = std::chrono::seconds{5};
     // At this interval, each log leaves its ledgers and asks to be truncated past them. 0: only on Logs::erase().

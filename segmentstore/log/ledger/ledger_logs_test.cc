@@ -488,5 +488,56 @@ TEST_F(LedgerErasureTest, KeepingTheCurrentLedgerIsCaught) {
     EXPECT_NE(owner.logs->erasure_obstacle(), "");
 }
 
+TEST_F(LedgerLogsTest, ManyLogsShareOneBoundOnTheirLedgers) {
+    constexpr std::uint32_t kLogs = 24;
+    constexpr std::size_t kEntryBytes = 1000;
+    std::set<ContainerId> asked;
+    options_.all_bytes_max = 10 * kLogs * kEntryBytes;
+    options_.wants_truncation = [&asked](ContainerId log) { asked.insert(log); };
+    std::vector<std::unique_ptr<log::DurableLog>> logs(kLogs);
+    const auto take_all = [&](LogProcess& owner) {
+        for (std::uint32_t i = 0; i < kLogs; ++i)
+            logs[i] = world_.run([&] { return owner.logs->take_over(ContainerId{i}); }).value();
+    };
+    const auto close_all = [&] {
+        for (const auto& log : logs) world_.run([&] { return log->close(); });
+    };
+    // Returns the bytes of the entries in all ledgers that the records name.
+    const auto truncate_as_asked = [&] {
+        for (const ContainerId id : std::exchange(asked, {})) {
+            log::DurableLog& log = *logs[id.number()];
+            EXPECT_TRUE(world_.run([&] { return log.truncate(log.next(), {}); }).ok());
+        }
+        std::uint64_t entries = 0;
+        for (std::uint32_t i = 0; i < kLogs; ++i) {
+            const metadata::Node* const node = ensemble_.peek("/cluster/logs/0/" + std::to_string(i));
+            const LogRecord its = decode_record(ContainerId{i}, node->value)->record;
+            entries += logs[i]->next().number() - its.ledgers.front().first.number();
+        }
+        return entries * kEntryBytes;
+    };
+    take_all(start());
+    for (int second = 1; second <= 30; ++second) {
+        for (const auto& log : logs)
+            ASSERT_TRUE(world_.run([&] { return log->append({Bytes::copy_of(std::string(kEntryBytes, 'x'))}); }).ok());
+        world_.run_for(1s);
+        EXPECT_TRUE(second > 8 || asked.empty()) << "below the bound, the logs keep their ledgers";
+        EXPECT_LE(truncate_as_asked(), options_.all_bytes_max + 2 * kLogs * kEntryBytes) << second;
+    }
+    close_all();
+
+    // A successor counts the entries that it replays.
+    options_.all_bytes_max = 2 * kLogs * kEntryBytes;
+    take_all(start());
+    ASSERT_GT(truncate_as_asked(), options_.all_bytes_max);
+    for (const auto& log : logs) {
+        for (log::Index index = log->first(); index < log->next(); index = next(index))
+            EXPECT_TRUE(world_.run([&] { return log->read(index, 0, kEntryBytes); }).ok());
+    }
+    world_.run_for(3s);
+    EXPECT_LE(truncate_as_asked(), options_.all_bytes_max);
+    close_all();
+}
+
 }  // namespace
 }  // namespace millrace::ledger
