@@ -32,6 +32,9 @@ using ledger::LedgerId;
 using InstanceId = std::array<std::byte, 16>;
 
 struct BookieOptions {
+    static constexpr TunableTime kGatherMax{.initial = std::chrono::microseconds{2500},
+                                            .max = std::chrono::milliseconds{100}};
+
     // The journal's directory, created if missing. The caller holds its lock, or that of the directory above.
     std::string directory;
     // The name in the members of ledgers. The bookie refuses a header that is addressed to another.
@@ -50,6 +53,8 @@ struct BookieOptions {
     std::uint64_t reserve_bytes = 32ull * 1024 * 1024;
     // Memory for the requests and responses of all connections to the port.
     std::size_t memory_bytes = 64ull * 1024 * 1024;
+    // Under a steady trickle of entries, each may wait this long to share a sync with later ones. 0: none waits.
+    std::chrono::nanoseconds gather_max = kGatherMax.initial;
     // Pause between two scrubs, which read all entries to find damage early. 0: no scrubs.
     std::chrono::seconds scrub_interval{3600};
     // Pause between two calls of erase() that the bookie makes by itself. 0: it makes none.

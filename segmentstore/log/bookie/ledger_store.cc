@@ -84,6 +84,7 @@ LedgerStore::LedgerStore(Runtime runtime, BookieOptions options) : runtime_{runt
     variant.numbers_only_rise = true;
     // The same thread sends the entry to the other bookies, whose answers must not wait for this disk.
     variant.may_sync_here = false;
+    variant.gather_max = options_.gather_max;
     variant.keeps_spares = false;  // they would lower the free space that the bookie reports
     variant.on_entry = [this](std::uint32_t lane, log::Index index, ByteView body) {
         if (const auto name = name_of_entry(body)) replayed_[lane].push_back({index.number(), *name});

@@ -137,6 +137,7 @@ Task<void> JournalImpl::close() {
     files_.shut();
     closing_ = true;
     wake_.notify_all();
+    gathered_.notify_all();
     erasure_wake_.notify_all();
     co_await gate_.close();
     co_await files_.close();
@@ -209,9 +210,11 @@ Result<PendingPtr> JournalImpl::submit(LogSlot& slot, RecordType type, std::vect
     pending->pieces = std::move(pieces);
     pending->bytes = bytes;
     pending->crc = crc ? *crc : crc32c_of_pieces(pending->pieces);
+    gathering_.note_arrival(queue_.empty());
     queue_.push_back(pending);
     queue_bytes_ += bytes;
     wake_.notify_all();
+    if (type != RecordType::kEntry || has_gathered_enough()) gathered_.notify_all();
     return pending;
 }
 
@@ -228,6 +231,7 @@ Task<void> JournalImpl::commit_loop() {
                     co_await wake_.wait_until(runtime_.clock, *next_sync);
                 next_sync = runtime_.clock.now() + options_.sync_interval;
             }
+            if (const auto end = gathering_.begin(was_idle)) co_await gather_until(*end);
             bool may_block = false;
             if (variant_.may_sync_here)
                 may_block = co_await place_.may_commit_here(queue_.size(), queue_bytes_, was_idle);
@@ -252,6 +256,20 @@ Task<void> JournalImpl::commit_loop() {
             co_await wake_.wait();
         }
     }
+}
+
+bool JournalImpl::has_gathered_enough() const {
+    return queue_.size() >= Gathering::kEnoughEntries || queue_bytes_ >= Gathering::kEnoughBytes;
+}
+
+// Only entries wait. A takeover must not wait for its fence.
+Task<void> JournalImpl::gather_until(MonotonicTime end) {
+    const auto is_urgent = [this] {
+        return closing_ ||
+               std::ranges::any_of(queue_, [](const PendingPtr& one) { return one->type != RecordType::kEntry; });
+    };
+    if (!has_gathered_enough() && !is_urgent()) co_await gathered_.wait_until(runtime_.clock, end);
+    if (has_gathered_enough() || !is_urgent()) gathering_.end(has_gathered_enough());
 }
 
 Task<void> JournalImpl::commit_some(bool may_block) {

@@ -20,6 +20,7 @@
 #include "segmentstore/log/journal/entry_index.h"
 #include "segmentstore/log/journal/entry_reader.h"
 #include "segmentstore/log/journal/file_pool.h"
+#include "segmentstore/log/journal/gathering.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/log/journal/journal_file.h"
 #include "segmentstore/log/journal/journal_metrics.h"
@@ -116,6 +117,8 @@ private:
     Result<PendingPtr> submit(LogSlot& slot, RecordType type, std::vector<Bytes> pieces, std::size_t bytes,
                               std::optional<std::uint32_t> crc = std::nullopt);
     Task<void> commit_loop();
+    Task<void> gather_until(MonotonicTime end);
+    bool has_gathered_enough() const;
     Task<void> commit_some(bool may_block);
     std::vector<PendingPtr> take_batch();
     bool fits(std::uint64_t batch, std::uint64_t kept_back = kBlockBytes) const;
@@ -181,6 +184,8 @@ private:
     bool witness_due_ = false;
     std::optional<MonotonicTime> committing_since_;
     CommitPlace place_{runtime_.clock};
+    Gathering gathering_{runtime_.clock, runtime_.random, variant_.gather_max};
+    Signal gathered_;  // ends the wait for more entries
 
     FilePool files_;
 

@@ -34,6 +34,8 @@ struct JournalVariant {
     bool numbers_only_rise = false;
     // Whether the sync of a small batch may block the executor (commit_place.h).
     bool may_sync_here = true;
+    // The longest wait for more entries before a sync (gathering.h).
+    std::chrono::nanoseconds gather_max{0};
     // Whether retired files may stay on the disk for a while, until the journal needs them again.
     bool keeps_spares = true;
     // Called during recovery for each intact entry, in order. The entry may turn out to be truncated.

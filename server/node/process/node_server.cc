@@ -48,6 +48,7 @@ NodeBookieOptions bookie_options(const NodeSettings& settings, const records::Cl
     options.store.file_bytes = settings.journal_file->bytes;
     options.store.quota_bytes = settings.journal_total->bytes;
     options.store.keep_free_bytes = settings.journal_keep_free->bytes;
+    options.store.gather_max = *settings.bookie_gather;
     options.listen = {*settings.bind, port_of(settings.ledger_port)};
     options.log = cluster::to_log_kind(shared.log());
     if (settings.log.given() && settings.log->word != to_string(options.log)) {

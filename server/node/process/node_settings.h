@@ -63,6 +63,10 @@ struct NodeSettings : ServerSettings {
                        3181,
                        "Port of the built-in bookie, which only other nodes use; 0 picks a free port",
                        {.max = kPortMax, .placeholder = "PORT"}};
+    Time bookie_gather = time_setting(
+        "bookie-gather-seconds", bookie::BookieOptions::kGatherMax,
+        "Longest time that a steady trickle of events waits to share a sync of the built-in bookie; 0 gives the lowest "
+        "latency, for more CPU time and disk operations");
     Text ledgers{*this,
                  "ledgers",
                  metadata::ZooKeeperOptions{}.ledgers,
