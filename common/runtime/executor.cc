@@ -15,6 +15,7 @@
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
+#include "common/runtime/post_to.h"
 #include "common/runtime/rare.h"
 
 namespace millrace {
@@ -34,14 +35,12 @@ namespace {
 
 }  // namespace
 
-void post(const Executor& executor, UniqueFunction<void()> work) {
-    boost::asio::post(executor, [work = std::move(work)]() mutable { work(); });
-}
+void post(const Executor& executor, UniqueFunction<void()> work) { post_to(executor, std::move(work)); }
 
 void spawn(const Executor& executor, UniqueFunction<Task<void>()> start) {
     // co_spawn dispatches: on the executor's own thread, it would start the coroutine inside this call. Posting first
     // protects callers from that re-entrancy.
-    boost::asio::post(executor, [executor, start = std::move(start)]() mutable {
+    post_to(executor, [executor, start = std::move(start)]() mutable {
         boost::asio::co_spawn(
             executor,
             // co_spawn keeps this lambda, and so `start`, until the coroutine has ended.
@@ -68,7 +67,7 @@ Task<void> suspend(UniqueFunction<void(UniqueFunction<void()> resume)> start) {
         [](auto handler, UniqueFunction<void(UniqueFunction<void()>)> begin) {
             begin([handler = std::move(handler)]() mutable {
                 auto executor = boost::asio::get_associated_executor(handler);
-                boost::asio::post(executor, std::move(handler));
+                post_to(executor, [handler = std::move(handler)]() mutable { std::move(handler)(); });
             });
         },
         boost::asio::use_awaitable, std::move(start));

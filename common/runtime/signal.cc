@@ -9,10 +9,10 @@
 
 #include <boost/asio/associated_executor.hpp>
 #include <boost/asio/async_result.hpp>
-#include <boost/asio/post.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
 #include "common/runtime/executor.h"
+#include "common/runtime/post_to.h"
 #include "common/runtime/rare.h"
 
 namespace millrace {
@@ -20,15 +20,16 @@ namespace millrace {
 namespace {
 
 // Resumes the coroutine behind `handler` through its executor.
-template <class Handler>
-void post_wake_up(Handler handler, bool notified) {
+template <class Handler, class... Results>
+void post_wake_up(Handler handler, Results... results) {
     auto executor = boost::asio::get_associated_executor(handler);
-    boost::asio::post(executor, [handler = std::move(handler), notified]() mutable { std::move(handler)(notified); });
+    post_to(executor, [handler = std::move(handler), results...]() mutable { std::move(handler)(results...); });
 }
 
-Task<bool> completed_by(auto initiation) {
-    return boost::asio::async_initiate<const boost::asio::use_awaitable_t<>, void(bool)>(std::move(initiation),
-                                                                                         boost::asio::use_awaitable);
+template <class... Results>
+auto completed_by(auto initiation) {
+    return boost::asio::async_initiate<const boost::asio::use_awaitable_t<>, void(Results...)>(
+        std::move(initiation), boost::asio::use_awaitable);
 }
 
 }  // namespace
@@ -41,9 +42,8 @@ Signal::~Signal() {
 }
 
 Task<void> Signal::wait() {
-    co_await completed_by([this](auto handler) {
-        waiters_.emplace_back(
-            [handler = std::move(handler)](bool notified) mutable { post_wake_up(std::move(handler), notified); });
+    return completed_by([this](auto handler) {
+        waiters_.emplace_back([handler = std::move(handler)](bool) mutable { post_wake_up(std::move(handler)); });
     });
 }
 
@@ -55,7 +55,7 @@ Task<bool> Signal::wait_until(Clock& clock, MonotonicTime when) {
     const Executor home = co_await this_executor();
     Clock::TimerId timer{};
     // The lambda refers to this coroutine's frame, which lives until the wake-up.
-    const bool notified = co_await completed_by([this, &clock, &home, &timer, when](auto handler) {
+    const bool notified = co_await completed_by<bool>([this, &clock, &home, &timer, when](auto handler) {
         const auto place = waiters_.emplace(waiters_.end());
         // The timer holds only a weak pointer, so it does nothing once the waiter has left the list or the Signal is
         // gone.
