@@ -27,6 +27,7 @@ SessionOptions session_options(Shard& shard) {
     options.tenants = store.limits != nullptr ? &store.limits->tenants() : nullptr;
     options.waiting_reads_max /= commons.container_loops;
     options.loops = commons.loops;
+    options.loop_of = commons.loop_of;
     options.report_bad_peer = std::bind_front(&Shard::report_bad_peer, &shard);
     options.report_bad_read = [&shard](const Error& reason) {
         shard.metrics().errors.count(reason.code());

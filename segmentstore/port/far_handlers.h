@@ -78,7 +78,7 @@ private:
     class Link;
     class Remote;
 
-    std::size_t loop_of(ContainerId place) const { return place.number() % shared_.routes.size(); }
+    std::size_t loop_of(ContainerId place) const { return shared_.options.loop_of[place.number()]; }
     // Runs `work` for each handler in turn, on the handler's loop.
     Task<void> visit_all(std::function<Task<void>(Remote&)> work);
 

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <functional>
+#include <span>
 #include <string>
 
 #include "common/base/result.h"
@@ -38,6 +39,8 @@ struct SessionOptions {
     std::function<void(const Error& reason)> report_bad_read;
     // Whether clients should look for the container at another store.
     std::function<bool(ContainerId)> is_elsewhere = [](ContainerId) { return false; };
+    // The loop of each container. A store with one loop may leave this empty.
+    std::span<const std::size_t> loop_of{};
 };
 
 }  // namespace millrace::segmentstore

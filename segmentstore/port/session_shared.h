@@ -57,7 +57,7 @@ struct SessionShared {
     ServerMetrics& metrics;
     transport::ConnectionResources* connections = nullptr;  // may be null in tests
     std::shared_ptr<StoreShared> store = std::make_shared<StoreShared>();
-    // The routes to the loops that run containers, indexed by loop. Container C runs on loop C % size(). This loop's
+    // The routes to the loops that run containers, indexed by loop. See SessionOptions::loop_of. This loop's
     // own place holds null.
     std::vector<Route*> routes{nullptr};
 

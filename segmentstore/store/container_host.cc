@@ -22,7 +22,7 @@ ContainerHost::~ContainerHost() { MR_CHECK(gate_.inside() == 0); }
 // Opens all containers concurrently: a journal takes over their logs in one batch, and replay waits for the disk.
 void ContainerHost::start() {
     for (Place& place : places_) {
-        if (place.id.number() % options_.loops != options_.loop) continue;
+        if (!options_.runs(place.id)) continue;
         if (place.wanted) enter(place, State::kOpening);
         expect_stale_tables(place);
         gate_.spawn(parts_.runtime.executor, [this, &place] { return run(place); });
@@ -47,8 +47,9 @@ ContainerStatus ContainerHost::status(ContainerId id) const {
 }
 
 void ContainerHost::for_each_status(const std::function<void(ContainerId, const ContainerStatus&)>& visit) const {
-    for (std::size_t number = options_.loop; number < places_.size(); number += options_.loops)
-        visit(places_[number].id, status(places_[number].id));
+    for (std::uint32_t number = 0; number < places_.size(); ++number) {
+        if (const ContainerId id{number}; options_.runs(id)) visit(id, status(id));
+    }
 }
 
 Task<void> ContainerHost::run(Place& place) {

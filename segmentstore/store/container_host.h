@@ -66,9 +66,8 @@ public:
         // it.
         std::function<bool()> journal_has_failed;
         tables::Shared* tables = nullptr;  // null: the store has no tables
-        // The host runs the containers whose number is `loop` modulo `loops`, and leaves the files of the others alone.
-        std::size_t loop = 0;
-        std::size_t loops = 1;
+        // Whether a container belongs to this host. The host leaves the files of the others alone.
+        std::function<bool(ContainerId)> runs;
     };
     struct Events {
         std::function<void(Error)> journal_failed;  // the process must end

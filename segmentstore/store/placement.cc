@@ -2,6 +2,7 @@
 #include "segmentstore/store/placement.h"
 
 #include <algorithm>
+#include <numeric>
 #include <string>
 
 namespace millrace::loops {
@@ -38,6 +39,18 @@ void Placement::remove(std::size_t loop) {
     --connections_[loop];
     --total_;
     if (!gauges_.empty()) gauges_[loop]->add(-1);
+}
+
+std::vector<std::size_t> place_containers(std::uint32_t containers, std::size_t loops, bool runs_all) {
+    // Multiples of the golden ratio spread evenly around a circle, and so does every third or fifth of them.
+    constexpr std::uint32_t kGoldenRatio = 0x9E3779B9;
+    std::vector<std::uint32_t> order(containers);
+    std::iota(order.begin(), order.end(), 0u);
+    std::ranges::sort(order, {}, [](std::uint32_t number) { return number * kGoldenRatio; });
+    std::vector<std::size_t> loop_of(containers);
+    for (std::size_t rank = 0; rank < containers; ++rank)
+        loop_of[order[rank]] = runs_all ? order[rank] % loops : rank * loops / containers;
+    return loop_of;
 }
 
 void describe_metrics() { (void)connections_gauge(0); }

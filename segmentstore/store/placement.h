@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Chooses the event loop for each new connection of a port. A connection stays on the loop that it gets at first.
+// Chooses the event loop for each container, and for each new connection of a port. Both stay on that loop.
 // Thread rule: the main loop, which has the number 0.
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <vector>
 
 #include "common/telemetry/metrics.h"
@@ -28,6 +29,10 @@ private:
     std::vector<telemetry::Gauge*> gauges_;  // empty with only one loop
     std::size_t total_ = 0;
 };
+
+// Returns the loop of each container, and gives all loops the same number of them, or one more. If the store runs only
+// some containers, their numbers often form a block or have a fixed distance. Such a set spreads over the loops too.
+std::vector<std::size_t> place_containers(std::uint32_t containers, std::size_t loops, bool runs_all);
 
 // Registers this room's metrics before their first use.
 void describe_metrics();

@@ -211,7 +211,7 @@ void SegmentStoreImpl::make_hosts() {
         options.log_refusing = [this] { return journal_->stats().full; };
         options.journal_has_failed = [this] { return journal_->stats().failed; };
     }
-    options.loops = commons_.container_loops;
+    options.runs = [this](ContainerId id) { return loop_of(id) == 0; };
     for (std::size_t loop = 0; loop < commons_.container_loops; ++loop)
         journal_ != nullptr ? limit_by_journal(shards_[loop]) : limit_by_logs(shards_[loop]);
     ContainerHost::Events events;
@@ -230,8 +230,10 @@ void SegmentStoreImpl::make_hosts() {
         post(runtime_.executor, [this, error = std::move(error)] { on_journal_failed(error); });
     };
     events.changed = [this](ContainerId id) { far_statuses_.report(id, shards_[loop_of(id)].host()->status(id)); };
-    for (options.loop = 1; options.loop < options.loops; ++options.loop)
-        shards_[options.loop].make_host(*far_logs_, *far_storage_, options, events);
+    for (std::size_t loop = 1; loop < commons_.container_loops; ++loop) {
+        options.runs = [this, loop](ContainerId id) { return loop_of(id) == loop; };
+        shards_[loop].make_host(*far_logs_, *far_storage_, options, events);
+    }
     share_cache();
 }
 

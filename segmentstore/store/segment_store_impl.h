@@ -78,7 +78,7 @@ private:
     Task<Result<void>> open_containers();
     Task<Result<void>> listen();
 
-    std::size_t loop_of(ContainerId container) const { return container.number() % commons_.container_loops; }
+    std::size_t loop_of(ContainerId container) const { return commons_.loop_of[container.number()]; }
     // Runs `work` at once on the main loop, or posts it to another loop. Other loops get no work once the store closes.
     void tell(std::size_t loop, UniqueFunction<void(Shard&)> work);
     // Runs `work` on each of the first `loops` loops in turn, and waits for it.

@@ -12,12 +12,14 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "common/runtime/gate.h"
 #include "common/telemetry/rate_limit.h"
 #include "common/transport/connection_options.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/store/container_host.h"
+#include "segmentstore/store/placement.h"
 #include "segmentstore/store/segment_store.h"
 #include "segmentstore/store/server_metrics.h"
 #include "segmentstore/store/session_factory.h"
@@ -31,6 +33,8 @@ struct ShardCommons {
     const bool with_journal;
     const std::size_t loops;
     const std::size_t container_loops;  // the first loops run the containers
+    const std::vector<std::size_t> loop_of =
+        millrace::loops::place_containers(options.containers, container_loops, with_journal);
     ServerMetrics metrics{};
     const std::shared_ptr<MemoryBudget> received = std::make_shared<MemoryBudget>(options.received_bytes_max);
     const std::shared_ptr<std::atomic<std::size_t>> table_hot_bytes = std::make_shared<std::atomic<std::size_t>>();

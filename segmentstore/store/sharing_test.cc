@@ -3,10 +3,13 @@
 // Tests how several event loops share the journal, the cache and the admission credits.
 #include <gtest/gtest.h>
 
+#include <map>
+
 #include "segmentstore/container/admission.h"
 #include "segmentstore/container/testing/fake_log.h"
 #include "segmentstore/store/cache_shares.h"
 #include "segmentstore/store/far_logs.h"
+#include "segmentstore/store/placement.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/world.h"
 
@@ -52,6 +55,23 @@ std::size_t entries_after_a_refusal() {
     EXPECT_EQ(log->next().number(), entries + 2) << "an entry that is sent after the refusal goes through";
     world.run([&] { return log->close(); });
     return entries;
+}
+
+// The leader deals containers to nodes in turn, or moves a block of them.
+TEST(PlaceContainers, TheShareOfANodeSpreadsOverItsLoops) {
+    constexpr std::uint32_t kContainers = 64;
+    for (std::size_t count = 2; count <= 16; ++count) {
+        const std::vector<std::size_t> loop_of = loops::place_containers(kContainers, count, false);
+        for (std::uint32_t nodes = 1; nodes <= 7; ++nodes) {
+            std::map<std::pair<std::uint32_t, std::size_t>, std::size_t> dealt;
+            std::map<std::pair<std::uint32_t, std::size_t>, std::size_t> in_blocks;
+            for (std::uint32_t number = 0; number < kContainers; ++number) {
+                const std::size_t most = std::max(++dealt[{number % nodes, loop_of[number]}],
+                                                  ++in_blocks[{number * nodes / kContainers, loop_of[number]}]);
+                ASSERT_LE(most, kContainers / nodes / count + 3) << nodes << " nodes, " << count << " loops";
+            }
+        }
+    }
 }
 
 TEST(FarLogs, NoEntryOvertakesARefusedOne) {
