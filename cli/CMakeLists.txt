@@ -37,6 +37,11 @@ add_dependencies(millrace_cli millrace_commit)
 set_source_files_properties(commands/version_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 add_executable(millrace main.cc)
+# Only the program chooses an allocator. Libraries leave that to their users, and sanitizers bring their own.
+if(NOT MILLRACE_SANITIZER)
+  find_library(MILLRACE_JEMALLOC jemalloc REQUIRED)
+  target_link_libraries(millrace PRIVATE ${MILLRACE_JEMALLOC})
+endif()
 target_link_libraries(millrace PRIVATE millrace_cli)
 set_target_properties(millrace PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin UNITY_BUILD OFF)
 add_dependencies(millrace_system_tests millrace)

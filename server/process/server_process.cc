@@ -23,6 +23,9 @@
 #include "server/rest/node_record.h"
 #include "server/security/http_guard.h"
 
+// Null in a program without jemalloc.
+extern "C" [[gnu::weak]] int mallctl(const char*, void*, std::size_t*, void*, std::size_t);
+
 namespace millrace::server {
 namespace {
 
@@ -43,6 +46,16 @@ bool browsers_block(std::uint16_t port) {
          540,  548,  554,  556,  563,  587,  601,  636,  989,  990,  993,  995,  1719, 1720, 1723, 2049, 3659,
          4045, 4190, 5060, 5061, 6000, 6566, 6665, 6666, 6667, 6668, 6669, 6679, 6697, 10080});
     return std::ranges::binary_search(kBlocked, port);
+}
+
+// Without its own thread, jemalloc returns free memory to the system only while the program allocates, so a server
+// would stay large after a burst. The server works without that thread, so errors do not matter.
+void return_memory_in_background() {
+    if (mallctl == nullptr) return;
+    std::size_t threads = 1;
+    bool is_on = true;
+    (void)mallctl("max_background_threads", nullptr, nullptr, &threads, sizeof threads);
+    (void)mallctl("background_thread", nullptr, nullptr, &is_on, sizeof is_on);
 }
 
 bool wants_second_http_port(const ServerSettings& settings) {
@@ -71,6 +84,7 @@ int ServerProcess::run(const ServerSettings& settings, const std::optional<std::
                        const Assemble& assemble, const Report& report) {
     log_line::set_level(settings.level());
     raise_descriptor_limit();
+    return_memory_in_background();
     // Logging has its own thread, so that a slow stderr blocks nothing else.
     ThreadPool log_thread{"log", 1};
     log_line::write_in_background(log_thread);
