@@ -24,6 +24,7 @@ std::string_view to_string(NodeState state) {
 }
 
 void ContainerMap::forget(NodeId node) {
+    evicted.erase(node);
     known.erase(node);
     drained.erase(node);
     std::erase_if(pinned, [node](const auto& pin) { return pin.second == node; });
@@ -81,6 +82,8 @@ std::string encode(const Registration& registration) {
     for (const ContainerId container : registration.containers.released) record.add_released(container.number());
     for (const ContainerId container : registration.containers.awaited) record.add_awaited(container.number());
     set_report(record.mutable_report(), registration.report);
+    for (const metadata::ChangeId suspect : registration.suspects) record.add_suspects(suspect.number());
+    record.set_wrong_evictions(registration.wrong_evictions);
     return record.SerializeAsString();
 }
 
@@ -102,6 +105,8 @@ Result<Registration> decode_registration(const std::string& bytes) {
     for (const std::uint32_t number : record.released()) registration.containers.released.emplace(number);
     for (const std::uint32_t number : record.awaited()) registration.containers.awaited.emplace(number);
     registration.report = to_report(record.report());
+    for (const std::uint64_t suspect : record.suspects()) registration.suspects.emplace(suspect);
+    registration.wrong_evictions = record.wrong_evictions();
     return registration;
 }
 
@@ -115,6 +120,11 @@ std::string encode(const ContainerMap& map) {
         set_address(node.mutable_address(), address);
     }
     for (const NodeId node : map.drained) record.add_drained(node);
+    for (const auto& [node, registration] : map.evicted) {
+        records::ContainerMap::Eviction& eviction = *record.add_evicted();
+        eviction.set_node(node);
+        eviction.set_registration(registration.number());
+    }
     if (!map.pinned.empty()) record.mutable_pinned()->Resize(record.assigned_size(), kNoNode);
     for (const auto& [container, node] : map.pinned) record.set_pinned(static_cast<int>(container.number()), node);
     return record.SerializeAsString();
@@ -130,6 +140,7 @@ Result<ContainerMap> decode_map(const std::string& bytes, std::uint32_t containe
     }
     for (const records::ContainerMap::Node& node : record.known()) map.known[node.id()] = to_endpoint(node.address());
     map.drained.insert(record.drained().begin(), record.drained().end());
+    for (const auto& eviction : record.evicted()) map.evicted.emplace(eviction.node(), eviction.registration());
     for (int number = 0; number < std::min(record.pinned_size(), record.assigned_size()); ++number) {
         if (record.pinned(number) != kNoNode)
             map.pinned.emplace(static_cast<std::uint32_t>(number), record.pinned(number));

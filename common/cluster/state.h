@@ -53,6 +53,8 @@ struct Registration {
     Endpoint data_inside;                // the same port, for controllers
     ContainerReport containers;
     NodeReport report{};
+    std::set<metadata::ChangeId> suspects{};  // the registrations of watched nodes that do not answer (eviction.h)
+    std::uint32_t wrong_evictions = 0;        // each doubles the silence that this node's watchers allow
 
     // The address by which people know the node.
     Endpoint address() const { return controller.value_or(data.value_or(Endpoint{})); }
@@ -69,6 +71,9 @@ struct ContainerMap {
     std::map<NodeId, Endpoint> known;        // nodes that the leader has seen, including those that are gone
     std::set<NodeId> drained{};              // nodes that should serve no container
     std::map<ContainerId, NodeId> pinned{};  // where operators want containers
+
+    // Nodes that their peers have evicted, each with the registration that it lost.
+    std::map<NodeId, metadata::ChangeId> evicted{};
 
     // Drops all that the map knows about a node, except for its assignments.
     void forget(NodeId node);

@@ -57,6 +57,9 @@ public:
     // Ends the session locally, and on the ensemble too if it is reachable.
     virtual Task<void> close() = 0;
 
+    // Tests the connected server, and moves the session to another one if it is silent. Does not wait.
+    virtual void doubt_server() {}
+
     // Expires the session locally: fails every call and notifies every watcher.
     void end();
 
@@ -167,6 +170,7 @@ public:
     // Ends the session. Ephemeral nodes disappear at once if the ensemble is reachable, otherwise after the session
     // timeout. May be called again.
     Task<void> close();
+    void doubt_server() { session_->doubt_server(); }
 
 protected:
     EnsembleSession& ensemble_session() { return *session_; }

@@ -50,6 +50,8 @@ public:
     std::shared_ptr<MetadataStore> current() const override { return current_; }
     Task<std::shared_ptr<MetadataStore>> after(std::shared_ptr<MetadataStore> seen, Deadline deadline) override;
     std::string trouble() const override;
+    // Call this on a sign that a machine has failed. See EnsembleSession::doubt_server().
+    void doubt_server() { current_->doubt_server(); }
 
     // Closes the session cleanly, which removes its ephemeral nodes at once. Ends waiting calls and opens no new
     // session.
