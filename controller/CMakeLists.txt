@@ -23,7 +23,7 @@ millrace_library(controller
     transport wire)
 millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
     stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc scaling/stream_load_test.cc
-    time/watermark_test.cc USES controller)
+    time/watermark_test.cc USES controller sim)
 millrace_test(controller_store SOURCES store/stream_store_test.cc USES controller metadata_testing sim LABELS sim)
 millrace_test(controller_workflow SOURCES testing/audit.cc workflow/crash_walk_test.cc workflow/history_test.cc
     workflow/leftovers_test.cc workflow/slow_controller_test.cc workflow/workflow_test.cc

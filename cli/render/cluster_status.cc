@@ -5,6 +5,8 @@
 #include <vector>
 
 #include "cli/render/text_table.h"
+#include "common/base/text.h"
+#include "common/cluster/zones.h"
 #include "server/frontend/status_json.h"
 
 namespace millrace::cli {
@@ -31,6 +33,8 @@ std::string served_by(const cluster::Status& status, cluster::NodeId node) {
 std::string table_of_nodes(const cluster::Status& status) {
     std::vector<std::vector<std::string>> rows{{"NODE", "STATE", "CONTAINERS", "ADDRESS"}};
     if (server::has_details(status)) rows[0].insert(rows[0].end(), {"VERSION", "BOOKIE", "LEDGERS", "SERVES"});
+    const bool has_zones = !cluster::zones_of(status).empty();
+    if (has_zones) rows[0].emplace_back("ZONE");
     for (const StatusNode& node : status.nodes) {
         rows.push_back({std::to_string(node.id), std::string{to_string(node.state)} + (node.drained ? ",drained" : ""),
                         std::to_string(node.containers), node.address.to_string()});
@@ -41,6 +45,7 @@ std::string table_of_nodes(const cluster::Status& status) {
                            {node.report.software.empty() ? unknown_version : node.report.software,
                             bookie ? std::string{to_string(bookie->state)} : "-",
                             bookie ? std::to_string(bookie->ledgers) : "-", served_by(status, node.id)});
+        if (has_zones) rows.back().push_back(node.report.zone.empty() ? "-" : node.report.zone);
     }
     return format_table(rows);
 }
@@ -59,6 +64,10 @@ std::string lines_about_log_and_level(const cluster::Status& status) {
         (status.log != cluster::LogKind::kBookKeeper && bookkeeper > 0)) {
         text += " (containers with ledgers on built-in bookies: " + std::to_string(built_in) +
                 ", on Apache's: " + std::to_string(bookkeeper) + ")";
+    }
+    for (const cluster::Zone& zone : cluster::zones_of(status)) {
+        text +=
+            "\nzone " + zone.name + ": " + counted(zone.nodes, "node") + ", " + counted(zone.containers, "container");
     }
     return text + "\nfeature level: " + std::to_string(status.level) +
            (can_finish ? " ('millrace cluster finish-upgrade' raises it)" : "");
@@ -79,6 +88,7 @@ std::string lines_about_exceptions(const cluster::Status& status) {
             text += "\nnode " + std::to_string(node.id) + ": " + trouble.part + ": " + trouble.sentence;
         }
     }
+    for (const std::string& warning : cluster::zone_warnings(status)) text += "\nwarning: " + warning;
     return text.empty() ? "" : "\n" + text;
 }
 

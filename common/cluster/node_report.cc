@@ -53,11 +53,14 @@ void set_report(records::NodeReport* record, const NodeReport& report) {
         bookie.set_state(static_cast<records::BookieState>(report.bookie->state));
         bookie.set_ledgers(report.bookie->ledgers);
         bookie.set_nearly_full(report.bookie->nearly_full);
+        bookie.set_free_bytes(report.bookie->free_bytes);
         for (const std::int64_t ledger : report.bookie->pinning) bookie.add_pinning(ledger);
     }
     record->set_logs_on_built_in(report.logs_on_built_in);
     record->set_logs_on_bookkeeper(report.logs_on_bookkeeper);
     record->set_roll_call(report.roll_call);
+    record->set_zone(report.zone);
+    record->set_unspread(report.unspread);
     if (report.chores == ByChore<ChoreReport>{}) return;
     for (const ChoreReport& chore : report.chores.all) {
         records::NodeReport::Chore& row = *record->add_chores();
@@ -73,7 +76,9 @@ NodeReport to_report(const records::NodeReport& record) {
                       .level = std::max(record.level(), kFirstLevel),
                       .logs_on_built_in = record.logs_on_built_in(),
                       .logs_on_bookkeeper = record.logs_on_bookkeeper(),
-                      .roll_call = record.roll_call()};
+                      .roll_call = record.roll_call(),
+                      .zone = record.zone(),
+                      .unspread = record.unspread()};
     for (const auto& row : record.troubles()) report.troubles.push_back({row.part(), row.sentence()});
     for (int i = 0; i < std::min<int>(record.chores_size(), kChores.size()); ++i) {
         const records::NodeReport::Chore& row = record.chores(i);
@@ -92,7 +97,8 @@ NodeReport to_report(const records::NodeReport& record) {
                                  is_known ? static_cast<BookieState>(bookie.state()) : BookieState::kFailed,
                                  bookie.ledgers(),
                                  {bookie.pinning().begin(), bookie.pinning().end()},
-                                 bookie.nearly_full()};
+                                 bookie.nearly_full(),
+                                 bookie.free_bytes()};
     return report;
 }
 

@@ -28,6 +28,7 @@ struct BookieReport {
     std::uint64_t ledgers = 0;
     std::set<std::int64_t> pinning{};  // ids of the ledgers that keep its oldest journal files
     bool nearly_full = false;
+    std::uint64_t free_bytes = 0;  // roughly; 0: unknown
     bool operator==(const BookieReport&) const = default;
 };
 
@@ -52,6 +53,8 @@ struct NodeReport {
     std::uint32_t logs_on_bookkeeper = 0;
     std::uint64_t roll_call = 0;  // see Settings::roll_call
     ByChore<ChoreReport> chores{};
+    std::string zone{};          // empty: none
+    std::uint32_t unspread = 0;  // logs that have a ledger with an ack quorum in one zone
 
     // Drops troubles without a sentence, and cuts the rest to the limits above. Membership calls this.
     void limit_size();

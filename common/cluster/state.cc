@@ -25,6 +25,7 @@ std::string_view to_string(NodeState state) {
 
 void ContainerMap::forget(NodeId node) {
     evicted.erase(node);
+    zones.erase(node);
     known.erase(node);
     drained.erase(node);
     std::erase_if(pinned, [node](const auto& pin) { return pin.second == node; });
@@ -63,6 +64,19 @@ NodeId ClusterState::leader() const {
         if (node.controller && (oldest == nullptr || node.stat.created < oldest->stat.created)) oldest = &node;
     }
     return oldest == nullptr ? kNoNode : oldest->id;
+}
+
+std::string_view ClusterState::zone_of(NodeId node) const {
+    if (settings.level < kThirdLevel) return {};
+    if (const Member* const running = member(node)) return running->report.zone;
+    const auto known = map.zones.find(node);
+    return known == map.zones.end() ? std::string_view{} : known->second;
+}
+
+std::uint32_t ClusterState::pace() const {
+    if (settings.level < kThirdLevel) return 1;
+    const auto nodes = static_cast<std::uint32_t>(members.size());
+    return std::clamp<std::uint32_t>((nodes + kNodesPerPace - 1) / kNodesPerPace, 1, kPaceMax);
 }
 
 std::string encode(const Registration& registration) {
@@ -118,6 +132,7 @@ std::string encode(const ContainerMap& map) {
         records::ContainerMap::Node& node = *record.add_known();
         node.set_id(id);
         set_address(node.mutable_address(), address);
+        if (const auto zone = map.zones.find(id); zone != map.zones.end()) node.set_zone(zone->second);
     }
     for (const NodeId node : map.drained) record.add_drained(node);
     for (const auto& [node, registration] : map.evicted) {
@@ -138,7 +153,10 @@ Result<ContainerMap> decode_map(const std::string& bytes, std::uint32_t containe
         return Error{ErrorCode::kCorrupt, "the map has " + std::to_string(map.assigned.size()) +
                                               " containers, but the cluster has " + std::to_string(containers)};
     }
-    for (const records::ContainerMap::Node& node : record.known()) map.known[node.id()] = to_endpoint(node.address());
+    for (const records::ContainerMap::Node& node : record.known()) {
+        map.known[node.id()] = to_endpoint(node.address());
+        if (!node.zone().empty()) map.zones[node.id()] = node.zone();
+    }
     map.drained.insert(record.drained().begin(), record.drained().end());
     for (const auto& eviction : record.evicted()) map.evicted.emplace(eviction.node(), eviction.registration());
     for (int number = 0; number < std::min(record.pinned_size(), record.assigned_size()); ++number) {

@@ -74,11 +74,15 @@ struct ContainerMap {
 
     // Nodes that their peers have evicted, each with the registration that it lost.
     std::map<NodeId, metadata::ChangeId> evicted{};
+    std::map<NodeId, std::string> zones{};  // of the known nodes that have one
 
     // Drops all that the map knows about a node, except for its assignments.
     void forget(NodeId node);
     bool operator==(const ContainerMap&) const = default;
 };
+
+inline constexpr std::uint32_t kNodesPerPace = 25;
+inline constexpr std::uint32_t kPaceMax = 8;
 
 struct ClusterState {
     std::map<NodeId, Member> members;
@@ -99,6 +103,11 @@ struct ClusterState {
     bool may_have_containers(const Member& node) const;
     // The controller with the oldest registration. No older one can appear, so two never both believe that they lead.
     NodeId leader() const;
+    // The zone that counts for placement: the last one that the node reported. Empty below feature level 3.
+    std::string_view zone_of(NodeId node) const;
+    // A node makes its periodic calls to all others this many times less often, so that it makes no more of them in a
+    // large cluster than in one of kNodesPerPace nodes.
+    std::uint32_t pace() const;
 };
 
 std::string encode(const Registration& registration);

@@ -5,6 +5,7 @@
 
 #include "common/cluster/change.h"
 #include "common/cluster/status.h"
+#include "common/cluster/zones.h"
 #include "common/runtime/random.h"
 
 namespace millrace::cluster {
@@ -21,7 +22,7 @@ Member node(NodeId id, std::uint64_t registered_at, std::set<ContainerId> servin
     member.containers.awaited = {ContainerId{2}};
     member.report = {.software = "1.2.3",
                      .troubles = {{"disk space", "the disk is full"}},
-                     .bookie = BookieReport{{"host", 3181}, BookieState::kReadOnly, 7, {4, 5}, true},
+                     .bookie = BookieReport{{"host", 3181}, BookieState::kReadOnly, 7, {4, 5}, true, 1 << 30},
                      .logs_on_built_in = 2,
                      .logs_on_bookkeeper = 1,
                      .roll_call = 5};
@@ -56,6 +57,45 @@ TEST(ClusterStateTest, TheStatusCountsEachContainerOnce) {
                                                        {2, NodeState::kServing, 1, {"host2", 9090}, report},
                                                        {3, NodeState::kGone, 0, {"host3", 9090}}}));
     EXPECT_EQ(status.unserved(), 1u);
+}
+
+ClusterState cluster_in_zones() {
+    ClusterState state = moving_cluster();
+    state.settings = {.level = kThirdLevel, .log = LogKind::kBuiltIn, .copies = 3, .acks = 2};
+    state.map.zones[3] = "c";
+    for (auto& [id, member] : state.members) {
+        member.report.zone = id == 1 ? "a" : "b";
+        member.report.bookie->state = BookieState::kWritable;
+        member.report.unspread = 2;
+    }
+    return state;
+}
+
+TEST(ClusterStateTest, TheStatusExplainsWhyAZoneCouldBeMissed) {
+    using Lines = std::vector<std::string>;
+    EXPECT_EQ(zone_warnings(status_of(moving_cluster())), Lines{});
+    ClusterState state = cluster_in_zones();
+    EXPECT_EQ(zones_of(status_of(state)), (std::vector<Zone>{{"a", 1, 1}, {"b", 1, 1}, {"c", 0, 0}}));
+    EXPECT_EQ(zone_warnings(status_of(state)),
+              (Lines{"each event has 3 copies, but writable bookies run in 2 zones",
+                     "the loss of one zone could lose the newest events of 3 containers"}));
+    state.members[1].report.unspread = state.members[2].report.unspread = 0;
+    state.settings.copies = 2;
+    EXPECT_EQ(zone_warnings(status_of(state)), Lines{});
+    state.members[2].report.zone.clear();
+    EXPECT_TRUE(zone_warnings(status_of(state)).at(0).starts_with("--zone is missing on node 2,"));
+    state.settings.log = LogKind::kBoth;
+    EXPECT_TRUE(zone_warnings(status_of(state)).at(0).starts_with("Apache's bookies have no zones"));
+    state.settings.level = kSecondLevel;
+    EXPECT_EQ(zone_warnings(status_of(state)), Lines{"zones have no effect before 'millrace cluster finish-upgrade'"});
+    EXPECT_EQ(state.zone_of(1), "");
+}
+
+TEST(ClusterStateTest, AZoneHasAPlainName) {
+    for (const std::string& name : {std::string{}, std::string{"eu-West_1.a"}, std::string(63, 'z')})
+        EXPECT_TRUE(check_zone(name).ok()) << name;
+    for (const std::string& name : {std::string{"a b"}, std::string{"z\xff"}, std::string(64, 'z')})
+        EXPECT_FALSE(check_zone(name).ok()) << name;
 }
 
 TEST(ClusterStateTest, RecordsWithoutTheNewerFieldsAreOfLevelOne) {
@@ -97,7 +137,7 @@ void fuzz(const Value& value, Decode decode) {
 }
 
 TEST(ClusterStateTest, DecodersSurviveMutatedRecords) {
-    const ClusterState state = moving_cluster();
+    const ClusterState state = cluster_in_zones();
     fuzz<Registration>(state.members.at(1), decode_registration);
     fuzz(state.map, [](const std::string& bytes) { return decode_map(bytes, 3); });
     fuzz(status_of(state), decode_status);

@@ -13,6 +13,13 @@ std::uint32_t Status::unserved() const {
     return left;
 }
 
+std::uint32_t Status::unspread() const {
+    std::uint64_t logs = 0;
+    for (const Node& node : nodes) logs += node.report.unspread;
+    // During a move, two nodes report the same log.
+    return static_cast<std::uint32_t>(std::min<std::uint64_t>(logs, containers));
+}
+
 Status status_of(const ClusterState& state) {
     Status status;
     status.containers = state.containers();
@@ -21,8 +28,12 @@ Status status_of(const ClusterState& state) {
     status.log = state.settings.log;
     status.roll_call = state.settings.roll_call;
     status.chores = state.settings.chores;
+    status.copies = state.settings.copies;
+    status.acks = state.settings.acks;
     std::map<NodeId, Status::Node> nodes;
-    for (const auto& [id, address] : state.map.known) nodes[id] = {id, NodeState::kGone, 0, address};
+    for (const auto& [id, address] : state.map.known) {
+        nodes[id] = {id, NodeState::kGone, 0, address, {.zone = std::string{state.zone_of(id)}}};
+    }
     for (const auto& [id, member] : state.members) {
         nodes[id] = {id, member.state, 0, member.address(), member.report};
         status.under_replicated += member.containers.under_replicated;
@@ -51,7 +62,11 @@ std::string encode(const Status& status) {
         row.set_state(static_cast<records::NodeState>(node.state));
         row.set_containers(node.containers);
         set_address(row.mutable_address(), node.address);
-        if (node.state != NodeState::kGone) set_report(row.mutable_report(), node.report);
+        if (node.state != NodeState::kGone) {
+            set_report(row.mutable_report(), node.report);
+        } else if (!node.report.zone.empty()) {
+            row.mutable_report()->set_zone(node.report.zone);
+        }
         row.set_drained(node.drained);
     }
     for (const Status::Place& place : status.places) {
@@ -64,6 +79,8 @@ std::string encode(const Status& status) {
     record.set_log(static_cast<records::LogKind>(status.log));
     record.set_roll_call(status.roll_call);
     set_chores(record, status.chores);
+    record.set_copies(status.copies);
+    record.set_acks(status.acks);
     record.set_containers(status.containers);
     record.set_under_replicated(status.under_replicated);
     record.set_leader(status.leader);
@@ -75,8 +92,10 @@ Result<Status> decode_status(const std::string& bytes) {
     Status status;
     for (const records::ClusterStatus::Node& row : record.nodes()) {
         MR_TRY(const NodeState state, to_state(row.state()));
-        status.nodes.push_back({row.id(), state, row.containers(), to_endpoint(row.address()),
-                                state == NodeState::kGone ? NodeReport{} : to_report(row.report()), row.drained()});
+        status.nodes.push_back(
+            {row.id(), state, row.containers(), to_endpoint(row.address()),
+             state == NodeState::kGone ? NodeReport{.zone = row.report().zone()} : to_report(row.report()),
+             row.drained()});
     }
     for (const records::ClusterStatus::Place& row : record.places()) {
         status.places.push_back({row.server(), row.assigned(), row.pinned()});
@@ -85,6 +104,8 @@ Result<Status> decode_status(const std::string& bytes) {
     status.log = to_log_kind(record.log());
     status.roll_call = record.roll_call();
     status.chores = chores_of(record);
+    status.copies = record.copies();
+    status.acks = record.acks();
     status.containers = record.containers();
     status.under_replicated = record.under_replicated();
     status.leader = record.leader();

@@ -21,7 +21,7 @@ struct Status {
         NodeState state = NodeState::kGone;
         std::uint32_t containers = 0;  // how many it serves now
         Endpoint address;
-        NodeReport report{};  // empty if the node is gone
+        NodeReport report{};  // has only the zone if the node is gone
         bool drained = false;
         bool operator==(const Node&) const = default;
     };
@@ -41,9 +41,13 @@ struct Status {
     std::vector<Place> places{};  // by container; empty if a controller of level 1 answered
     std::uint64_t roll_call = 0;
     ByChore<std::uint64_t> chores{};
+    std::uint32_t copies = 0;  // 0 if an older controller or a standalone server answered
+    std::uint32_t acks = 0;
 
     // Containers that no node serves now.
     std::uint32_t unserved() const;
+    // Containers whose logs would not survive the loss of some zone.
+    std::uint32_t unspread() const;
     bool operator==(const Status&) const = default;
 };
 

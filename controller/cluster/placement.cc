@@ -6,6 +6,8 @@
 #include <tuple>
 #include <utility>
 
+#include "common/runtime/mutant.h"
+
 namespace millrace::controller {
 namespace {
 
@@ -18,8 +20,10 @@ public:
         : state_{state}, verdicts_{verdicts}, map_{state.map} {
         for (const auto& [id, member] : state_.members) {
             if (member.takes_containers()) stores_.push_back(&member);
+            suspects_.insert(member.suspects.begin(), member.suspects.end());
         }
-        for (const NodeId node : map_.assigned) ++load_[node];
+        for (const NodeId node : map_.assigned) ++count_[node];
+        for (const auto& [node, count] : count_) in_zone_[zone_of(node)] += count;
     }
 
     cluster::ContainerMap decide() && {
@@ -35,8 +39,20 @@ public:
 
 private:
     void assign(ContainerId container, NodeId node) {
-        --load_[std::exchange(map_.assigned[container.number()], node)];
-        ++load_[node];
+        const NodeId from = std::exchange(map_.assigned[container.number()], node);
+        --count_[from];
+        --in_zone_[zone_of(from)];
+        ++count_[node];
+        ++in_zone_[zone_of(node)];
+    }
+
+    std::string_view zone_of(NodeId node) const {
+        return MR_MUTANT("cluster.containers_ignore_zones") ? std::string_view{} : state_.zone_of(node);
+    }
+
+    // The containers of a store, and those of its zone.
+    std::pair<std::size_t, std::size_t> fullness(const Member* store) {
+        return {count_[store->id], in_zone_[zone_of(store->id)]};
     }
 
     bool is_at_rest(ContainerId container) const {
@@ -61,8 +77,9 @@ private:
         if (stores_.empty() || !(is_orphan || is_misplaced)) return;
         const Member* const best = std::ranges::min(stores_, {}, [&](const Member* one) {
             const cluster::ContainerReport& has = one->containers;
-            return std::tuple{unfitness(one), !has.serving.contains(container), !has.unservable.empty(),
-                              load_[one->id]};
+            // The nodes of a lost zone go one after another, and the first must not leave its containers to the next.
+            return std::tuple{unfitness(one), !has.serving.contains(container), suspects_.contains(one->stat.created),
+                              !has.unservable.empty(), fullness(one)};
         });
         // When no store can serve the container, the cause lies elsewhere and a move does not help.
         if (is_orphan || unfitness(best) < unfitness(member)) assign(container, best->id);
@@ -83,7 +100,8 @@ private:
         return pin != map_.pinned.end() && pin->second == node;
     }
 
-    // Moves a container from the fullest store to the emptiest one, if they differ by more than one.
+    // Moves a container from the fullest store to the emptiest one, if they differ by more than one. If they differ by
+    // one, it moves if their zones differ by more.
     bool rebalance_one() {
         std::vector<const Member*> takers = stores_;
         std::erase_if(takers, [this](const Member* one) { return !takes_more(*one); });
@@ -92,13 +110,14 @@ private:
         std::erase_if(givers, [this](const Member* one) {
             return std::ranges::count_if(map_.pinned, [&](const auto& pin) {
                        return pin.second == one->id && map_.assigned[pin.first.number()] == one->id;
-                   }) == static_cast<std::ptrdiff_t>(load_[one->id]);
+                   }) == static_cast<std::ptrdiff_t>(count_[one->id]);
         });
         if (takers.empty() || givers.empty()) return false;
-        const auto load = [this](const Member* one) { return load_[one->id]; };
-        const NodeId from = std::ranges::max(givers, {}, load)->id;
-        const NodeId to = std::ranges::min(takers, {}, load)->id;
-        if (load_[from] <= load_[to] + 1) return false;
+        const auto by_fullness = [this](const Member* one) { return fullness(one); };
+        const NodeId from = std::ranges::max(givers, {}, by_fullness)->id;
+        const NodeId to = std::ranges::min(takers, {}, by_fullness)->id;
+        if (std::pair{count_[from], in_zone_[zone_of(from)]} <= std::pair{count_[to] + 1, in_zone_[zone_of(to)] + 1})
+            return false;
         for (std::uint32_t number = 0; number < state_.containers(); ++number) {
             const ContainerId container{number};
             if (map_.assigned[number] != from || !is_at_rest(container) || is_pinned_to(container, from)) continue;
@@ -110,12 +129,20 @@ private:
 
     // A node that is gone stays in the list until another one takes its address.
     void remember_nodes() {
-        for (const auto& [id, member] : state_.members) map_.known[id] = member.address();
+        for (const auto& [id, member] : state_.members) {
+            map_.known[id] = member.address();
+            const std::string_view zone = state_.zone_of(id);
+            if (zone.empty()) {
+                map_.zones.erase(id);
+            } else {
+                map_.zones[id] = zone;
+            }
+        }
         for (auto node = map_.known.begin(); node != map_.known.end();) {
-            const bool is_replaced = std::ranges::any_of(
-                state_.members, [&](const auto& one) { return one.second.address() == node->second; });
+            const auto replaces = [&](const auto& one) { return one.second.address() == node->second; };
             const bool are_too_many = map_.known.size() > state_.members.size() + kGoneNodesMax;
-            const bool forget = state_.member(node->first) == nullptr && (is_replaced || are_too_many);
+            const bool forget = state_.member(node->first) == nullptr &&
+                                (are_too_many || std::ranges::any_of(state_.members, replaces));
             const NodeId id = (node++)->first;
             if (forget) map_.forget(id);
         }
@@ -125,7 +152,9 @@ private:
     const NodeVerdicts& verdicts_;
     cluster::ContainerMap map_;
     std::vector<const Member*> stores_;  // by id, which breaks ties
-    std::map<NodeId, std::size_t> load_;
+    std::set<metadata::ChangeId> suspects_;
+    std::map<NodeId, std::size_t> count_;  // of assigned containers
+    std::map<std::string_view, std::size_t> in_zone_;
 };
 
 }  // namespace

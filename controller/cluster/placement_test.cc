@@ -8,6 +8,7 @@
 
 #include "common/runtime/random.h"
 #include "controller/cluster/node_timers.h"
+#include "tests/sim/scoped_mutant.h"
 
 namespace millrace::controller {
 namespace {
@@ -139,6 +140,56 @@ TEST(ContainerPlacement, ComesToRestWithAnyPinsAndDrains) {
             }
         }
     }
+}
+
+// Consecutive ids share a zone, so the order of ids alone would fill one zone first.
+cluster::ClusterState cluster_in_zones(const std::set<NodeId>& nodes, NodeId per_zone, cluster::ContainerMap map) {
+    cluster::ClusterState state = cluster_of(nodes, map.assigned);
+    state.map = std::move(map);
+    state.settings.level = cluster::kThirdLevel;
+    for (auto& [id, member] : state.members) {
+        member.report.zone = std::to_string((id - 1) / per_zone);
+        member.stat.created = metadata::ChangeId{id};
+    }
+    return state;
+}
+
+// Returns the difference between the fullest and the emptiest of three zones, once all moves have ended.
+std::ptrdiff_t zone_gap_at_rest(NodeId per_zone, std::vector<NodeId> assigned) {
+    std::set<NodeId> nodes;
+    for (NodeId id = 1; id <= 3 * per_zone; ++id) nodes.insert(id);
+    cluster::ContainerMap map{.assigned = std::move(assigned), .known = {}}, before;
+    for (int round = 0; round < 100 && map != before; ++round) {
+        before = map;
+        map = place_containers(cluster_in_zones(nodes, per_zone, map), {.gone = {}, .stable = nodes});
+    }
+    EXPECT_EQ(map, before);
+    std::vector<std::ptrdiff_t> zones(3), counts;
+    for (const NodeId id : nodes)
+        zones[(id - 1) / per_zone] += counts.emplace_back(std::ranges::count(map.assigned, id));
+    EXPECT_LE(std::ranges::max(counts) - std::ranges::min(counts), 1);
+    return std::ranges::max(zones) - std::ranges::min(zones);
+}
+
+TEST(ContainerPlacement, SpreadsOverZonesFromAnyStart) {
+    for (std::uint64_t seed = 1; seed <= 100; ++seed) {
+        SeededRandom random{seed};
+        const auto per_zone = static_cast<NodeId>(random.between(1, 11));
+        std::vector<NodeId> assigned(random.between(1, 40));
+        for (NodeId& node : assigned) node = static_cast<NodeId>(random.between(0, per_zone + 1));
+        EXPECT_LE(zone_gap_at_rest(per_zone, assigned), 1) << "seed " << seed;
+    }
+    const sim::ScopedMutant mutant{"cluster.containers_ignore_zones"};
+    EXPECT_EQ(zone_gap_at_rest(10, std::vector<NodeId>(16)), 10);
+}
+
+TEST(ContainerPlacement, ARestartOrASuspectDrawsNoContainersToItsZone) {
+    const std::set<NodeId> nodes{2, 3, 4, 5, 6};
+    cluster::ClusterState state = cluster_in_zones(nodes, 3, {.assigned = {1, 4, 5}, .known = {}, .zones = {{1, "0"}}});
+    EXPECT_THAT(place_containers(state, {.gone = {}, .stable = nodes}).assigned, ElementsAre(1, 4, 5));
+    EXPECT_THAT(place_containers(state, {.gone = {1}, .stable = {}}).assigned, ElementsAre(2, 4, 5));
+    state.members[4].suspects = {metadata::ChangeId{2}, metadata::ChangeId{3}};
+    EXPECT_THAT(place_containers(state, {.gone = {1}, .stable = {}}).assigned, ElementsAre(6, 4, 5));
 }
 
 TEST(ContainerPlacement, RemembersABoundedNumberOfNodesUntilTheyAreReplaced) {

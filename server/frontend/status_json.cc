@@ -3,6 +3,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/cluster/zones.h"
 #include "server/frontend/json_text.h"
 
 namespace millrace::server {
@@ -13,6 +14,8 @@ using StatusNode = cluster::Status::Node;
 
 StatusJson node_or_null(cluster::NodeId node) { return node == cluster::kNoNode ? StatusJson{} : StatusJson(node); }
 
+StatusJson number_or_null(std::uint64_t number) { return number == 0 ? StatusJson{} : StatusJson(number); }
+
 StatusJson node_as_json(const cluster::Status& status, const StatusNode& node) {
     StatusJson json{{"id", node.id},
                     {"state", to_string(node.state)},
@@ -20,6 +23,7 @@ StatusJson node_as_json(const cluster::Status& status, const StatusNode& node) {
                     {"address", node.address.to_string()}};
     if (!has_details(status)) return json;
     const cluster::NodeReport& report = node.report;
+    json["zone"] = report.zone;
     json["drained"] = node.drained;
     json["version"] = report.software.empty() ? StatusJson{} : StatusJson(report.software);
     json["level"] = node.state == cluster::NodeState::kGone ? StatusJson{} : StatusJson(report.level);
@@ -31,7 +35,8 @@ StatusJson node_as_json(const cluster::Status& status, const StatusNode& node) {
     if (report.bookie) {
         json["bookie"] = {{"address", report.bookie->address.to_string()},
                           {"state", to_string(report.bookie->state)},
-                          {"ledgers", report.bookie->ledgers}};
+                          {"ledgers", report.bookie->ledgers},
+                          {"free_bytes", number_or_null(report.bookie->free_bytes)}};
     }
     json["logs_on_built_in"] = report.logs_on_built_in;
     json["logs_on_bookkeeper"] = report.logs_on_bookkeeper;
@@ -50,6 +55,14 @@ std::string status_as_json(const cluster::Status& status) {
     if (!has_details(status)) return json_text(json);
     json["log"] = to_string(status.log);
     json["level"] = status.level;
+    json["copies"] = number_or_null(status.copies);
+    json["acks"] = number_or_null(status.acks);
+    json["zones"] = StatusJson::array();
+    for (const cluster::Zone& zone : cluster::zones_of(status)) {
+        json["zones"].push_back({{"name", zone.name}, {"nodes", zone.nodes}, {"containers", zone.containers}});
+    }
+    json["unspread"] = status.unspread();
+    json["warnings"] = cluster::zone_warnings(status);
     for (const cluster::Status::Place& place : status.places) {
         json["places"].push_back({{"node", node_or_null(place.server)},
                                   {"assigned", node_or_null(place.assigned)},

@@ -5,7 +5,9 @@
 #include <string_view>
 #include <utility>
 
+#include "common/base/text.h"
 #include "segmentstore/log/ledger/bookies.h"
+#include "segmentstore/log/ledger/gone_bookies.h"
 
 namespace millrace::server {
 namespace {
@@ -46,6 +48,7 @@ void ClusterBookies::follow() {
         roomy += !report->nearly_full &&
                  (report->state == BookieState::kWritable || report->state == BookieState::kRetiring);
     }
+    ledger::forget_oldest_gone(built_in_, [](const BuiltIn& known) { return known.gone_since; });
     lack_room_ = is_any_short && roomy < view_.state().settings.acks;
 }
 
@@ -114,6 +117,12 @@ std::string ClusterBookies::host_of(const BookieId& bookie) const {
     // Apache's bookies are called HOST:PORT unless an operator has named them.
     const Result<Endpoint> named = Endpoint::parse(bookie);
     return named ? named->host : bookie;
+}
+
+std::string ClusterBookies::zone_of(const BookieId& bookie) const {
+    if (!is_built_in(bookie)) return {};
+    const auto node = parse_number<cluster::NodeId>(std::string_view{bookie}.substr(kBuiltInPrefix.size()));
+    return std::string{view_.state().zone_of(node.value_or(cluster::kNoNode))};
 }
 
 Task<Result<std::shared_ptr<ledger::BookieConnection>>> ClusterBookies::connect(BookieId bookie, Deadline deadline) {

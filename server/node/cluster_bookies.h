@@ -42,6 +42,7 @@ public:
     bool is_retiring(const ledger::BookieId& bookie) const override;
     bool is_pinning(ledger::LedgerId ledger) const override;
     std::string host_of(const ledger::BookieId& bookie) const override;
+    std::string zone_of(const ledger::BookieId& bookie) const override;
     Task<Result<std::shared_ptr<ledger::BookieConnection>>> connect(ledger::BookieId bookie,
                                                                     Deadline deadline) override;
     Task<void> close() override { return listed_->close(); }

@@ -34,6 +34,7 @@ ClusterNode::ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc:
     registration_.id = options_.id;
     registration_.place = options_.place;
     registration_.report.software = options_.software;
+    registration_.report.zone = options_.zone;
 }
 
 Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions options, NodeBookieOptions bookie) {
@@ -195,6 +196,7 @@ void ClusterNode::follow_store() {
     registration_.containers = store_->follow_map(ending_, urgent_from_.passed(runtime_.clock));
     report.logs_on_built_in = store_->logs().logs_on(is_built_in);
     report.logs_on_bookkeeper = store_->logs().logs_on(std::not_fn(is_built_in));
+    report.unspread = store_->logs().unspread();
     report.troubles = store_troubles();
     std::erase_if(report.troubles, [](const cluster::Trouble& trouble) { return trouble.sentence.empty(); });
 }
@@ -297,6 +299,7 @@ void ClusterNode::update_metrics() {
     metrics_.served.set(static_cast<double>(registration_.containers.serving.size()));
     metrics_.unserved.set(status.unserved());
     metrics_.under_replicated.set(registration_.containers.under_replicated);
+    metrics_.unspread.set(registration_.report.unspread);
     metrics_.logs_on_built_in.set(registration_.report.logs_on_built_in);
     metrics_.logs_on_bookkeeper.set(registration_.report.logs_on_bookkeeper);
 }

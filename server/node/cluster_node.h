@@ -44,6 +44,7 @@ struct ClusterNodeOptions {
     std::string cluster{};      // the cluster's id, in hex
     // Copies the cluster's metadata to long-term storage; optional.
     std::function<Task<Result<void>>()> save_metadata = nullptr;
+    std::string zone{};  // empty: none
 };
 
 class ClusterNode {

@@ -17,6 +17,9 @@ struct NodeMetrics {
         telemetry::gauge("millrace_cluster_unserved_containers_count", "Containers that no node serves");
     telemetry::Gauge& under_replicated = telemetry::gauge("millrace_cluster_under_replicated_containers_count",
                                                           "Containers of this node whose logs have too few copies");
+    telemetry::Gauge& unspread =
+        telemetry::gauge("millrace_cluster_unspread_containers_count",
+                         "Containers of this node whose logs have too many copies in one zone");
     telemetry::Gauge& logs_on_built_in =
         telemetry::gauge("millrace_cluster_logs_on_built_in_count",
                          "Containers of this node whose logs have ledgers on built-in bookies");

@@ -67,6 +67,8 @@ public:
     virtual bool is_pinning(LedgerId /*ledger*/) const { return false; }
     // Bookies with the same host tend to fail together.
     virtual std::string host_of(const BookieId& bookie) const { return bookie; }
+    // So do those of a zone. Empty: the bookie has none, and shares it with no other.
+    virtual std::string zone_of(const BookieId& /*bookie*/) const { return {}; }
 
     // The open connection to this bookie, or a new one. kUnavailable names the bookie, its address and the reason;
     // kClosed.

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/telemetry/log.h"
+#include "segmentstore/log/ledger/gone_bookies.h"
 
 namespace millrace::ledger {
 
@@ -103,27 +104,23 @@ bool BookieWatch::is_suspect(const BookieId& bookie) const {
     return known == known_.end() || known->second.suspect || !known->second.writable;
 }
 
-std::vector<BookieId> BookieWatch::choose(std::size_t copies, std::size_t at_least) {
+std::vector<BookieId> BookieWatch::sound_bookies() const {
+    std::vector<BookieId> sound;
+    for (const auto& [bookie, known] : known_)
+        if (known.writable && !known.suspect) sound.push_back(bookie);
+    return sound;
+}
+
+std::vector<BookieId> BookieWatch::choose(std::size_t copies, std::size_t at_least,
+                                          const std::set<std::string>& shunned) {
     check_registrations();
-    std::vector<BookieId> sound, members;
+    std::vector<BookieId> sound = sound_bookies();
+    for (std::size_t left = sound.size(); left > 1; --left)
+        std::swap(sound[left - 1], sound[runtime_.random.between(0, left)]);
+    std::vector<BookieId> members = spread_over_zones(bookies_, sound, copies, shunned);
     std::multimap<MonotonicTime, BookieId> suspects;  // the longest without trouble first
-    for (const auto& [bookie, known] : known_) {
-        if (!known.writable) continue;
-        if (known.suspect)
-            suspects.emplace(known.sound_since, bookie);
-        else
-            sound.push_back(bookie);
-    }
-    std::set<std::string> hosts;
-    std::vector<BookieId> neighbours;  // on the host of a member
-    while (!sound.empty() && members.size() < copies) {
-        const auto one = sound.begin() + static_cast<std::ptrdiff_t>(runtime_.random.between(0, sound.size()));
-        const bool is_first = hosts.insert(bookies_.host_of(*one)).second;
-        (is_first ? members : neighbours).push_back(std::move(*one));
-        sound.erase(one);
-    }
-    for (BookieId& bookie : neighbours)
-        if (members.size() < copies) members.push_back(std::move(bookie));
+    for (const auto& [bookie, known] : known_)
+        if (known.writable && known.suspect) suspects.emplace(known.sound_since, bookie);
     for (const auto& [since, bookie] : suspects)
         if (members.size() < at_least) members.push_back(bookie);
     return members;
@@ -131,8 +128,11 @@ std::vector<BookieId> BookieWatch::choose(std::size_t copies, std::size_t at_lea
 
 Task<std::vector<BookieId>> BookieWatch::choose_reachable(std::size_t copies, std::size_t at_least) {
     std::set<BookieId> unreachable;
+    // Each silent bookie costs kAnswerTime, and a lost zone may have many. So give up on a zone after its second one.
+    // The log returns to the zone in the background if that was wrong.
+    std::set<std::string> failed_once, shunned;
     for (;;) {
-        std::vector<BookieId> members = choose(copies, at_least);
+        std::vector<BookieId> members = choose(copies, at_least, shunned);
         std::erase_if(members, [&](const BookieId& bookie) { return unreachable.contains(bookie); });
         const std::size_t before = unreachable.size();
         for (const BookieId& bookie : members) {
@@ -141,15 +141,30 @@ Task<std::vector<BookieId>> BookieWatch::choose_reachable(std::size_t copies, st
             if (closed()) co_return std::vector<BookieId>{};
             unreachable.insert(bookie);
             suspect(bookie, connected.error().detail());
+            const std::string zone = bookies_.zone_of(bookie);
+            if (!zone.empty() && !failed_once.insert(zone).second) shunned.insert(zone);
         }
         if (unreachable.size() == before) co_return members;
     }
 }
 
+// Logs ask after every answer of a bookie, so this must not visit all bookies of a large cluster.
 std::size_t BookieWatch::sound(std::size_t copies) const {
-    const auto count =
-        std::ranges::count_if(known_, [](const auto& one) { return one.second.writable && !one.second.suspect; });
-    return std::min(copies, static_cast<std::size_t>(count));
+    std::size_t count = 0;
+    for (auto one = known_.begin(); one != known_.end() && count < copies; ++one)
+        count += one->second.writable && !one->second.suspect;
+    return count;
+}
+
+bool BookieWatch::can_spread_better(const std::vector<BookieId>& members) {
+    const Crowding present = crowding(members);
+    if (present == Crowding{}) return false;
+    const auto [least, is_new] = least_crowding_.try_emplace(members.size());
+    if (is_new) {
+        const std::vector<BookieId> best = spread_over_zones(bookies_, sound_bookies(), members.size());
+        if (best.size() == members.size()) least->second = crowding(best);
+    }
+    return least->second && *least->second < present;
 }
 
 bool BookieWatch::can_leave(const BookieId& bookie, std::size_t at_least) const {
@@ -184,6 +199,10 @@ Task<void> BookieWatch::tick_loop() {
 
 void BookieWatch::tick() {
     check_registrations();
+    forget_oldest_gone(known_, [](const Known& known) {
+        return known.writable || known.probing ? std::nullopt : std::optional{known.needed_at};
+    });
+    least_crowding_.clear();
     close_silent();
     std::erase_if(tickers_, [](const auto& ticker) { return ticker.expired(); });
     // Iterate over a copy, because a ticker may add or remove tickers.
@@ -195,7 +214,7 @@ void BookieWatch::tick() {
 void BookieWatch::check_registrations() {
     const std::vector<BookieId> writable = bookies_.writable();
     const std::set<BookieId> now{writable.begin(), writable.end()};
-    for (const BookieId& bookie : now) known_.try_emplace(bookie);
+    for (const BookieId& bookie : now) know(bookie);
     for (auto& [bookie, known] : known_) {
         const bool is_writable = now.contains(bookie);
         const bool is_new = !std::exchange(known.looked_up, true);

@@ -17,6 +17,7 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/runtime.h"
 #include "segmentstore/log/ledger/bookie_client.h"
+#include "segmentstore/log/ledger/spread.h"
 
 namespace millrace::ledger {
 
@@ -59,13 +60,16 @@ public:
     // Clears the mark from a member that has returned with all the entries that it confirmed.
     void trust(const BookieId& bookie) { known_[bookie].suspect = false; }
 
-    // Picks up to `copies` random members for a new ledger among the healthy, writable bookies, on different hosts
-    // where it can. Adds suspects only to reach `at_least`. Returns fewer if there are not enough bookies.
-    std::vector<BookieId> choose(std::size_t copies, std::size_t at_least);
+    // Picks up to `copies` random members for a new ledger among the healthy, writable bookies; see
+    // spread_over_zones(). Adds suspects only to reach `at_least`. Returns fewer if there are not enough bookies.
+    std::vector<BookieId> choose(std::size_t copies, std::size_t at_least, const std::set<std::string>& shunned = {});
     // Like choose(), but returns only bookies to which it could just connect.
     Task<std::vector<BookieId>> choose_reachable(std::size_t copies, std::size_t at_least);
     // How many members choose() would find without suspects, at most `copies`.
     std::size_t sound(std::size_t copies) const;
+    Crowding crowding(const std::vector<BookieId>& members) const { return crowding_of(bookies_, members); }
+    // Whether choose() would find as many members with less crowding, as of the last tick.
+    bool can_spread_better(const std::vector<BookieId>& members);
     // Whether the bookie retires, and `at_least` others can take a new ledger.
     bool can_leave(const BookieId& bookie, std::size_t at_least) const;
     bool is_pinning(LedgerId ledger) const { return bookies_.is_pinning(ledger); }
@@ -73,7 +77,7 @@ public:
     // The bookies that are not registered as writable, or in trouble, with the reasons; empty: none.
     std::string missing() const;
     // Registers a ledger's member, so that missing() can report it.
-    void know(const BookieId& bookie) { known_.try_emplace(bookie); }
+    void know(const BookieId& bookie) { known_[bookie].needed_at = runtime_.clock.now(); }
 
     // A ticker runs at each tick until its handle is destroyed.
     using Ticker = std::function<void()>;
@@ -88,6 +92,7 @@ private:
         bool retired = false;    // it stopped being writable on purpose, so it returns without probation
         bool was_full = false;
         std::weak_ptr<BookieConnection> connection{};  // the newest one
+        MonotonicTime needed_at{};                     // when it last was writable, or became a member
         MonotonicTime sound_since{};
         MonotonicTime probation_end{};
         std::string reason;  // describes the last failure
@@ -100,6 +105,7 @@ private:
     };
     class Call;
 
+    std::vector<BookieId> sound_bookies() const;
     void begin_probation(Known& known, bool is_brief, std::string reason);
     Task<void> tick_loop();
     void tick();
@@ -111,7 +117,8 @@ private:
     Bookies& bookies_;
     const std::chrono::nanoseconds max_wait_;
     std::map<BookieId, Known> known_;
-    std::vector<Traffic> traffic_;  // a vector, because there are few connections
+    std::map<std::size_t, std::optional<Crowding>> least_crowding_;  // by the number of members; each tick clears it
+    std::vector<Traffic> traffic_;                                   // a vector, because there are few connections
     std::vector<std::weak_ptr<Ticker>> tickers_;
     bool closing_ = false;
     Signal close_;

@@ -16,6 +16,7 @@
 #include "segmentstore/log/bookie_protocol/ledger_paths.h"
 #include "segmentstore/log/bookie_protocol/service_info.h"
 #include "segmentstore/log/ledger/bookie_connection.h"
+#include "segmentstore/log/ledger/gone_bookies.h"
 
 namespace millrace::ledger {
 namespace {
@@ -60,6 +61,7 @@ private:
         std::weak_ptr<BookieConnection> unproven;
         bool connecting = false;
         std::optional<Endpoint> address;  // the last one that worked or was registered
+        MonotonicTime tried_at{};
     };
     using Address = Result<Endpoint>;
 
@@ -140,6 +142,11 @@ Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::connect(BookieId 
     }
     Known& known = known_[bookie];
     known.connecting = true;
+    known.tried_at = runtime_.clock.now();
+    forget_oldest_gone(known_, [](const Known& one) {
+        const bool is_used = one.connecting || (one.connection && one.connection->is_open());
+        return is_used ? std::nullopt : std::optional{one.tried_at};
+    });
     auto connection = co_await open(bookie, deadline);
     known.connecting = false;
     if (connection) known.connection = *connection;

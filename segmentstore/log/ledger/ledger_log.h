@@ -50,6 +50,8 @@ public:
     std::string trouble() const;
     // Whether one of its ledgers has fewer healthy members than it should.
     bool lacks_copies() const;
+    // Whether one zone holds an ack quorum of one of its ledgers. Losing that zone could lose entries.
+    bool is_unspread() const;
     bool is_fenced() const { return failure_ && failure_->is(ErrorCode::kFenced); }
     // Whether one of its ledgers has a member that `matches`.
     bool has_member(const std::function<bool(const BookieId&)>& matches) const;

@@ -221,6 +221,8 @@ std::string LedgerLog::request_to_roll() const {
     if (!current_) return "";
     for (const BookieId& bookie : current_->run().members)
         if (context_.watch.can_leave(bookie, context_.options.ack_quorum)) return "bookie " + bookie + " retires";
+    if (context_.watch.can_spread_better(current_->run().members) && !MR_MUTANT("ledger.crowded_stays_current"))
+        return "its copies can lie in more zones";
     const bool is_young = context_.runtime.clock.now() - current_since_ < kPinningAge;
     return !is_young && context_.watch.is_pinning(current_->run().id) ? "a bookie needs the ledger's space" : "";
 }
@@ -290,6 +292,12 @@ bool LedgerLog::lacks_copies() const {
                                [this](const LedgerRun& run) { return healthy_members(run) < context_.options.copies; });
 }
 
+bool LedgerLog::is_unspread() const {
+    return !is_over() && std::ranges::any_of(keeper_->record().ledgers, [this](const LedgerRun& run) {
+        return context_.watch.crowding(run.members).most >= run.ack_quorum;
+    });
+}
+
 bool LedgerLog::has_member(const std::function<bool(const BookieId&)>& matches) const {
     const LogRecord& record = keeper_->record();
     const auto in = [&](const LedgerRun& run) { return std::ranges::any_of(run.members, matches); };
@@ -302,7 +310,10 @@ void LedgerLog::shed_weak_ledgers() {
     if (is_over() || !context_.options.wants_truncation || now < next_shedding_) return;
     const bool has_weak_ledger = std::ranges::any_of(keeper_->record().ledgers, [this](const LedgerRun& run) {
         const std::size_t wanted = std::max(run.members.size(), current_->run().members.size());
-        return run.id != current_->run().id && healthy_members(run) < wanted;
+        if (run.id == current_->run().id) return false;
+        if (healthy_members(run) < wanted) return true;
+        return context_.watch.crowding(run.members) > context_.watch.crowding(current_->run().members) &&
+               !MR_MUTANT("ledger.crowded_not_shed");
     });
     if (!has_weak_ledger) return;
     next_shedding_ = now + kShedEvery;

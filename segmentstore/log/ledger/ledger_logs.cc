@@ -70,6 +70,11 @@ public:
             *living_, [](const auto& one) { return one.second != nullptr && one.second->lacks_copies(); }));
     }
 
+    std::uint32_t unspread() const override {
+        return static_cast<std::uint32_t>(std::ranges::count_if(
+            *living_, [](const auto& one) { return one.second != nullptr && one.second->is_unspread(); }));
+    }
+
     std::uint32_t logs_on(const std::function<bool(const BookieId&)>& matches) const override {
         return static_cast<std::uint32_t>(std::ranges::count_if(
             *living_, [&](const auto& one) { return one.second != nullptr && one.second->has_member(matches); }));

@@ -43,6 +43,8 @@ class LedgerLogs : public log::Logs {
 public:
     // How many of this process's logs have a ledger with fewer than `copies` healthy members.
     virtual std::uint32_t under_replicated() const = 0;
+    // How many have a ledger with an ack quorum in one zone.
+    virtual std::uint32_t unspread() const = 0;
     // How many of this process's logs have a ledger on a bookie that `matches`.
     virtual std::uint32_t logs_on(const std::function<bool(const BookieId&)>& matches) const = 0;
     // The logs that another process has taken over, but whose containers here have not closed them yet.

@@ -241,7 +241,8 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
                       .software = kVersion,
                       .disk = disk_ ? &*disk_ : nullptr,
                       .cluster = cluster_,
-                      .save_metadata = [this] { return copy_keeper_->save_now(); }});
+                      .save_metadata = [this] { return copy_keeper_->save_now(); },
+                      .zone = *settings_.zone});
     if (settings_.is_store) {
         NodeBookieOptions bookie = bookie_options(settings_, joined.settings);
         bookie.before_serving = [this](bookie::Bookie& opened) { return disk_->claim(opened); };

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/node/process/node_settings.h"
 
+#include "common/cluster/zones.h"
 #include "server/os/secret_files.h"
 
 namespace millrace::server {
@@ -41,6 +42,7 @@ Result<void> NodeSettings::validate() const {
         const auto address = metadata::ZooKeeperAddress::parse(*zookeeper);
         if (!address) return wrong(zookeeper, address.error().detail());
     }
+    if (const Result<void> named = cluster::check_zone(*zone); !named) return wrong(zone, named.error().detail());
     if (is_store) {
         for (const Number* port : {&controller_port, &segmentstore_port, &http_port}) {
             const bool is_used = is_controller || port != &controller_port;

@@ -51,6 +51,11 @@ struct NodeSettings : ServerSettings {
                           "",
                           "The name or address at which other nodes reach this one; defaults to advertise",
                           {.placeholder = "HOST"}};
+    Text zone{*this,
+              "zone",
+              "",
+              "The zone or rack of this node; the cluster keeps the copies of an event in different zones",
+              {.placeholder = "NAME"}};
     config::Setting<config::Choice> log{
         *this,
         "log",

@@ -331,7 +331,8 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
                                                     .advertise_inside = host,
                                                     .times = {kSessionTimeout, options_.rebalance_after},
                                                     .disk = process.disk ? &*process.disk : nullptr,
-                                                    .cluster = "c1"});
+                                                    .cluster = "c1",
+                                                    .zone = zone_of(node)});
     if (process.disk) MR_CO_TRY_VOID(co_await process.disk->admit());
     if (machine.roles.store) {
         segmentstore::ClusterStoreOptions options;

@@ -43,6 +43,7 @@ public:
         bool checks_promises = false;  // audit() reports fences and entries that a built-in bookie has lost
         std::uint64_t ledger_bytes_max = 64 * 1024 * 1024;
         server::NodeBookieOptions bookie = small_bookie();  // without `listen` and `log`
+        std::uint32_t zones = 0;                            // machine i lies in the zone "z" + (i % zones)
     };
     static server::NodeBookieOptions small_bookie();
 
@@ -74,6 +75,9 @@ public:
     void keep_sessions() { ensemble_.options().session_timeout = std::chrono::hours{1}; }
     void expire_session(std::uint32_t node);
     void set_mount(std::uint32_t node, Mount mount);
+    // See Options::zones. Each node takes its zone at its next start.
+    void set_zones(std::uint32_t zones) { zones_ = zones; }
+    std::string zone_of(std::uint32_t node) const { return zones_ == 0 ? "" : "z" + std::to_string(node % zones_); }
     // As `millrace cluster set log`.
     void set_log(cluster::LogKind log);
     sim::Node& machine(std::uint32_t node);
@@ -127,6 +131,7 @@ private:
 
     sim::World& world_;
     const Options options_;
+    std::uint32_t zones_ = options_.zones;
     SeededRandom random_;
     metadata::SimulatedEnsemble ensemble_;
     storage::SharedStorage storage_;
