@@ -2,8 +2,12 @@
 #include "common/cluster/view.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
+#include "common/base/text.h"
+#include "common/metadata/tree_rules.h"
+#include "common/runtime/at_once.h"
 #include "common/runtime/beat.h"
 #include "common/telemetry/log.h"
 
@@ -95,13 +99,25 @@ Task<Result<void>> View::read_changes() {
     // The settings come first, so that the rest of the state is at least as new as a roll call.
     MR_CO_TRY_VOID(co_await read_settings());
     MR_CO_TRY_VOID(co_await read_names());
-    for (const std::string& path : listed_) MR_CO_TRY_VOID(co_await read_member(path));
+    MR_CO_TRY_VOID(co_await read_members());
     MR_CO_TRY_VOID(co_await read_map());
-    state_ = reading_;
+    publish();
     syncs_done_ = syncs_begun_;
     if (!current_since_) current_since_ = runtime_.clock.now();
     wake();
     co_return ok();
+}
+
+// Every node sees every change, so a change must not cost a copy of all registrations.
+void View::publish() {
+    std::erase_if(state_.members, [this](const auto& one) { return !reading_.members.contains(one.first); });
+    for (const auto& [id, member] : reading_.members) {
+        const auto [shown, is_new] = state_.members.try_emplace(id, member);
+        if (!is_new && shown->second.stat != member.stat) shown->second = member;
+    }
+    if (state_.map != reading_.map) state_.map = reading_.map;
+    state_.map_version = reading_.map_version;
+    state_.settings = reading_.settings;
 }
 
 metadata::ReadOptions View::watch(const std::string& path) {
@@ -136,10 +152,18 @@ Task<Result<void>> View::read_names() {
     co_return ok();
 }
 
+Task<Result<void>> View::read_members() {
+    std::vector<std::string> changed;
+    std::ranges::set_difference(listed_, watches_->unchanged, std::back_inserter(changed));
+    if (changed.empty()) co_return ok();
+    co_return co_await for_each_at_once(std::move(changed),
+                                        [this](const std::string& path) { return read_member(path); });
+}
+
 Task<Result<void>> View::read_member(std::string path) {
-    if (watches_->unchanged.contains(path)) co_return ok();
     const Result<metadata::Node> node = co_await session_->get(path, watch(path));
-    std::erase_if(reading_.members, [&path](const auto& one) { return registration_path(one.first) == path; });
+    const NodeId id = parse_number<NodeId>(metadata::name_of(path)).value_or(kNoNode);
+    if (registration_path(id) == path) reading_.members.erase(id);
     if (!node) {
         watches_->unchanged.erase(path);
         if (node.error().is(ErrorCode::kNotFound)) co_return ok();

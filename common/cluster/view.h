@@ -71,9 +71,11 @@ private:
     Task<void> follow();
     Task<Result<void>> read_changes();
     Task<Result<void>> read_names();
+    Task<Result<void>> read_members();
     Task<Result<void>> read_member(std::string path);
     Task<Result<void>> read_map();
     Task<Result<void>> read_settings();
+    void publish();
     // Creates the znode if it is missing.
     Task<Result<void>> ensure(std::string path, std::string value);
     metadata::ReadOptions watch(const std::string& path);

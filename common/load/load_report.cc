@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/load/load_report.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -8,6 +9,46 @@
 #include "common/model/routing_hash.h"
 
 namespace millrace::cluster {
+namespace {
+
+bool may_hold_groups(const Member& member) { return member.controller && member.state != NodeState::kLeaving; }
+
+// The controller with the highest claim holds the group. All nodes must compute the same numbers.
+std::uint64_t claim_on(std::uint32_t group, NodeId node, std::uint32_t level) {
+    if (level < kThirdLevel) {
+        return murmur3_x64_128(as_bytes(std::to_string(node) + " " + std::to_string(group % kCoarseNameGroups)), 0);
+    }
+    // This is the last step of MurmurHash3, which is cheap enough for all groups and nodes.
+    std::uint64_t hash = std::uint64_t{node} << 32 | group;
+    hash = (hash ^ hash >> 33) * 0xff51afd7ed558ccd;
+    hash = (hash ^ hash >> 33) * 0xc4ceb9fe1a85ec53;
+    return hash ^ hash >> 33;
+}
+
+using GroupWords = std::array<std::uint64_t, kNameGroups / kCoarseNameGroups>;
+
+// Older controllers know only the coarse form, so use it whenever it says the same.
+void set_groups(records::LoadReport& record, const NameGroups& groups) {
+    GroupWords words{};
+    for (std::uint32_t group = 0; group < kNameGroups; ++group)
+        words[group / kCoarseNameGroups] |= std::uint64_t{groups[group]} << group % kCoarseNameGroups;
+    if (std::ranges::count(words, words.front()) == std::ssize(words)) return record.set_groups(words.front());
+    record.mutable_fine_groups()->Assign(words.begin(), words.end());
+}
+
+Result<NameGroups> groups_of(const records::LoadReport& record) {
+    GroupWords words{};
+    words.fill(record.groups());
+    if (!record.fine_groups().empty() && record.fine_groups_size() != std::ssize(words))
+        return Error{ErrorCode::kCorrupt, "the load report has a wrong number of groups"};
+    std::ranges::copy(record.fine_groups(), words.begin());
+    NameGroups groups;
+    for (auto word = words.rbegin(); word != words.rend(); ++word)
+        groups = groups << kCoarseNameGroups | NameGroups{*word};
+    return groups;
+}
+
+}  // namespace
 
 std::uint32_t name_group_of(const StreamName& stream) {
     return static_cast<std::uint32_t>(murmur3_x64_128(as_bytes(stream.to_string()), 0) % kNameGroups);
@@ -17,8 +58,8 @@ const Member* holder_of(const ClusterState& state, std::uint32_t group) {
     const Member* holder = nullptr;
     std::uint64_t highest = 0;
     for (const auto& [id, member] : state.members) {
-        if (!member.controller || member.state == NodeState::kLeaving) continue;
-        const std::uint64_t hash = murmur3_x64_128(as_bytes(std::to_string(id) + " " + std::to_string(group)), 0);
+        if (!may_hold_groups(member)) continue;
+        const std::uint64_t hash = claim_on(group, id, state.settings.level);
         if (hash < highest) continue;
         highest = hash;
         holder = &member;
@@ -26,21 +67,38 @@ const Member* holder_of(const ClusterState& state, std::uint32_t group) {
     return holder;
 }
 
+std::vector<NodeId> holders_of(const ClusterState& state) {
+    const std::uint32_t distinct = state.settings.level < kThirdLevel ? kCoarseNameGroups : kNameGroups;
+    std::vector<NodeId> holders;
+    std::vector<std::uint64_t> highest(distinct);
+    for (const auto& [id, member] : state.members) {
+        if (!may_hold_groups(member)) continue;
+        holders.resize(kNameGroups);
+        for (std::uint32_t group = 0; group < distinct; ++group) {
+            const std::uint64_t hash = claim_on(group, id, state.settings.level);
+            if (hash < highest[group]) continue;
+            highest[group] = hash;
+            holders[group] = id;
+        }
+    }
+    for (std::size_t group = distinct; group < holders.size(); ++group) holders[group] = holders[group - distinct];
+    return holders;
+}
+
 Endpoint controller_inside(const Member& member) {
     return {member.data ? member.data_inside.host : member.controller->host, member.controller->port};
 }
 
 std::map<NodeId, LoadReport> divide(LoadReport report, const ClusterState& state) {
+    const std::vector<NodeId> holders = holders_of(state);
+    if (holders.empty()) return {};
     std::map<NodeId, LoadReport> parts;
-    std::array<LoadReport*, kNameGroups> by_group{};
-    const LoadReport empty{report.interval, 0, report.containers, {}, report.sequence};
-    for (std::uint32_t group = 0; group < kNameGroups; ++group) {
-        const Member* const holder = holder_of(state, group);
-        if (holder == nullptr) return {};
-        by_group[group] = &parts.try_emplace(holder->id, empty).first->second;
-        by_group[group]->groups |= std::uint64_t{1} << group;
-    }
-    for (auto& [name, stream] : report.streams) by_group[name_group_of(name)]->streams.emplace(name, std::move(stream));
+    const LoadReport empty{report.interval, {}, report.containers, {}, report.sequence, report.pace};
+    const auto part_for = [&](NodeId node) -> LoadReport& { return parts.try_emplace(node, empty).first->second; };
+    for (std::uint32_t group = 0; group < kNameGroups; ++group) part_for(holders[group]).groups[group] = true;
+    for (auto& [name, stream] : report.streams)
+        part_for(holders[name_group_of(name)]).streams.emplace(name, std::move(stream));
+    if (state.settings.level >= kThirdLevel) part_for(state.leader()).work = std::move(report.work);
     return parts;
 }
 
@@ -48,7 +106,9 @@ std::string encode(const LoadReport& report) {
     records::LoadReport record;
     record.set_version(kRecordVersion);
     record.set_interval_ms(static_cast<std::uint32_t>(report.interval.count()));
-    record.set_groups(report.groups);
+    set_groups(record, report.groups);
+    if (report.pace != 1) record.set_pace(report.pace);
+    record.mutable_work()->Assign(report.work.begin(), report.work.end());
     record.set_sequence(report.sequence);
     for (const ContainerId container : report.containers) record.add_containers(container.number());
     for (const auto& [name, stream] : report.streams) {
@@ -69,7 +129,13 @@ Result<LoadReport> decode_load_report(const std::string& bytes) {
     if (record.containers_size() > static_cast<int>(kHashSlots)) {
         return Error{ErrorCode::kCorrupt, "the load report names more containers than a cluster can have"};
     }
-    LoadReport report{std::chrono::milliseconds{record.interval_ms()}, record.groups(), {}, {}, record.sequence()};
+    if (!record.work().empty() && record.work_size() != record.containers_size()) {
+        return Error{ErrorCode::kCorrupt, "the work in the load report does not match its containers"};
+    }
+    MR_TRY(const NameGroups groups, groups_of(record));
+    LoadReport report{std::chrono::milliseconds{record.interval_ms()}, groups, {}, {}, record.sequence()};
+    report.pace = std::clamp<std::uint32_t>(record.pace(), 1, kPaceMax);
+    report.work.assign(record.work().begin(), record.work().end());
     for (const std::uint32_t container : record.containers()) report.containers.emplace_back(container);
     for (const records::LoadReport::Stream& row : record.streams()) {
         MR_TRY(const StreamName name, StreamName::parse(row.name()));

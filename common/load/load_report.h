@@ -4,6 +4,7 @@
 // (docs/internals/decisions/scaling.md). Values; any thread.
 #pragma once
 
+#include <bitset>
 #include <chrono>
 #include <cstdint>
 #include <map>
@@ -19,16 +20,23 @@ namespace millrace::cluster {
 // Millrace's own call on the controller's port. Its reply is empty.
 inline constexpr std::string_view kReportLoadMethod = "/millrace.Cluster/reportLoad";
 
-// Controllers divide the streams among themselves by groups of names.
-inline constexpr std::uint32_t kNameGroups = 64;
+// Controllers divide the streams among themselves by groups of names. Below feature level 3, all groups with the same
+// remainder by kCoarseNameGroups have one holder.
+inline constexpr std::uint32_t kNameGroups = 1024;
+inline constexpr std::uint32_t kCoarseNameGroups = 64;
+using NameGroups = std::bitset<kNameGroups>;
 std::uint32_t name_group_of(const StreamName& stream);
 // Returns the controller responsible for a group, or null if no controller runs. When a controller joins or leaves,
 // only its own groups move.
 const Member* holder_of(const ClusterState& state, std::uint32_t group);
+// The holder of each group; empty if no controller runs.
+std::vector<NodeId> holders_of(const ClusterState& state);
 // The address at which other nodes reach a controller.
 Endpoint controller_inside(const Member& member);
 
 struct LoadReport {
+    static constexpr std::uint64_t kWorkPerEvent = 200;
+
     struct Segment {
         SegmentId id;
         std::uint64_t events = 0;
@@ -44,15 +52,18 @@ struct LoadReport {
 
     std::chrono::milliseconds interval{};
     // The report covers only these groups and containers. Within them, any segment that it omits was idle.
-    std::uint64_t groups = ~std::uint64_t{0};
+    NameGroups groups = ~NameGroups{};
     std::vector<ContainerId> containers;
     std::map<StreamName, Stream> streams;
     // Rises by 1 with each report of a store, so a gap reveals a lost report. 0: the store does not count.
     std::uint64_t sequence = 0;
+    std::uint32_t pace = 1;  // the seconds between reports; see ClusterState::pace()
+    // For each of `containers`: the appended bytes, plus kWorkPerEvent for each event. Only the leader gets this.
+    std::vector<std::uint64_t> work{};
     bool operator==(const LoadReport&) const = default;
 };
 
-// One report for each controller that holds a group.
+// One report for each controller that holds a group, and from feature level 3 for the leader.
 std::map<NodeId, LoadReport> divide(LoadReport report, const ClusterState& state);
 
 std::string encode(const LoadReport& report);

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <gtest/gtest.h>
 
-#include <bit>
-
 #include "common/load/heatmap.h"
 #include "common/load/load_report.h"
+#include "common/model/routing_hash.h"
 #include "common/runtime/random.h"
+#include "proto/records/cluster.pb.h"
 
 namespace millrace::cluster {
 namespace {
@@ -14,12 +14,14 @@ LoadReport report_of(int streams) {
     LoadReport report;
     report.interval = std::chrono::seconds{1};
     report.containers = {ContainerId{3}};
+    report.work = {1500};
     for (int i = 0; i < streams; ++i) report.streams[{"s", "t" + std::to_string(i)}] = {true, {{SegmentId{i}, 5, 500}}};
     return report;
 }
 
-TEST(LoadReportTest, EachStreamGoesToOneControllerAndStaysThere) {
+void expect_one_lasting_holder(std::uint32_t level) {
     ClusterState state;
+    state.settings.level = level;
     EXPECT_TRUE(divide(report_of(1), state).empty());
     for (const NodeId id : {1, 2, 3, 4}) {
         state.members[id].id = id;
@@ -27,15 +29,64 @@ TEST(LoadReportTest, EachStreamGoesToOneControllerAndStaysThere) {
     }
     const auto three = divide(report_of(300), state);
     ASSERT_EQ(three.size(), 3u);
-    EXPECT_EQ(three.at(1).groups ^ three.at(2).groups ^ three.at(3).groups, ~std::uint64_t{0});
+    EXPECT_EQ(three.at(1).groups ^ three.at(2).groups ^ three.at(3).groups, ~NameGroups{});
     std::size_t streams = 0;
     for (const auto& [node, part] : three) {
-        EXPECT_GE(std::popcount(part.groups), 10);
-        for (const auto& [name, load] : part.streams) streams += part.groups >> name_group_of(name) & 1;
+        EXPECT_GE(part.groups.count(), kNameGroups * 10 / 64);
+        for (const auto& [name, load] : part.streams) {
+            streams += part.groups[name_group_of(name)];
+            EXPECT_EQ(holder_of(state, name_group_of(name))->id, node);
+        }
     }
     EXPECT_EQ(streams, 300u);
     state.members.erase(2);
-    for (const auto& [node, part] : divide(report_of(0), state)) EXPECT_EQ(three.at(node).groups & ~part.groups, 0u);
+    for (const auto& [node, part] : divide(report_of(0), state))
+        EXPECT_TRUE((three.at(node).groups & ~part.groups).none());
+}
+
+TEST(LoadReportTest, EachStreamGoesToOneControllerAndStaysThere) {
+    for (const std::uint32_t level : {kSecondLevel, kThirdLevel}) expect_one_lasting_holder(level);
+}
+
+ClusterState controllers_at(std::uint32_t level, NodeId count) {
+    ClusterState state;
+    state.settings.level = level;
+    for (NodeId id = 1; id <= count; ++id) {
+        state.members[id].id = id;
+        state.members[id].controller = Endpoint{"host", 9090};
+    }
+    return state;
+}
+
+TEST(LoadReportTest, AHundredControllersAllGetStreams) {
+    const ClusterState state = controllers_at(kThirdLevel, 100);
+    const auto parts = divide(report_of(0), state);
+    ASSERT_EQ(parts.size(), 100u);
+    for (const auto& [node, part] : parts) {
+        EXPECT_GT(part.groups.count(), 0u);
+        EXPECT_LE(part.groups.count(), 25u);
+        EXPECT_EQ(part.work.empty(), node != state.leader());
+    }
+    EXPECT_EQ(state.pace(), 4u);
+}
+
+// Older nodes compute the holders themselves, and read only these fields.
+TEST(LoadReportTest, BelowLevelThreeItHasTheOlderGroupsAndFields) {
+    const ClusterState state = controllers_at(kSecondLevel, 30);
+    EXPECT_EQ(state.pace(), 1u);
+    const auto claim = [](NodeId node, std::uint64_t group) {
+        return murmur3_x64_128(as_bytes(std::to_string(node) + " " + std::to_string(group)), 0);
+    };
+    for (const auto& [node, part] : divide(report_of(100), state)) {
+        records::LoadReport record;
+        ASSERT_TRUE(record.ParseFromString(encode(part)));
+        EXPECT_EQ(record.fine_groups_size() + record.work_size() + record.pace(), 0u);
+        for (const auto& [name, load] : part.streams) {
+            const std::uint64_t group = murmur3_x64_128(as_bytes(name.to_string()), 0) % 64;
+            EXPECT_EQ(record.groups() >> group & 1, 1u);
+            for (const auto& [other, member] : state.members) EXPECT_GE(claim(node, group), claim(other, group));
+        }
+    }
 }
 
 template <class Value, class Decode>
@@ -52,6 +103,9 @@ void expect_decoder_survives(const Value& value, Decode decode) {
 
 TEST(LoadReportTest, DamagedRecordsAreErrorsOrOtherRecords) {
     expect_decoder_survives(report_of(3), decode_load_report);
+    LoadReport fine = divide(report_of(3), controllers_at(kThirdLevel, 2)).at(1);
+    fine.pace = 4;
+    expect_decoder_survives(fine, decode_load_report);
     expect_decoder_survives(Heatmap{{{10, 20, {{{0, 0.25}, 1, 5, 500}, {{0.25, 1}, 3, 0, 0}}}, {20, 30, {{{0, 1}}}}}},
                             decode_heatmap);
     EXPECT_FALSE(decode_heatmap(encode(Heatmap{{{10, 20, {{{0, 0.5}}}}}})).ok());

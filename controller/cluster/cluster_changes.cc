@@ -24,7 +24,8 @@ Task<store::ChangedPaths> ClusterChanges::poll() {
     std::vector<std::string> paths;
     bool complete = false;
     if (!closed_ && view_.is_current() && view_.state().settings.level >= cluster::kThirdLevel) {
-        const bool answered = co_await ask_controllers(paths);
+        const bool skips = lag_ == Lag::kAllowed && ++polls_ % view_.state().pace() != 0;
+        const bool answered = skips || co_await ask_controllers(paths);
         const bool same_members = co_await has_same_members();
         complete = answered && same_members;
     }
@@ -66,11 +67,7 @@ Task<bool> ClusterChanges::has_same_members() {
     const std::shared_ptr<metadata::MetadataStore> session = view_.session();
     const auto stat = co_await session->stat(std::string{cluster::kNodesPath}, {metadata::Freshness::kLatest, {}});
     if (!stat || !*stat) co_return false;
-    std::vector<cluster::NodeId> holders;
-    for (std::uint32_t group = 0; group < cluster::kNameGroups; ++group) {
-        const cluster::Member* const holder = cluster::holder_of(view_.state(), group);
-        holders.push_back(holder == nullptr ? cluster::kNoNode : holder->id);
-    }
+    std::vector<cluster::NodeId> holders = cluster::holders_of(view_.state());
     const bool same = members_ == (*stat)->children_changed && holders_ == holders;
     members_ = (*stat)->children_changed;
     holders_ = std::move(holders);

@@ -24,7 +24,11 @@ Task<Result<std::string>> answer_changes(const store::ChangeLog& log, std::strin
 // holder. Below feature level 3, that is always so.
 class ClusterChanges final : public store::ChangeFeed {
 public:
-    ClusterChanges(Clock& clock, rpc::Rpc& rpc, const cluster::View& view) : clock_{clock}, rpc_{rpc}, view_{view} {}
+    // With kAllowed, only one poll in ClusterState::pace() asks the controllers. The others leave their changes to it.
+    enum class Lag : std::uint8_t { kNone, kAllowed };
+
+    ClusterChanges(Clock& clock, rpc::Rpc& rpc, const cluster::View& view, Lag lag = Lag::kNone)
+        : clock_{clock}, rpc_{rpc}, view_{view}, lag_{lag} {}
 
     Task<store::ChangedPaths> poll() override;
     Task<void> close() override;
@@ -42,6 +46,8 @@ private:
     Clock& clock_;
     rpc::Rpc& rpc_;
     const cluster::View& view_;
+    const Lag lag_;
+    std::uint64_t polls_ = 0;
     std::map<std::string, Source> sources_;  // by address
     metadata::ChangeId members_;             // the last change that added or removed a registration
     std::vector<cluster::NodeId> holders_;   // by group of names

@@ -17,7 +17,7 @@ namespace millrace::controller::retention {
 
 class Coverage {
 public:
-    // Stores report once a second.
+    // Stores report once a second. A slower pace allows a longer silence.
     static constexpr std::chrono::seconds kSilence{5};
 
     explicit Coverage(std::uint32_t containers) : latest_(containers) {}
@@ -25,28 +25,30 @@ public:
     void note(const cluster::LoadReport& report, MonotonicTime now) {
         for (const ContainerId container : report.containers) {
             if (container.number() >= latest_.size()) continue;
-            const Latest before = std::exchange(latest_[container.number()], {report.sequence, report.groups, now});
+            const Latest before = std::exchange(latest_[container.number()],
+                                                {report.sequence, report.groups, now + report.pace * kSilence});
             const bool follows = report.sequence == before.sequence + 1 || MR_MUTANT("retention.ignore_lost_reports");
-            covered_ &= follows ? before.groups : 0;
+            covered_ &= follows ? before.groups : cluster::NameGroups{};
         }
     }
 
     // Returns a bit for each group of names that every container's reports have covered since the last call.
-    std::uint64_t take(MonotonicTime now) {
-        std::uint64_t covered = latest_.empty() ? 0 : std::exchange(covered_, ~std::uint64_t{0});
-        for (const Latest& one : latest_) covered &= now - one.at <= kSilence ? one.groups : 0;
+    cluster::NameGroups take(MonotonicTime now) {
+        cluster::NameGroups covered =
+            latest_.empty() ? cluster::NameGroups{} : std::exchange(covered_, ~cluster::NameGroups{});
+        for (const Latest& one : latest_) covered &= now <= one.good_until ? one.groups : cluster::NameGroups{};
         return covered;
     }
 
 private:
     struct Latest {
         std::uint64_t sequence = 0;
-        std::uint64_t groups = 0;
-        MonotonicTime at{};
+        cluster::NameGroups groups{};
+        MonotonicTime good_until{};
     };
 
     std::vector<Latest> latest_;  // by container
-    std::uint64_t covered_ = 0;
+    cluster::NameGroups covered_;
 };
 
 }  // namespace millrace::controller::retention

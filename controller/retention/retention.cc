@@ -95,11 +95,11 @@ Task<Result<void>> Retention::keep_all(std::shared_ptr<Tally> tally) {
         listed = co_await list_streams();
     }
 
-    const std::uint64_t covered = coverage_.take(runtime_.clock.now());
+    const cluster::NameGroups covered = coverage_.take(runtime_.clock.now());
     const std::int64_t now_ms = age_clock_.now_ms();
     std::vector<StreamName> due;
     for (auto& [name, watched] : watched_) {
-        if (watched.rounds_awake > 0 || watched.due_ms <= now_ms || (covered & watched.group_bit) == 0)
+        if (watched.rounds_awake > 0 || watched.due_ms <= now_ms || !watched.group || !covered[*watched.group])
             due.push_back(name);
         watched.rounds_awake = std::max(watched.rounds_awake - 1, 0);
     }
@@ -134,7 +134,7 @@ void Retention::watch(const StreamName& name) {
     Watched& watched = watched_[name];
     watched.due_ms = Keeper::kNow;
     if (check_user_name("scope", name.scope) && check_user_name("stream", name.stream))
-        watched.group_bit = std::uint64_t{1} << cluster::name_group_of(name);
+        watched.group = cluster::name_group_of(name);
 }
 
 void Retention::wake(const StreamName& name) {

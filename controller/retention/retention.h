@@ -61,9 +61,9 @@ private:
     // A stream of this controller's share that has a policy.
     struct Watched {
         std::int64_t due_ms = Keeper::kNow;
-        std::uint64_t group_bit = 0;     // the bit of its group of names; 0 if the stores never report it
-        std::uint64_t transactions = 0;  // see store::active_node_of()
-        int rounds_awake = 0;            // the number of further rounds that visit it because it has grown
+        std::optional<std::uint32_t> group;  // of names; empty if the stores never report the stream
+        std::uint64_t transactions = 0;      // see store::active_node_of()
+        int rounds_awake = 0;                // the number of further rounds that visit it because it has grown
         bool kept_for_readers = false;
     };
 

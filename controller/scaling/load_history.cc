@@ -51,14 +51,15 @@ void spread_rates(const Bands& from, float weight, Bands& onto) {
     }
 }
 
-void LoadHistory::add(std::int64_t now_ms, const Bands& segments, std::size_t columns_max) {
+void LoadHistory::add(std::int64_t now_ms, const Bands& segments, std::size_t columns_max, std::uint32_t pace) {
+    pace_ = pace;
     std::erase_if(columns_, [now_ms](const Heatmap::Column& column) { return column.end_ms <= now_ms - kKeepMs; });
     Bands bands = bundled(segments);
     if (columns_.empty() && bands == without_load(bands)) return;
-    if (!columns_.empty() && now_ms - columns_.back().end_ms > kGapMs) {
-        append({columns_.back().end_ms, now_ms - kColumnMs, without_load(columns_.back().bands)});
+    if (!columns_.empty() && now_ms - columns_.back().end_ms > pace_ * kGapMs) {
+        append({columns_.back().end_ms, now_ms - pace_ * kColumnMs, without_load(columns_.back().bands)});
     }
-    append({columns_.empty() ? now_ms - kColumnMs : columns_.back().end_ms, now_ms, std::move(bands)});
+    append({columns_.empty() ? now_ms - pace_ * kColumnMs : columns_.back().end_ms, now_ms, std::move(bands)});
     while (columns_.size() > columns_max) merge_two(now_ms);
 }
 
@@ -94,7 +95,7 @@ void LoadHistory::merge_two(std::int64_t now_ms) {
 
 Heatmap LoadHistory::heatmap(std::int64_t now_ms, std::int64_t wall_ms) const {
     LoadHistory shown = *this;
-    if (!columns_.empty() && now_ms - columns_.back().end_ms > kGapMs) {
+    if (!columns_.empty() && now_ms - columns_.back().end_ms > pace_ * kGapMs) {
         shown.add(now_ms, without_load(columns_.back().bands), Heatmap::kColumnsMax);
     }
     for (Heatmap::Column& column : shown.columns_) {

@@ -20,8 +20,9 @@ class LoadHistory {
 public:
     static constexpr std::int64_t kKeepMs = 24 * 3600 * 1000;
 
-    // Adds a column up to `now_ms`. `segments` has a band for each segment. REQUIRES: columns_max >= 1.
-    void add(std::int64_t now_ms, const Bands& segments, std::size_t columns_max);
+    // Adds a column up to `now_ms`. `segments` has a band for each segment. A column usually lasts `pace` seconds.
+    // REQUIRES: columns_max >= 1.
+    void add(std::int64_t now_ms, const Bands& segments, std::size_t columns_max, std::uint32_t pace = 1);
     // Builds the heatmap, in which the monotonic time `now_ms` appears as the wall time `wall_ms`.
     cluster::Heatmap heatmap(std::int64_t now_ms, std::int64_t wall_ms) const;
 
@@ -30,6 +31,7 @@ private:
     void merge_two(std::int64_t now_ms);
 
     std::vector<cluster::Heatmap::Column> columns_;
+    std::int64_t pace_ = 1;
 };
 
 }  // namespace millrace::controller::scaling

@@ -22,6 +22,8 @@ constexpr std::chrono::minutes kReadRecordEvery{1};
 constexpr std::chrono::seconds kRetryStreamAfter{5};
 // If no report on a group of streams arrives for this long, another controller has taken the group over.
 constexpr std::chrono::minutes kForgetGroupAfter{1};
+// A round ignores the reports with further sets of groups.
+constexpr std::size_t kMeasuredMax = 64;
 // The limit on bands in the histories of all streams. This many take about 16 MiB.
 constexpr std::size_t kHistoryBands = 512 * 1024;
 // A round leaves the event loop to appends for a moment, once it has handled this many segments.
@@ -32,12 +34,7 @@ constexpr std::chrono::milliseconds kRestBetweenTurns{1};
 
 Scaler::Scaler(Runtime runtime, store::StreamStore& store, workflow::Engine& engine, Options options,
                std::uint32_t containers)
-    : runtime_{runtime},
-      store_{store},
-      engine_{engine},
-      options_{options},
-      containers_{containers},
-      groups_(cluster::kNameGroups, {std::vector<double>(containers), {}}) {
+    : runtime_{runtime}, store_{store}, engine_{engine}, options_{options}, containers_{containers} {
     gate_.spawn(runtime_.executor, [this] { return run(); });
 }
 
@@ -45,18 +42,20 @@ void Scaler::report(const cluster::LoadReport& report) {
     if (held_reports_) return held_reports_->push_back(report);
     const MonotonicTime now = runtime_.clock.now();
     const double seconds = std::chrono::duration<double>{report.interval}.count();
-    for (std::uint32_t group = 0; group < cluster::kNameGroups; ++group) {
-        if ((report.groups >> group & 1) == 0) continue;
-        groups_[group].reported_at = now;
-        for (const ContainerId container : report.containers) {
-            if (container.number() < containers_) groups_[group].measured[container.number()] += seconds;
-        }
+    pace_ = report.pace;
+    auto same = std::ranges::find(measured_, report.groups, &Measured::groups);
+    if (same == measured_.end()) {
+        if (measured_.size() >= kMeasuredMax) return;
+        same = measured_.insert(same, {report.groups, std::vector<double>(containers_)});
+    }
+    for (const ContainerId container : report.containers) {
+        if (container.number() < containers_) same->seconds[container.number()] += seconds;
     }
     for (const auto& [name, load] : report.streams) {
         if (streams_.size() >= kStreamsMax && !streams_.contains(name)) continue;
         Watched& watched = streams_[name];
         watched.group = cluster::name_group_of(name);
-        watched.reported_at = now;
+        watched.reported_at = watched.covered_at = now;
         watched.load.add(load);
     }
     reported_.notify_all();
@@ -67,7 +66,7 @@ Task<void> Scaler::run() {
     while (!gate_.closed()) {
         co_await reported_.wait();
         if (runtime_.clock.now() < next && !all_have_reported()) continue;
-        next = runtime_.clock.now() + kRoundTimeout;
+        next = runtime_.clock.now() + pace_ * kRoundTimeout;
         forget_old();
         co_await for_streams(stale_streams(), &Scaler::read_record);
         std::vector<std::string> planned = co_await end_round();
@@ -77,15 +76,28 @@ Task<void> Scaler::run() {
 }
 
 bool Scaler::all_have_reported() const {
-    return std::ranges::any_of(groups_, [](const Group& group) { return std::ranges::min(group.measured) > 0; });
+    return std::ranges::any_of(measured_, [](const Measured& one) { return std::ranges::min(one.seconds) > 0; });
+}
+
+std::vector<double> Scaler::measured_for(std::uint32_t group) const {
+    std::vector<double> seconds(containers_);
+    for (const Measured& one : measured_) {
+        if (one.groups[group]) std::ranges::transform(seconds, one.seconds, seconds.begin(), std::plus{});
+    }
+    return seconds;
 }
 
 void Scaler::forget_old() {
     const MonotonicTime now = runtime_.clock.now();
+    cluster::NameGroups covered;
+    for (const Measured& one : measured_) covered |= one.groups;
+    for (auto& [name, watched] : streams_) {
+        if (covered[watched.group]) watched.covered_at = now;
+    }
     const bool over_send_limit = streams_.size() > kStreamsMax / 2;
     std::erase_if(streams_, [&](const auto& entry) {
         const Watched& watched = entry.second;
-        if (now - groups_[watched.group].reported_at > kForgetGroupAfter) return true;
+        if (now - watched.covered_at > kForgetGroupAfter) return true;
         const bool is_old = now - watched.reported_at > std::chrono::milliseconds{LoadHistory::kKeepMs};
         return is_old || (over_send_limit && watched.load.is_dormant());
     });
@@ -121,14 +133,16 @@ Task<std::vector<std::string>> Scaler::end_round() {
         }
         segments += watched.load.rates().size();
         const std::size_t hot_keys = watched.load.hot_keys();
-        watched.plan = watched.load.end_round(groups_[watched.group].measured, ms, columns);
+        const bool is_usual = measured_.size() == 1 && measured_.front().groups[watched.group];
+        const std::vector<double> summed = is_usual ? std::vector<double>{} : measured_for(watched.group);
+        watched.plan = watched.load.end_round(is_usual ? measured_.front().seconds : summed, ms, columns, pace_);
         if (watched.plan && now >= watched.retry_at) planned.push_back(name.to_string());
         if (watched.load.hot_keys() > hot_keys) {
             MR_LOG_INFO("a segment stays above its target, because one routing key has nearly all of its load",
                         {"stream", name.to_string()});
         }
     }
-    for (Group& group : groups_) std::ranges::fill(group.measured, 0);
+    measured_.clear();
     const std::vector<cluster::LoadReport> held = *std::exchange(held_reports_, std::nullopt);
     for (const cluster::LoadReport& late : held) report(late);
     co_return planned;
@@ -224,7 +238,7 @@ Task<Result<cluster::Heatmap>> Scaler::heatmap(StreamName name) {
 
 cluster::Rates Scaler::rates() const {
     // Without reports, a stream is idle or has moved to another controller.
-    const MonotonicTime fresh_from = runtime_.clock.now() - std::chrono::seconds{3};
+    const MonotonicTime fresh_from = runtime_.clock.now() - pace_ * std::chrono::seconds{3};
     cluster::Rates rates;
     for (const auto& [name, watched] : streams_) {
         if (watched.reported_at < fresh_from) continue;

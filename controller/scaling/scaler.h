@@ -41,19 +41,22 @@ private:
         StreamLoad load;
         std::uint32_t group = 0;
         MonotonicTime reported_at;
-        MonotonicTime read_at;  // when the stream's record was last read
+        MonotonicTime covered_at;  // when a report last covered its group
+        MonotonicTime read_at;     // when the stream's record was last read
         MonotonicTime retry_at;
         std::optional<Plan> plan;
         std::unique_ptr<StreamMetrics> metrics;
     };
-    struct Group {
-        std::vector<double> measured;  // for each container, the seconds measured since the last round
-        MonotonicTime reported_at;
+    // The reports since the last round that cover the same groups. They differ only while controllers come or go.
+    struct Measured {
+        cluster::NameGroups groups;
+        std::vector<double> seconds;  // for each container
     };
     using Step = Task<Result<void>> (Scaler::*)(StreamName);
 
     Task<void> run();
     bool all_have_reported() const;
+    std::vector<double> measured_for(std::uint32_t group) const;
     void forget_old();
     std::vector<std::string> stale_streams() const;
     // Returns the streams that have a plan.
@@ -71,7 +74,8 @@ private:
     const std::uint32_t containers_;
     ScalingMetrics metrics_;
     std::map<StreamName, Watched> streams_;  // only run() removes entries
-    std::vector<Group> groups_;
+    std::vector<Measured> measured_;
+    std::uint32_t pace_ = 1;  // of the last report
     // Set while end_round() runs. The reports that arrive meanwhile belong to the next round.
     std::optional<std::vector<cluster::LoadReport>> held_reports_;
     RateLimit warnings_{std::chrono::minutes{1}};

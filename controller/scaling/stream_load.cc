@@ -122,7 +122,7 @@ double StreamLoad::highest_load() const {
 }
 
 std::optional<Plan> StreamLoad::end_round(std::span<const double> measured, std::int64_t now_ms,
-                                          std::size_t columns_max) {
+                                          std::size_t columns_max, std::uint32_t pace) {
     ++idle_rounds_;
     for (std::size_t i = 0; i < places_.size(); ++i) {
         Place& place = places_[i];
@@ -143,7 +143,7 @@ std::optional<Plan> StreamLoad::end_round(std::span<const double> measured, std:
     // Any remaining load belongs to sealed segments, or to a new stream of this name.
     stale_ = stale_ || !amounts_.empty();
     amounts_.clear();
-    history_.add(now_ms, rates_, columns_max);
+    history_.add(now_ms, rates_, columns_max, pace);
     return planner_ ? planner_->decide(static_cast<double>(now_ms) / 1000) : std::nullopt;
 }
 

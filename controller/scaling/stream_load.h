@@ -35,7 +35,8 @@ public:
     // Whether the stream needs no rounds, because it has had no writes for a while and nothing can merge.
     bool is_dormant() const;
     // Ends a round of measurements. `measured` holds, for each container, the seconds that its reports covered.
-    std::optional<Plan> end_round(std::span<const double> measured, std::int64_t now_ms, std::size_t columns_max);
+    std::optional<Plan> end_round(std::span<const double> measured, std::int64_t now_ms, std::size_t columns_max,
+                                  std::uint32_t pace = 1);
 
     std::uint64_t nonce() const { return nonce_; }
     bool has_policy() const { return planner_.has_value(); }

@@ -53,9 +53,9 @@ std::unique_ptr<workflow::Share> share_of(Runtime runtime, rpc::Rpc& rpc, metada
 }
 
 std::unique_ptr<store::ChangeFeed> feed_of(Clock& clock, rpc::Rpc& rpc, const store::ChangeLog& log,
-                                           const ControllerOptions& options) {
+                                           const ControllerOptions& options, ClusterChanges::Lag lag) {
     if (!options.cluster) return std::make_unique<store::OwnChanges>(clock, log);
-    return std::make_unique<ClusterChanges>(clock, rpc, *options.cluster->view);
+    return std::make_unique<ClusterChanges>(clock, rpc, *options.cluster->view, lag);
 }
 
 class Server final : public Controller {
@@ -68,8 +68,8 @@ public:
           stores_{reach_stores(runtime, options_, metadata.session())},
           engine_{runtime, store_, *stores_.segments, options_.epochs_before_head},
           share_{share_of(runtime, rpc, metadata, options_)},
-          retention_feed_{feed_of(runtime.clock, rpc, change_log_, options_)},
-          transactions_feed_{feed_of(runtime.clock, rpc, change_log_, options_)},
+          retention_feed_{feed_of(runtime.clock, rpc, change_log_, options_, ClusterChanges::Lag::kNone)},
+          transactions_feed_{feed_of(runtime.clock, rpc, change_log_, options_, ClusterChanges::Lag::kAllowed)},
           retention_{runtime, store_, *retention_segments_, engine_, *share_, *retention_feed_, options_.containers},
           scaler_{runtime, store_, engine_, options_.scaling, options_.containers},
           watermarks_{runtime, store_,

@@ -38,8 +38,12 @@ void add_load(std::string_view name, const container::SegmentLoad& load, cluster
 
 }  // namespace
 
-LoadReporter::LoadReporter(Runtime runtime, SegmentStore& store, Sink sink)
-    : clock_{runtime.clock}, store_{store}, sink_{std::move(sink)}, sequence_{runtime.random.next()} {
+LoadReporter::LoadReporter(Runtime runtime, SegmentStore& store, Sink sink, const cluster::ClusterState* cluster)
+    : clock_{runtime.clock},
+      store_{store},
+      sink_{std::move(sink)},
+      cluster_{cluster},
+      sequence_{runtime.random.next()} {
     gate_.spawn(runtime.executor, [this] { return run(); });
 }
 
@@ -49,11 +53,12 @@ Task<void> LoadReporter::run() {
         const MonotonicTime now = clock_.now();
         cluster::LoadReport report = co_await collect(round % kRollCallEvery == 1);
         report.sequence = ++sequence_;
+        const std::uint32_t pace = report.pace = cluster_ != nullptr ? cluster_->pace() : 1;
         report.interval = std::chrono::round<std::chrono::milliseconds>(now - std::exchange(last, now));
         // While appends wait for the log, the rates say nothing about the load, and a scale could not finish.
         const bool is_healthy = store_.health() == SegmentStore::Health::kServing;
         if (is_healthy && !gate_.closed() && !report.containers.empty()) sink_(std::move(report));
-        if (!gate_.closed()) co_await closing_.wait_until(clock_, now + kEvery);
+        if (!gate_.closed()) co_await closing_.wait_until(clock_, now + pace * kEvery);
     }
 }
 
@@ -69,10 +74,18 @@ Task<cluster::LoadReport> LoadReporter::collect(bool roll_call) {
         });
     std::string_view rest = names;
     std::size_t handled = 0;
+    std::map<ContainerId, std::uint64_t> work;
     for (const auto& [length, load] : loads) {
         add_load(rest.substr(0, length), load, report);
+        if (cluster_ != nullptr && load.bytes > 0) {
+            work[container_of(rest.substr(0, length), cluster_->containers())] +=
+                load.bytes + load.events * cluster::LoadReport::kWorkPerEvent;
+        }
         rest.remove_prefix(length);
         if (++handled % kReportedPerTurn == 0) co_await sleep_for(clock_, kRestBetweenTurns);
+    }
+    if (cluster_ != nullptr) {
+        for (const ContainerId container : report.containers) report.work.push_back(work[container]);
     }
     handled = 0;
     for (auto& [name, stream] : report.streams) {

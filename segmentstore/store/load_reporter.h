@@ -20,7 +20,9 @@ public:
     static constexpr std::uint64_t kRollCallEvery = 10;
 
     using Sink = std::function<void(cluster::LoadReport)>;
-    LoadReporter(Runtime runtime, SegmentStore& store, Sink sink);
+    // A node passes the state of its cluster, which outlives the reporter. The reports then follow the cluster's pace,
+    // and have the work of each container.
+    LoadReporter(Runtime runtime, SegmentStore& store, Sink sink, const cluster::ClusterState* cluster = nullptr);
 
     Task<void> close();
 
@@ -31,6 +33,7 @@ private:
     Clock& clock_;
     SegmentStore& store_;
     const Sink sink_;
+    const cluster::ClusterState* const cluster_;
     std::uint64_t sequence_;  // starts at random, so a container's next owner does not continue it
     Signal closing_;
     Gate gate_;

@@ -56,8 +56,9 @@ Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions op
     const std::uint16_t port = store_->store().local().port;
     registration_.data = Endpoint{options_.advertise, port};
     registration_.data_inside = {options_.advertise_inside, port};
-    load_reporter_.emplace(runtime_, store_->store(),
-                           [this](cluster::LoadReport report) { load_sender_.send(std::move(report)); });
+    load_reporter_.emplace(
+        runtime_, store_->store(), [this](cluster::LoadReport report) { load_sender_.send(std::move(report)); },
+        &view_.state());
     co_return ok();
 }
 
@@ -293,11 +294,14 @@ Task<void> ClusterNode::close() {
 }
 
 void ClusterNode::update_metrics() {
-    const cluster::Status status = cluster::status_of(view_.state());
+    const cluster::ClusterState& state = view_.state();
+    std::uint32_t unserved = 0;
+    for (std::uint32_t number = 0; number < state.containers(); ++number)
+        unserved += state.server(ContainerId{number}) == nullptr;
     metrics_.nodes.set(static_cast<double>(view_.state().members.size()));
-    metrics_.leader.set(view_.is_registered_here(options_.id) && status.leader == options_.id ? 1 : 0);
+    metrics_.leader.set(view_.is_registered_here(options_.id) && state.leader() == options_.id ? 1 : 0);
     metrics_.served.set(static_cast<double>(registration_.containers.serving.size()));
-    metrics_.unserved.set(status.unserved());
+    metrics_.unserved.set(unserved);
     metrics_.under_replicated.set(registration_.containers.under_replicated);
     metrics_.unspread.set(registration_.report.unspread);
     metrics_.logs_on_built_in.set(registration_.report.logs_on_built_in);

@@ -138,7 +138,7 @@ std::optional<cluster::BookieReport> NodeBookie::follow(bool leaving) {
     report_.nearly_full = is_nearly_full(status);
     if (now >= count_due_ || (status.ledgers == 0) != (report_.ledgers == 0)) {
         report_.ledgers = status.ledgers;
-        count_due_ = now + kCountEvery;
+        count_due_ = now + view_.state().pace() * kCountEvery;
     }
     if (now >= pinning_due_) {
         report_.pinning = pinning(status);
