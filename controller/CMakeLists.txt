@@ -6,7 +6,7 @@ add_subdirectory(store)
 add_subdirectory(schemas)
 millrace_library(controller
   SOURCES cluster/changes.cc cluster/cluster_changes.cc
-    cluster/cluster_topology.cc cluster/leader.cc cluster/node_timers.cc cluster/placement.cc
+    cluster/cluster_topology.cc cluster/leader.cc cluster/load_balancer.cc cluster/node_timers.cc cluster/placement.cc
     cluster/store_links.cc retention/age_clock.cc retention/choice.cc retention/cut_finder.cc retention/keeper.cc
     retention/retention.cc retention/tail.cc
     scaling/border_grid.cc scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc scaling/planner.cc
@@ -21,7 +21,8 @@ millrace_library(controller
     workflow/jobs.cc workflow/shedding.cc workflow/steps.cc workflow/tidying.cc
   USES base cluster controller_rules controller_store load metadata model proto registry rpc runtime schema telemetry
     transport wire)
-millrace_test(controller_rules SOURCES cluster/placement_test.cc stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
+millrace_test(controller_rules SOURCES cluster/load_balancer_test.cc cluster/placement_test.cc
+    stream/companions_test.cc stream/cut_test.cc stream/retention_rules_test.cc
     stream/stream_rules_test.cc scaling/load_history_test.cc scaling/planner_test.cc scaling/stream_load_test.cc
     time/watermark_test.cc USES controller sim)
 millrace_test(controller_store SOURCES store/stream_store_test.cc USES controller metadata_testing sim LABELS sim)

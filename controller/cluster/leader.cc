@@ -12,7 +12,13 @@ namespace millrace::controller {
 
 Leader::Leader(Runtime runtime, cluster::View& view, metadata::MetadataStore& session, cluster::NodeId node,
                FailoverTimes times, Duties duties)
-    : runtime_{runtime}, view_{view}, session_{session}, node_{node}, duties_{std::move(duties)}, timers_{times} {
+    : runtime_{runtime},
+      view_{view},
+      session_{session},
+      node_{node},
+      duties_{std::move(duties)},
+      timers_{times},
+      balances_load_{times.rebalance_after.count() > 0} {
     gate_.spawn(runtime_.executor, [this] { return place(); });
 }
 
@@ -41,9 +47,21 @@ Task<void> Leader::place() {
                 co_await write(std::move(next));
                 continue;
             }
+            if (balances_load_) co_await balance_load(verdicts);
         }
-        co_await view_.wait();
+        if (!gate_.closed()) co_await view_.wait();
     }
+}
+
+Task<void> Leader::balance_load(NodeVerdicts verdicts) {
+    const auto swap = balancer_.next_swap(view_.state(), verdicts, runtime_.clock.now());
+    if (!swap) co_return;
+    MR_PROBE("cluster.containers_swapped");
+    MR_LOG_INFO("two containers swap their nodes, to even out the load", {"busy", swap->busy.number()},
+                {"quiet", swap->quiet.number()});
+    cluster::ContainerMap next = view_.state().map;
+    std::swap(next.assigned[swap->busy.number()], next.assigned[swap->quiet.number()]);
+    co_await write(std::move(next));
 }
 
 Task<void> Leader::write(cluster::ContainerMap map) {

@@ -11,6 +11,7 @@
 #include <set>
 
 #include "common/cluster/view.h"
+#include "controller/cluster/load_balancer.h"
 #include "controller/cluster/node_timers.h"
 
 namespace millrace::controller {
@@ -29,11 +30,14 @@ public:
     Leader(Runtime runtime, cluster::View& view, metadata::MetadataStore& session, cluster::NodeId node,
            FailoverTimes times, Duties duties);
 
+    void report(const cluster::LoadReport& report) { balancer_.note(report, runtime_.clock.now()); }
+
     Task<void> close();
 
 private:
     bool leads() const;
     Task<void> place();
+    Task<void> balance_load(NodeVerdicts verdicts);
     Task<void> write(cluster::ContainerMap map);
     Task<void> adopt();
     std::set<metadata::ChangeId> controller_registrations() const;
@@ -44,6 +48,8 @@ private:
     const cluster::NodeId node_;
     const Duties duties_;
     NodeTimers timers_;
+    const bool balances_load_;
+    LoadBalancer balancer_{view_.state().containers()};
     Gate gate_;
 };
 

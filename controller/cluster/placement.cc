@@ -85,10 +85,7 @@ private:
         if (is_orphan || unfitness(best) < unfitness(member)) assign(container, best->id);
     }
 
-    bool takes_more(const Member& store) const {
-        return state_.may_have_containers(store) && verdicts_.stable.contains(store.id) &&
-               store.containers.unservable.empty();
-    }
+    bool takes_more(const Member& store) const { return takes_more_containers(state_, verdicts_, store); }
 
     void return_to_pin(ContainerId container, NodeId node) {
         const Member* const member = state_.member(node);
@@ -158,6 +155,11 @@ private:
 };
 
 }  // namespace
+
+bool takes_more_containers(const cluster::ClusterState& state, const NodeVerdicts& verdicts, const Member& store) {
+    return state.may_have_containers(store) && verdicts.stable.contains(store.id) &&
+           store.containers.unservable.empty();
+}
 
 cluster::ContainerMap place_containers(const cluster::ClusterState& state, const NodeVerdicts& verdicts) {
     return Placement{state, verdicts}.decide();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Decides which node should serve each container (docs/internals/decisions/failover.md). Pure; any thread.
+// Decides which node should serve each container (docs/internals/decisions/placement.md). Pure; any thread.
 #pragma once
 
 #include <cstddef>
@@ -21,6 +21,10 @@ struct NodeVerdicts {
     std::set<cluster::NodeId> stable;      // registered for so long that rebalancing gives them containers
     std::set<cluster::NodeId> crashing{};  // nodes that keep restarting, too fast to count as gone
 };
+
+// Whether a store may get containers that are served elsewhere.
+bool takes_more_containers(const cluster::ClusterState& state, const NodeVerdicts& verdicts,
+                           const cluster::Member& store);
 
 // The next map. It equals the present one when nothing should move.
 cluster::ContainerMap place_containers(const cluster::ClusterState& state, const NodeVerdicts& verdicts);

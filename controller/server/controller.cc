@@ -135,6 +135,7 @@ public:
     void report_load(const cluster::LoadReport& report) override {
         scaler_.report(report);
         retention_.report(report);
+        if (leader_) leader_->report(report);
     }
 
     Task<void> close(Deadline deadline) override {
