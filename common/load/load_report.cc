@@ -102,6 +102,39 @@ std::map<NodeId, LoadReport> divide(LoadReport report, const ClusterState& state
     return parts;
 }
 
+std::string idle_reply() {
+    records::LoadReply record;
+    record.set_version(kRecordVersion);
+    record.set_idle(true);
+    return record.SerializeAsString();
+}
+
+bool is_idle_reply(const std::string& reply) {
+    const auto record = parse_record<records::LoadReply>(reply, "the reply to a load report");
+    return record && record->idle();
+}
+
+bool ReportThinner::pass(LoadReport& report) {
+    const bool says_nothing_new = report.streams.empty() && report.groups == groups_ &&
+                                  report.containers == containers_ &&
+                                  std::ranges::all_of(report.work, [](std::uint64_t work) { return work == 0; });
+    if (is_idle_ && says_nothing_new && skipped_ < kSkippedMax) {
+        ++skipped_;
+        ++all_skipped_;
+        skipped_time_ += report.interval;
+        return false;
+    }
+    // The idle time would dilute the first rates of a new load.
+    if (says_nothing_new) report.interval += skipped_time_;
+    // A skipped report is no gap, but a lost one still is.
+    report.sequence -= all_skipped_;
+    skipped_ = 0;
+    skipped_time_ = {};
+    groups_ = report.groups;
+    containers_ = report.containers;
+    return true;
+}
+
 std::string encode(const LoadReport& report) {
     records::LoadReport record;
     record.set_version(kRecordVersion);

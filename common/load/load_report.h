@@ -17,7 +17,7 @@
 
 namespace millrace::cluster {
 
-// Millrace's own call on the controller's port. Its reply is empty.
+// Millrace's own call on the controller's port.
 inline constexpr std::string_view kReportLoadMethod = "/millrace.Cluster/reportLoad";
 
 // Controllers divide the streams among themselves by groups of names. Below feature level 3, all groups with the same
@@ -65,6 +65,28 @@ struct LoadReport {
 
 // One report for each controller that holds a group, and from feature level 3 for the leader.
 std::map<NodeId, LoadReport> divide(LoadReport report, const ClusterState& state);
+
+// A controller sends this reply while none of its streams needs measurements.
+std::string idle_reply();
+bool is_idle_reply(const std::string& reply);
+
+// Skips most of the empty reports of one store to one idle controller, since they are most of an idle node's work.
+class ReportThinner {
+public:
+    static constexpr std::uint32_t kSkippedMax = 4;
+
+    // Returns false to skip the report. Otherwise it makes the report follow the last one that it let pass.
+    bool pass(LoadReport& report);
+    void note_reply(bool is_idle) { is_idle_ = is_idle; }
+
+private:
+    bool is_idle_ = false;
+    NameGroups groups_;  // of the last report
+    std::vector<ContainerId> containers_;
+    std::uint32_t skipped_ = 0;  // in a row
+    std::chrono::milliseconds skipped_time_{};
+    std::uint64_t all_skipped_ = 0;
+};
 
 std::string encode(const LoadReport& report);
 // kCorrupt, kUnsupported, kInvalidArgument.

@@ -89,6 +89,31 @@ TEST(LoadReportTest, BelowLevelThreeItHasTheOlderGroupsAndFields) {
     }
 }
 
+TEST(LoadReportTest, AnIdleControllerGetsEachFifthEmptyReportAndAllOthers) {
+    ReportThinner thinner;
+    std::string sent;
+    const auto offer = [&](std::uint64_t first, std::uint64_t last, LoadReport report) {
+        for (report.sequence = first; report.sequence <= last; ++report.sequence) {
+            LoadReport copy = report;
+            if (thinner.pass(copy))
+                sent += std::to_string(copy.sequence) + ":" + std::to_string(copy.interval.count() / 1000) + " ";
+        }
+    };
+    LoadReport empty = report_of(0);
+    empty.work = {0};
+    thinner.note_reply(is_idle_reply(""));
+    offer(1, 2, empty);
+    thinner.note_reply(is_idle_reply(idle_reply()));
+    offer(3, 14, empty);
+    offer(15, 15, report_of(0));
+    // The store has lost report 17.
+    offer(16, 16, empty);
+    offer(18, 21, empty);
+    empty.containers = {ContainerId{4}};
+    offer(22, 22, empty);
+    EXPECT_EQ(sent, "1:1 2:1 3:5 4:5 5:1 7:5 8:1 ");
+}
+
 template <class Value, class Decode>
 void expect_decoder_survives(const Value& value, Decode decode) {
     EXPECT_EQ(decode(encode(value)).value(), value);

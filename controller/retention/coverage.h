@@ -17,8 +17,8 @@ namespace millrace::controller::retention {
 
 class Coverage {
 public:
-    // Stores report once a second. A slower pace allows a longer silence.
-    static constexpr std::chrono::seconds kSilence{5};
+    // A store without load may report only every five seconds. A slower pace allows a longer silence.
+    static constexpr std::chrono::seconds kSilence{10};
 
     explicit Coverage(std::uint32_t containers) : latest_(containers) {}
 

@@ -43,6 +43,7 @@ void Scaler::report(const cluster::LoadReport& report) {
     const MonotonicTime now = runtime_.clock.now();
     const double seconds = std::chrono::duration<double>{report.interval}.count();
     pace_ = report.pace;
+    is_idle_ = is_idle_ && report.streams.empty();
     auto same = std::ranges::find(measured_, report.groups, &Measured::groups);
     if (same == measured_.end()) {
         if (measured_.size() >= kMeasuredMax) return;
@@ -143,6 +144,7 @@ Task<std::vector<std::string>> Scaler::end_round() {
         }
     }
     measured_.clear();
+    is_idle_ = std::ranges::all_of(streams_, [](const auto& one) { return one.second.load.is_dormant(); });
     const std::vector<cluster::LoadReport> held = *std::exchange(held_reports_, std::nullopt);
     for (const cluster::LoadReport& late : held) report(late);
     co_return planned;

@@ -27,6 +27,8 @@ public:
            std::uint32_t containers);
 
     void report(const cluster::LoadReport& report);
+    // Whether no stream needed the last round, and no report has named one since.
+    bool is_idle() const { return is_idle_; }
     // Errors: kNotFound.
     Task<Result<cluster::Heatmap>> heatmap(StreamName name);
     // The rates of the streams whose reports come to this controller, in the order of their names.
@@ -75,6 +77,7 @@ private:
     ScalingMetrics metrics_;
     std::map<StreamName, Watched> streams_;  // only run() removes entries
     std::vector<Measured> measured_;
+    bool is_idle_ = false;
     std::uint32_t pace_ = 1;  // of the last report
     // Set while end_round() runs. The reports that arrive meanwhile belong to the next round.
     std::optional<std::vector<cluster::LoadReport>> held_reports_;

@@ -214,7 +214,7 @@ private:
     Task<Result<std::string>> take_report(std::string body) {
         MR_CO_TRY(const cluster::LoadReport report, cluster::decode_load_report(body));
         report_load(report);
-        co_return std::string{};
+        co_return scaler_.is_idle() && third_level() ? cluster::idle_reply() : std::string{};
     }
 
     Task<Result<std::string>> share_usage(std::string body) {

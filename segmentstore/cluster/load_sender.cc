@@ -29,10 +29,11 @@ void LoadSender::send(cluster::LoadReport report) {
     // A store without ZooKeeper may have lost its containers. It would report their segments as idle.
     if (!view_.is_current()) return;
     const cluster::ClusterState& state = view_.state();
-    for (const auto& [node, part] : divide(std::move(report), state)) {
-        gate_.spawn(runtime_.executor, [this, link = link_to(*state.member(node)), body = encode(part)]() mutable {
-            return call(link, std::move(body));
-        });
+    for (auto& [node, part] : divide(std::move(report), state)) {
+        const std::shared_ptr<Link> link = link_to(*state.member(node));
+        if (!link->thinner.pass(part)) continue;
+        gate_.spawn(runtime_.executor,
+                    [this, link, body = encode(part)]() mutable { return call(link, std::move(body)); });
     }
 }
 
@@ -49,6 +50,7 @@ Task<Result<std::string>> LoadSender::share_usage(std::string request) {
 Task<void> LoadSender::call(std::shared_ptr<Link> link, std::string body) {
     const Result<std::string> reply = co_await link->channel->call(
         std::string{cluster::kReportLoadMethod}, std::move(body), Deadline::after(runtime_.clock, kCallTime));
+    link->thinner.note_reply(reply && cluster::is_idle_reply(*reply));
     link->failures = reply ? 0 : link->failures + 1;
     if (reply || link->failures % kFailuresToWarn != 0) co_return;
     MR_LOG_WARN("a controller does not accept load reports, so its streams do not scale",

@@ -33,6 +33,7 @@ private:
         metadata::ChangeId registration;
         std::unique_ptr<rpc::Channel> channel;
         std::uint64_t failures = 0;
+        cluster::ReportThinner thinner{};
     };
 
     void drop_old_links();
