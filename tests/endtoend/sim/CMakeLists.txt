@@ -16,4 +16,4 @@ millrace_test(sim_bookies SOURCES bookies_test.cc USES sim_cluster sim telemetry
 millrace_test(sim_transactions SOURCES transaction_seeds_test.cc transaction_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_controllers SOURCES controllers_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
-millrace_test(sim_moves SOURCES moves_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
+millrace_test(sim_moves SOURCES moves_test.cc zones_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
