@@ -83,6 +83,8 @@ OUTSIDE = [
             "segmentstore/storage/s3/server_claim.cc",
             # It asks which addresses ZooKeeper's client will accept. That client never runs in a simulation.
             "common/metadata/zookeeper/server_addresses.cc",
+            # It shuts that client's socket down.
+            "common/metadata/zookeeper/server_socket.cc",
             # On ARM, only the kernel knows whether the processor has CRC instructions.
             "common/base/crc32c.cc",
             # Huge pages need a mapping of their own. They behave like any other memory in a simulation.
@@ -97,6 +99,8 @@ OUTSIDE = [
             "cli/",
             "server/os/",
             "tests/sim/",
+            # It lists the process's descriptors, to find the socket of ZooKeeper's client.
+            "common/metadata/zookeeper/server_socket.cc",
             # A program reads its profile before it has a client, and so before any runtime exists.
             "client/access/profile.cc",
         ),

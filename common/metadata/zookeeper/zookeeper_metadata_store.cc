@@ -21,6 +21,7 @@
 #include "common/metadata/tree_rules.h"
 #include "common/metadata/zookeeper/library_log.h"
 #include "common/metadata/zookeeper/node_names.h"
+#include "common/metadata/zookeeper/server_socket.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::metadata {
@@ -43,6 +44,8 @@ constexpr std::size_t kWatchBytesMax = 256 * 1024;
 constexpr int kResolveNever = -1;
 // Timeout for a call made just as the connection broke.
 constexpr std::chrono::seconds kStragglerTimeout{1};
+// A silent server is left after about two of these.
+constexpr std::chrono::milliseconds kSilenceStep{500};
 
 class ZooKeeperSession;
 
@@ -131,6 +134,7 @@ public:
 
     Task<Result<void>> open(MonotonicTime began, MonotonicTime& notice, Deadline deadline);
     Task<void> close() override;
+    void doubt_server() override;
 
     // ---- Posted from the client's threads ----
 
@@ -153,6 +157,9 @@ private:
     }
     Task<void> connect(Deadline deadline);
     void give_addresses();
+    bool may_leave_server() const { return options_.leaves_silent_servers && given_.find(',') != std::string::npos; }
+    Task<void> test_server();
+    void limit_attempts(std::uint64_t socket, int steps, int cuts);
     Task<SessionReply> ask(Kind kind, std::string path, Deadline deadline);
     Task<Result<void>> claim(Deadline deadline);
     const ::ACL_vector* access_list(const std::string& path) const;
@@ -174,6 +181,8 @@ private:
     NodeNames names_;
     MonotonicTime suspended_since_ = runtime_.clock.now();
     Signal answered_;
+    std::uint64_t answers_ = 0;
+    bool testing_server_ = false;
 };
 
 // ---- On the client's threads ----
@@ -404,6 +413,7 @@ void ZooKeeperSession::state_reported(int reported, SessionId id) {
                     {"reason", reason()});
         suspended();
         addresses_.start();
+        if (may_leave_server()) limit_attempts(0, 0, 0);
         runtime_.clock.schedule(suspended_since_ + kStragglerTimeout, runtime_.executor,
                                 [weak = weak_from_this(), since = suspended_since_] {
                                     const auto self = weak.lock();
@@ -411,6 +421,43 @@ void ZooKeeperSession::state_reported(int reported, SessionId id) {
                                     if (self->suspended_since_ == since) self->fail_calls();
                                 });
     }
+}
+
+void ZooKeeperSession::doubt_server() {
+    if (state() != SessionState::kConnected || !may_leave_server() || std::exchange(testing_server_, true)) return;
+    spawn(runtime_.executor, [self = shared_from_this()]() -> Task<void> {
+        co_await self->test_server();
+        self->testing_server_ = false;
+    });
+}
+
+Task<void> ZooKeeperSession::test_server() {
+    const std::uint64_t answers = answers_;
+    SessionRequest request;
+    request.kind = Kind::kStat;
+    request.path = "/";
+    const std::shared_ptr<Pending> test = begin(std::move(request));
+    // Wait in two steps, so that a pause of this process does not look like the server's silence.
+    for (int step = 0; step < 2; ++step) {
+        if (co_await test->reply.wait_until(runtime_.clock, runtime_.clock.now() + kSilenceStep)) co_return;
+    }
+    if (answers_ != answers || state() != SessionState::kConnected) co_return;
+    MR_LOG_WARN("a ZooKeeper server does not answer; trying the next one", {"servers", servers_});
+    find_server_socket(given_, find_server_socket(given_));
+}
+
+// Ends an attempt to reconnect that hangs. `socket` has existed for `steps`. Every second cut allows a step more, so
+// that a slow ensemble gets its time in the end.
+void ZooKeeperSession::limit_attempts(std::uint64_t socket, int steps, int cuts) {
+    const auto look = [weak = weak_from_this(), since = suspended_since_, socket, steps, cuts] {
+        const auto self = weak.lock();
+        if (!self || self->state() != SessionState::kSuspended || self->suspended_since_ != since) return;
+        const bool is_overdue = steps >= cuts / 2 && zoo_state(self->handle_) != ZOO_CONNECTED_STATE;
+        const std::uint64_t found = find_server_socket(self->given_, is_overdue ? socket : 0);
+        const bool is_same = found != 0 && found == socket;
+        self->limit_attempts(found, is_same ? steps + 1 : 0, cuts + (is_same && is_overdue ? 1 : 0));
+    };
+    runtime_.clock.schedule(runtime_.clock.now() + kSilenceStep, runtime_.executor, look);
 }
 
 void ZooKeeperSession::event_reported(EventKind kind, const std::string& path) {
@@ -537,6 +584,7 @@ void ZooKeeperSession::answered(std::uint64_t number, int code, SessionReply rep
     }
     std::sort(reply.names.begin(), reply.names.end());
     replied(number, std::move(reply));
+    ++answers_;
     answered_.notify_all();
 }
 

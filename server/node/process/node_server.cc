@@ -127,6 +127,7 @@ Task<Result<void>> NodeServer::start() {
         MR_CO_TRY(identity, co_await open_data_directory());
     }
     MR_CO_TRY(zookeeper_, settings_.zookeeper_options());
+    zookeeper_.leaves_silent_servers = true;
     zookeeper_.hides_ledgers = [this] {
         return node_ && node_->view().state().settings.log == cluster::LogKind::kBuiltIn;
     };
