@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/cluster/membership.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "common/cluster/eviction.h"
+#include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::cluster {
@@ -15,6 +18,7 @@ Membership::Membership(Runtime runtime, View& view, Registration mine)
 
 void Membership::update(Registration mine) {
     mine.report.limit_size();
+    mine.wrong_evictions = mine_.wrong_evictions;
     if (mine == mine_) return;
     mine_ = std::move(mine);
     view_.wake();
@@ -58,10 +62,31 @@ std::vector<metadata::Operation> Membership::next_change() const {
     return {};
 }
 
+// Only an eviction ends a registration before its session.
+void Membership::count_evictions() {
+    const MonotonicTime now = runtime_.clock.now();
+    if (mine_.wrong_evictions > 0 && now >= forgive_at_) {
+        --mine_.wrong_evictions;
+        forgive_at_ = now + kForgiveAfter;
+    }
+    if (!view_.is_current() || withdrawn_) return;
+    const metadata::SessionId session = view_.session()->session();
+    const bool is_registered = view_.is_registered_here(mine_.id);
+    const bool was_registered =
+        std::exchange(registered_in_, is_registered ? session : metadata::SessionId{}) == session;
+    if (is_registered || !was_registered || view_.state().settings.level < kThirdLevel) return;
+    MR_PROBE("cluster.eviction_was_wrong");
+    MR_LOG_WARN("other nodes have evicted this one, because it did not answer them", {"node", mine_.id});
+    ++evictions_;
+    mine_.wrong_evictions = std::min(mine_.wrong_evictions + 1, kWrongEvictionsMax);
+    forgive_at_ = now + kForgiveAfter;
+}
+
 Task<void> Membership::keep() {
     std::string logged_conflict;
     while (!gate_.closed()) {
         was_registered_ = was_registered_ || view_.is_registered_here(mine_.id);
+        count_evictions();
         if (const std::string now = conflict(); std::exchange(logged_conflict, now) != now && !now.empty()) {
             MR_LOG_WARN("this node cannot register", {"reason", now});
         }

@@ -80,8 +80,9 @@ public:
         // A node forwards only calls that it has checked, and adds the user's token to the reply itself.
         if (identity->node) co_return co_await self->run(*row, std::move(request));
 
-        // Besides the host, handlers read only the headers that nodes send to each other, which a user must not forge.
-        std::erase_if(request.metadata, [](const auto& header) { return header.first != "host"; });
+        // Besides these two, handlers read only the headers that nodes send to each other, which a user must not forge.
+        std::erase_if(request.metadata,
+                      [](const auto& one) { return one.first != "host" && one.first != "user-agent"; });
         const Caller caller{std::move(*identity), self->options_.to_use_groups};
         co_return co_await self->handle_for(caller, *row, std::move(request));
     }

@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "common/cluster/eviction.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 
@@ -42,7 +43,9 @@ Task<void> Leader::place() {
                 duties_.elected();
                 gate_.spawn(runtime_.executor, [this] { return adopt(); });
             }
-            if (cluster::ContainerMap next = place_containers(view_.state(), verdicts); next != view_.state().map) {
+            cluster::ContainerMap next = place_containers(view_.state(), verdicts);
+            cluster::drop_old_evictions(view_.state(), next);
+            if (next != view_.state().map) {
                 if (!verdicts.gone.empty()) MR_PROBE("cluster.node_is_gone");
                 co_await write(std::move(next));
                 continue;
@@ -70,8 +73,7 @@ Task<void> Leader::write(cluster::ContainerMap map) {
         const cluster::NodeId from = view_.state().map.assigned[number];
         if (from != map.assigned[number]) ++moves[{from, map.assigned[number]}];
     }
-    const Result<metadata::ChangeId> written =
-        co_await session_.set(std::string{cluster::kMapPath}, encode(map), view_.state().map_version);
+    const Result<metadata::ChangeId> written = co_await session_.multi(cluster::write_map(view_.state(), node_, map));
     if (written) {
         for (const auto& [nodes, count] : moves) {
             MR_LOG_INFO("containers assigned", {"count", count}, {"from_node", nodes.first}, {"to_node", nodes.second});

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The work that only one controller of a cluster does: it places containers, finishes the workflows of dead
-// controllers, runs retention and writes watermarks. The leader writes in the session that holds its registration, so
-// ZooKeeper refuses every write of a deposed leader. Its term ends with that session.
+// controllers, runs retention and writes watermarks. Each write of the map checks the leader's registration, so
+// ZooKeeper refuses those of a deposed leader. Its term ends with that registration.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction; the arguments outlive it.
 #pragma once
 

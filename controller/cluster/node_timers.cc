@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "common/cluster/eviction.h"
+
 namespace millrace::controller {
 
 NodeVerdicts NodeTimers::judge(const cluster::ClusterState& state, MonotonicTime now,
@@ -11,9 +13,12 @@ NodeVerdicts NodeTimers::judge(const cluster::ClusterState& state, MonotonicTime
     NodeVerdicts verdicts{.gone = gone(state, now, current_for), .stable = {}};
     for (const auto& [id, arrival] : arrivals_) {
         const auto up_for = now - arrival.at;
+        // A node behind a flapping link would otherwise get containers between any two of its evictions.
+        const std::uint32_t wrong = std::min(state.members.at(id).wrong_evictions, cluster::kWrongEvictionsMax);
+        const auto probation = times_.rebalance_after * (1 << wrong);
         if (arrival.restarts >= kCrashesMax && up_for < kCrashWindow) {
             verdicts.crashing.insert(id);
-        } else if (arrival.is_new || (times_.rebalance_after.count() > 0 && up_for >= times_.rebalance_after)) {
+        } else if (arrival.is_new || (probation.count() > 0 && up_for >= probation)) {
             verdicts.stable.insert(id);
         }
     }
@@ -34,8 +39,11 @@ std::set<cluster::NodeId> NodeTimers::gone(const cluster::ClusterState& state, M
         std::ranges::count_if(state.members, [](const auto& one) { return one.second.data.has_value(); });
     const auto extra = std::ssize(missing) > stores ? times_.session_timeout : std::chrono::nanoseconds{0};
     // The outage that this process has just seen may have hit the others, too.
-    if (current_for < times_.session_timeout + extra) return {};
-    std::erase_if(missing, [&](cluster::NodeId node) { return now - missing_since_.at(node) < kGrace + extra; });
+    const bool had_outage = current_for < times_.session_timeout + extra;
+    std::erase_if(missing, [&](cluster::NodeId node) {
+        // An eviction does not rest on ZooKeeper's view of the node, so it needs no wait.
+        return !state.map.evicted.contains(node) && (had_outage || now - missing_since_.at(node) < kGrace + extra);
+    });
     return missing;
 }
 

@@ -52,6 +52,11 @@ void ClusterBookies::follow() {
     lack_room_ = is_any_short && roomy < view_.state().settings.acks;
 }
 
+bool ClusterBookies::is_just_evicted(const BuiltIn& known) const {
+    return known.gone_since && clock_.now() - *known.gone_since < kShunnedFor &&
+           view_.state().map.evicted.contains(known.node);
+}
+
 bool ClusterBookies::is_allowed(bool built_in) const {
     const cluster::Settings& settings = view_.state().settings;
     const auto only_other = built_in ? cluster::LogKind::kBookKeeper : cluster::LogKind::kBuiltIn;
@@ -68,7 +73,8 @@ std::vector<BookieId> ClusterBookies::writable() const {
     std::vector<BookieId> retiring;
     for (const auto& [bookie, known] : built_in_) {
         const bool is_near = !known.gone_since || clock_.now() - *known.gone_since < kGrace;
-        if (known.report.state == BookieState::kWritable && is_near) writable.push_back(bookie);
+        if (known.report.state == BookieState::kWritable && is_near && !is_just_evicted(known))
+            writable.push_back(bookie);
         if (known.report.state == BookieState::kRetiring && !known.gone_since) retiring.push_back(bookie);
     }
     // A retiring bookie is better than a log that stalls.
@@ -128,6 +134,9 @@ std::string ClusterBookies::zone_of(const BookieId& bookie) const {
 Task<Result<std::shared_ptr<ledger::BookieConnection>>> ClusterBookies::connect(BookieId bookie, Deadline deadline) {
     std::shared_ptr<ledger::BookieConnection> local = connect_locally_ ? connect_locally_(bookie) : nullptr;
     if (!local) {
+        if (const auto known = built_in_.find(bookie); known != built_in_.end() && is_just_evicted(known->second)) {
+            co_return Error{ErrorCode::kUnavailable, "the node of bookie " + bookie + " has been evicted"};
+        }
         auto connected = co_await listed_->connect(bookie, deadline);
         const bool is_other = !connected && connected.error().is(ErrorCode::kWrongHost);
         if (const auto known = built_in_.find(bookie); known != built_in_.end() && (connected || is_other)) {

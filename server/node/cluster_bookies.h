@@ -28,6 +28,10 @@ public:
     // A node that has lost its session registers again within this time. Its bookie stays writable meanwhile.
     static constexpr std::chrono::seconds kGrace{1};
 
+    // Takeovers do not wait for an evicted node's bookie during this time. Later they try it again, because it may only
+    // lack ZooKeeper.
+    static constexpr std::chrono::seconds kShunnedFor{5};
+
     // Returns a connection if the bookie runs in this process, otherwise null.
     using ConnectLocally = std::function<std::shared_ptr<ledger::BookieConnection>(const ledger::BookieId&)>;
 
@@ -60,6 +64,7 @@ private:
         std::optional<MonotonicTime> gone_since{};
     };
 
+    bool is_just_evicted(const BuiltIn& known) const;
     bool is_allowed(bool built_in) const;
     std::vector<ledger::BookieId> writable_of_apache() const;
     std::optional<Endpoint> address_of(const ledger::BookieId& bookie) const;

@@ -30,7 +30,7 @@ ClusterNode::ClusterNode(Runtime runtime, metadata::KeptSessions& sessions, rpc:
       sessions_{sessions},
       options_{std::move(options)},
       view_{runtime, sessions, options_.containers, options_.cluster},
-      rpc_{rpc, view_, options_.id, options_.advertise, options_.advertise_inside} {
+      rpc_{rpc, view_, transaction_hold_, options_.id, options_.advertise, options_.advertise_inside} {
     registration_.id = options_.id;
     registration_.place = options_.place;
     registration_.report.software = options_.software;
@@ -78,6 +78,7 @@ Task<Result<void>> ClusterNode::open_controller() {
     while (!ending_) {
         if (view_.is_current()) {
             controller_session_ = view_.session();
+            controller_evictions_ = membership_ ? membership_->evictions() : 0;
             auto started =
                 co_await controller::Controller::start(runtime_, rpc_, *controller_session_, controller_options_);
             if (started) {
@@ -93,10 +94,16 @@ Task<Result<void>> ClusterNode::open_controller() {
     co_return aborted_.value_or(Error{ErrorCode::kClosed, "the node stops"});
 }
 
+// The other controllers have taken over its streams and workflows.
+bool ClusterNode::controller_is_stale() const {
+    return view_.session() != controller_session_ || (membership_ && membership_->evictions() != controller_evictions_);
+}
+
 Task<void> ClusterNode::close_controller() {
     if (!controller_) co_return;
+    transaction_hold_.release();
     // Calls on an expired session cannot succeed, so give them only enough time to return their errors.
-    const bool is_over = controller_session_->state() == metadata::SessionState::kExpired;
+    const bool is_over = controller_session_->state() == metadata::SessionState::kExpired || controller_is_stale();
     co_await controller_->close(Deadline::after(runtime_.clock, is_over ? cluster::View::kTick : options_.stop_grace));
     controller_.reset();
 }
@@ -111,8 +118,8 @@ Task<Result<void>> ClusterNode::run(std::function<void()> ready) {
             result = cluster::check_level(level, "the cluster");
             break;
         }
-        // Restart the controller with each new session, so that it keeps no stale state. A store only registers again.
-        if (controller_ && view_.is_current() && view_.session() != controller_session_) {
+        // Restart the controller with each new registration, so that it keeps no stale state. A store runs on.
+        if (controller_ && view_.is_current() && controller_is_stale()) {
             co_await close_controller();
             result = co_await open_controller();
         } else {
@@ -159,6 +166,8 @@ Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
         else
             registration_.report.troubles = {{"addresses", view_.strangers().trouble()}};
         registration_.report.roll_call = view_.state().settings.roll_call;
+        registration_.suspects = peer_watch_.follow();
+        transaction_hold_.follow();
         follow_chores();
         if (ending_) {
             registration_.state = NodeState::kLeaving;
@@ -275,6 +284,7 @@ Task<void> ClusterNode::close() {
     gate_.shut();
     view_.wake();
     co_await gate_.close();
+    peer_watch_.stop();
     if (load_reporter_) co_await load_reporter_->close();
     co_await load_sender_.close();
     co_await close_controller();
@@ -287,6 +297,7 @@ Task<void> ClusterNode::close() {
     }
     // This also aborts calls of the membership and the view to an unresponsive ZooKeeper.
     co_await sessions_.close();
+    co_await peer_watch_.close();
     co_await chores_.close();
     if (bookie_) co_await bookie_->close();
     if (membership_) co_await membership_->close();

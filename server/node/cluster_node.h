@@ -22,6 +22,7 @@
 #include "server/node/node_bookie.h"
 #include "server/node/node_metrics.h"
 #include "server/node/node_rpc.h"
+#include "server/node/peer_watch.h"
 
 namespace millrace::server {
 
@@ -88,6 +89,7 @@ public:
 private:
     Task<Result<void>> open_controller();
     Task<void> close_controller();
+    bool controller_is_stale() const;
     Task<void> follow_cluster(std::function<void()> ready);
     Task<void> wait_for_next_round();
     Task<void> leave();
@@ -105,7 +107,9 @@ private:
     const ClusterNodeOptions options_;
     NodeMetrics metrics_;
     cluster::View view_;
+    TransactionHold transaction_hold_{runtime_.clock, view_, options_.times.session_timeout};
     NodeRpc rpc_;
+    PeerWatch peer_watch_{runtime_, sessions_, rpc_, view_, options_.id};
     cluster::Registration registration_;
     std::optional<cluster::Membership> membership_;
     std::optional<NodeBookie> bookie_;
@@ -114,6 +118,7 @@ private:
     std::optional<segmentstore::LoadReporter> load_reporter_;
     controller::ControllerOptions controller_options_;
     std::shared_ptr<metadata::MetadataStore> controller_session_;
+    std::uint64_t controller_evictions_ = 0;  // Membership::evictions() at the controller's start
     std::unique_ptr<controller::Controller> controller_;
     std::optional<std::uint64_t> trust_calls_;  // as last seen in the settings
     cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return begin_chore(chore); }};

@@ -83,10 +83,11 @@ private:
 
 }  // namespace
 
-NodeRpc::NodeRpc(rpc::Rpc& inner, const cluster::View& view, cluster::NodeId node, const std::string& advertise,
-                 const std::string& advertise_inside)
+NodeRpc::NodeRpc(rpc::Rpc& inner, const cluster::View& view, TransactionHold& hold, cluster::NodeId node,
+                 const std::string& advertise, const std::string& advertise_inside)
     : inner_{inner},
       view_{view},
+      hold_{hold},
       name_{view.name_of(node)},
       advertise_{advertise},
       inside_host_{is_loopback_host(advertise) && !is_loopback_host(advertise_inside) ? advertise_inside : ""} {}
@@ -97,6 +98,11 @@ std::unique_ptr<rpc::Channel> NodeRpc::channel(Endpoint target) {
 
 Task<Result<std::unique_ptr<rpc::Server>>> NodeRpc::serve(Endpoint listen, std::map<std::string, rpc::Handler> handlers,
                                                           rpc::Handler otherwise) {
+    rpc::Handler& create = handlers.at(proto::controller_method("createTransaction"));
+    create = [this, plain = create,
+              segments = handlers.at(proto::controller_method("getCurrentSegments"))](rpc::Request call) {
+        return hold_.concerns(call) ? answer_after_hold(plain, segments, std::move(call)) : plain(std::move(call));
+    };
     for (auto& [method, handler] : handlers) {
         if (method == proto::controller_method("getURI") ||
             method == proto::controller_method("getControllerServerList")) {
@@ -114,6 +120,12 @@ Task<Result<std::unique_ptr<rpc::Server>>> NodeRpc::serve(Endpoint listen, std::
 Task<Result<std::string>> NodeRpc::answer(const rpc::Handler& handler, rpc::Request request) const {
     if (request.metadata.at(kWantedHeader) == name_) co_return co_await handler(std::move(request));
     co_return Error{ErrorCode::kUnavailable, std::string{kRefusal} + name_};
+}
+
+Task<Result<std::string>> NodeRpc::answer_after_hold(const rpc::Handler& create, const rpc::Handler& current_segments,
+                                                     rpc::Request request) const {
+    co_await hold_.wait(current_segments, request);
+    co_return co_await create(std::move(request));
 }
 
 bool NodeRpc::came_from_inside(const rpc::Request& request) const {

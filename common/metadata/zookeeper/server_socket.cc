@@ -28,7 +28,8 @@ bool leads_to_one_of(int fd, const std::string& servers) {
         constexpr int kNumeric = NI_NUMERICHOST | NI_NUMERICSERV;
         if (peer->sa_family != AF_INET && peer->sa_family != AF_INET6) return false;
         if (::getnameinfo(peer, size, host.data(), host.size(), port.data(), port.size(), kNumeric) != 0) return false;
-        return ("," + servers + ",").find("," + std::string{host.data()} + ":" + port.data() + ",") != std::string::npos;
+        return ("," + servers + ",").find("," + std::string{host.data()} + ":" + port.data() + ",") !=
+               std::string::npos;
     }
     return false;
 }

@@ -35,8 +35,8 @@ struct ZooKeeperOptions {
     std::function<bool()> hides_ledgers = [] { return false; };
     // Copies of the options share these, so a new session can begin while the name service is down.
     std::shared_ptr<KnownAddresses> known_addresses = std::make_shared<KnownAddresses>();
-    // Leaves a silent server within about a second, after doubt_server() and while reconnecting. Only for the sole session
-    // of a process, because it finds the connection by its address (server_socket.h).
+    // Leaves a silent server within about a second, after doubt_server() and while reconnecting. Only for the sole
+    // session of a process, because it finds the connection by its address (server_socket.h).
     bool leaves_silent_servers = false;
 };
 
