@@ -304,7 +304,30 @@ TEST(StoreFailover, LeavesAFrozenNode) {
     w.cluster.frozen = {0};
     w.move(0, 1);
     w.write();
-    EXPECT_TRUE(w.delivers_within(11s));
+    EXPECT_TRUE(w.delivers_within(3500ms));
+}
+
+TEST(StoreFailover, DoesNotTryAFrozenStoreAgainForItsOtherSegments) {
+    ThreeNodes w{{.segments = 12}};
+    const auto length = [&](std::int64_t number) {
+        Retry retry = w.client.segment_retry(true);
+        const auto request = [&](wire::RequestId id) -> wire::Message {
+            wire::GetStreamSegmentInfo info;
+            info.request_id = id;
+            info.segment = segment_name(w.stream, SegmentId{number});
+            return info;
+        };
+        return w.timed(
+            [&] { return w.client.pool.call(w.stream, SegmentId{number}, request, retry, 1min, Permission::kRead); });
+    };
+    ASSERT_TRUE(length(0).ok());
+    ASSERT_TRUE(length(3).ok());
+    w.cluster.frozen = {0};
+    w.move(0, 1);
+    EXPECT_TRUE(length(0).error().is(ErrorCode::kWrongHost));
+    EXPECT_LT(w.took, 2100ms);
+    EXPECT_TRUE(length(3).ok());
+    EXPECT_LT(w.took, 100ms);
 }
 
 TEST(StoreFailover, StaysWithAStoreThatThrottlesOrIsIdle) {

@@ -23,6 +23,7 @@ namespace pb = io::pravega::controller::stream::api::grpc::v1;
 constexpr int kAttemptsMax = 10;
 constexpr std::chrono::milliseconds kSlowAfterMin{50};
 constexpr std::chrono::seconds kSlowAfterMax{1};
+constexpr std::chrono::milliseconds kSlowAfterInCluster{500};
 constexpr std::chrono::seconds kDiscoverEvery{30};
 // A controller that is missing from the list may only be restarting.
 constexpr std::chrono::minutes kForgetAfter{10};
@@ -87,6 +88,10 @@ Controllers::Controllers(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> g
 Controllers::Controllers(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address)
     : runtime_{runtime}, slow_after_{kSlowAfterMax} {
     current_ = add(std::move(address), std::move(channel));
+}
+
+std::chrono::nanoseconds Controllers::slow_after() const {
+    return several() ? std::min<std::chrono::nanoseconds>(slow_after_, kSlowAfterInCluster) : slow_after_;
 }
 
 Controllers::MemberPtr Controllers::add(Endpoint address, std::unique_ptr<rpc::Channel> channel) {
@@ -185,7 +190,7 @@ Task<Result<std::string>> Controllers::attempt(MemberPtr member, std::string met
                 });
     const auto place = member->waiting.insert(member->waiting.end(), reply);
     while (true) {
-        auto result = co_await reply->wait_until(runtime_.clock, runtime_.clock.now() + slow_after_);
+        auto result = co_await reply->wait_until(runtime_.clock, runtime_.clock.now() + slow_after());
         if (result) {
             member->waiting.erase(place);
             co_return std::move(*result);
@@ -208,7 +213,7 @@ Task<Result<std::string>> Controllers::send(MemberPtr member, std::string method
 void Controllers::begin_check(const MemberPtr& member) {
     if (rpc_ == nullptr || member->checking || runtime_.clock.now() < member->next_check) return;
     member->checking = true;
-    member->next_check = runtime_.clock.now() + slow_after_;
+    member->next_check = runtime_.clock.now() + slow_after();
     gate_.spawn(runtime_.executor, [this, member]() -> Task<void> {
         co_await check(member);
         member->checking = false;
@@ -237,7 +242,7 @@ Task<void> Controllers::check(MemberPtr member) {
 }
 
 Task<Controllers::Health> Controllers::probe(MemberPtr member) {
-    const Deadline deadline = Deadline::after(runtime_.clock, 2 * slow_after_);
+    const Deadline deadline = Deadline::after(runtime_.clock, 2 * slow_after());
     const auto list = co_await send(member, proto::controller_method("getControllerServerList"), "", deadline);
     member->probe_failure = is_answer(list) ? "" : list.error().detail();
     if (!is_answer(list) || gate_.closed()) co_return Health::kSilent;

@@ -56,8 +56,8 @@ public:
     const std::string& answered_last() const { return answered_last_; }
     // When any controller last answered a call or a probe.
     MonotonicTime heard_at() const { return heard_at_; }
-    // A call that waits this long counts as slow.
-    std::chrono::nanoseconds slow_after() const { return slow_after_; }
+    // A call that waits this long counts as slow. The time is shorter if another controller could take over.
+    std::chrono::nanoseconds slow_after() const;
     bool several() const { return members_.size() > 1; }
 
     // Ends all calls.

@@ -46,6 +46,7 @@ Task<void> AppendConnection::run(Deadline connect_by) {
             if (flows_.contains(setup.request_id)) link_->send(setup);
         }
         link_->every_second([this] { every_second(); });
+        link_->watch_silence([this] { return awaits_reply_ || busy(); }, [this] { leave_if_moved(); });
         co_await receive_replies();
     } else {
         shut(std::move(link).error());
@@ -70,6 +71,7 @@ Task<void> AppendConnection::receive_replies() {
             co_return;
         }
         busy_seconds_left_ = kSilentSeconds;
+        awaits_reply_ = false;
         for (const wire::Message& reply : *replies) {
             const wire::RequestId id = transport::request_id_of(reply);
             if (const auto flow = flows_.find(id); flow != flows_.end()) {
@@ -89,6 +91,7 @@ wire::RequestId AppendConnection::attach(AppendFlow& flow, const WriterId& write
     writers_.insert(writer);
     flows_.emplace(++last_flow_, &flow);
     idle_seconds_ = 0;
+    awaits_reply_ = true;
     wire::SetupAppend setup{last_flow_, writer, std::move(segment), std::move(token)};
     if (link_) {
         link_->send(std::move(setup));
@@ -109,6 +112,7 @@ void AppendConnection::wait_for_room(wire::RequestId flow) {
 
 void AppendConnection::send(Bytes frame) {
     turn_.reset();
+    awaits_reply_ = true;
     link_->send(std::move(frame));
 }
 
@@ -121,6 +125,13 @@ Task<void> AppendConnection::give_turns() {
         turn_.reset();
         waiting_for_room_.pop_front();
     }
+}
+
+// The idle flows must leave too, or each would meet the same silence with its next event.
+void AppendConnection::leave_if_moved() {
+    bool moved = false;
+    for_each_flow([&moved](AppendFlow& flow) { moved = flow.has_moved() || moved; });
+    if (moved) link_->abandon();
 }
 
 void AppendConnection::every_second() {

@@ -29,6 +29,8 @@ public:
     // The connection has ended. The flow must detach.
     virtual void on_end(const Error& reason) = 0;
     virtual bool has_appends_in_flight() const = 0;
+    // Asked while the store is silent. Returns whether the flow waits for it, although a controller names another.
+    virtual bool has_moved() = 0;
 
 protected:
     ~AppendFlow() = default;
@@ -72,6 +74,7 @@ private:
     Task<void> receive_replies();
     Task<void> give_turns();
     void every_second();
+    void leave_if_moved();
     template <class Visit>
     void for_each_flow(Visit visit);
 
@@ -89,6 +92,7 @@ private:
     std::optional<wire::RequestId> turn_;  // the flow that may send one frame ahead of the waiting flows
     int idle_seconds_ = 0;
     int busy_seconds_left_ = 0;
+    bool awaits_reply_ = false;  // no reply has followed the latest request
     std::optional<Error> over_;
     Gate gate_;
 };

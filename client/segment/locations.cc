@@ -9,6 +9,7 @@ namespace {
 
 // A cache miss costs only one controller call, so eviction can be crude.
 constexpr std::size_t kLocationsMax = 262'144;
+constexpr std::size_t kLeftStoresMax = 1'024;
 // A store may throttle the writers of thousands of segments, and they must not flood the controller.
 constexpr std::chrono::milliseconds kAskAgainAfter{1500};
 
@@ -17,7 +18,10 @@ constexpr std::chrono::milliseconds kAskAgainAfter{1500};
 Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, bool refresh, Retry& retry,
                                        std::function<bool()> stopping, bool may_guess) {
     const std::string name = segment_name(stream, segment);
-    if (const auto found = known_.find(name); found != known_.end() && !refresh) co_return found->second.store;
+    if (const auto found = known_.find(name); found != known_.end() && !refresh) {
+        if (!is_outdated(found->second)) co_return found->second.store;
+        refresh = true;
+    }
     if (may_guess && !refresh && can_guess()) co_return *first_store_;
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     const Controllers& controllers = controller_.controllers();
@@ -50,14 +54,25 @@ Task<Result<Endpoint>> Locations::find(StreamName stream, SegmentId segment, boo
     co_return answer;
 }
 
+bool Locations::is_outdated(const Known& known) const {
+    const auto left = left_at_.empty() ? left_at_.end() : left_at_.find(known.store.to_string());
+    return left != left_at_.end() && known.heard_at < left->second;
+}
+
 void Locations::interrupt() {
     for (const auto& [name, question] : questions_) question->changed.notify_all();
 }
 
 bool Locations::moved(const StreamName& stream, SegmentId segment, const Endpoint& silent) {
     const auto found = known_.find(segment_name(stream, segment));
-    if (found != known_.end() && found->second.store != silent) return true;
+    if (found != known_.end() && found->second.store != silent) {
+        if (left_at_.size() >= kLeftStoresMax) left_at_.clear();
+        left_at_[silent.to_string()] = runtime_.clock.now();
+        return true;
+    }
     if (found == known_.end() || runtime_.clock.now() - found->second.heard_at >= kAskAgainAfter) {
+        // The controller may run on the silent machine.
+        if (in_cluster() && !questions_.contains(segment_name(stream, segment))) controller_.controllers().doubt();
         question_about(stream, segment, false);
     }
     return false;

@@ -36,7 +36,7 @@ public:
     void interrupt();
 
     // Whether a controller has named a store other than `silent`. If not, starts a background lookup, whose result the
-    // next call can use.
+    // next call can use. If so, the cache no longer answers for the silent store's other segments either.
     bool moved(const StreamName& stream, SegmentId segment, const Endpoint& silent);
     // In a cluster, a store that leaves a request unanswered is opening the container, or is about to lose it.
     bool in_cluster() const { return controller_.controllers().several(); }
@@ -64,6 +64,7 @@ private:
     // Returns the lookup in progress for this segment, or starts a new one.
     std::shared_ptr<Question> question_about(const StreamName& stream, SegmentId segment, bool may_guess);
     Task<Result<Endpoint>> ask(StreamName stream, SegmentId segment, Question& question);
+    bool is_outdated(const Known& known) const;
     bool can_guess() const { return first_store_ && !several_stores_ && !in_cluster(); }
 
     Runtime runtime_;
@@ -71,6 +72,7 @@ private:
     std::map<std::string, Known> known_;                          // by segment name; bounded, see the .cc
     std::map<std::string, std::shared_ptr<Question>> questions_;  // by segment name
     std::map<std::string, Queue> queues_;                         // by the last known store
+    std::map<std::string, MonotonicTime> left_at_;  // when a segment last moved away from each silent store
     std::optional<Endpoint> first_store_;
     bool several_stores_ = false;
     Gate gate_;

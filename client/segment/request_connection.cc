@@ -5,10 +5,13 @@
 
 namespace millrace::client {
 
-RequestConnection::RequestConnection(Runtime runtime, std::unique_ptr<SegmentLink> link)
+RequestConnection::RequestConnection(Runtime runtime, std::unique_ptr<SegmentLink> link,
+                                     std::function<bool()> in_cluster)
     : runtime_{runtime}, link_{std::move(link)} {
     gate_.spawn(runtime_.executor, [this]() -> Task<void> { co_await receive_loop(); });
     link_->every_second([this] { check_silence(); });
+    link_->watch_silence([this, in_cluster] { return !requests_.waiting().empty() && in_cluster(); },
+                         [this] { leave_if_moved(); });
 }
 
 void RequestConnection::check_silence() {
@@ -16,7 +19,10 @@ void RequestConnection::check_silence() {
     silent_seconds_ = heard || requests_.waiting().empty() ? 0 : silent_seconds_ + 1;
     // A read at the tail may wait for ever, so only an unanswered keep-alive indicates a failure.
     if (silent_seconds_ == kSilentSeconds - 2) link_->send(wire::KeepAlive{});
-    if (silent_seconds_ < kSilentSeconds) return;
+    if (silent_seconds_ >= kSilentSeconds) leave_if_moved();
+}
+
+void RequestConnection::leave_if_moved() {
     for (const auto& [id, call] : requests_.waiting()) {
         if (call->moved && call->moved()) return link_->abandon();
     }

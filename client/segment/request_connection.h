@@ -16,11 +16,13 @@ namespace millrace::client {
 
 class RequestConnection {
 public:
-    RequestConnection(Runtime runtime, std::unique_ptr<SegmentLink> link);
+    // While `in_cluster` returns true, the connection notices silence sooner, at the cost of more keep-alives.
+    RequestConnection(
+        Runtime runtime, std::unique_ptr<SegmentLink> link, std::function<bool()> in_cluster = [] { return true; });
 
     // Sends `request`, whose request id is `id`, and waits for the reply with that id. Errors: kUnavailable (broken;
     // fate unknown), kTimedOut, kClosed. REQUIRES: no other request with this id is under way; the object outlives the
-    // call. While the store is silent, the call polls `moved` once a second; a result of true ends the connection with
+    // call. While the store is silent, the call polls `moved`; a result of true ends the connection with
     // kWrongHost.
     Task<Result<wire::Message>> call(wire::Message request, wire::RequestId id, Deadline deadline,
                                      std::function<bool()> moved = {});
@@ -38,6 +40,7 @@ private:
 
     Task<void> receive_loop();
     void check_silence();
+    void leave_if_moved();
     void end(Error reason);
 
     Runtime runtime_;

@@ -13,6 +13,10 @@ namespace {
 constexpr std::chrono::seconds kKeepAliveEvery{10};
 // A store that throttles a client still answers at least every few seconds.
 constexpr std::chrono::seconds kSilenceLimit{60};
+// A cluster evicts a silent node after two seconds or more, and the client should have asked for the successor by then.
+constexpr std::chrono::milliseconds kSilenceStep{250};
+constexpr int kStepsToKeepAlive = 4;
+constexpr int kStepsToSilence = 6;
 // An event of 8 MiB behind other requests must fit without ending the connection.
 constexpr std::size_t kSendQueueBytes = 32 * 1024 * 1024;
 // A gathering write takes only a few buffers, so small frames are copied into one.
@@ -35,8 +39,33 @@ SegmentLink::SegmentLink(Runtime runtime, std::unique_ptr<ByteStream> stream, tr
                                                .silence_limit = kSilenceLimit,
                                                .resources = resources}} {}
 
-SegmentLink::~SegmentLink() {
-    if (timer_) connection_.clock().cancel(*timer_);
+SegmentLink::~SegmentLink() { cancel_timers(); }
+
+void SegmentLink::cancel_timers() {
+    if (timer_) connection_.clock().cancel(*std::exchange(timer_, std::nullopt));
+    if (silence_timer_) connection_.clock().cancel(*std::exchange(silence_timer_, std::nullopt));
+}
+
+void SegmentLink::watch_silence(std::function<bool()> waits, std::function<void()> silent) {
+    waits_ = std::move(waits);
+    silent_ = std::move(silent);
+    look_for_silence_soon();
+}
+
+void SegmentLink::look_for_silence_soon() {
+    if (silence_timer_ || !waits_ || connection_.over()) return;
+    received_seen_ = received_bytes();
+    Clock& clock = connection_.clock();
+    silence_timer_ = clock.schedule(clock.now() + kSilenceStep, connection_.executor(), [this] { look_for_silence(); });
+}
+
+void SegmentLink::look_for_silence() {
+    const bool waits = !connection_.over() && waits_();
+    quiet_steps_ = waits && received_bytes() == received_seen_ ? quiet_steps_ + 1 : 0;
+    silence_timer_.reset();
+    if (waits) look_for_silence_soon();
+    if (quiet_steps_ == kStepsToKeepAlive) send(wire::KeepAlive{});
+    if (quiet_steps_ >= kStepsToSilence) silent_();
 }
 
 void SegmentLink::every_second(std::function<void()> look) {
@@ -88,10 +117,12 @@ Task<Result<std::vector<wire::Message>>> SegmentLink::receive() {
 }
 
 void SegmentLink::send(const wire::Message& message) {
+    look_for_silence_soon();
     connection_.send_encoded([&message](ByteBuffer& out) { wire::encode(message, out); });
 }
 
 void SegmentLink::send(Bytes frames) {
+    look_for_silence_soon();
     if (frames.size() > kCopiedFramesBytesMax) return connection_.send(std::move(frames));
     connection_.send_encoded([&frames](ByteBuffer& out) { out.append(frames.view()); });
 }
@@ -99,8 +130,9 @@ void SegmentLink::send(Bytes frames) {
 void SegmentLink::shut(Error reason) { connection_.shut(std::move(reason)); }
 
 Task<void> SegmentLink::close() {
-    // Cancel the timer here, because the destructor may run on another thread.
-    if (timer_) connection_.clock().cancel(*std::exchange(timer_, std::nullopt));
+    // Cancel the timers here, because the destructor may run on another thread.
+    cancel_timers();
+    waits_ = nullptr;
     return connection_.close();
 }
 

@@ -44,6 +44,10 @@ public:
 
     // Calls `look` once a second until the connection ends. REQUIRES: called at most once.
     void every_second(std::function<void()> look);
+    // Notices a silent store sooner than the owner's look each second can. After a send, and for as long as `waits`
+    // returns true, a quiet store gets a keep-alive every second. While it does not answer, the link calls `silent`
+    // four times a second. REQUIRES: called at most once.
+    void watch_silence(std::function<bool()> waits, std::function<void()> silent);
     // Includes the bytes of Hellos and keep-alives.
     std::uint64_t received_bytes() const { return connection_.received_bytes(); }
     // Ends the connection to a silent store whose segment has moved.
@@ -56,8 +60,17 @@ public:
     const std::string& peer() const;
 
 private:
+    void look_for_silence_soon();
+    void look_for_silence();
+    void cancel_timers();
+
     transport::Connection connection_;
     std::optional<Clock::TimerId> timer_;
+    std::optional<Clock::TimerId> silence_timer_;
+    std::function<bool()> waits_;
+    std::function<void()> silent_;
+    std::uint64_t received_seen_ = 0;
+    int quiet_steps_ = 0;
 };
 
 }  // namespace millrace::client

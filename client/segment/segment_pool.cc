@@ -68,7 +68,8 @@ Task<Result<std::shared_ptr<RequestConnection>>> SegmentPool::connect(Lane& lane
     lane.connecting = false;
     lane.connected.notify_all();
     if (!link) co_return std::move(link).error();
-    lane.connection = std::make_shared<RequestConnection>(runtime_, std::move(*link));
+    lane.connection =
+        std::make_shared<RequestConnection>(runtime_, std::move(*link), [this] { return locations_.in_cluster(); });
     if (gate_.closed()) {
         // close() may already have visited this lane.
         auto late = std::exchange(lane.connection, nullptr);

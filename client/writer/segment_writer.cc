@@ -207,8 +207,14 @@ void SegmentWriter::on_room() {
     pump();
 }
 
+bool SegmentWriter::has_moved() {
+    Locations& locations = owner_.client_.locations;
+    return waits_for_store() && locations.in_cluster() &&
+           locations.moved(owner_.stream_, segment_.id, connection_->store());
+}
+
 void SegmentWriter::on_second() {
-    const bool idle = ready_ && unacknowledged_.empty() && !waits_for_room_;
+    const bool idle = !waits_for_store();
     if (idle) {
         // Only keep a token at hand. A set-up could fail a writer that has nothing left to write.
         if (!token_->text.empty()) owner_.client_.tokens.at_hand(token_need(connection_->store()));

@@ -70,6 +70,8 @@ private:
     void on_reply(const wire::Message& reply) override;
     void on_room() override;
     void on_second() override;
+    bool has_moved() override;
+    bool waits_for_store() const { return !ready_ || !unacknowledged_.empty() || waits_for_room_; }
     void on_end(const Error& reason) override;
     bool has_appends_in_flight() const override { return accepted_ && unacknowledged_.size() > to_resend_; }
 

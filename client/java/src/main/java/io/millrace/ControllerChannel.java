@@ -111,6 +111,8 @@ final class ControllerChannel {
                 .eventLoopGroup(core.loop.thread)
                 .channelType(NioSocketChannel.class)
                 .executor(core.loop)
+                // After a failover, a controller delays the transactions of clients that give no name of their own.
+                .userAgent("millrace")
                 // The data port cannot use a proxy either.
                 .proxyDetector(target -> null)
                 .disableServiceConfigLookUp()

@@ -105,6 +105,15 @@ final class Controllers {
         });
     }
 
+    boolean isCluster() {
+        return members.size() > 1;
+    }
+
+    /** A call is slow sooner if another controller could take over. */
+    private long slowAfter() {
+        return isCluster() ? Math.min(slowAfter, SECOND / 2) : slowAfter;
+    }
+
     /** In a cluster whose controllers answer, a store that fails will get a successor. */
     boolean isLiveCluster() {
         return members.size() > 1 && System.nanoTime() - current.heardAt < 5 * SECOND;
@@ -209,7 +218,7 @@ final class Controllers {
             CompletableFuture<byte[]> reply =
                     send(member, name, body, Math.max(replyBy - System.nanoTime(), patience.held));
             member.waiting.add(reply);
-            Future<?> watch = core.loop.every(slowAfter, () -> {
+            Future<?> watch = core.loop.every(slowAfter(), () -> {
                 check(member);
                 long now = System.nanoTime();
                 if (now - replyBy > 0 && now - member.heardAt > patience.reply) {
@@ -266,7 +275,7 @@ final class Controllers {
 
     /** Moves the member's calls to another member if that one is healthier. */
     private void check(Member member) {
-        if (member.checking || System.nanoTime() - member.checkedAt < slowAfter) return;
+        if (member.checking || System.nanoTime() - member.checkedAt < slowAfter()) return;
         member.checking = true;
         member.checkedAt = System.nanoTime();
         probe(member)
@@ -293,7 +302,7 @@ final class Controllers {
     }
 
     private CompletableFuture<Health> probe(Member member) {
-        return send(member, LIST, EMPTY, 2 * slowAfter)
+        return send(member, LIST, EMPTY, 2 * slowAfter())
                 .thenAccept(list -> learn(parse(Pb.ServerResponse.parser(), list)))
                 .handle((nothing, failure) -> isAnswer(failure))
                 .thenCompose(answers -> {
@@ -308,7 +317,7 @@ final class Controllers {
     private CompletableFuture<Health> probeMetadata(Member member) {
         byte[] scope = Pb.ScopeInfo.newBuilder().setScope("probe").build().toByteArray();
         boolean cheap = mayCheckScopes;
-        return send(member, cheap ? "checkScopeExists" : "listScopes", cheap ? scope : EMPTY, 2 * slowAfter)
+        return send(member, cheap ? "checkScopeExists" : "listScopes", cheap ? scope : EMPTY, 2 * slowAfter())
                 .thenApply(reply -> Health.SERVING)
                 .exceptionallyCompose(failure -> {
                     if (cheap && MillraceException.of(failure).code() == Code.PERMISSION_DENIED) {

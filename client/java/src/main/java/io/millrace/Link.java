@@ -39,6 +39,10 @@ final class Link extends ByteToMessageDecoder {
     /** After this long without an answer, a flow asks the controller whether its segment has moved. */
     static final int SILENT_SECONDS = 6;
 
+    /** A cluster evicts a silent node after two seconds or more, and flows should have asked by then. */
+    private static final int STEPS_PER_SECOND = 4;
+
+    private static final int STEPS_TO_SILENCE = 6;
     private static final int CONNECT_SECONDS = 5;
     /** A store that throttles a client still answers every few seconds. */
     private static final int SILENT_SECONDS_MAX = 60;
@@ -56,6 +60,9 @@ final class Link extends ByteToMessageDecoder {
         void onReply(Wire.Reply reply);
 
         void onSecond();
+
+        /** Asked while the store is silent: whether the flow waits for it, although a controller names another. */
+        boolean hasMoved();
 
         void onEnd(MillraceException reason);
 
@@ -83,6 +90,8 @@ final class Link extends ByteToMessageDecoder {
     private boolean flushPosted;
     private boolean over;
     private int silentSeconds;
+    private int quietSteps;
+    private long steps;
     private int idleSeconds;
     private long replies;
 
@@ -90,7 +99,7 @@ final class Link extends ByteToMessageDecoder {
         this.core = core;
         this.store = store;
         core.register(closeWithClient);
-        ticker = core.loop.every(1_000_000_000, this::tick);
+        ticker = core.loop.every(1_000_000_000 / STEPS_PER_SECOND, this::step);
         send(Wire.hello(), 0, "");
         core.names
                 .next(store)
@@ -264,6 +273,7 @@ final class Link extends ByteToMessageDecoder {
     @Override
     public void channelRead(ChannelHandlerContext context, Object bytes) throws Exception {
         silentSeconds = 0;
+        quietSteps = 0;
         super.channelRead(context, bytes);
     }
 
@@ -302,6 +312,18 @@ final class Link extends ByteToMessageDecoder {
         } else {
             shut(MillraceException.of(failure));
         }
+    }
+
+    private void step() {
+        quietSteps = flows.isEmpty() || !core.controllers.isCluster() ? 0 : quietSteps + 1;
+        if (greeted && quietSteps == STEPS_PER_SECOND) send(Wire.keepAlive(), 0, "");
+        if (quietSteps >= STEPS_TO_SILENCE) {
+            // The idle flows must leave too, or each would meet the same silence with its next event.
+            boolean moved = false;
+            for (Flow flow : List.copyOf(flows.values())) moved |= flow.hasMoved();
+            if (moved) shut(movedError());
+        }
+        if (!over && ++steps % STEPS_PER_SECOND == 0) tick();
     }
 
     private void tick() {

@@ -17,6 +17,9 @@ final class Locations {
 
     private final Core core;
     private final Map<Key, Known> known = Core.cache(262_144);
+    /** When a segment last moved away from each silent store. Older answers that name the store are outdated. */
+    private final Map<Endpoint, Long> leftAt = Core.cache(1024);
+
     private final Map<Key, CompletableFuture<Endpoint>> asking = new HashMap<>();
     /** One for each last known store, so that the held lookups for a dead store do not delay the others. */
     private final Map<Optional<Endpoint>, Limiter> limiters = new HashMap<>();
@@ -27,12 +30,17 @@ final class Locations {
 
     CompletableFuture<Endpoint> find(Key key) {
         Known last = known.get(key);
-        if (last != null && !last.suspect) return CompletableFuture.completedFuture(last.store);
+        if (last != null && !last.suspect && !isOutdated(last)) return CompletableFuture.completedFuture(last.store);
         return ask(key).exceptionally(failure -> {
             // Without a controller, the last store is the best guess, because a store restarts at its address.
             if (last != null && MillraceException.of(failure).isTransient()) return last.store;
             throw MillraceException.of(failure);
         });
+    }
+
+    private boolean isOutdated(Known last) {
+        Long left = leftAt.get(last.store);
+        return left != null && last.heardAt - left < 0;
     }
 
     /** Makes the next find() ask the controller, unless it has named another store meanwhile. */
@@ -44,8 +52,14 @@ final class Locations {
     /** Returns whether a controller has named another store. If not, it asks again for the next call. */
     boolean hasMoved(Key key, Endpoint silent) {
         Known last = known.get(key);
-        if (last != null && !last.store.equals(silent)) return true;
-        if (last == null || System.nanoTime() - last.heardAt >= ASK_AGAIN_NANOS) ask(key);
+        if (last != null && !last.store.equals(silent)) {
+            leftAt.put(silent, System.nanoTime());
+            return true;
+        }
+        if (asking.containsKey(key) || last != null && System.nanoTime() - last.heardAt < ASK_AGAIN_NANOS) return false;
+        // The controller may run on the silent machine.
+        core.controllers.doubt();
+        ask(key);
         return false;
     }
 

@@ -260,17 +260,26 @@ final class SegmentWriter implements Link.Flow {
         pump();
     }
 
+    private boolean isIdle() {
+        return ready && sent.isEmpty() && !waitsForRoom;
+    }
+
+    @Override
+    public boolean hasMoved() {
+        return !isIdle() && core.locations.hasMoved(key, Objects.requireNonNull(link).store);
+    }
+
     @Override
     public void onSecond() {
         Link on = Objects.requireNonNull(link);
-        if (ready && sent.isEmpty() && !waitsForRoom) {
+        if (isIdle()) {
             // Only keep a token at hand. A set-up could fail a writer that has nothing left to write.
             core.tokens.atHand(need, on.store);
             return;
         }
         ++silentSeconds;
         // A store that throttles this writer looks like one that is frozen or has lost its log. The controller knows.
-        if (silentSeconds >= Link.SILENT_SECONDS && core.locations.hasMoved(key, on.store)) {
+        if (silentSeconds >= Link.SILENT_SECONDS && hasMoved()) {
             onEnd(on.movedError());
         } else if (ready) {
             if (silentSeconds >= SET_UP_AGAIN_SECONDS && !waitsForRoom) {

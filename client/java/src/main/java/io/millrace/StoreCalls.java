@@ -109,11 +109,16 @@ final class StoreCalls {
                 retry.connected();
                 if (seconds > 1 && silent < Link.SILENT_SECONDS) retry.worked();
             }
-            if (silent >= Link.SILENT_SECONDS && core.locations.hasMoved(key, link.store)) {
+            if (silent >= Link.SILENT_SECONDS && hasMoved()) {
                 link.shut(link.movedError());
             } else if (wait == Wait.BRIEFLY && (seconds > REPLY_SECONDS_MAX || seconds > 1 && retry.isOverIn(0))) {
                 onEnd(link.error("did not answer in time"));
             }
+        }
+
+        @Override
+        public boolean hasMoved() {
+            return core.locations.hasMoved(key, link.store);
         }
 
         @Override
