@@ -129,6 +129,8 @@ CALLS = [
             "server/os/",
             "common/config/",
             "tests/sim/",
+            # The service manager names its sockets there.
+            "common/runtime/asio/asio_network.cc",
             "segmentstore/storage/s3/aws_settings.cc",
             "client/access/profile.cc",
         ),

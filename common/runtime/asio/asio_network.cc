@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/runtime/asio/asio_network.h"
 
+#include <fcntl.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -11,6 +12,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstdlib>
 #include <limits>
 #include <system_error>
 #include <utility>
@@ -290,6 +292,33 @@ Result<Addresses> look_up(const std::string& host) {
     return addresses;
 }
 
+// Returns the listener on this port that the service manager has passed on, as sd_listen_fds(3) describes; null if
+// there is none. The manager keeps the socket open while the process restarts, so clients wait and are not refused.
+std::unique_ptr<Listener> inherited_listener(boost::asio::io_context& io, std::uint16_t port) {
+    constexpr int kFirstDescriptor = 3;
+    constexpr long kDescriptorsMax = 64;
+    const char* const owner = std::getenv("LISTEN_PID");
+    const char* const count = std::getenv("LISTEN_FDS");
+    if (owner == nullptr || count == nullptr || std::to_string(::getpid()) != owner) return nullptr;
+    for (int fd = kFirstDescriptor; fd - kFirstDescriptor < std::min(std::strtol(count, nullptr, 10), kDescriptorsMax);
+         ++fd) {
+        tcp::endpoint bound;
+        auto size = static_cast<socklen_t>(bound.capacity());
+        if (::getsockname(fd, bound.data(), &size) != 0) continue;
+        const int family = bound.data()->sa_family;
+        int listens = 0;
+        size = sizeof listens;
+        if (::getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &size) != 0 || listens == 0) continue;
+        if ((family != AF_INET && family != AF_INET6) || bound.port() != port) continue;
+        // The listener gets a copy, so that the port can be opened again after it has closed.
+        tcp::acceptor acceptor{io};
+        error_code error;
+        acceptor.assign(bound.protocol(), ::fcntl(fd, F_DUPFD_CLOEXEC, 0), error);
+        if (!error) return std::make_unique<TcpListener>(std::move(acceptor), endpoint_of(bound));
+    }
+    return nullptr;
+}
+
 class AsioNetwork final : public Network {
 public:
     AsioNetwork(boost::asio::io_context& io, Clock& clock, BlockingPool& resolver)
@@ -339,6 +368,7 @@ public:
     }
 
     Task<Result<std::unique_ptr<Listener>>> listen(Endpoint endpoint) override {
+        if (std::unique_ptr<Listener> inherited = inherited_listener(io_, endpoint.port)) co_return inherited;
         const std::string what = "cannot listen on " + endpoint.to_string();
         Result<Addresses> addresses = co_await addresses_of(endpoint.host, Deadline::never());
         if (!addresses) {

@@ -13,11 +13,12 @@ import signal
 import socket
 import struct
 import subprocess
+import sys
 import unittest
 import urllib.request
 
 from lib import ROOT
-from lib.harness import MILLRACE, PATIENCE_S, Server, SystemTest, run, wait_for, with_shell
+from lib.harness import MILLRACE, PATIENCE_S, Server, SystemTest, run, succeed, wait_for, with_shell
 from lib.namespaces import in_own_network
 
 
@@ -91,6 +92,26 @@ class StandaloneTest(SystemTest):
                 self.assertEqual(manager.recv(100), b"READY=1")
                 self.assertEqual(server.terminate(), 0)
                 self.assertEqual(manager.recv(100), b"STOPPING=1")
+
+    def test_it_listens_on_a_socket_from_the_service_manager(self):
+        # The manager's socket has the port, so the server could not bind it.
+        manager = (
+            "import os, socket, sys\n"
+            "port = int(sys.argv[sys.argv.index('--segmentstore-port') + 1])\n"
+            "listener = socket.create_server(('127.0.0.1', port))\n"
+            "assert listener.fileno() == 3\n"
+            "listener.set_inheritable(True)\n"
+            "os.execve(sys.argv[1], sys.argv[1:], os.environ | {'LISTEN_PID': str(os.getpid()), 'LISTEN_FDS': '1'})"
+        )
+        server = Server(self.path("data"))
+        self.addCleanup(server.close)
+        server.prefix = (sys.executable, "-c", manager)
+        server.start()
+        succeed("scope", "create", "s", controller=server.controller)
+        succeed("stream", "create", "s/t", controller=server.controller)
+        succeed("write", "s/t", stdin=b"one\n", controller=server.controller)
+        self.assertEqual(succeed("read", "s/t", controller=server.controller), b"one\n")
+        self.assertEqual(server.terminate(), 0)
 
     def test_stderr_that_nobody_reads_holds_up_nothing(self):
         process = subprocess.Popen(
