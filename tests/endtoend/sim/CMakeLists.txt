@@ -10,7 +10,7 @@ if(MILLRACE_MIMALLOC AND NOT MILLRACE_SANITIZER)
   target_link_libraries(millrace_sim_cluster PUBLIC ${MILLRACE_MIMALLOC})
 endif()
 millrace_test(sim_endtoend SOURCES sim_endtoend_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
-millrace_test(sim_nodes SOURCES failover_test.cc scaling_test.cc sim_nodes_test.cc time_test.cc
+millrace_test(sim_nodes SOURCES eviction_test.cc failover_test.cc scaling_test.cc sim_nodes_test.cc time_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_bookies SOURCES bookies_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_transactions SOURCES transaction_seeds_test.cc transaction_test.cc

@@ -205,10 +205,11 @@ TEST_F(Failover, ANodeInACrashLoopLosesItsContainers) {
     start();
     for (int crash = 0; crash < 4; ++crash) {
         const metadata::ChangeId before = nodes_->state().member(3)->stat.created;
+        // The node is back before its peers could evict it.
         nodes_->kill(3);
-        world_.run_for(1s);
         nodes_->start(3);
         ASSERT_TRUE(within(1s, [&] { return nodes_->state().member(3)->stat.created != before; }));
+        world_.run_for(1s);
     }
     EXPECT_THAT(loads(), ElementsAre(3, 3, 0));
     EXPECT_TRUE(within(70s, [this] { return nodes_->at_rest(); }));
