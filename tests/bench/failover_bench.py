@@ -1,108 +1,205 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""failover_bench.py DIRECTORY: the time from kill -9 of a machine to the next acknowledgement on its segments.
+"""failover_bench.py DIRECTORY [SCENARIO...]: the longest wait of clients when one of three machines fails.
 
-Three nodes run on this machine. Each round kills the leader, under three writers
-that write steadily to 16 segments. A writer's longest wait for an acknowledgement is its failover time. The Java
-client keeps addresses for 20 seconds, so one Java writer is older than that and the other has just started.
-CLUSTER_LOG=bookkeeper adds three of Apache's bookies, and kills the leader's too.
+Each machine is a network namespace with a node and a ZooKeeper server, so this needs root. The history checker judges
+what two writers wrote and two readers got through all faults. The scenarios:
+
+  kill             kill -9 of a node that does not lead
+  kill-leader      kill -9 of the leader
+  silent           a machine goes silent; its ZooKeeper server is a follower
+  silent-quorum    a machine goes silent; its ZooKeeper server is the leader
+  pravega          kill -9 under writers of Pravega's Java client; the node stays away
+  pravega-restart  the same, but the node starts again after five seconds, as under the packaged systemd unit
+
+A reader's figure is the longest time without an event of one key, and includes the 0.2 s between two such events.
+The figures for tables and transactions are those of whole commands.
 """
 
 import contextlib
 import json
 import os
 import subprocess
+import sys
 import tempfile
+import threading
 import time
+from collections.abc import Callable
 
 from figures import BenchParser, Figures
 from java_bench import BUILD, HERE
 
-from lib import maven
-from lib.harness import spawn, succeed
-from lib.nodes import NUMBERS, Nodes, cluster_status
+from lib import maven, namespaces
+from lib.harness import PATIENCE_S, spawn, wait_for
+from lib.loads import Reader, SteadyLoad
+from lib.machines import Machines
+from lib.nodes import NUMBERS
 
+TARGETS_S = {"kill": 2, "kill-leader": 2, "silent": 4, "silent-quorum": 10}
+PRAVEGA = ("pravega", "pravega-restart")
 JAVA_KEEPS_ADDRESSES_S = 20
+RESTART_AFTER_S = 5
+KEYED_LINES = b"".join(b"%d\n" % number for number in range(64))
 
 
-def java_writer(nodes, classpath, stack):
-    """Writes to s/t until it gets a line, and then prints its longest wait."""
-    writer = subprocess.Popen(
-        [
-            "java",
-            "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
-            "-cp",
-            classpath,
-            "millrace.bench.Main",
-            f"tcp://{nodes.controllers}",
-            "pause",
-            "s",
-            "t",
-            "0",
-        ],
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        text=True,
-    )
-    stack.callback(writer.kill)
-    if writer.stdout.readline() != "running\n":
-        raise SystemExit("the Java writer did not start")
-    return writer
+class Repeater(threading.Thread):
+    """Runs a command again and again, and times it."""
+
+    def __init__(self, command: Callable[[int], object]) -> None:
+        super().__init__(daemon=True)
+        self.command = command
+        self.seconds: list[float] = []
+        self.stopping = threading.Event()
+        self.has_ended_well = False
+        self.start()
+
+    def run(self) -> None:
+        while not self.stopping.wait(0.2):
+            begin = time.monotonic()
+            self.command(len(self.seconds))
+            self.seconds.append(time.monotonic() - begin)
+        self.has_ended_well = True
+
+    def finish(self) -> float:
+        self.stopping.set()
+        self.join(PATIENCE_S)
+        if not self.has_ended_well:
+            raise AssertionError("a command failed during the failover")
+        return max(self.seconds)
 
 
-def one_round(nodes, classpath, stack):
-    """Returns the failover time of each writer, in seconds."""
+class Bench:
+    def __init__(self, stack: contextlib.ExitStack, directory: str) -> None:
+        self.stack = stack
+        self.machines = Machines(stack, directory, "--rebalance-after-seconds", "1")
+        self.nodes = self.machines.nodes.start()
+        self.load = stack.enter_context(contextlib.closing(SteadyLoad(self.nodes.controllers, directory)))
+        self.run("stream", "create", "s/timed", "--segments", "16")
+        self.run("stream", "create", "s/atomic", "--segments", "16")
+        self.run("table", "create", "s/table")
+        self.member = Reader("member", self.nodes.controllers, directory, "--group", "g", "--follow")
+        self.load.threads.append(self.member)
+        stack.callback(self.member.history.close)
+        self.member.start()
+        self.faults = 0
 
-    writers = {"Java client, running for long": java_writer(nodes, classpath, stack)}
-    time.sleep(JAVA_KEEPS_ADDRESSES_S)  # the age that is measured
-    writers["Java client, just started"] = java_writer(nodes, classpath, stack)
-    writers["C++ client"] = spawn(
-        "bench",
-        "write",
-        "s/t",
-        "--events",
-        "2000",
-        "--rate",
-        "400",
-        "--keys",
-        "64",
-        "--output",
-        "json",
-        controller=nodes.controllers,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        text=True,
-    )
-    stack.callback(writers["C++ client"].kill)
-    time.sleep(2)  # the kill falls into the five seconds of its events
-    leader = cluster_status(nodes.controllers)["leader"]
-    nodes.kill(leader)
-    writers["C++ client"].wait(timeout=180)
-    seconds = {
-        name: json.loads(writer.communicate("\n", timeout=180)[0])["latency_us"]["max"] / 1e6
-        for name, writer in writers.items()
-    }
-    nodes.restart(leader)
-    nodes.wait_until_shared_by(*NUMBERS)
-    return seconds
+    def run(self, *command: str, stdin: bytes = b"") -> bytes:
+        done = self.nodes.run(*command, stdin=stdin)
+        if done.code != 0:
+            raise AssertionError(f"{command}: {done}")
+        return done.out
+
+    def choose_victim(self, scenario: str) -> int:
+        def has_recovered(status: dict) -> bool:
+            return status["under_replicated"] == 0 and all(node["containers"] > 0 for node in status["nodes"])
+
+        self.nodes.wait_for_status(has_recovered, "all copies to return")
+        leader = self.nodes.wait_until_shared_by(*NUMBERS)["leader"]
+        quorum_leader = self.machines.quorum.leader()
+        self.faults += 1
+        self.load.history.add("fault", fault=scenario)
+        if scenario == "silent-quorum":
+            return quorum_leader
+        if scenario not in ("kill", "silent"):
+            return leader
+        others = [number for number in NUMBERS if number != (leader if scenario == "kill" else quorum_leader)]
+        return others[self.faults % len(others)]
+
+    def take_readers_pauses(self) -> dict[str, float]:
+        pause_s = self.load.take_longest_pause()
+        newest = dict(self.load.follower.newest)
+        wait_for(lambda: all(self.member.newest.get(key, 0) >= line for key, line in newest.items()), "the group")
+        group_s, self.member.longest_s = self.member.longest_s, 0.0
+        return {"tailing reader": pause_s, "reader of a group": group_s}
+
+    def start_writer(self) -> subprocess.Popen:
+        """Returns a writer that has begun its four seconds of events."""
+
+        def segments() -> list:
+            return json.loads(self.run("stream", "describe", "s/timed", "--output", "json"))["segments"]
+
+        before = segments()
+        command = ("bench", "write", "s/timed", "--events", "1600", "--rate", "400", "--keys", "64", "--output", "json")
+        writer = spawn(*command, controller=self.nodes.controllers, stdout=subprocess.PIPE, text=True)
+        self.stack.callback(writer.kill)
+        wait_for(lambda: segments() != before, "the writer's first events", pause_s=0.2)
+        return writer
+
+    def own_clients(self, scenario: str) -> dict[str, float]:
+        victim = self.choose_victim(scenario)
+        self.take_readers_pauses()
+        repeaters = {
+            "table put": Repeater(lambda number: self.run("table", "put", "s/table", f"key{number}", "value")),
+            "transaction": Repeater(
+                lambda _: self.run("write", "s/atomic", "--atomic", "--key-field", "1", stdin=KEYED_LINES)
+            ),
+        }
+        writer = self.start_writer()
+        if scenario.startswith("silent"):
+            self.machines.unplug(victim)
+        self.nodes.kill(victim)
+        seconds = {"C++ writer": longest_wait(writer)} | self.take_readers_pauses()
+        seconds |= {name: repeater.finish() for name, repeater in repeaters.items()}
+        self.machines.plug_in(victim)
+        self.nodes.restart(victim)
+        return seconds
+
+    def java_writer(self, mode: str) -> subprocess.Popen:
+        """Writes to s/timed until it gets a line, and then prints its longest wait."""
+        java = ("java", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", os.environ["BENCH_CLASSPATH"])
+        command = [*java, "millrace.bench.Main", f"tcp://{self.nodes.controllers}", mode, "s", "timed", "0"]
+        writer = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.stack.callback(writer.kill)
+        if writer.stdout.readline() != "running\n":
+            raise SystemExit("the Java writer did not start")
+        return writer
+
+    def pravegas_clients(self, scenario: str) -> dict[str, float]:
+        victim = self.choose_victim(scenario)
+        writers = {"writer that has run for long": self.java_writer("pause")}
+        writers["transactional writer"] = self.java_writer("transaction-pause")
+        # The wait depends on the age of the addresses, which the transactional writer renews every 20 seconds.
+        time.sleep(JAVA_KEEPS_ADDRESSES_S + self.faults * 7 % JAVA_KEEPS_ADDRESSES_S)
+        writers["writer that has just started"] = self.java_writer("pause")
+        self.nodes.kill(victim)
+        time.sleep(RESTART_AFTER_S)
+        if scenario == "pravega-restart":
+            self.nodes.restart(victim)
+        seconds = {name: longest_wait(writer, "\n") for name, writer in writers.items()}
+        if scenario == "pravega":
+            self.nodes.restart(victim)
+        return seconds
 
 
-def main():
-    parser = BenchParser(__doc__)
-    arguments = parser.parse()
+def longest_wait(writer: subprocess.Popen, stop: str | None = None) -> float:
+    return json.loads(writer.communicate(stop, timeout=PATIENCE_S)[0])["latency_us"]["max"] / 1e6
+
+
+def main() -> int:
+    arguments = BenchParser(__doc__, [*TARGETS_S, *PRAVEGA], rounds=10).parse()
+    if not namespaces.is_isolated():
+        if reason := namespaces.obstacle():
+            print(f"failover_bench: skipped: {reason}")
+            return 0
+        # The namespaces cannot reach Maven's repository.
+        if set(PRAVEGA) & set(arguments.scenarios):
+            os.environ["BENCH_CLASSPATH"] = maven.build(os.path.join(HERE, "java"), BUILD)
+        return namespaces.run_isolated()
     figures = Figures(arguments.json)
-    classpath = maven.build(os.path.join(HERE, "java"), BUILD)
-    for session_s in (10, 4):
-        with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
-            nodes = Nodes(directory, "--rebalance-after-seconds", "1", session_s=session_s)
-            stack.enter_context(contextlib.closing(nodes)).start()
-            succeed("scope", "create", "s", controller=nodes.controllers)
-            succeed("stream", "create", "s/t", "--segments", "16", controller=nodes.controllers)
+    with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
+        bench = Bench(stack, directory)
+        for scenario in arguments.scenarios:
             for _ in range(arguments.rounds):
-                for writer, seconds in one_round(nodes, classpath, stack).items():
-                    figures.add("failover", f"s with sessions of {session_s} s, {writer}", seconds)
+                seconds = bench.pravegas_clients(scenario) if scenario in PRAVEGA else bench.own_clients(scenario)
+                for name, value in seconds.items():
+                    is_bounded = (scenario, name) == ("pravega-restart", "transactional writer")
+                    target = 12 if is_bounded else TARGETS_S.get(scenario)
+                    figures.add(scenario, f"s, {name}", value, **({"at_most": target} if target else {}))
+        bench.nodes.check_exits()
+        print(bench.load.finish(faults=bench.faults))
     figures.summary()
+    return 0
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

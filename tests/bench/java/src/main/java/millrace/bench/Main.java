@@ -11,7 +11,7 @@ import java.lang.management.ManagementFactory;
 import java.net.URI;
 
 /**
- * Main CONTROLLER_URI rate|lone|tail|pause SCOPE STREAM EVENTS: what `millrace bench` measures of the C++ client, of this one. The stream exists.
+ * Main CONTROLLER_URI rate|lone|tail|pause|transaction-pause SCOPE STREAM EVENTS: what `millrace bench` measures of the C++ client, of this one. The stream exists.
  * Events have 100 bytes, and only those of pause have keys. A part as long as a fifth of the events comes before, for the compiler. Prints one line of JSON.
  */
 public final class Main {
@@ -21,7 +21,7 @@ public final class Main {
 
     public static void main(String[] arguments) throws Exception {
         if (arguments.length != 5) {
-            System.err.println("Main CONTROLLER_URI rate|lone|tail|pause SCOPE STREAM EVENTS");
+            System.err.println("Main CONTROLLER_URI rate|lone|tail|pause|transaction-pause SCOPE STREAM EVENTS");
             System.exit(2);
         }
         ClientConfig config = ClientConfig.builder().controllerURI(URI.create(arguments[0])).build();
@@ -50,6 +50,10 @@ public final class Main {
                     break;
                 case "pause":
                     report = Pause.measure(writer);
+                    break;
+                case "transaction-pause":
+                    report = Pause.measure(factory.createTransactionalEventWriter(
+                            "pause", stream, new ByteArraySerializer(), EventWriterConfig.builder().build()));
                     break;
                 default:
                     throw new IllegalArgumentException("no measurement '" + arguments[1] + "'");
