@@ -6,6 +6,7 @@
 #include "common/base/text.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/log/erasure_timer.h"
+#include "segmentstore/tables/changelog_names.h"
 #include "segmentstore/tables/state.h"
 
 namespace millrace::tables {
@@ -79,9 +80,18 @@ Task<Result<bool>> State::can_use_local_store() {
 Task<Result<void>> State::recover_remainder() {
     MR_CO_TRY(const Archive::Remainder remainder, co_await archive_.find_remainder());
     // A node cannot always prove that its local store is current, but that store may be the last intact copy.
-    if (store_ && !shared_.is_only_owner && written_.offset > remainder.offset && remainder.lost_through != 0) {
+    const Archive::Loss& gap = *archive_.loss();
+    const bool has_lost_rows = gap.segment == kChangelog ? written_.offset > gap.offset
+                                                         : written_.offset > 0 && written_.offset >= archive_.begin();
+    if (store_ && !shared_.is_only_owner && has_lost_rows && remainder.lost_through != 0) {
         MR_CO_TRY(const auto partial, co_await store_->get(store_key(0, Family::kPartial)));
-        if (!partial && archive_.loss()) co_return archive_.loss()->error;
+        if (!partial) {
+            co_return Error{gap.error.code(),
+                            "long-term storage has lost rows of tables, and '" + directory() +
+                                "' may be their last copy. Restore the object, or move that directory aside to go on "
+                                "without those tables. " +
+                                gap.error.to_string()};
+        }
     }
     co_await close_store();
     MR_CO_TRY_VOID(co_await shared_.engine.destroy(shared_.runtime, directory()));

@@ -11,7 +11,9 @@
 #include "common/wire/messages.h"
 #include "segmentstore/log/testing/shared_log.h"
 #include "segmentstore/storage/testing/shared_storage.h"
+#include "segmentstore/tables/changelog_names.h"
 #include "segmentstore/tables/shared.h"
+#include "segmentstore/tables/state.h"
 #include "segmentstore/tables/tables.h"
 #include "segmentstore/tables/testing/key_history.h"
 #include "tests/sim/scoped_mutant.h"
@@ -295,6 +297,114 @@ TEST(TablesWorkloadTest, ReachesEveryKindOfRecovery) {
         EXPECT_GT(counter->value(), before);
     }
 }
+
+enum class Lost { kChanges, kCheckpoint, kCheckpointBeforeAChange };
+
+// A node has restarted with an intact local store, and long-term storage has lost the bytes that could confirm it.
+class LastCopy : public testing::TestWithParam<Lost> {
+protected:
+    void SetUp() override {
+        start();
+        if (GetParam() != Lost::kChanges) owner_->shared.checkpoint_age = 1s;
+        owner_->tables = std::make_unique<Tables>(owner_->shared, *owner_->container);
+        apply(wire::CreateTableSegment{1, "t", ""});
+        put(1);
+        const auto lost = storage_.objects();
+        owner_->shared.checkpoint_age = 1h;
+        world_.run_for(10s);
+        if (GetParam() == Lost::kCheckpointBeforeAChange) put(2);
+        table_ = owner_->container->find("t")->key.number();
+        bytes_ = owner_->tables->bytes_of(*owner_->container->find("t")).value();
+        ASSERT_GT(bytes_, 0);
+        if (GetParam() != Lost::kChanges) {
+            // An older version leaves this attribute stale.
+            world_.run([this]() -> Task<void> {
+                const std::int64_t progress = owner_->container->attribute(kChangelog, progress_attribute()).value;
+                (void)owner_->container->set_attribute(kChangelog, progress_attribute(), progress ^ 1, progress);
+                co_return;
+            });
+            world_.run_for(10s);
+        }
+        stop();
+        start();
+        for (const auto& object : lost) (void)world_.run([&] { return owner_->storage->remove(object.first); });
+    }
+    void TearDown() override { stop(); }
+
+    Result<void> open_state() {
+        if (state_) world_.run([this] { return state_->close(); });
+        state_ = std::make_unique<State>(owner_->shared, *owner_->container, [] {});
+        return world_.run([this] { return state_->open(false); });
+    }
+
+    sim::World world_{1};
+    sim::Node& node_ = world_.add_node("a");
+    log::SharedLog log_{1, {}};
+    storage::SharedStorage storage_{1, {}};
+    std::unique_ptr<Owner> owner_;
+    std::unique_ptr<State> state_;
+    TableId table_ = 0;
+    std::int64_t bytes_ = 0;
+
+private:
+    void start() {
+        const Runtime runtime = node_.runtime();
+        owner_.reset(new Owner{node_, storage_.open(runtime.clock)});
+        owner_->shared.checkpoint_bytes = 1'000'000;
+        owner_->shared.checkpoint_age = 1h;
+        owner_->log = world_.run([&] { return log_.take_over(runtime.clock); }).value();
+        const container::ContainerOptions options{
+            .id = ContainerId{0}, .storage = owner_->storage.get(), .tiering = {.max_age = 50ms}};
+        owner_->container = std::make_unique<container::Container>(runtime.executor, runtime.clock, *owner_->log,
+                                                                   owner_->credits, owner_->cache, options, nullptr);
+        ASSERT_TRUE(world_.run([this] { return owner_->container->recover(); }).ok());
+    }
+    void stop() {
+        world_.run([this] { return owner_->container->close(); });
+        if (owner_->tables) world_.run([this] { return owner_->tables->close(); });
+        if (state_) world_.run([this] { return state_->close(); });
+        world_.run([this] { return owner_->log->close(); });
+    }
+    void apply(Request request) {
+        world_.run([&]() -> Task<void> {
+            owner_->tables->enqueue(std::move(request), [](const Request&, Answer answer) {
+                EXPECT_EQ(answer.status, container::Status::kOk);
+            });
+            co_return;
+        });
+        world_.run_for(10s);
+    }
+    void put(std::uint64_t key) {
+        apply(wire::UpdateTableEntries{1, "t", "", {{{key_of(key)}, key_of(key)}}});
+        // A scan makes the change reach the local store.
+        apply(wire::ReadTableEntries{1, "t", "", 100, {}});
+    }
+};
+
+TEST_P(LastCopy, SurvivesEveryAttemptToOpen) {
+    for (int attempt = 0; attempt < 2; ++attempt) {
+        const Result<void> opened = open_state();
+        ASSERT_FALSE(opened.ok());
+        EXPECT_NE(opened.error().detail().find("'/tables/0' may be their last copy"), std::string::npos);
+    }
+    // An only owner needs no proof, so it shows the rows that the store still has.
+    owner_->shared.is_only_owner = true;
+    ASSERT_TRUE(open_state().ok());
+    EXPECT_EQ(state_->loss(), "");
+    EXPECT_EQ(state_->table(table_).bytes, bytes_);
+}
+
+TEST_P(LastCopy, BlocksNothingOnceItIsGone) {
+    ASSERT_TRUE(world_.run([this] { return owner_->engine->destroy(node_.runtime(), "/tables/0"); }).ok());
+    // The second attempt meets the partial store that the first one made.
+    for (int attempt = 0; attempt < 2; ++attempt) {
+        ASSERT_TRUE(open_state().ok());
+        EXPECT_TRUE(state_->is_lost(table_));
+    }
+}
+
+INSTANTIATE_TEST_SUITE_P(Losses, LastCopy,
+                         testing::Values(Lost::kChanges, Lost::kCheckpoint, Lost::kCheckpointBeforeAChange));
 
 TEST(KeyHistory, RefusesStaleReadsLostWritesAndDoubleWins) {
     const KeyOperation put{1, 2, {}, 7};
