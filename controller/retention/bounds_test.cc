@@ -187,6 +187,22 @@ TEST_F(Bounds, TheNewestEventStaysHoweverLargeItIs) {
     EXPECT_LT(stream_.read_bytes, 100'000);
 }
 
+// The sanitizer's build also reports an overflow that happens to give the right cut.
+TEST_F(Bounds, ABoundNearTheLargestNumberKeepsEverything) {
+    stream_.create(1, 0, 0);
+    for (const std::int64_t huge : {INT64_MAX, INT64_MAX - INT64_MAX / 100}) {
+        for (const auto& [least, most] :
+             {std::pair<std::int64_t, std::int64_t>{huge, 0}, {0, huge}, {huge - 1, huge}}) {
+            ASSERT_EQ(cluster_.update(stream_.config(1, least, most)), pb::UpdateStreamStatus::SUCCESS);
+            stream_.write(0, 100, 10);
+            wait(1s);
+            round();
+            EXPECT_EQ(segment(stream_.name, 0).start, 0) << least << " to " << most;
+        }
+    }
+    EXPECT_EQ(stream_.read_bytes, 0);
+}
+
 TEST_F(Bounds, AByteStreamIsCutBetweenAppends) {
     stream_.create(1, 0, 2500);
     stream_.has_headers = false;
