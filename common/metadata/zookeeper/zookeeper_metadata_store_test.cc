@@ -418,7 +418,7 @@ public:
 
     Task<Result<std::vector<std::string>>> resolve(std::string host, Deadline) override {
         ++asked[host];
-        if (host == "slow") co_await sleep_for(runtime_.clock, std::chrono::hours{1});
+        if (host == "slow") co_await slow.wait();
         if (!table.contains(host)) co_return Error{ErrorCode::kUnavailable, "no such name: " + host};
         co_return table[host];
     }
@@ -431,6 +431,7 @@ public:
 
     KnownAddresses table;
     std::map<std::string, int> asked;
+    Signal slow;  // holds up the look-ups of the name "slow"
 
 private:
     Runtime runtime_;
@@ -438,10 +439,12 @@ private:
 
 TEST_F(ZooKeeperStore, ConnectsDespiteSlowMissingAndOutdatedNames) {
     const auto names = std::make_shared<TableOfNames>(harness().runtime());
-    run([this, names]() -> Task<void> {
+    const auto known = std::make_shared<std::weak_ptr<KnownAddresses>>();
+    run([this, names, known]() -> Task<void> {
         const Runtime runtime = with_network(harness().runtime(), names.get());
         const Endpoint server = proxy().local();
         ZooKeeperOptions options = harness().options({"zk", server.port});
+        *known = options.known_addresses;
         const Opened nameless =
             co_await ZooKeeperMetadataStore::open(runtime, options, Deadline::after(runtime.clock, milliseconds{200}));
         EXPECT_TRUE(!nameless.ok() && nameless.error().detail().ends_with("no such name: zk"));
@@ -462,7 +465,37 @@ TEST_F(ZooKeeperStore, ConnectsDespiteSlowMissingAndOutdatedNames) {
         co_await first->close();
         const auto second = (co_await ZooKeeperMetadataStore::open(runtime, options, soon())).value();
         co_await second->close();
+        EXPECT_EQ(names->slow.waiting(), 2u) << "each session asks once, however long the answer takes";
     });
+    run([this, names, known]() -> Task<void> {
+        // The answers come after the sessions are gone. Each look-up holds the known addresses until it has ended.
+        names->slow.notify_all();
+        const Deadline deadline = soon();
+        while (!known->expired() && !deadline.passed(harness().clock()))
+            co_await sleep_for(harness().clock(), milliseconds{10});
+        EXPECT_TRUE(known->expired()) << "a look-up goes on without its session";
+    });
+}
+
+TEST_F(ZooKeeperStore, WarnsOfASessionTimeoutThatTheServerHasChanged) {
+    struct Warnings {
+        std::mutex mutex;
+        std::vector<std::string> lines;
+    };
+    const auto warnings = std::make_shared<Warnings>();
+    log_line::set_log_observer([warnings](log_line::Level level, std::string_view text) {
+        const std::lock_guard lock{warnings->mutex};
+        if (level == log_line::Level::kWarn && text.find("maxSessionTimeout in zoo.cfg") != std::string_view::npos)
+            warnings->lines.emplace_back(text);
+    });
+    run([this]() -> Task<void> {
+        // The server grants at most a minute.
+        for (const int asked : {60, 90}) co_await harness().open(seconds{asked});
+    });
+    log_line::set_log_observer({});
+    const std::lock_guard lock{warnings->mutex};
+    ASSERT_EQ(warnings->lines.size(), 1u);
+    EXPECT_NE(warnings->lines[0].find("asked_ms=90000 granted_ms=60000"), std::string::npos) << warnings->lines[0];
 }
 
 TEST_F(ZooKeeperStore, KeepsTryingBothOfTwoAddresses) {
