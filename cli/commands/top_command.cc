@@ -131,9 +131,8 @@ private:
             const Result<GroupDescription> group =
                 co_await run_blocking(runtime_.blocking, [this, name] { return client_.groups().describe(name); });
             if (group) {
-                view_.groups[name] = {group->readers.size(), group->unread_bytes};
-                if (std::ranges::any_of(group->streams, &GroupDescription::Stream::deleted))
-                    view_.groups[name].unread_bytes.reset();
+                view_.groups[name] = {group->readers.size(), group->unread_bytes,
+                                      std::ranges::any_of(group->streams, &GroupDescription::Stream::deleted)};
                 continue;
             }
             view_.groups.erase(name);

@@ -37,9 +37,8 @@ std::vector<std::pair<GroupName, GroupLag>> by_lag(const TopView& view, std::siz
     std::vector<std::pair<GroupName, GroupLag>> groups{view.groups.begin(), view.groups.end()};
     std::ranges::sort(groups, [](const auto& one, const auto& other) {
         // An unknown lag comes first, because that group needs a reset.
-        const std::int64_t mine = one.second.unread_bytes.value_or(INT64_MAX);
-        const std::int64_t theirs = other.second.unread_bytes.value_or(INT64_MAX);
-        return std::tie(theirs, one.first) < std::tie(mine, other.first);
+        return std::tie(other.second.is_unknown, other.second.unread_bytes, one.first) <
+               std::tie(one.second.is_unknown, one.second.unread_bytes, other.first);
     });
     groups.resize(std::min(groups.size(), limit));
     return groups;
@@ -86,9 +85,9 @@ TopSection stream_section(const TopView& view, const TopFrame& frame) {
 TopSection group_section(const TopView& view, const TopFrame& frame) {
     TopSection section{{{"GROUP", "UNREAD BYTES", "READERS"}}, {}};
     for (const auto& [name, lag] : by_lag(view, frame.rows)) {
-        section.table.push_back(
-            {name.to_string(), lag.unread_bytes ? top_bytes(static_cast<double>(*lag.unread_bytes), frame) : "unknown",
-             with_commas(lag.readers)});
+        section.table.push_back({name.to_string(),
+                                 lag.is_unknown ? "unknown" : top_bytes(static_cast<double>(lag.unread_bytes), frame),
+                                 with_commas(lag.readers)});
     }
     if (section.rows() == 0) section.note = "no reader groups";
     if (!view.groups_complete) section.note = "still asking the reader groups";
@@ -166,11 +165,11 @@ std::string top_as_json(const TopView& view, std::size_t rows) {
                                    {"segments", one.segments}});
     }
     for (const auto& [name, lag] : by_lag(view, rows)) {
-        json["groups"].push_back(
-            {{"scope", name.scope},
-             {"group", name.group},
-             {"unread_bytes", lag.unread_bytes ? nlohmann::ordered_json(*lag.unread_bytes) : nullptr},
-             {"readers", lag.readers}});
+        json["groups"].push_back({{"scope", name.scope},
+                                  {"group", name.group},
+                                  {"unread_bytes", lag.unread_bytes},
+                                  {"lag_unknown", lag.is_unknown},
+                                  {"readers", lag.readers}});
     }
     return server::json_text(json);
 }

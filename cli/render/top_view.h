@@ -20,7 +20,8 @@ namespace millrace::cli {
 
 struct GroupLag {
     std::size_t readers = 0;
-    std::optional<std::int64_t> unread_bytes = 0;  // empty if a stream of the group was deleted
+    std::int64_t unread_bytes = 0;
+    bool is_unknown = false;  // a stream of the group was deleted, so unread_bytes counts only the others
 };
 
 // Each part has its own error, because a user may be allowed to see only some of them.

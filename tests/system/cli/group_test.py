@@ -163,8 +163,10 @@ class GroupTest(ShellTest):
         for follow in ((), ("--follow",)):
             self.refused(self.cli(*READ, *follow), 1, "s/t was deleted and created again", "reset s/g --to current")
         self.assertRegex("\n".join(self.lines("top", "--count", "1")), r"s/g +unknown")
-        self.assertIsNone(self.json("top", "--count", "1")["groups"][0]["unread_bytes"])
+        (shown,) = self.json("top", "--count", "1")["groups"]
+        self.assertEqual((shown["unread_bytes"], shown["lag_unknown"]), (0, True))
         self.lines("group", "reset", "s/g", "--to", "current")
+        self.assertIs(self.json("top", "--count", "1")["groups"][0]["lag_unknown"], False)
         self.assertEqual(self.lines(*READ), events)
 
     def test_a_group_of_several_streams_outlives_one(self):
