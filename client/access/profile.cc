@@ -58,7 +58,10 @@ Result<void> apply_profile_entry(const config::FileEntry& entry, const std::file
         (name == "timeout" ? options.connect_timeout : options.retry_timeout) =
             std::chrono::ceil<std::chrono::milliseconds>(time);
     } else if (name == "allow-plaintext-credentials") {
-        credentials.allow_plaintext = value == "true" || value == "on" || value == "yes" || value == "1";
+        const std::string word = lower_case(value);
+        credentials.allow_plaintext = word == "true" || word == "on" || word == "yes" || word == "1";
+        if (!credentials.allow_plaintext && word != "false" && word != "off" && word != "no" && word != "0")
+            return Error{ErrorCode::kInvalidArgument, name + " should be true or false"};
     } else if (name != "output" && name != "takeover-timeout") {
         // The file may be a password, so the error quotes nothing.
         return Error{ErrorCode::kInvalidArgument, "a profile has no such setting"};

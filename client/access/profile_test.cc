@@ -37,6 +37,14 @@ TEST_F(Profile, GivesTheOptionsOfAClient) {
     EXPECT_EQ(options->connect_timeout, std::chrono::seconds{3});
 }
 
+TEST_F(Profile, ReadsASwitchAsTheCommandLineDoes) {
+    for (const auto& [word, meant] : {std::pair{"True", true}, {"ON", true}, {"'yes'", true}, {"False", false}}) {
+        const auto options = load_profile(write("p", std::string{"allow-plaintext-credentials = "} + word));
+        ASSERT_TRUE(options) << word;
+        EXPECT_EQ(options->credentials.allow_plaintext, meant) << word;
+    }
+}
+
 TEST_F(Profile, ErrorsNameTheCauseAndQuoteNoSecret) {
     const std::pair<std::string, const char*> wrong[] = {
         {(directory / "none").string(), "cannot read"},
@@ -45,6 +53,8 @@ TEST_F(Profile, ErrorsNameTheCauseAndQuoteNoSecret) {
         {write("b", "user = ann\nhunter2 = x\n"), "b:2: a profile has no such setting"},
         {write("c", "password-file = none\n"), "c:1: cannot read"},
         {write("d", std::string(70'000, '=')), "larger than"},
+        {write("e", "allow-plaintext-credentials = hunter2\n"),
+         "e:1: allow-plaintext-credentials should be true or false"},
     };
     for (const auto& [path, cause] : wrong) {
         const auto options = load_profile(path);
