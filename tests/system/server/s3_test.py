@@ -17,6 +17,7 @@ import urllib.parse
 
 from lib.harness import PATIENCE_S, Server, SystemTest, bytes_below, run, spawn, wait_for
 from lib.nodes import ClusterCase
+from lib.secure import Authority
 from lib.storage_servers import BUCKET, KEYS, Proxy, S3Server, isolate_from_aws
 
 MIB = 1024 * 1024
@@ -136,6 +137,29 @@ class StandaloneTest(OneServer):
         self.use(Proxy(s3.port, tls=(certificate, key)))
         self.assertIn("AWS_CA_BUNDLE", self.refusal())
         self.start(AWS_CA_BUNDLE=certificate)
+
+    def test_a_private_authority_vouches_for_the_server(self):
+        ours, other = Authority(self.path("ours")), Authority(self.path("other"))
+        for certificate, bundle, cause in (
+            (ours.issue("s3"), other.pem, "SSL certificate problem"),
+            (ours.issue("s3", names="DNS:s3.example.org"), ours.pem, "subject name"),
+            (ours.issue("s3", days=-1), ours.pem, "expired"),
+            (ours.issue("s3"), self.path("missing.pem"), "missing.pem"),
+        ):
+            with self.subTest(cause):
+                self.use(Proxy(s3.port, tls=certificate))
+                self.assertRegex(self.refusal(AWS_CA_BUNDLE=bundle), f"{cause}.*AWS_CA_BUNDLE")
+                self.assertEqual(self.proxy.seen, [], "a request reached a server that is not trusted")
+
+        server = self.start(*SMALL_WINDOWS, AWS_CA_BUNDLE=ours.pem)
+        self.done(run("write", "s/t", self.make_stream(server, 1), "--key", "k", controller=server.controller))
+        self.done(run("storage", "flush", controller=server.controller))
+        self.assertEqual(server.terminate(), 0)
+        config = pathlib.Path(self.path("config"))
+        config.write_text(f"[default]\nca_bundle = {ours.pem}\n")
+        server.environment = {"AWS_CONFIG_FILE": str(config)}
+        self.check_stream(server.start())
+        self.assertGreaterEqual(metric(server, "millrace_storage_s3_received_bytes_total"), len(self.lines))
 
     @unittest.skipUnless(KIND == "swift" and "SHIFTED_CLOCK" in os.environ, "needs a server that checks the time")
     def test_a_wrong_clock_is_named_and_survived(self):
