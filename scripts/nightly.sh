@@ -19,6 +19,7 @@
 #   flink       our Flink connector on both versions: kills, a secure cluster, the quick start, 30,000 seeds of the enumerator
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories
+#   epochs      a stream that keeps a million epochs through kill -9 and then drops them (hours); a stream of 3,000 segments
 #   security    Java and Python with tokens that expire often, also on a cluster; the schema registry; Compose's variants as local processes
 #   console     the web console with 10,000 streams and 10,000 segments, and the screenshot of the docs
 #   schemas     4,000 Avro schemas against Apache's library, a registry under kill -9, and a full one
@@ -30,7 +31,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java java_client flink s3 erasure security console schemas upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java java_client flink s3 erasure epochs security console schemas upgrade compose kubernetes machines)
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -143,6 +144,10 @@ night_erasure() {
     GROWTH_SIZES=1,10 GROWTH_KILLS=50 python3 -B "$system/server/growth_test.py"
     python3 -B "$system/packaging/released_test.py" ClusterSheddingTest
 }
+night_epochs() {
+    scripts/build.sh release millrace
+    HISTORY_EPOCHS=1000000 python3 -B "$system/server/history_test.py" LongHistoryTest
+}
 night_security() {
     scripts/build.sh release millrace
     export SECURITY_LONG=1 JAVA_CASES_BUILD=$root/build/release/java
@@ -171,7 +176,7 @@ night_upgrade() {
         "$older/scripts/build.sh" release millrace
     fi
     OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/cluster/moves_test.py" RollingUpgradeTest
-    OLDER_MILLRACE=$older/build/release/bin/millrace HISTORY_EPOCHS=7000 python3 -B "$system/server/history_test.py"
+    OLDER_MILLRACE=$older/build/release/bin/millrace HISTORY_EPOCHS=7000 python3 -B "$system/server/history_test.py" HistoryTest ClusterHistoryTest
     OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/cluster/idle_test.py" RollTest
 }
 night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/packaging/compose_test.py" -v; }

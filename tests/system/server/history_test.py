@@ -2,15 +2,17 @@
 """Streams that have scaled many times: dropped epochs, and clients that were idle meanwhile.
 
 HISTORY_EPOCHS sets how often they scale. With OLDER_MILLRACE, a released executable writes a history too.
+LongHistoryTest is not part of every test run.
 """
 
 import itertools
 import json
 import os
+import socket
 import subprocess
 import unittest
 
-from lib.harness import Server, SystemTest, run, spawn, wait_for
+from lib.harness import PATIENCE_S, Server, SystemTest, run, spawn, wait_for
 from lib.nodes import ClusterCase
 from lib.raw_calls import OK, Http2, field, fields
 
@@ -37,6 +39,7 @@ class HistoryCase(SystemTest):
         """Splits and merges the keys from 0.25 on."""
         calls = Http2(self.at.controller)
         self.addCleanup(calls.close)
+        calls.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         for _ in range(epochs):
             ranges = [fields(one) for one in fields(calls.call("getCurrentSegments", STREAM).message)[1]][1:]
             borders = (0.25, 1.0) if len(ranges) > 1 else (0.25, 0.5, 1.0)
@@ -55,8 +58,8 @@ class HistoryCase(SystemTest):
         kept = self.kept_epochs()
         self.assertEqual(kept, list(range((EPOCHS + 1) // 64 * 64, EPOCHS + 3)))
 
-    def events(self, *options):
-        return self.done(self.cli("read", "s/old", *options)).out.splitlines()
+    def events(self, *options, **more):
+        return self.done(self.cli("read", "s/old", *options, **more)).out.splitlines()
 
     def idle_writer(self, **options):
         writer = spawn(
@@ -130,6 +133,56 @@ class HistoryTest(HistoryCase):
         self.assertEqual(self.at.terminate(), 0)
         refusal = run("standalone", "--data-dir", self.path("data"), *FREE_PORTS, executable=OLDER)
         self.refused(refusal, 1, "format")
+
+
+class LongHistoryTest(HistoryCase):
+    def cpu_seconds(self):
+        return self.at.metrics()["process_cpu_seconds_total"]
+
+    def test_a_stream_keeps_all_its_epochs_and_then_drops_them(self):
+        # A read or a truncation of the whole stream visits every segment.
+        patience = PATIENCE_S + EPOCHS // 100
+        self.at = self.server(*FORGETFUL)
+        self.create()
+        written = []
+        for part in range(10):
+            lines = [b"%d %d" % (key, part) for key in range(40)]
+            self.done(self.cli("write", "s/old", "--key-field", "1", stdin=b"\n".join(lines)))
+            written += lines
+            before, scales = self.cpu_seconds(), (EPOCHS + part) // 10
+            self.age(scales)
+            each_ms = 1000 * (self.cpu_seconds() - before) / scales
+            mib = self.at.metrics()["process_resident_memory_bytes"] / 2**20
+            print(f"part {part}: {each_ms:.2f} ms of CPU for each of {scales} scales, {mib:.0f} MiB", flush=True)
+        self.at.kill()
+        self.at.start()
+
+        def by_key(lines):
+            return sorted(lines, key=lambda line: line.split()[0])
+
+        self.assertEqual(by_key(self.events(timeout=patience)), by_key(written))
+        self.done(self.cli("stream", "truncate", "s/old", "--at", "tail", timeout=patience))
+        self.assert_history_is_short()
+        self.age(1)
+        self.done(self.cli("write", "s/old", "--key-field", "1", stdin=b"\n".join(LATE)))
+        self.assertCountEqual(self.events(), LATE)
+
+    def test_a_wide_stream_costs_as_much_as_its_segments(self):
+        costs = []
+        for width in (300, 3000):
+            self.at = self.server(name=f"data{width}")
+            self.done(self.cli("scope", "create", "s"))
+            self.done(self.cli("stream", "create", "s/old", "--segments", str(width), "--timeout", str(PATIENCE_S)))
+            lines = [b"%d" % key for key in range(2 * width)]
+            self.done(self.cli("write", "s/old", "--key-field", "1", stdin=b"\n".join(lines[:width])))
+            self.done(self.cli("stream", "scale", "s/old", "--segments", str(width + 1)))
+            self.done(self.cli("write", "s/old", "--key-field", "1", stdin=b"\n".join(lines[width:])))
+            before = self.cpu_seconds()
+            self.assertCountEqual(self.events(), lines)
+            costs.append((self.cpu_seconds() - before) / width)
+            print(f"{width} replaced segments: {1000 * costs[-1]:.2f} ms of CPU to read each")
+        # A cost that follows the width would be ten times as high.
+        self.assertLess(costs[1], 3 * costs[0])
 
 
 class ClusterHistoryTest(HistoryCase, ClusterCase):
