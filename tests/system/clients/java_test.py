@@ -134,6 +134,10 @@ class JavaTest(JavaCases):
     def test_truncation(self):
         self.case("truncations")
 
+    def test_readers_across_dropped_epochs(self):
+        self.store.options += ("--epochs-before-head", "1")
+        self.case("short_history", histories=False)
+
     @unittest.skipUnless("JAVA_CASES_EVENTS" in os.environ, "only in the long form")
     def test_idle_clients_across_dropped_epochs(self):
         self.store.options += ("--epochs-before-head", "1")

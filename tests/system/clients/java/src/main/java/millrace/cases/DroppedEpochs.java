@@ -21,7 +21,7 @@ import java.util.concurrent.CompletableFuture;
 
 /** A writer and a group stay idle while their stream drops their epoch. The server keeps one epoch before a head. */
 final class DroppedEpochs implements Case {
-    private static final int KEYS = 50;
+    static final int KEYS = 50;
 
     @Override
     public void run(Cluster cluster, History history, int events) throws Exception {
@@ -73,7 +73,7 @@ final class DroppedEpochs implements Case {
     }
 
     /** Replaces all segments but the `kept` oldest ones. */
-    private static void scale(Cluster cluster, Stream stream, int kept, Map<Double, Double> ranges) {
+    static void scale(Cluster cluster, Stream stream, int kept, Map<Double, Double> ranges) {
         List<Long> current = cluster.segments(stream);
         int epoch = (int) (current.get(current.size() - 1) >> 32);
         // New segments get their numbers in the order of the ranges.
@@ -81,7 +81,7 @@ final class DroppedEpochs implements Case {
         while (!cluster.controller().checkScaleStatus(stream, epoch).join()) Thread.onSpinWait();
     }
 
-    private static void write(EventStreamWriter<String> writer, String text) {
+    static void write(EventStreamWriter<String> writer, String text) {
         List<CompletableFuture<Void>> acknowledged = new ArrayList<>();
         for (int key = 0; key < KEYS; ++key) acknowledged.add(writer.writeEvent("key-" + key, text + "-" + key));
         acknowledged.forEach(CompletableFuture::join);

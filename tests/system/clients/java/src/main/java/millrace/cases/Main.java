@@ -17,6 +17,7 @@ public final class Main {
             Map.entry("scales", new Scales()),
             Map.entry("truncations", new Truncations()),
             Map.entry("dropped_epochs", new DroppedEpochs()),
+            Map.entry("short_history", new ShortHistory()),
             Map.entry("retentions", new Retentions()),
             Map.entry("revisions", new Revisions()),
             Map.entry("byte_streams", new ByteStreams()),
