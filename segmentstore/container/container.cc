@@ -153,6 +153,12 @@ Outcome Container::create(std::string_view name, const ScalePolicy& policy) {
     return create_named(name, policy);
 }
 
+Outcome Container::create_for_append(std::string_view name) {
+    const Outcome outcome = create(name, {});
+    if (outcome.status == Status::kOk) writer_->hold_back();
+    return outcome;
+}
+
 Outcome Container::create_named(std::string_view name, const ScalePolicy& policy) {
     if (const auto existing = table_.find(name); existing && !existing->admitted.deleted) {
         return {Status::kAlreadyExists, fact(existing->admitted.newest)};

@@ -97,6 +97,8 @@ public:
     Task<void> close();
 
     Outcome create(std::string_view name, const ScalePolicy& policy);
+    // Like create(), for a segment whose first append is about to follow. Both then share one write of the log.
+    Outcome create_for_append(std::string_view name);
     // REQUIRES: is_internal_name(name).
     Outcome create_internal(std::string_view name) { return create_named(name, {}); }
     Outcome seal(std::string_view name);

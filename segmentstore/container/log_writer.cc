@@ -22,6 +22,7 @@ void LogWriter::start() {
 }
 
 Task<void> LogWriter::close() {
+    stop_holding();
     while (!entries_.empty() && !failed_ && !full_) {
         wake();
         co_await progress_.wait();
@@ -93,8 +94,22 @@ std::size_t LogWriter::add(Lsn lsn, const Operation& operation, std::span<const 
     } else {
         for (const Bytes& piece : data) put(Bytes{}, piece.view(), &held, false);
     }
+    ++entries_.back().urgent;
     wake();
     return head_.size() + data_bytes;
+}
+
+void LogWriter::hold_back() {
+    if (--entries_.back().urgent > 0 || hold_timer_) return;
+    hold_timer_ = clock_.schedule(clock_.now() + kHoldBack, executor_, [this] {
+        hold_timer_.reset();
+        wake();
+    });
+}
+
+void LogWriter::stop_holding() {
+    if (hold_timer_) clock_.cancel(*hold_timer_);
+    hold_timer_.reset();
 }
 
 // The operation, its entries and later its extents each have a checksum that covers the data. Reading the data once is
@@ -191,7 +206,8 @@ LogWriter::Entry* LogWriter::next_to_send() {
     if (sending_ > 0 && events_.refusing && events_.refusing()) return nullptr;
     Entry& entry = entries_[sending_];  // the first `sending_` entries are in flight
     if (entry.state == State::kOpen) {
-        if (sending_ >= kMaxSmallInFlight) return nullptr;
+        if (sending_ >= kMaxSmallInFlight || (entry.urgent == 0 && hold_timer_)) return nullptr;
+        stop_holding();
         close_entry(entry);
     }
     return entry.state == State::kReady ? &entry : nullptr;

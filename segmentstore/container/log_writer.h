@@ -34,6 +34,8 @@ public:
     // written, one queued behind it. More would only make more, smaller entries.
     static constexpr std::size_t kMaxSmallInFlight = 2;
     static constexpr std::chrono::milliseconds kFullRetry{200};
+    // Longer than a round trip to a client in the same region.
+    static constexpr std::chrono::milliseconds kHoldBack{2};
     // After this many consecutive entries that end inside an operation, the next operation starts a new entry. A
     // tiering window can end only at an entry boundary between operations, so even a busy log needs some.
     static constexpr std::size_t kMaxCutEntries = 4;
@@ -67,6 +69,9 @@ public:
     std::size_t add(Lsn lsn, const Operation& operation, std::span<const Bytes> data, std::vector<OperationPart>& parts,
                     Fifo<AppendedPiece>& held);
 
+    // Lets the operation that was just added wait for another one, for up to kHoldBack, so that both share a sync.
+    void hold_back();
+
     bool full() const { return full_; }
     bool stopped() const { return failed_; }
 
@@ -81,9 +86,10 @@ private:
         State state = State::kOpen;
         std::vector<Bytes> pieces;
         std::size_t bytes = 0;
-        std::uint32_t crc = 0;  // the checksum of these bytes
-        Lsn last_lsn;           // the last operation that ends in this entry; Lsn{} if there is none
-        bool cut = false;       // the last operation continues in the next entry
+        std::uint32_t crc = 0;   // the checksum of these bytes
+        Lsn last_lsn;            // the last operation that ends in this entry; Lsn{} if there is none
+        bool cut = false;        // the last operation continues in the next entry
+        std::size_t urgent = 0;  // the operations that end here and are not held back
     };
 
     // The part of one piece of data that lies in one entry.
@@ -102,6 +108,7 @@ private:
     void close_entry(Entry& entry);
     Entry* next_to_send();
     void wake();
+    void stop_holding();
     Task<void> send_loop();
     void completed(Entry& entry, Result<log::Index> result);
     void enter_full();
@@ -132,6 +139,7 @@ private:
     bool full_ = false;
     bool retry_due_ = false;
     std::optional<Clock::TimerId> retry_timer_;
+    std::optional<Clock::TimerId> hold_timer_;  // while it is set, an open entry without urgent operations waits
     bool failed_ = false;
     bool woken_ = false;
     Signal work_;

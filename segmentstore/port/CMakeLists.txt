@@ -2,8 +2,8 @@
 #
 # port: Pravega's data port. It serves the containers of a store to clients.
 millrace_library(port
-  SOURCES answers.cc connection_access.cc connection_limits.cc data_port.cc far_handlers.cc handler.cc held_requests.cc
-    late_answers.cc replies.cc reply_queue.cc requests.cc segment_merges.cc segment_reads.cc segment_requests.cc
+  SOURCES answers.cc connection_access.cc connection_limits.cc data_port.cc far_handlers.cc first_uses.cc handler.cc
+    held_requests.cc late_answers.cc replies.cc reply_queue.cc requests.cc segment_merges.cc segment_reads.cc segment_requests.cc
     segment_writers.cc session.cc session_appends.cc session_late.cc session_permits.cc signed_tokens.cc
     table_requests.cc throttle.cc unsupported.cc
   USES store tables container limits auth runtime transport wire telemetry model base)
@@ -11,4 +11,5 @@ millrace_test(segmentstore
   SOURCES deleted_names_test.cc session_access_test.cc session_appends_test.cc session_containers_test.cc
     session_recall_test.cc session_test.cc session_throttle_test.cc store_test.cc takeover_test.cc
   USES port log_testing storage_testing runtime_asio sim)
-millrace_test(tenants SOURCES limits_test.cc shards_test.cc tokens_test.cc USES port keyvalue_testing sim LABELS sim)
+millrace_test(tenants SOURCES first_uses_test.cc limits_test.cc shards_test.cc tokens_test.cc
+  USES port keyvalue_testing sim LABELS sim)

@@ -5,7 +5,9 @@
 #include <utility>
 
 #include "common/limits/limits.h"
+#include "common/runtime/crossing.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/port/first_uses.h"
 #include "segmentstore/port/session.h"
 #include "segmentstore/store/shard.h"
 
@@ -37,15 +39,26 @@ SessionOptions session_options(Shard& shard) {
     return options;
 }
 
+FirstUses::Ask ask_on(const Executor& main, const SegmentStoreOptions& options) {
+    if (!options.ask_coordinator) return nullptr;
+    return [main, &options](StreamName stream, std::vector<std::string> segments) {
+        return on(main, [&options, stream = std::move(stream), segments = std::move(segments)]() mutable {
+            return options.ask_coordinator(std::move(stream), std::move(segments));
+        });
+    };
+}
+
 // The part of the data port that runs on one event loop.
 class LoopPort final : public SessionFactory {
 public:
-    LoopPort(Shard& shard, std::shared_ptr<StoreShared> store)
+    LoopPort(Shard& shard, const Executor& main, std::shared_ptr<StoreShared> store)
         : options_{session_options(shard)},
           throttle_{shard.runtime().clock, shard.containers(), shard.credits(), shard.commons().with_journal},
+          first_uses_{shard.runtime().clock, shard.containers(), throttle_, ask_on(main, shard.commons().options)},
           shared_{options_,  shard.runtime(), shard.containers(),   shard.credits(),
                   throttle_, shard.metrics(), &shard.connections(), std::move(store)} {
         if (!shard.commons().with_journal) shared_.deleted.emplace();
+        shared_.first_uses = &first_uses_;
     }
 
     // Lets this loop's sessions reach the containers of the first `container_loops` ports.
@@ -70,6 +83,7 @@ public:
 private:
     const SessionOptions options_;
     const Throttle throttle_;
+    FirstUses first_uses_;
     SessionShared shared_;
     std::deque<Route> routes_;
 };
@@ -79,7 +93,8 @@ private:
 std::vector<std::unique_ptr<SessionFactory>> data_port(std::deque<Shard>& shards) {
     const auto store = std::make_shared<StoreShared>();
     std::vector<std::unique_ptr<LoopPort>> ports;
-    for (Shard& shard : shards) ports.push_back(std::make_unique<LoopPort>(shard, store));
+    const Executor main = shards.front().runtime().executor;
+    for (Shard& shard : shards) ports.push_back(std::make_unique<LoopPort>(shard, main, store));
     for (const auto& port : ports) port->connect(ports, shards.front().commons().container_loops);
     return {std::move_iterator{ports.begin()}, std::move_iterator{ports.end()}};
 }

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/model/stored_attributes.h"
+#include "segmentstore/port/first_uses.h"
 
 namespace millrace::segmentstore {
 
@@ -107,10 +108,33 @@ void Handler::serve(M& message, const Request& request, bool refused) {
         reads_.on(std::move(message), permit);
     else if constexpr (std::is_same_v<M, wire::DeleteSegment>)
         segments_.on(std::move(message), permit);
+    else if constexpr (std::is_same_v<M, wire::GetSegmentAttribute>)
+        get_attribute(std::move(message));
+    else if constexpr (std::is_same_v<M, wire::MergeSegmentsBatch>)
+        merges_.on(std::move(message), permit);
     else if constexpr (requires { merges_.on(std::move(message)); })
         merges_.on(std::move(message));
     else
         segments_.on(std::move(message));
+}
+
+// The upload of a large event begins with this request, which can be a transaction's first use of the segment.
+void Handler::get_attribute(wire::GetSegmentAttribute message) {
+    const ContainerHandle& container = shared_.container_for(message.segment);
+    if (shared_.first_uses == nullptr || !shared_.first_uses->is_candidate(message.segment) ||
+        container->info(message.segment).status != container::Status::kNoSuchSegment)
+        return segments_.on(std::move(message));
+    message.delegation_token = std::string{};
+    gate_.spawn(shared_.runtime.executor, [this, container, message = std::move(message)]() -> Task<void> {
+        const Result<bool> created = co_await shared_.first_uses->create(container, message.segment);
+        if (replies_.stopped()) co_return;
+        if (created && shared_.containers.find(container->id()) == container) co_return segments_.on(message);
+        const bool is_full = !created && created.error().is(ErrorCode::kNoSpace);
+        const Asked asked{message.request_id, message.segment};
+        late_.add([this, refusal = wrong_host(asked, is_full ? kFullMessage : kNoCoordinatorMessage)] {
+            replies_.send(refusal);
+        });
+    });
 }
 
 }  // namespace millrace::segmentstore

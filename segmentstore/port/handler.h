@@ -72,6 +72,7 @@ private:
     void serve(Request& request, bool refused);
     template <class M>
     void serve(M& message, const Request& request, bool refused);
+    void get_attribute(wire::GetSegmentAttribute message);
 
     SessionShared& shared_;
     Outlet& outlet_;
@@ -84,7 +85,7 @@ private:
     SegmentRequests segments_{shared_, replies_};
     TableRequests tables_{shared_, replies_, gate_};
     SegmentMerges merges_{shared_, replies_, late_};
-    SegmentWriters writers_{shared_, replies_, held_, late_, merges_};
+    SegmentWriters writers_{shared_, replies_, held_, late_, merges_, gate_};
 };
 
 }  // namespace millrace::segmentstore

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "segmentstore/container/transient.h"
+#include "segmentstore/port/first_uses.h"
 
 namespace millrace::segmentstore {
 
@@ -130,7 +131,7 @@ void SegmentMerges::on(wire::MergeSegments message) {
     return refuse_merge(container, outcome, {message.request_id, message.source});
 }
 
-void SegmentMerges::on(wire::MergeSegmentsBatch message) {
+void SegmentMerges::on(wire::MergeSegmentsBatch message, const Permit& permit) {
     if (replies_.refuse_non_stream(message.target, message.request_id)) return;
     const Asked asked{message.request_id, message.target};
     std::size_t names_bytes = 0;
@@ -148,6 +149,7 @@ void SegmentMerges::on(wire::MergeSegmentsBatch message) {
 
     container::Dependency depends_on;
     for (std::string& source : message.sources) {
+        if (shared_.first_uses != nullptr && !permit.is_users) shared_.first_uses->finish(source);
         container::MergeOutcome outcome{container::Status::kFull, {}};
         if (shared_.throttle.may_free()) outcome = container->merge(message.target, source);
         // A missing source is not an error: an earlier attempt has merged it.

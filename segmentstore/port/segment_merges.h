@@ -22,7 +22,7 @@ public:
 
     void on(wire::CreateTransientSegment message);
     void on(wire::MergeSegments message);
-    void on(wire::MergeSegmentsBatch message);
+    void on(wire::MergeSegmentsBatch message, const Permit& permit);
 
     // Deletes the segment if this connection created it as a transient one.
     void abandon_transient(const std::string& name);

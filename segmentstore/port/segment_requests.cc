@@ -8,6 +8,7 @@
 #include "common/model/store_attributes.h"
 #include "common/model/stored_attributes.h"
 #include "common/runtime/rare.h"
+#include "segmentstore/port/first_uses.h"
 
 namespace millrace::segmentstore {
 
@@ -84,6 +85,7 @@ void SegmentRequests::on(wire::DeleteSegment message, const Permit& permit) {
     if (shared_.throttle.may_free()) outcome = container->remove(message.segment);
     // A user could otherwise block a segment of a later stream, or of any scope through a name with the same hash.
     if (shared_.deleted && !permit.is_users) shared_.deleted->add(message.segment);
+    if (shared_.first_uses != nullptr && !permit.is_users) shared_.first_uses->finish(message.segment);
     return replies_.answer(container, outcome, reply_to<wire::SegmentDeleted>(message),
                            {message.request_id, message.segment});
 }

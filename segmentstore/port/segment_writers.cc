@@ -6,6 +6,7 @@
 
 #include "common/model/segment_name.h"
 #include "segmentstore/container/transient.h"
+#include "segmentstore/port/first_uses.h"
 
 namespace millrace::segmentstore {
 
@@ -72,6 +73,11 @@ void SegmentWriters::finish_set_up(const std::shared_ptr<SessionWriter>& writer,
         writer->failed = true;
         return;
     }
+    answer_set_up(writer, message, was_missing, FirstUse::kNotTried);
+}
+
+void SegmentWriters::answer_set_up(const std::shared_ptr<SessionWriter>& writer, const wire::SetupAppend& message,
+                                   bool was_missing, FirstUse first_use) {
     container::SetupOutcome outcome = writer->container->setup_append(message.segment, message.writer_id);
     writer->handle = std::move(outcome.handle);
     if (outcome.status == container::Status::kStopped || outcome.status == container::Status::kNotRecalled)
@@ -80,7 +86,14 @@ void SegmentWriters::finish_set_up(const std::shared_ptr<SessionWriter>& writer,
         return replies_.refuse_set_up(*writer, message.request_id, kFullMessage);
     }
     if (outcome.status == container::Status::kNoSuchSegment) {
-        return refuse_missing(writer, outcome.depends_on, message.request_id, was_missing);
+        if (first_use != FirstUse::kNotTried || shared_.first_uses == nullptr ||
+            !shared_.first_uses->is_candidate(message.segment))
+            return refuse_missing(writer, outcome.depends_on, message.request_id, was_missing);
+        wire::SetupAppend kept{message.request_id, message.writer_id, message.segment, ""};
+        return gate_.spawn(shared_.runtime.executor, [this, writer, container = writer->container,
+                                                      kept = std::move(kept), was_missing]() mutable {
+            return create_and_set_up(writer, std::move(container), std::move(kept), was_missing);
+        });
     }
     writer->acknowledged = outcome.last_event_number;
     wire::AppendSetup answer;
@@ -88,7 +101,21 @@ void SegmentWriters::finish_set_up(const std::shared_ptr<SessionWriter>& writer,
     answer.segment = message.segment;
     answer.writer_id = message.writer_id;
     answer.last_event_number = outcome.last_event_number;
+    // This answer acknowledges nothing, so it need not wait until the creation is durable.
+    if (first_use == FirstUse::kCreated && outcome.last_event_number == kNoEventNumber) return replies_.send(answer);
     replies_.reply(writer->container, outcome.depends_on, answer, message.segment, nullptr, false, writer);
+}
+
+Task<void> SegmentWriters::create_and_set_up(std::shared_ptr<SessionWriter> writer, ContainerHandle container,
+                                             wire::SetupAppend message, bool was_missing) {
+    const Result<bool> created = co_await shared_.first_uses->create(container, message.segment);
+    if (replies_.stopped() || writer->failed) co_return;
+    if (!writer->container) co_return replies_.refuse_set_up(*writer, message.request_id, kStoppedMessage);
+    if (!created) {
+        const bool is_full = created.error().is(ErrorCode::kNoSpace);
+        co_return replies_.turn_away(*writer, message.request_id, is_full ? kFullMessage : kNoCoordinatorMessage);
+    }
+    answer_set_up(writer, message, was_missing, *created ? FirstUse::kCreated : FirstUse::kRefused);
 }
 
 void SegmentWriters::refuse_missing(const std::shared_ptr<SessionWriter>& writer,

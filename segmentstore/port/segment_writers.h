@@ -23,8 +23,8 @@ public:
     static constexpr std::size_t kCheckInterval = 32 * 1024;
 
     SegmentWriters(SessionShared& shared, Replies& replies, HeldRequests& held, LateAnswers& late,
-                   SegmentMerges& merges)
-        : shared_{shared}, replies_{replies}, held_{held}, late_{late}, merges_{merges} {}
+                   SegmentMerges& merges, Gate& gate)
+        : shared_{shared}, replies_{replies}, held_{held}, late_{late}, merges_{merges}, gate_{gate} {}
 
     // `previous` is the writer's last set-up if that belongs to this handler, and null otherwise.
     void set_up(const std::shared_ptr<SessionWriter>& writer, const std::shared_ptr<SessionWriter>& previous,
@@ -47,6 +47,13 @@ public:
 private:
     void finish_set_up(const std::shared_ptr<SessionWriter>& writer, const std::shared_ptr<SessionWriter>& previous,
                        const wire::SetupAppend& message, bool refused);
+    // Whether the store has tried to create the segment for this set-up, and with which result.
+    enum class FirstUse : std::uint8_t { kNotTried, kCreated, kRefused };
+    void answer_set_up(const std::shared_ptr<SessionWriter>& writer, const wire::SetupAppend& message, bool was_missing,
+                       FirstUse first_use);
+    // Does not hold up the connection's other requests. An append that does not wait for the answer fails the writer.
+    Task<void> create_and_set_up(std::shared_ptr<SessionWriter> writer, ContainerHandle container,
+                                 wire::SetupAppend message, bool was_missing);
     // Refuses a set-up for a missing segment. Delays the reply if `again` is set, which means that the previous set-up
     // failed the same way.
     void refuse_missing(const std::shared_ptr<SessionWriter>& writer, const container::Dependency& depends_on,
@@ -64,6 +71,7 @@ private:
     HeldRequests& held_;
     LateAnswers& late_;
     SegmentMerges& merges_;
+    Gate& gate_;
     std::list<std::shared_ptr<SessionWriter>> writers_;
     std::list<std::shared_ptr<SessionWriter>> retired_;  // see retire_finished_writers()
 

@@ -27,6 +27,7 @@
 
 namespace millrace::segmentstore {
 
+class FirstUses;
 class Handler;
 struct Route;
 
@@ -66,6 +67,7 @@ struct SessionShared {
     SharedAccess access{};
     // Empty outside a cluster, where only one controller creates and deletes segments.
     std::optional<DeletedNames> deleted{};
+    FirstUses* first_uses = nullptr;  // may be null in tests
     // When the last delayed answer is due.
     MonotonicTime late_until{};
     std::size_t waiting_reads = 0;

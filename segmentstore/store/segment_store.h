@@ -19,6 +19,7 @@
 #include "common/cluster/chore_runner.h"
 #include "common/model/container_count.h"
 #include "common/model/ids.h"
+#include "common/model/segment_name.h"
 #include "common/runtime/runtime.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/log/logs.h"
@@ -119,6 +120,10 @@ struct SegmentStoreOptions {
     // While this returns true, appends wait, so that tiering gets the room that is left in the caller's logs. Any
     // thread that runs containers.
     std::function<bool()> logs_lack_room = nullptr;
+
+    // Asks whether these missing segments belong to open transactions of the stream, so that the store may create them.
+    // The store calls it on the main loop. If null, only controllers create the segments of transactions.
+    std::function<Task<Result<std::vector<bool>>>(StreamName, std::vector<std::string>)> ask_coordinator = nullptr;
 
     // Keeps the rows of table segments in <data_directory>/tables. If null, the store rejects table requests as
     // unsupported.
