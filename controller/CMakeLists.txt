@@ -16,8 +16,8 @@ millrace_library(controller
     service/scale_calls.cc service/scope_calls.cc service/segment_calls.cc service/stream_calls.cc
     service/subscriber_calls.cc service/table_service.cc service/uuid.cc service/writer_calls.cc tables/lifecycle.cc
     tables/table_store.cc time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc transactions/book.cc
-    transactions/calls.cc transactions/coordinator.cc transactions/outcomes.cc transactions/roll.cc
-    transactions/router.cc transactions/segment_work.cc transactions/transactions.cc workflow/engine.cc
+    transactions/calls.cc transactions/coordinator.cc transactions/coordinator_begin.cc transactions/outcomes.cc
+    transactions/roll.cc transactions/router.cc transactions/segment_work.cc transactions/transactions.cc workflow/engine.cc
     workflow/jobs.cc workflow/shedding.cc workflow/steps.cc workflow/tidying.cc
   USES base cluster controller_rules controller_store load metadata model proto registry rpc runtime schema telemetry
     transport wire)

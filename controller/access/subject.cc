@@ -9,6 +9,7 @@
 #include "common/load/heatmap.h"
 #include "controller/access/schema_calls.h"
 #include "proto/records/overview.pb.h"
+#include "proto/records/transaction_calls.pb.h"
 
 namespace millrace::controller::access {
 
@@ -105,7 +106,10 @@ Result<Subject> find_in(const pb::ReaderGroupConfiguration& config) {
     return subject;
 }
 
-Result<Subject> find_in(const records::HistoryRequest& request) {
+// Millrace's own requests name their stream directly.
+template <class Request>
+    requires requires(const Request& request) { request.scope() + request.stream(); }
+Result<Subject> find_in(const Request& request) {
     return named(request.scope(), "stream", request.stream());
 }
 
@@ -143,7 +147,9 @@ struct RequestReader {
     RequestReader { #name, read_message<pb::name> }
 constexpr std::array kRequestReaders{
     RequestReader{"", read_nothing},
+    RequestReader{"BeginTransactionsRequest", read_message<records::BeginTransactionsRequest>},
     RequestReader{"Change", read_change},
+    RequestReader{"CommitTransactionsRequest", read_message<records::CommitTransactionsRequest>},
     RequestReader{"HeatmapRequest", read_heatmap_request},
     RequestReader{"HistoryRequest", read_message<records::HistoryRequest>},
     RequestReader{"SchemaRequest", read_schema_request},

@@ -80,7 +80,8 @@ public:
                         engine_,
                         {runtime.clock, store_, *stores_.segments, transactions::note_time_with(service_)},
                         {runtime.clock, rpc, options_.cluster.value_or(ClusterRole{}).view,
-                         options_.cluster.value_or(ClusterRole{}).node}} {}
+                         options_.cluster.value_or(ClusterRole{}).node},
+                        options_.stores_ask} {}
 
     Task<Result<void>> start(rpc::Rpc& rpc) {
         engine_.shedding().set_truncate_marks(std::bind_front(time::truncate_marks, std::ref(store_),
@@ -136,6 +137,15 @@ public:
         scaler_.report(report);
         retention_.report(report);
         if (leader_) leader_->report(report);
+    }
+
+    Task<Result<std::vector<bool>>> allow_segments(StreamName stream, std::vector<std::string> segments) override {
+        MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+        if (transactions::Router& router = transactions_.router(); !router.holds(stream)) {
+            if (auto answer = co_await transactions::ask_holder(router, stream, segments)) co_return std::move(*answer);
+        }
+        const std::shared_ptr<transactions::Coordinator> coordinator = transactions_.of(stream);
+        co_return co_await coordinator->allow_segments(std::move(segments));
     }
 
     Task<void> close(Deadline deadline) override {

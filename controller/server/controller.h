@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "common/base/result.h"
 #include "common/base/tunable.h"
@@ -53,6 +54,8 @@ struct ControllerOptions {
     scaling::Options scaling{};
     std::uint64_t epochs_before_head = kEpochsBeforeHead.initial;
     std::optional<ClusterRole> cluster{};
+    // Whether every store calls allow_segments() for the missing segments of transactions, at feature level 3.
+    bool stores_ask = false;
     // Runs the chores of a standalone server's store, and outlives the controller.
     cluster::ChoreRunner* chores = nullptr;
     // Returns the token for one request to a segment store. Empty without security.
@@ -74,7 +77,19 @@ public:
     virtual Endpoint local() const = 0;
     // A segment store in the same process reports its load here. Remote stores call cluster::kReportLoadMethod.
     virtual void report_load(const cluster::LoadReport& report) = 0;
+    // Answers SegmentStoreOptions::ask_coordinator for a store in the same process. close() waits for these calls.
+    virtual Task<Result<std::vector<bool>>> allow_segments(StreamName stream, std::vector<std::string> segments) = 0;
     virtual Task<void> close(Deadline deadline) = 0;
 };
+
+// Returns a SegmentStoreOptions::ask_coordinator for a standalone server, whose store starts before its controller.
+// `controller` outlives the store's calls.
+inline auto ask_through(const std::unique_ptr<Controller>& controller) {
+    using Allowed = Result<std::vector<bool>>;
+    return [&controller](StreamName stream, std::vector<std::string> segments) -> Task<Allowed> {
+        if (!controller) co_return Error{ErrorCode::kUnavailable, "the controller has not started yet"};
+        co_return co_await controller->allow_segments(std::move(stream), std::move(segments));
+    };
+}
 
 }  // namespace millrace::controller

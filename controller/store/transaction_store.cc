@@ -225,6 +225,13 @@ Task<Result<StoredTransactions>> TransactionStore::load(StreamName name) {
     co_return state;
 }
 
+Task<Result<bool>> TransactionStore::is_current(StreamName name, SharedStream stream) {
+    MR_CO_TRY(const std::optional<metadata::Stat> now,
+              co_await streams_.metadata_.stat(stream_path(name).node, metadata::Freshness::kLatest));
+    const bool is_same = now && now->created == stream->created && now->version == stream->version;
+    co_return is_same;
+}
+
 Task<Result<void>> TransactionStore::save(StreamName name, StoredTransactions& state, Purpose purpose, Basis basis) {
     // ZooKeeper logs even a write that only checks versions.
     if (state.split && !state.changed && basis == Basis::kRecentRecord) {

@@ -56,6 +56,8 @@ public:
     Task<Result<std::optional<records::TransactionsRecord>>> peek(StreamName name);
     // Errors: kNotFound (no such stream), kVersionMismatch (the stream changed during the call).
     Task<Result<StoredTransactions>> load(StreamName name);
+    // Whether the stream's record is still this one. The answer may lag, as with Basis::kRecentRecord.
+    Task<Result<bool>> is_current(StreamName name, SharedStream stream);
     // The records on which a decision depends.
     enum class Basis : std::uint8_t {
         kRecentRecord,  // an answer that may lag for a moment after ZooKeeper has changed its leader

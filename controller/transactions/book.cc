@@ -40,7 +40,7 @@ Lookup Book::find(Id id) const {
     return outcome_of(record_, number);
 }
 
-Result<Id> Book::create(std::chrono::milliseconds lease) {
+Result<Id> Book::create(std::chrono::milliseconds lease, Creation creation) {
     if (is_closing()) return Error{ErrorCode::kSealed, "the stream is sealed"};
     if (stream_.state() == StreamRecord::CREATING)
         return Error{ErrorCode::kUnavailable, "the stream is still being created"};
@@ -62,10 +62,30 @@ Result<Id> Book::create(std::chrono::milliseconds lease) {
     // another.
     one.set_epoch(is_rolling() ? record_.roll().home() : stream_.current().reference_epoch());
     one.set_lease_ms(static_cast<std::uint32_t>(lease.count()));
+    one.set_creation(creation);
     record_.set_next_number(one.number() + 1);
     state_.changed = true;
-    ++tally_.created;
     return id_of(one);
+}
+
+bool Book::allow_segment(Id id, bool notes_it) {
+    const std::optional<int> index = open_index(id);
+    if (!index) return MR_MUTANT("transactions.allow_after_decision");
+    TransactionRecord& one = *record_.mutable_open(*index);
+    if (one.creation() == TransactionRecord::NOTED && !notes_it &&
+        !MR_MUTANT("transactions.stand_in_allows_silently")) {
+        one.set_creation(TransactionRecord::ANYWHERE);
+        state_.changed = true;
+    }
+    return one.creation() != TransactionRecord::AT_BEGIN;
+}
+
+void Book::withdraw(Id id) {
+    const std::optional<int> index = open_index(id);
+    // A caller that guessed the id may have caused segments, which only an abort deletes.
+    if (!index || record_.open(*index).creation() != TransactionRecord::NOTED) return;
+    record_.mutable_open()->DeleteSubrange(*index, 1);
+    state_.changed = true;
 }
 
 void Book::ping(Id id, std::chrono::milliseconds lease) {
@@ -85,6 +105,7 @@ void Book::commit(Id id, const std::string& writer, std::int64_t time) {
     TransactionRecord one;
     one.set_number(id.number(record_.stream()));
     one.set_epoch(id.epoch());
+    one.set_creation(record_.open(*index).creation());
     if (!writer.empty()) {
         std::size_t bytes = writer.size();
         for (const TransactionRecord& other : record_.committing()) bytes += other.writer().size();
@@ -112,6 +133,7 @@ void Book::begin_aborts(List& list, int first, int count) {
         TransactionRecord& one = *record_.add_aborting();
         one.set_number(list[i].number());
         one.set_epoch(list[i].epoch());
+        one.set_creation(list[i].creation());
     }
     list.DeleteSubrange(first, count);
     state_.changed = true;

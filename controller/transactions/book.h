@@ -16,11 +16,12 @@ inline constexpr int kUnfinishedMax = 10'000;
 inline constexpr std::size_t kWriterIdBytesMax = 1024;
 inline constexpr std::size_t kPendingWriterBytesMax = 128 * 1024;
 
+using Creation = records::TransactionRecord::Creation;
+
 class Book {
 public:
     // Counts changes for the metrics.
     struct Tally {
-        std::uint64_t created = 0;
         std::uint64_t committed = 0;
         std::uint64_t aborted = 0;
         std::uint64_t expired = 0;
@@ -37,8 +38,13 @@ public:
     Lookup find(Id id) const;
 
     // Errors: kSealed, kFailedPrecondition (too many transactions), kUnavailable (the stream is being created).
-    Result<Id> create(std::chrono::milliseconds lease);
+    Result<Id> create(std::chrono::milliseconds lease, Creation creation = records::TransactionRecord::AT_BEGIN);
     // The following methods affect only open transactions.
+    // Whether a store may create a segment of the transaction now. `notes_it`: the caller began the transaction, and
+    // will remember the segment.
+    bool allow_segment(Id id, bool notes_it);
+    // Removes a transaction whose id no client has got. It leaves no outcome.
+    void withdraw(Id id);
     void ping(Id id, std::chrono::milliseconds lease);
     // The transaction stays open if the record has no room for the writer's id now.
     void commit(Id id, const std::string& writer, std::int64_t time);

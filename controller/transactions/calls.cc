@@ -6,6 +6,7 @@
 #include "proto/controller/methods.h"
 
 #include "common/base/transient.h"
+#include "proto/records/transaction_calls.pb.h"
 
 namespace millrace::controller::transactions {
 
@@ -33,6 +34,35 @@ pb::TxnStatus accepted_if(bool accepted) {
     return reply;
 }
 
+constexpr std::string_view kAllowMethod = "/millrace.Cluster/allowSegments";
+constexpr std::size_t kBatchedTransactionsMax = 64;
+constexpr int kAskedSegmentsMax = 1024;
+
+Error bad_count(std::string_view what, std::size_t count) {
+    return {ErrorCode::kInvalidArgument, "one call can " + std::string{what} + " 1 to " +
+                                             std::to_string(kBatchedTransactionsMax) + " transactions, not " +
+                                             std::to_string(count)};
+}
+
+// A CreateTxnResponse whose parents were serialized for an earlier call. Protobuf merges the two parts.
+struct CreateReply {
+    static const google::protobuf::Descriptor* descriptor() { return pb::CreateTxnResponse::descriptor(); }
+    std::string SerializeAsString() const {  // NOLINT(readability-identifier-naming)
+        return head.SerializeAsString() + parents->encoded;
+    }
+
+    pb::CreateTxnResponse head;
+    SharedParents parents;
+};
+
+template <class Request>
+Result<StreamName> stream_of(const Request& request) {
+    if constexpr (requires { request.streaminfo(); })
+        return service::to_name(request.streaminfo());
+    else
+        return service::to_name(service::to_info({request.scope(), request.stream()}));
+}
+
 // One call, on the controller that handles it.
 struct Call {
     StreamName name;
@@ -46,16 +76,65 @@ struct Call {
                     ". The server's setting transaction-lease-max-seconds sets the upper limit"};
     }
 
-    Task<Result<pb::CreateTxnResponse>> create(pb::CreateTxnRequest request) const {
-        const std::chrono::milliseconds lease{request.lease()};
+    Task<Result<Created>> begin(std::int64_t lease_ms, std::size_t count) const {
+        const std::chrono::milliseconds lease{lease_ms};
         if (lease < kLeaseMin || lease > lease_max) co_return bad_lease(lease.count(), kLeaseMin.count());
-        Result<Created> created = co_await coordinator->create(lease);
-        if (!created)
-            co_return std::move(created).error().while_doing("beginning a transaction on '" + name.to_string() + "'");
-        pb::CreateTxnResponse reply;
-        *reply.mutable_txnid() = to_message(created->id);
-        for (const stream::Segment& parent : created->parents)
-            *reply.add_activesegments() = service::to_range(name, parent);
+        Result<Created> created = co_await coordinator->create(lease, count);
+        if (created) co_return created;
+        co_return std::move(created).error().while_doing("beginning a transaction on '" + name.to_string() + "'");
+    }
+
+    Task<Result<CreateReply>> create(pb::CreateTxnRequest request) const {
+        MR_CO_TRY(const Created created, co_await begin(request.lease(), 1));
+        if (created.parents->encoded.empty()) {
+            pb::CreateTxnResponse part;
+            for (const stream::Segment& parent : created.parents->segments)
+                *part.add_activesegments() = service::to_range(name, parent);
+            created.parents->encoded = part.SerializeAsString();
+        }
+        CreateReply reply{{}, created.parents};
+        *reply.head.mutable_txnid() = to_message(created.ids.front());
+        co_return reply;
+    }
+
+    Task<Result<records::BeginTransactionsReply>> begin_all(records::BeginTransactionsRequest request) const {
+        if (request.count() < 1 || request.count() > kBatchedTransactionsMax)
+            co_return bad_count("begin", request.count());
+        MR_CO_TRY(const Created created, co_await begin(request.lease_ms(), request.count()));
+        records::BeginTransactionsReply reply;
+        reply.set_high(created.ids.front().high);
+        for (const Id id : created.ids) reply.add_low(id.low);
+        if (request.has_known() && request.known() == reply.high()) co_return reply;
+        for (const stream::Segment& segment : created.parents->segments) {
+            records::BeginTransactionsReply::Parent& parent = *reply.add_parents();
+            parent.set_segment(segment.id.value);
+            parent.set_low(segment.range.low);
+            parent.set_high(segment.range.high);
+        }
+        co_return reply;
+    }
+
+    Task<Result<records::Verdicts>> commit_all(records::CommitTransactionsRequest request) const {
+        if (request.high_size() != request.low_size())
+            co_return Error{ErrorCode::kInvalidArgument, "each transaction's id needs a high and a low half"};
+        std::vector<Id> ids;
+        for (int i = 0; i < request.high_size(); ++i) ids.push_back({request.high(i), request.low(i)});
+        if (ids.empty() || ids.size() > kBatchedTransactionsMax) co_return bad_count("commit", ids.size());
+        MR_CO_TRY(const std::vector<State> states, co_await coordinator->commit(std::move(ids)));
+        records::Verdicts reply;
+        for (const State state : states) reply.add_accepted(commits(state));
+        co_return reply;
+    }
+
+    Task<Result<records::Verdicts>> allow(records::AllowSegmentsRequest request) const {
+        if (request.segments_size() > kAskedSegmentsMax) {
+            co_return Error{ErrorCode::kInvalidArgument,
+                            "one call can name " + std::to_string(kAskedSegmentsMax) + " segments at most"};
+        }
+        std::vector<std::string> names{request.segments().begin(), request.segments().end()};
+        MR_CO_TRY(const std::vector<bool> allowed, co_await coordinator->allow_segments(std::move(names)));
+        records::Verdicts reply;
+        for (const bool one : allowed) reply.add_accepted(one);
         co_return reply;
     }
 
@@ -129,7 +208,12 @@ Task<Result<std::string>> handle(Transactions& transactions, std::chrono::millis
     Request message;
     if (!message.ParseFromString(request.body))
         co_return Error{ErrorCode::kInvalidArgument, request.method + " needs a " + Request::descriptor()->name()};
-    MR_CO_TRY(const StreamName name, service::to_name(message.streaminfo()));
+    MR_CO_TRY(const StreamName name, stream_of(message));
+    // The holder may run an older version, which lacks these calls. Clients then use those of the protocol.
+    constexpr bool kIsBatch = std::is_same_v<Request, records::BeginTransactionsRequest> ||
+                              std::is_same_v<Request, records::CommitTransactionsRequest>;
+    if (kIsBatch && !transactions.creates_on_first_use())
+        co_return Error{ErrorCode::kUnsupported, request.method + " needs feature level 3"};
     if (auto forwarded = co_await transactions.router().forward(name, std::move(request)))
         co_return std::move(*forwarded);
     const Call call{name, transactions.of(name), lease_max};
@@ -149,7 +233,8 @@ std::map<std::string, rpc::Handler> handlers(Transactions& transactions, std::ch
     const auto add = [&]<class Request, class Reply>(proto::Listed name,
                                                      Task<Result<Reply>> (Call::*method)(Request) const) {
         // The access check parses the message that the row names, and must see what the handler sees.
-        MR_CHECK(Request::descriptor()->name() == name.row.request && Reply::descriptor()->name() == name.row.reply);
+        MR_CHECK(Request::descriptor()->name() == name.row.request || name.row.resource == proto::Resource::kNode);
+        MR_CHECK(Reply::descriptor()->name() == name.row.reply || name.row.service == proto::kOwnService);
         all.emplace(name.row.path(), [&transactions, lease_max, method](rpc::Request request) {
             return handle(transactions, lease_max, method, std::move(request));
         });
@@ -160,6 +245,9 @@ std::map<std::string, rpc::Handler> handlers(Transactions& transactions, std::ch
     add("abortTransaction", &Call::abort);
     add("checkTransactionState", &Call::check);
     add("listCompletedTransactions", &Call::list);
+    add("/millrace.Cluster/beginTransactions", &Call::begin_all);
+    add("/millrace.Cluster/commitTransactions", &Call::commit_all);
+    add(kAllowMethod, &Call::allow);
     constexpr proto::Listed kRefresh{kRefreshMethod};
     all.emplace(kRefresh.row.path(), [&transactions](rpc::Request request) -> Task<Result<std::string>> {
         MR_CO_TRY(const StreamName name, StreamName::parse(request.body));
@@ -167,6 +255,22 @@ std::map<std::string, rpc::Handler> handlers(Transactions& transactions, std::ch
         co_return std::string{};
     });
     return all;
+}
+
+Task<std::optional<Result<std::vector<bool>>>> ask_holder(Router& router, StreamName name,
+                                                          std::vector<std::string> segments) {
+    records::AllowSegmentsRequest request;
+    request.set_scope(name.scope);
+    request.set_stream(name.stream);
+    for (std::string& segment : segments) request.add_segments(std::move(segment));
+    const auto reply = co_await router.forward(name, {std::string{kAllowMethod}, request.SerializeAsString(), {}, {}});
+    if (!reply) co_return std::nullopt;
+    using Allowed = Result<std::vector<bool>>;
+    if (!*reply) co_return Allowed{reply->error()};
+    records::Verdicts verdicts;
+    if (!verdicts.ParseFromString(**reply) || verdicts.accepted_size() != request.segments_size())
+        co_return Allowed{Error{ErrorCode::kBadRequest, "the reply to allowSegments is malformed"}};
+    co_return Allowed{std::vector<bool>{verdicts.accepted().begin(), verdicts.accepted().end()}};
 }
 
 NoteTime note_time_with(service::Service& service) {

@@ -16,23 +16,25 @@ constexpr int kBatchSegmentsMax = 4096;
 constexpr std::chrono::seconds kRetireAfter{5};
 // A stream leaves the list of those with unfinished transactions after it has had none for this long.
 constexpr std::chrono::minutes kUnlistAfter{1};
-constexpr std::chrono::seconds kSlowCreation{1};
-// Long enough for a container to move to another node.
-constexpr std::chrono::seconds kRemoveWithin{20};
+// Merged commits wait this long for a write of the record that they can share.
+constexpr std::chrono::milliseconds kFinishWithin{10};
 constexpr int kFailuresBeforeWarning = 10;
-
-Error shutting_down() { return {ErrorCode::kUnavailable, "the controller is shutting down"}; }
 
 }  // namespace
 
 // ---- Requests ----
 
 Task<Result<void>> Coordinator::apply(Change change, Purpose purpose, Basis basis) {
+    return submit(std::move(change), purpose, basis, false);
+}
+
+Task<Result<void>> Coordinator::submit(Change change, Purpose purpose, Basis basis, bool is_from_store) {
     if (is_stopped()) co_return shutting_down();
     const auto request = std::make_shared<Request>();
     request->change = std::move(change);
     request->purpose = purpose;
     request->basis = basis;
+    request->is_from_store = is_from_store;
     waiting_.push_back(request);
     wake();
     co_return co_await request->done.wait();
@@ -61,46 +63,26 @@ Task<Result<State>> Coordinator::state_after(Id id, Change change) {
     co_return found.state;
 }
 
-// Saves the record before it creates the segments, so a crash leaves no segment that the record does not name.
-Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease) {
-    const MonotonicTime began = last_request_ = clock_.now();
-    Result<Id> id = shutting_down();
-    store::SharedStream stream;
-    const Change add = [&](Book& book) {
-        id = book.create(lease);
-        stream = book.state().stream;
+Task<Result<std::vector<State>>> Coordinator::commit(std::vector<Id> ids) {
+    last_request_ = clock_.now();
+    std::vector<State> states(ids.size());
+    const Change commit_all = [&](Book& book) {
+        for (std::size_t i = 0; i < ids.size(); ++i) {
+            book.commit(ids[i], "", 0);
+            states[i] = book.find(ids[i]).state;
+        }
     };
-    MR_CO_TRY_VOID(co_await apply(add, Purpose::kOrdinary));
-    MR_CO_TRY_VOID(id);
-    creating_.insert(*id);
-    Result<std::vector<stream::Segment>> parents = co_await context_.work.create(name_, stream, *id);
-    // The client never gets this id, so let it expire soon. An immediate abort could overtake a delayed creation.
-    if (!parents) (void)co_await apply([&](Book& book) { book.ping(*id, kLeaseMin); });
-    // Another controller may have aborted the transaction before this controller created its segments.
-    if (clock_.now() - began > kSlowCreation || !context_.holds(name_)) {
-        const Result<State> state = co_await state_after(*id, {});
-        // If the state is unknown, the call fails. Then no client writes to the segments, so deleting them is safe.
-        if (!state) parents = state.error();
-        if (!state || (*state != State::kOpen && *state != State::kCommitting)) co_await remove_segments(stream, *id);
+    const Result<void> applied = co_await apply(commit_all);
+    if (!applied && applied.error().is(ErrorCode::kNotFound)) co_return std::vector(ids.size(), State::kUnknown);
+    MR_CO_TRY_VOID(applied);
+    // A page of aborts may contradict this state.
+    for (std::size_t i = 0; i < ids.size(); ++i) {
+        if (states[i] != State::kCommitted) continue;
+        const Result<State> state = co_await state_after(ids[i], {});
+        if (!state) co_return Error{state.error()}.with_unknown_fate();
+        states[i] = *state;
     }
-    creating_.erase(*id);
-    if (!parents) co_return Error{ErrorCode::kUnavailable, parents.error().detail()};
-    co_return Created{*id, std::move(*parents)};
-}
-
-// The record may no longer name these segments, so nobody else would try again after a failure.
-Task<void> Coordinator::remove_segments(store::SharedStream stream, Id id) {
-    Batch batch{name_, std::move(stream), {}};
-    records::TransactionRecord& one = batch.transactions.emplace_back();
-    one.set_number(id.number(batch.stream->record.nonce()));
-    one.set_epoch(id.epoch());
-    const MonotonicTime latest = clock_.now() + kRemoveWithin;
-    for (Backoff backoff{kFirstPause, kLongestPause};;) {
-        const Result<void> removed = co_await context_.work.remove(batch);
-        if (removed) co_return;
-        if (is_stopped() || clock_.now() >= latest) co_return note_failure(removed.error());
-        co_await stopping_.wait_until(clock_, clock_.now() + backoff.next());
-    }
+    co_return states;
 }
 
 // ---- Rounds ----
@@ -146,10 +128,17 @@ Task<Result<void>> Coordinator::round() {
 }
 
 Task<Result<void>> Coordinator::try_round(const Requests& requests) {
-    if (std::exchange(stale_, false) || !state_) {
+    const bool reloads = std::exchange(stale_, false) || !state_;
+    if (reloads) {
         MR_CO_TRY(state_, co_await context_.store.load(name_));
     }
     Book book{*state_};
+    if (reloads) used_.keep_unfinished(book);
+    const bool finishes = reloads || clock_.now() >= finish_by_ ||
+                          !std::ranges::all_of(requests, [](const auto& request) { return request->is_from_store; });
+    const std::set<Id> finished = finishes ? merged_ : std::set<Id>{};
+    book.finish_commits(finished);
+    const std::size_t withdrawn = spares_.withdraw(book, clock_.now());
     Purpose purpose = Purpose::kMakesRoom;
     Basis basis = Basis::kRecentRecord;
     for (const auto& request : requests) {
@@ -166,16 +155,29 @@ Task<Result<void>> Coordinator::try_round(const Requests& requests) {
     const bool is_blocked = state_->record.admitted() == 0 && !state_->record.committing().empty();
     if (state_->changed || is_blocked) basis = Basis::kRecordAndStream;
     state_->changed = state_->changed || changed;
-    if (state_->changed || !requests.empty())
-        MR_CO_TRY_VOID(co_await context_.store.save(name_, *state_, purpose, basis));
+    const Spares::List made =
+        state_->changed && context_.holds(name_) ? spares_.make(book, clock_.now()) : Spares::List{};
+    if (state_->changed || !requests.empty()) {
+        // Spares are new transactions, so a seal must see them, and a full disk must refuse them.
+        const Result<void> saved =
+            co_await context_.store.save(name_, *state_, made.empty() ? purpose : Purpose::kOrdinary,
+                                         made.empty() ? basis : Basis::kRecordAndStream);
+        if (!saved && saved.error().is(ErrorCode::kNoSpace) && !made.empty()) {
+            spares_.want_none();
+            co_return Error{ErrorCode::kVersionMismatch, saved.error().detail()};
+        }
+        MR_CO_TRY_VOID(saved);
+    }
     listed_ = state_->listed;
+    spares_.saved(state_->stream, withdrawn, made);
+    used_.forget(finished);
+    for (const Id id : finished) merged_.erase(id);
 
     const Book::Tally& tally = book.tally();
-    context_.metrics.created.add(tally.created);
     context_.metrics.committed.add(tally.committed);
     context_.metrics.aborted.add(tally.aborted);
     context_.metrics.expired.add(tally.expired);
-    show(state_->record.open_size(), state_->record.committing_size());
+    show(std::max(0, state_->record.open_size() - static_cast<int>(spares_.size())), state_->record.committing_size());
     if (tally.expired > 0) MR_LOG_INFO("transactions expired", {"stream", name_.to_string()}, {"count", tally.expired});
     co_return ok();
 }
@@ -186,8 +188,8 @@ Task<void> Coordinator::wait_for_work() {
     if (!is_blocked) polls_.reset();
     if (woken_ || !waiting_.empty()) co_return;
     Backoff longer = polls_;
-    const bool notified =
-        co_await work_.wait_until(clock_, is_blocked ? clock_.now() + longer.next() : leases_.next_tick());
+    const MonotonicTime due = merged_.empty() ? leases_.next_tick() : std::min(leases_.next_tick(), finish_by_);
+    const bool notified = co_await work_.wait_until(clock_, is_blocked ? clock_.now() + longer.next() : due);
     if (notified || !is_blocked) co_return;
     polls_ = longer;
     stale_ = true;
@@ -201,13 +203,20 @@ bool Coordinator::may_retire() const {
 // ---- Merges and deletions ----
 
 void Coordinator::start_workers() {
-    const int limit =
-        std::clamp(kBatchSegmentsMax / state_->stream->record.current().segments_size(), 1, kBatchTransactionsMax);
+    const int width = state_->stream->record.current().segments_size();
     const auto start = [&](Worker& worker, const auto& list, int count) {
         if (worker.busy || count == 0) return;
-        Batch batch{name_, state_->stream, {}};
-        for (int i = 0; i < std::min(count, limit) && !creating_.contains(batch.id_of(list[i])); ++i)
+        Batch batch{name_, state_->stream};
+        int segments = 0;
+        for (int i = 0; i < count && std::ssize(batch.transactions) < kBatchTransactionsMax; ++i) {
+            const Id id = batch.id_of(list[i]);
+            if (&worker == &merger_ && merged_.contains(id)) continue;
+            Visits visits = used_.visits(id, list[i]);
+            segments += visits ? static_cast<int>(visits->size()) : width;
+            if (creating_.contains(id) || (segments > kBatchSegmentsMax && !batch.transactions.empty())) break;
             batch.transactions.push_back(list[i]);
+            batch.visits.push_back(std::move(visits));
+        }
         if (batch.transactions.empty()) return;
         worker.busy = true;
         workers_.spawn(context_.runtime.executor, [this, &worker, batch = std::move(batch)]() mutable {
@@ -225,18 +234,20 @@ Task<void> Coordinator::finish(Worker& worker, Batch batch) {
     Result<void> done;
     if (&worker == &merger_) {
         const bool is_sealing = batch.stream->record.has_seal();
-        done = co_await context_.work.merge(std::move(batch));
+        done = co_await segments_.merge(std::move(batch));
         if (done) {
-            done = co_await apply([&](Book& book) { book.finish_commits(ids); }, Purpose::kMakesRoom, Basis::kRecord);
+            merged_.merge(ids);
+            finish_by_ = clock_.now() + kFinishWithin;
         } else if (is_sealing && done.error().is(ErrorCode::kSealed)) {
             MR_LOG_WARN("commits are aborted, because a client has sealed their segment", {"stream", name_.to_string()},
                         {"count", ids.size()});
             done = co_await apply([&](Book& book) { book.give_up_commits(ids); });
         }
     } else {
-        done = co_await context_.work.remove(std::move(batch));
+        done = co_await segments_.remove(std::move(batch));
         const Change note = [&](Book& book) { book.finish_aborts(ids, now_ms()); };
         if (done) done = co_await apply(note, Purpose::kMakesRoom, Basis::kRecord);
+        if (done) used_.forget(ids);
     }
     worker.failures = done ? 0 : worker.failures + 1;
     if (done) worker.backoff.reset();

@@ -10,7 +10,9 @@
 #include "common/telemetry/rate_limit.h"
 #include "controller/transactions/leases.h"
 #include "controller/transactions/segment_work.h"
+#include "controller/transactions/spares.h"
 #include "controller/transactions/transaction_metrics.h"
+#include "controller/transactions/used_parents.h"
 #include "controller/workflow/engine.h"
 
 namespace millrace::controller::transactions {
@@ -24,13 +26,20 @@ struct Context {
     workflow::Engine& engine;
     SegmentWork work;
     std::function<bool(const StreamName&)> holds;  // whether this controller is responsible for the stream
+    bool is_alone = false;                         // no other controller exists
+    bool stores_ask = false;                       // see ControllerOptions
     store::TransactionStore store{streams};
     TransactionMetrics metrics{};
+
+    // A store of an older version would not ask, and its controller would not know the answer.
+    bool creates_on_first_use() const {
+        return stores_ask && (streams.third_level() || MR_MUTANT("transactions.first_use_below_level"));
+    }
 };
 
 struct Created {
-    Id id;
-    std::vector<stream::Segment> parents;
+    std::vector<Id> ids;  // all of the same epoch
+    SharedParents parents;
 };
 
 class Coordinator {
@@ -55,13 +64,21 @@ public:
                              Basis basis = Basis::kRecordAndStream);
     // Applies the change, and returns the transaction's state after it.
     Task<Result<State>> state_after(Id id, Change change);
-    Task<Result<Created>> create(std::chrono::milliseconds lease);
+    // Commits each transaction by itself, in one write. Returns their states afterwards.
+    Task<Result<std::vector<State>>> commit(std::vector<Id> ids);
+
+    // Defined in coordinator_begin.cc.
+    // Begins all `count` transactions or none. REQUIRES: `count` is 1, or Context::creates_on_first_use().
+    Task<Result<Created>> create(std::chrono::milliseconds lease, std::size_t count = 1);
+    // Whether a store may create each of these segments. If so, the end of its transaction will visit it.
+    Task<Result<std::vector<bool>>> allow_segments(std::vector<std::string> names);
 
 private:
     struct Request {
         Change change;
         Purpose purpose = Purpose::kMakesRoom;
         Basis basis = Basis::kRecordAndStream;
+        bool is_from_store = false;  // the request does not care whether merged commits are finished
         OneShot<Result<void>> done;
     };
     using Requests = std::vector<std::shared_ptr<Request>>;
@@ -73,6 +90,15 @@ private:
         Backoff backoff{2 * kFirstPause, kLongestPause};
     };
 
+    static Error shutting_down() { return {ErrorCode::kUnavailable, "the controller is shutting down"}; }
+
+    // Defined in coordinator_begin.cc.
+    Task<Result<Created>> create_with_segments(std::chrono::milliseconds lease);
+    // Returns nothing if there are too few spares that a client may get.
+    Task<std::optional<Created>> take_spares(std::chrono::milliseconds lease, std::size_t count);
+    Task<void> remove_segments(store::SharedStream stream, Id id);
+
+    Task<Result<void>> submit(Change change, Purpose purpose, Basis basis, bool is_from_store);
     Task<Result<void>> round();
     Task<Result<void>> try_round(const Requests& requests);
     Task<void> wait_for_work();
@@ -80,7 +106,6 @@ private:
     void start_workers();
     Task<void> finish(Worker& worker, Batch batch);
     Task<void> roll();
-    Task<void> remove_segments(store::SharedStream stream, Id id);
     void note_failure(const Error& error);
     void show(int open, int committing);
     void wake();
@@ -89,6 +114,7 @@ private:
     Context& context_;
     Clock& clock_;
     const StreamName name_;
+    SegmentWork segments_ = context_.work;
     std::optional<store::StoredTransactions> state_;  // between rounds, this equals the saved state
     bool stale_ = false;
     bool listed_ = false;  // as in the last state that was read or saved
@@ -97,6 +123,11 @@ private:
     MonotonicTime last_request_ = clock_.now();
     std::set<Id> creating_;  // their segments are being created; a deletion now could overtake the creation
     Leases leases_;
+    Spares spares_;
+    UsedParents used_;
+    // These commits are merged. They leave the record with its next write, at the latest at `finish_by_`.
+    std::set<Id> merged_;
+    MonotonicTime finish_by_;
     Worker merger_;
     Worker deleter_;
     Backoff polls_{kFirstPause, kLongestPause};  // grows while commits wait for a workflow

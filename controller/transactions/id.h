@@ -5,7 +5,9 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
+#include <string_view>
 
 #include "common/base/text.h"
 #include "common/model/segment_name.h"
@@ -33,6 +35,22 @@ struct Id {
 // Names the segment that holds the transaction's events for the keys of `parent`.
 inline std::string segment_of(const StreamName& stream, SegmentId parent, Id id) {
     return segment_name(stream, parent) + "#transaction." + hex_digits(id.high, 16) + hex_digits(id.low, 16);
+}
+
+struct TransactionSegment {
+    SegmentId parent;
+    Id id;
+};
+
+// The inverse of segment_of(). Returns nothing for a name that it would not give to a segment of this stream.
+inline std::optional<TransactionSegment> parse_transaction_segment(const StreamName& stream, std::string_view name) {
+    constexpr std::size_t kSuffixBytes = std::string_view{"#transaction."}.size() + 32;
+    if (name.size() <= kSuffixBytes) return std::nullopt;
+    const Result<ParsedSegmentName> parent = parse_segment_name(name.substr(0, name.size() - kSuffixBytes));
+    const std::optional<std::uint64_t> high = parse_hex_digits(name.substr(name.size() - 32, 16));
+    const std::optional<std::uint64_t> low = parse_hex_digits(name.substr(name.size() - 16));
+    if (!parent || !high || !low || segment_of(stream, parent->segment, {*high, *low}) != name) return std::nullopt;
+    return TransactionSegment{parent->segment, {*high, *low}};
 }
 
 }  // namespace millrace::controller::transactions

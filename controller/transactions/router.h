@@ -10,6 +10,7 @@
 #include "common/cluster/view.h"
 #include "common/model/segment_name.h"
 #include "common/rpc/rpc.h"
+#include "common/runtime/gate.h"
 
 namespace millrace::controller::transactions {
 
@@ -31,18 +32,23 @@ public:
 
 private:
     struct Peer {
-        std::unique_ptr<rpc::Channel> channel;
+        std::shared_ptr<rpc::Channel> channel;
+        cluster::NodeId node = cluster::kNoNode;
         MonotonicTime avoid_until;
     };
 
     const cluster::Member* other_holder(const StreamName& name) const;
+    Task<void> end_calls_to_the_gone();
 
     Clock& clock_;
     rpc::Rpc& rpc_;
     cluster::View* const view_;
     const cluster::NodeId node_;
     std::map<std::string, Peer> peers_;  // keyed by address
+    std::size_t calls_ = 0;
+    bool watching_ = false;
     bool closed_ = false;
+    std::unique_ptr<Gate> gate_ = std::make_unique<Gate>();
 };
 
 }  // namespace millrace::controller::transactions

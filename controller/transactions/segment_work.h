@@ -6,6 +6,7 @@
 #pragma once
 
 #include <functional>
+#include <unordered_map>
 
 #include "controller/segments/segments.h"
 #include "controller/store/transaction_store.h"
@@ -17,10 +18,24 @@ using Position = std::map<SegmentId, std::int64_t>;
 // Records a writer's event time for the stream's watermarks.
 using NoteTime = std::function<Task<Result<void>>(StreamName, std::string writer, std::int64_t time, Position)>;
 
+// The index of a segment in its epoch. An epoch with transactions has far fewer than 65,536.
+using Place = std::uint16_t;
+// The parents that a commit or an abort must visit. Nothing means all of them.
+using Visits = std::optional<std::vector<Place>>;
+
+// The segments of an epoch, which all of its transactions share.
+struct Parents {
+    std::vector<stream::Segment> segments;
+    std::unordered_map<SegmentId, Place> places;
+    mutable std::string encoded;  // the first createTransaction stores its part of the reply here
+};
+using SharedParents = std::shared_ptr<const Parents>;
+
 struct Batch {
     StreamName name;
     store::SharedStream stream;
-    std::vector<records::TransactionRecord> transactions;
+    std::vector<records::TransactionRecord> transactions{};
+    std::vector<Visits> visits{};  // one for each transaction
 
     Id id_of(const records::TransactionRecord& one) const {
         return Id::of(stream->record.nonce(), one.epoch(), one.number());
@@ -32,8 +47,10 @@ public:
     SegmentWork(Clock& clock, store::StreamStore& streams, segments::Segments& segments, NoteTime note_time)
         : clock_{clock}, streams_{streams}, segments_{segments}, note_time_{std::move(note_time)} {}
 
-    // Returns the parents of the new segments.
-    Task<Result<std::vector<stream::Segment>>> create(StreamName name, store::SharedStream stream, Id id);
+    // Remembers the last few epochs, so each stream should have its own copy of this object.
+    Task<Result<SharedParents>> parents(StreamName name, store::SharedStream stream, std::uint32_t epoch);
+    // Creates all segments of the transaction.
+    Task<Result<void>> create(StreamName name, store::SharedStream stream, Id id);
     // REQUIRES: the batch is a prefix of the commits admitted to the stream's current epoch.
     Task<Result<void>> merge(Batch batch);
     Task<Result<void>> remove(Batch batch);
@@ -46,6 +63,7 @@ private:
     store::StreamStore& streams_;
     segments::Segments& segments_;
     const NoteTime note_time_;
+    std::map<std::pair<std::uint64_t, std::uint32_t>, SharedParents> epochs_;  // by the stream's nonce and the epoch
 };
 
 }  // namespace millrace::controller::transactions

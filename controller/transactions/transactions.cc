@@ -22,10 +22,15 @@ constexpr std::chrono::milliseconds kGatherLookEvery{50};
 }  // namespace
 
 Transactions::Transactions(Runtime runtime, store::StreamStore& streams, workflow::Engine& engine, SegmentWork work,
-                           Router router)
-    : router_{std::move(router)}, context_{runtime, streams, engine, std::move(work), [this](const StreamName& name) {
-                                               return router_.holds(name);
-                                           }} {
+                           Router router, bool stores_ask)
+    : router_{std::move(router)},
+      context_{runtime,
+               streams,
+               engine,
+               std::move(work),
+               [this](const StreamName& name) { return router_.holds(name); },
+               router_.is_alone(),
+               stores_ask} {
     engine.set_participant(*this);
 }
 

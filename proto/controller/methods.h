@@ -172,7 +172,7 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
 }};
 
 // The calls that Millrace adds on the same port. A request is named only if its contents matter for access.
-inline constexpr std::array<ControllerMethod, 13> kOwnMethods = {{
+inline constexpr std::array<ControllerMethod, 16> kOwnMethods = {{
     {"getStatus", "", "", Permission::kRead, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"change", "Change", "", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kYes,
      kOwnService},
@@ -194,6 +194,11 @@ inline constexpr std::array<ControllerMethod, 13> kOwnMethods = {{
     {"getChanges", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"refreshTransactions", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo,
      kOwnService},
+    {"allowSegments", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
+    {"beginTransactions", "BeginTransactionsRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
+     Token::kNone, Log::kNo, kOwnService},
+    {"commitTransactions", "CommitTransactionsRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
+     Token::kNone, Log::kNo, kOwnService},
 }};
 
 // Looks up a call by its gRPC path. Returns null if the protocol has no such call.

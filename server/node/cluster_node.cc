@@ -10,6 +10,7 @@
 #include "common/limits/limits.h"
 #include "common/limits/stored_bytes.h"
 #include "common/telemetry/log.h"
+#include "controller/transactions/calls.h"
 #include "server/node/disk_guard.h"
 
 namespace millrace::server {
@@ -46,6 +47,7 @@ Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions op
     bookie.collector.logs = options_.containers;
     bookie_.emplace(runtime_, sessions_, view_, options_.id, options_.advertise_inside, std::move(bookie));
     options.store.new_formats = [this] { return view_.state().settings.level >= cluster::kThirdLevel; };
+    options.store.ask_coordinator = std::bind_front(&ClusterNode::ask_coordinator, this);
     options.store.logs_lack_room = [this] { return bookie_->lacks_room(); };
     if (options.store.limits != nullptr) {
         options.store.limits->stored_bytes().share_through(
@@ -66,6 +68,7 @@ Task<Result<void>> ClusterNode::start_controller(controller::ControllerOptions o
     controller_options_ = std::move(options);
     controller_options_.advertise = {options_.advertise, 0};
     controller_options_.containers = options_.containers;
+    controller_options_.stores_ask = true;
     controller_options_.cluster = {&view_, options_.id, options_.times};
     MR_CO_TRY_VOID(co_await open_controller());
     // A port that the system chose stays the same in later sessions.
@@ -193,6 +196,17 @@ Task<void> ClusterNode::wait_for_next_round() {
     for (std::uint32_t ticks = 0; ticks < size && view_.wakes() == seen; ++ticks) co_await view_.wait();
 }
 
+Task<Result<std::vector<bool>>> ClusterNode::ask_coordinator(StreamName stream, std::vector<std::string> segments) {
+    const auto is_below = [this] { return view_.state().settings.level < cluster::kThirdLevel; };
+    // A controller may have seen the level rise before this node.
+    if (is_below()) MR_CO_TRY_VOID(co_await view_.refresh(Deadline::after(runtime_.clock, std::chrono::seconds{3})));
+    if (is_below()) co_return std::vector<bool>(segments.size());
+    if (controller_) co_return co_await controller_->allow_segments(std::move(stream), std::move(segments));
+    if (auto answer = co_await controller::transactions::ask_holder(holders_, std::move(stream), std::move(segments)))
+        co_return std::move(*answer);
+    co_return Error{ErrorCode::kUnavailable, "the stream's controller does not answer"};
+}
+
 void ClusterNode::follow_store() {
     // The other bookies still make a quorum, so the node can pass its containers on before it ends.
     if (disk_failed() && !ending_) end();
@@ -287,6 +301,7 @@ Task<void> ClusterNode::close() {
     peer_watch_.stop();
     if (load_reporter_) co_await load_reporter_->close();
     co_await load_sender_.close();
+    co_await holders_.close();
     co_await close_controller();
     // A store on a hanging file system never closes. It must not stay the leader meanwhile.
     if (membership_) membership_->withdraw();

@@ -16,6 +16,7 @@
 #include "common/cluster/membership.h"
 #include "common/http/health.h"
 #include "controller/server/controller.h"
+#include "controller/transactions/router.h"
 #include "segmentstore/cluster/cluster_store.h"
 #include "segmentstore/cluster/load_sender.h"
 #include "segmentstore/store/load_reporter.h"
@@ -93,6 +94,7 @@ private:
     Task<void> follow_cluster(std::function<void()> ready);
     Task<void> wait_for_next_round();
     Task<void> leave();
+    Task<Result<std::vector<bool>>> ask_coordinator(StreamName stream, std::vector<std::string> segments);
     void follow_store();
     void follow_chores();
     cluster::ChoreStep begin_chore(cluster::Chore chore);
@@ -116,6 +118,8 @@ private:
     std::optional<segmentstore::ClusterStore> store_;
     segmentstore::LoadSender load_sender_{runtime_, rpc_, view_};
     std::optional<segmentstore::LoadReporter> load_reporter_;
+    // Reaches the streams' holders while this node has no controller.
+    controller::transactions::Router holders_{runtime_.clock, rpc_, &view_, options_.id};
     controller::ControllerOptions controller_options_;
     std::shared_ptr<metadata::MetadataStore> controller_session_;
     std::uint64_t controller_evictions_ = 0;  // Membership::evictions() at the controller's start

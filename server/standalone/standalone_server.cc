@@ -99,6 +99,7 @@ Task<Result<void>> StandaloneServer::start() {
 
     MR_CO_TRY_VOID(co_await claim_storage());
     MR_CO_TRY(segmentstore::SegmentStoreOptions store_options, process_.complete(settings_.segment_store()));
+    if (parts_ == ServerParts::kAll) store_options.ask_coordinator = controller::ask_through(controller_);
     auto store = co_await segmentstore::SegmentStore::start(security_.data_runtime(), std::move(store_options),
                                                             segmentstore::data_port);
     if (!store) co_return port_error("segment store", settings_.segmentstore_port, std::move(store).error());
@@ -127,6 +128,7 @@ Task<Result<void>> StandaloneServer::start_controller() {
     options.segment_store_internal = address_inside(options.segment_store);
     options.containers = static_cast<std::uint32_t>(*settings_.containers);
     options.chores = &chores_;
+    options.stores_ask = true;
     auto controller = co_await controller::Controller::start(security_.controller_runtime(), process_.rpc(), *metadata_,
                                                              std::move(options));
     if (!controller) co_return port_error("controller", settings_.controller_port, std::move(controller).error());

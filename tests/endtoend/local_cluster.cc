@@ -65,6 +65,7 @@ void LocalCluster::start() {
         store_options.data_directory = directory_;
         store_options.listen = {.host = "127.0.0.1", .port = segment_store_port_};
         store_options.containers = 4;
+        store_options.ask_coordinator = controller::ask_through(server_->controller);
         store_options.cache_bytes = 8 * 1024 * 1024;
         store_options.journal.file_bytes = 4 * 1024 * 1024;
         server_->store =
@@ -72,6 +73,7 @@ void LocalCluster::start() {
                    "segment store");
         segment_store_port_ = server_->store->local().port;
         controller::ControllerOptions controller_options;
+        controller_options.stores_ask = true;
         controller_options.listen = {.host = "127.0.0.1", .port = controller_port_};
         controller_options.advertise = {.host = "127.0.0.1", .port = 0};
         controller_options.segment_store = {.host = "127.0.0.1", .port = segment_store_port_};

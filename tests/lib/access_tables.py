@@ -60,7 +60,8 @@ def calls():
     assert {"node", "update root"} <= {needs for _, needs in own}, own
     # The server reads these requests before it checks the permission. The change is a roll call.
     bodies = {"getHeatmap": field(1, 1) + field(2, f"{SCOPE}/orders"), "change": field(1, 1) + field(2, 7)}
-    bodies["getHistory"] = field(1, SCOPE) + field(2, "orders")
+    for method in ("getHistory", "beginTransactions", "commitTransactions"):
+        bodies[method] = field(1, SCOPE) + field(2, "orders")
     bodies |= dict.fromkeys(("readSchemas", "changeSchemas"), field(1, SCOPE) + field(2, "orders-value"))
     return found + [Call(path, bodies.get(path.rpartition("/")[2], b""), needs, "") for path, needs in own]
 

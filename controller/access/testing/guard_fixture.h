@@ -99,8 +99,9 @@ inline std::string request_for(const proto::ControllerMethod& row, const Namer& 
         request.set_subject(namer("x") + "-value");
         return request.SerializeAsString();
     }
-    const auto request =
-        row.request == "HistoryRequest" ? std::make_unique<records::HistoryRequest>() : new_message(row.request);
+    // These requests name their stream in the same fields.
+    const bool is_own = row.request == "HistoryRequest" || row.request.ends_with("TransactionsRequest");
+    const auto request = is_own ? std::make_unique<records::HistoryRequest>() : new_message(row.request);
     fill_names(*request, namer);
     return request->SerializeAsString();
 }

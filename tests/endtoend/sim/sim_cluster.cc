@@ -127,6 +127,7 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         options.journal.file_bytes = 4 * 1024 * 1024;
         options.journal.keep_free_bytes = 0;
         options.received_bytes_max = 128 * 1024 * 1024;
+        if (options_.one_machine) options.ask_coordinator = controller::ask_through(process->controller);
         // In half of the worlds, each start of the store has another number of event loops.
         if (options_.seed / 2 % 2 == 1)
             options.loops =
@@ -143,6 +144,7 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         options.listen = {.host = host, .port = kControllerPort};
         options.advertise = {.host = host, .port = kControllerPort};
         options.segment_store = store();
+        options.stores_ask = options_.one_machine;
         options.containers = options_.containers;
         MR_CO_TRY(process->controller,
                   co_await controller::Controller::start(process->runtime, *process->rpc, *process->metadata, options));

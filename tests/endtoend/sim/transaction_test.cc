@@ -5,6 +5,10 @@
 #include "controller/segments/wire_segments.h"
 #include "controller/store/paths.h"
 #include "controller/store/transaction_store.h"
+#include "controller/transactions/router.h"
+#include "proto/records/cluster.pb.h"
+#include "proto/records/transaction_calls.pb.h"
+#include "segmentstore/store/server_metrics.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 #include "tests/endtoend/sim/transaction_load.h"
 #include "tests/sim/scoped_mutant.h"
@@ -86,6 +90,69 @@ protected:
     std::ptrdiff_t segments_of(TransactionId id) {
         const auto names = world_.run([&] { return transaction_segments(*client_, stream_, id); }).value();
         return std::ranges::count_if(names, [this](const std::string& name) { return length_of(name).ok(); });
+    }
+    std::string segment_of(TransactionId id, std::size_t parent) {
+        return world_.run([&] { return transaction_segments(*client_, stream_, id); }).value().at(parent);
+    }
+    // Sets a writer up on the segment. Returns false if the store answers that it does not exist.
+    bool set_up(const std::string& segment) {
+        controller::segments::WireSegments store{runtime_, nodes_->store_of(segment)};
+        const wire::SetupAppend request{0, WriterId{}, segment, ""};
+        const auto reply = world_.run([&] { return store.ask(segment, request, Deadline::after(runtime_.clock, 9s)); });
+        world_.run([&] { return store.close(); });
+        EXPECT_TRUE(std::holds_alternative<wire::AppendSetup>(reply.value()) ||
+                    std::holds_alternative<wire::NoSuchSegment>(reply.value()));
+        return std::holds_alternative<wire::AppendSetup>(reply.value());
+    }
+    // Returns an open transaction whose two segments exist.
+    TransactionId used(std::chrono::milliseconds lease) {
+        const TransactionId id = begin(lease).value();
+        EXPECT_TRUE(set_up(segment_of(id, 0)) && set_up(segment_of(id, 1)));
+        return id;
+    }
+    // The next begin with this lease gets a spare transaction.
+    void make_busy(std::chrono::milliseconds lease = 10min) {
+        for (int i = 0; i < 2; ++i) EXPECT_TRUE(commit(begin(lease).value()));
+    }
+    // Commits transactions of one event, one after the other.
+    void commit_one_by_one(int count) {
+        world_.run([&]() -> Task<void> {
+            const auto writer =
+                std::make_shared<client::TransactionalWriterCore>(*client_, stream_, TransactionOptions{});
+            for (int i = 0; i < count; ++i) {
+                const auto transaction = (co_await writer->begin()).value();
+                EXPECT_TRUE(transaction->events()->write((i + 0.5) / count, std::string(100, 'x'), {}).ok());
+                EXPECT_TRUE((co_await transaction->commit()).ok());
+                co_await transaction->close();
+            }
+        });
+        world_.run_for(100ms);
+    }
+    Result<std::string> call(std::uint32_t node, const std::string& method, const google::protobuf::Message& request) {
+        const auto channel = rpc_.channel(nodes_->controllers().at(node - 1));
+        auto reply = world_.run([&] {
+            return channel->call("/millrace.Cluster/" + method, request.SerializeAsString(),
+                                 Deadline::after(runtime_.clock, 5s),
+                                 {{controller::transactions::kForwardedHeader, "1"}});
+        });
+        world_.run([&] { return channel->close(); });
+        return reply;
+    }
+    template <class Request>
+    Request about_stream() const {
+        Request request;
+        request.set_scope(stream_.scope);
+        request.set_stream(stream_.stream);
+        return request;
+    }
+    void set_level(std::uint32_t level) {
+        const std::string path{cluster::kSettingsPath};
+        records::ClusterSettings settings;
+        ASSERT_TRUE(settings.ParseFromString(world_.run([&] { return nodes_->zookeeper().get(path); })->value));
+        settings.set_version(level);
+        const std::string bytes = settings.SerializeAsString();
+        ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().set(path, bytes, metadata::kAnyVersion); }).ok());
+        world_.run_for(1s);
     }
     std::ptrdiff_t znodes() {
         return std::ranges::count_if(nodes_->metadata_paths(), [](const std::string& path) {
@@ -211,13 +278,13 @@ TEST_F(Transacting, LeasesFollowPingsAndIgnoreTheWallClock) {
 
 TEST_F(Transacting, LeasesExpireWithoutACallAfterARestartAndAfterAFailover) {
     start();
-    const TransactionId first = begin(30s).value();
+    const TransactionId first = used(30s);
     world_.run_for(29s);
     restart_all();
     EXPECT_EQ(segments_of(first), 2);
     world_.run_for(45s);
     EXPECT_EQ(segments_of(first), 0);
-    const TransactionId second = begin(10s).value();
+    const TransactionId second = used(10s);
     nodes_->kill(holder());
     world_.run_for(25s);
     EXPECT_EQ(segments_of(second), 0);
@@ -234,6 +301,168 @@ TEST_F(Transacting, AnotherControllerStandsInForAFrozenHolder) {
     EXPECT_FALSE(abort(id));
     EXPECT_EQ(after(10s, id), kCommitted);
     EXPECT_EQ(bytes(), kBytes);
+}
+
+TEST_F(Transacting, TheWorkOfATransactionDoesNotDependOnTheStreamsWidth) {
+    start(1);
+    const segmentstore::ServerMetrics metrics;
+    const auto frames = [&] {
+        const std::uint64_t before = metrics.frames_received.value();
+        commit_one_by_one(40);
+        return metrics.frames_received.value() - before;
+    };
+    const std::uint64_t narrow = frames();
+    make_stream_again({.min_segments = 200});
+    EXPECT_LE(frames(), 2 * narrow);
+    EXPECT_EQ(bytes(), 40 * 108);
+}
+
+TEST_F(Transacting, ABusyStreamWritesItsRecordOncePerTransaction) {
+    start();
+    commit_one_by_one(3);
+    const auto writes = [this] { return nodes_->ensemble().peek(active_node())->stat.version.number(); };
+    const std::int64_t before = writes();
+    commit_one_by_one(30);
+    EXPECT_LE(writes() - before, 33);
+    // The spares leave no trace.
+    world_.run_for(2s);
+    EXPECT_FALSE(has_work());
+    EXPECT_EQ(world_.run([&] { return completed_transactions(*client_, stream_); })->size(), 33u);
+}
+
+TEST_F(Transacting, ASpareTransactionHasItsWholeLease) {
+    start();
+    const auto just_before_the_end = [this] {
+        make_busy(10s);
+        world_.run_for(800ms);
+        return after(9900ms, begin(10s).value());
+    };
+    EXPECT_EQ(just_before_the_end(), kOpen);
+    const sim::ScopedMutant mutant{"transactions.spare_has_plain_lease"};
+    EXPECT_EQ(just_before_the_end(), kAborted);
+}
+
+TEST_F(Transacting, ABeginFollowsAScaleAndASealDespiteSpares) {
+    start();
+    const auto epochs_behind = [this] {
+        make_busy();
+        world_.run_for(100ms);
+        split_first();
+        return description().epoch.number() - (begin().value().high >> 32);
+    };
+    EXPECT_EQ(epochs_behind(), 0);
+    {
+        const sim::ScopedMutant mutant{"transactions.spare_ignores_stream"};
+        EXPECT_EQ(epochs_behind(), 1);
+    }
+    make_busy();
+    ASSERT_TRUE(world_.run([&] { return admin_->seal(stream_); }).ok());
+    EXPECT_NE(begin().error().detail().find("sealed"), std::string::npos);
+}
+
+TEST_F(Transacting, OnlyAnOpenTransactionGetsSegmentsAndOnlyBesideItsParents) {
+    start();
+    const TransactionId kept = begin().value();
+    const TransactionId dropped = begin().value();
+    const std::string name = segment_of(kept, 0);
+    EXPECT_EQ(segments_of(kept), 0);
+    for (int round = 0; round < 2; ++round) {
+        EXPECT_FALSE(set_up("s/t/7" + name.substr(name.find(".#"))));
+        EXPECT_FALSE(set_up("s/other" + name.substr(3)));
+        EXPECT_FALSE(set_up(name.substr(0, name.size() - 3) + "fff"));
+        if (round == 0) restart_all();  // the next coordinator has no notes
+    }
+    EXPECT_TRUE(set_up(name));
+    EXPECT_EQ(segments_of(kept), 1);
+    ASSERT_TRUE(commit(kept) && abort(dropped));
+    // No store hears of the end of this one.
+    const TransactionId empty = begin().value();
+    commit_and_wait(empty);
+    for (const TransactionId id : {kept, dropped, empty}) EXPECT_FALSE(set_up(segment_of(id, 1)));
+    EXPECT_EQ(segments_of(kept) + segments_of(dropped) + segments_of(empty), 0);
+    const sim::ScopedMutant mutant{"transactions.allow_after_decision"};
+    EXPECT_TRUE(set_up(segment_of(empty, 1)));
+}
+
+TEST_F(Transacting, TheHolderVisitsASegmentThatAnotherControllerHasAllowed) {
+    start();
+    const auto left_after_a_commit = [this] {
+        const TransactionId id = begin().value();
+        auto request = about_stream<records::AllowSegmentsRequest>();
+        const std::string segment = segment_of(id, 1);
+        request.add_segments(segment);
+        records::Verdicts verdicts;
+        EXPECT_TRUE(verdicts.ParseFromString(call(holder() % 3 + 1, "allowSegments", request).value()));
+        EXPECT_TRUE(verdicts.accepted(0));
+        controller::segments::WireSegments store{runtime_, nodes_->store_of(segment)};
+        EXPECT_TRUE(world_.run([&] { return store.create(segment, {}, Deadline::after(runtime_.clock, 5s)); }).ok());
+        world_.run([&] { return store.close(); });
+        commit_and_wait(id);
+        return segments_of(id);
+    };
+    EXPECT_EQ(left_after_a_commit(), 0);
+    const sim::ScopedMutant mutant{"transactions.stand_in_allows_silently"};
+    EXPECT_EQ(left_after_a_commit(), 1);
+}
+
+TEST_F(Transacting, TheNewRulesBeginWithTheThirdLevel) {
+    start();
+    set_level(cluster::kThirdLevel - 1);
+    make_busy();
+    const std::vector<TransactionId> old{filled(), begin().value()};
+    EXPECT_EQ(segments_of(old[1]), 2);
+    commit_one_by_one(8);
+    const auto record = controller::store::parse_transactions(
+        "", nodes_->ensemble().peek(controller::store::transactions_path(stream_).node)->value);
+    EXPECT_EQ(record->open_size(), 2) << "there are no spares";
+    EXPECT_EQ(call(1, "beginTransactions", about_stream<records::BeginTransactionsRequest>()).error().code(),
+              ErrorCode::kUnsupported);
+    {
+        const sim::ScopedMutant mutant{"transactions.first_use_below_level"};
+        const TransactionId id = begin().value();
+        EXPECT_FALSE(set_up(segment_of(id, 0))) << "the writer takes its transaction for aborted";
+    }
+
+    set_level(cluster::kThirdLevel);
+    EXPECT_EQ(segments_of(begin().value()), 0);
+    EXPECT_TRUE(set_up(segment_of(old[1], 0)));
+    ASSERT_TRUE(abort(old[1]));
+    commit_and_wait(old[0]);
+    commit_and_wait(filled());
+    EXPECT_EQ(bytes(), 3 * kBytes);
+    EXPECT_EQ(segments_of(old[0]) + segments_of(old[1]), 0);
+}
+
+TEST_F(Transacting, EachTransactionOfACallHasItsOwnVerdict) {
+    start();
+    auto begins = about_stream<records::BeginTransactionsRequest>();
+    begins.set_lease_ms(60'000);
+    for (const std::uint32_t count : {0u, 65u, ~0u}) {
+        begins.set_count(count);
+        EXPECT_EQ(call(holder(), "beginTransactions", begins).error().code(), ErrorCode::kInvalidArgument);
+    }
+    begins.set_count(3);
+    records::BeginTransactionsReply begun;
+    ASSERT_TRUE(begun.ParseFromString(call(holder(), "beginTransactions", begins).value()));
+    ASSERT_EQ(begun.low_size(), 3);
+    EXPECT_EQ(begun.parents_size(), 2);
+    const auto id = [&](int i) { return TransactionId{std::int64_t(begun.high()), std::int64_t(begun.low(i))}; };
+    ASSERT_TRUE(abort(id(1)) && commit(id(2)));
+
+    auto commits = about_stream<records::CommitTransactionsRequest>();
+    for (const std::uint64_t low : {begun.low(0), begun.low(1), begun.low(2), begun.low(0) + 999}) commits.add_low(low);
+    EXPECT_EQ(call(holder(), "commitTransactions", commits).error().code(), ErrorCode::kInvalidArgument);
+    commits.mutable_high()->Resize(4, begun.high());
+    for (int repeat = 0; repeat < 2; ++repeat) {
+        records::Verdicts verdicts;
+        ASSERT_TRUE(verdicts.ParseFromString(call(holder(), "commitTransactions", commits).value()));
+        EXPECT_EQ(std::vector<bool>(verdicts.accepted().begin(), verdicts.accepted().end()),
+                  (std::vector{true, false, true, false}));
+        EXPECT_EQ(after(1s, id(0)), kCommitted);
+    }
+    begins.set_known(begun.high());
+    ASSERT_TRUE(begun.ParseFromString(call(holder(), "beginTransactions", begins).value()));
+    EXPECT_EQ(begun.parents_size(), 0);
 }
 
 TEST_F(Transacting, ARollReplacesOnlyTheSegmentsThatDiffer) {
