@@ -15,8 +15,8 @@ millrace_library(client
     streams/segment_questions.cc streams/stream_admin.cc streams/stream_cut.cc streams/stream_manager.cc
     streams/stream_storage.cc
     synchronizer/synchronizer.cc table/calls.cc table/iterator.cc table/layout.cc table/table_core.cc
-    table/table_manager.cc table/values.cc transaction/transaction_calls.cc transaction/transaction_core.cc
-    transaction/transaction_id.cc transaction/transactional_writer.cc writer/block.cc writer/event_writer.cc
+    table/table_manager.cc table/values.cc transaction/transaction_batches.cc transaction/transaction_calls.cc
+    transaction/transaction_core.cc transaction/transaction_id.cc transaction/transactional_writer.cc writer/block.cc writer/event_writer.cc
     writer/large_event.cc writer/segment_writer.cc writer/staging.cc writer/successor_finder.cc writer/time_notes.cc
     writer/writer_core.cc writer/writer_time.cc
   USES base config runtime runtime_asio model wire transport rpc rpc_grpc proto tls)

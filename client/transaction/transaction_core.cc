@@ -55,16 +55,13 @@ Task<Result<std::shared_ptr<TransactionalWriterCore>>> TransactionalWriterCore::
 Task<Result<std::shared_ptr<TransactionCore>>> TransactionalWriterCore::begin() {
     ControllerClient& controller = client_.controller;
     // The protocol has no status for a sealed stream, so its refusal looks like an error that is worth retrying.
-    CallTimeouts once = controller.normally();
-    once.reply = std::exchange(once.tries, {});
-    auto created = co_await calls_.create(options_.lease, once);
-    if (!created) {
-        MR_CO_TRY(const auto current, co_await controller.current_segments(stream_, controller.normally()));
-        if (current.empty()) co_return sealed_stream_error(stream_);
-        if (!created.error().is(ErrorCode::kFailedPrecondition))
-            created = co_await calls_.create(options_.lease, controller.normally());
-    }
-    if (!created) co_return std::move(created).error();
+    const auto begun = co_await batches_.begin();
+    if (begun) co_return start(begun->id, *begun->parents);
+    MR_CO_TRY(const auto current, co_await controller.current_segments(stream_, controller.normally()));
+    if (current.empty()) co_return sealed_stream_error(stream_);
+    if (begun.error().is(ErrorCode::kFailedPrecondition)) co_return begun.error();
+    const auto created = co_await calls_.create(options_.lease, controller.normally());
+    if (!created) co_return created.error();
     co_return start(created->id, created->parents);
 }
 
@@ -105,10 +102,8 @@ TransactionCore::TransactionCore(std::shared_ptr<TransactionalWriterCore> writer
                                  const std::vector<SegmentRange>& parents)
     : writer_{std::move(writer)},
       id_{id},
-      events_{std::make_shared<WriterCore>(writer_->client_, writer_->stream_,
-                                           WriterOptions{.memory_bytes = writer_->options_.memory_bytes}, parents)} {
-    events_->join_transaction(id.to_string(), writer_->connected_before_);
-}
+      events_{std::make_shared<WriterCore>(writer_->client_, writer_->stream_, writer_->options_.memory_bytes, parents,
+                                           id.to_string(), writer_->connected_before_)} {}
 
 Error TransactionCore::refusal(std::string_view fact) const {
     return {ErrorCode::kFailedPrecondition, "transaction " + id_.to_string() + " " + std::string{fact}};
@@ -145,7 +140,10 @@ Task<Result<void>> TransactionCore::commit(std::optional<std::int64_t> time) {
     if (!complete_) outcome = co_await flush();
     if (outcome) {
         complete_ = true;
-        outcome = co_await writer_->calls_.commit(id_, writer_->options_.writer_name, time);
+        if (time)
+            outcome = co_await writer_->calls_.commit(id_, writer_->options_.writer_name, time);
+        else
+            outcome = co_await writer_->batches_.commit(id_);
         if (!outcome && outcome.error().fate() == Fate::kUnknown) commit_fate_ = Fate::kUnknown;
     }
     if (!outcome) MR_CO_TRY_VOID(co_await resolve_commit(std::move(outcome).error()));

@@ -7,7 +7,7 @@
 
 #include <memory>
 
-#include "client/transaction/transaction_calls.h"
+#include "client/transaction/transaction_batches.h"
 #include "client/writer/writer_core.h"
 
 namespace millrace::client {
@@ -36,6 +36,7 @@ private:
     const StreamName stream_;
     const TransactionOptions options_;
     TransactionCalls calls_{client_.controller, stream_};
+    TransactionBatches batches_{client_.runtime.clock, client_.controller, calls_, stream_, options_.lease};
     bool connected_before_ = false;  // an earlier transaction has reached a segment store
 };
 

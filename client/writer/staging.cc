@@ -27,12 +27,10 @@ constexpr std::size_t kSpareBytesMax = 512 * 1024;
 Staging::Staging(std::size_t memory_bytes, std::uint64_t seed, const std::vector<SegmentRange>& segments)
     : memory_bytes_{memory_bytes}, random_{seed} {
     const MutexLock lock{mutex_};
-    slots_.reserve(segments.size());
-    for (const SegmentRange& segment : segments) {
-        table_.push_back(Entry{segment.range.high, segment.id, &slot_of(segment.id)});
-    }
+    table_.reserve(segments.size());
+    for (const SegmentRange& segment : segments) table_.push_back(Entry{segment.range.high, segment.id, nullptr});
     MR_CHECK(!table_.empty());
-    std::sort(table_.begin(), table_.end(), [](const Entry& a, const Entry& b) { return a.high < b.high; });
+    if (!std::ranges::is_sorted(table_, {}, &Entry::high)) std::ranges::sort(table_, {}, &Entry::high);
     current_ = &unsettled_[generation_];
 }
 
@@ -41,7 +39,9 @@ Staging::Slot& Staging::slot_of(SegmentId segment) { return slots_[segment]; }
 Staging::Entry& Staging::route(double position) {
     const auto found = std::lower_bound(table_.begin(), table_.end(), position,
                                         [](const Entry& entry, double p) { return entry.high < p; });
-    return found == table_.end() ? table_.back() : *found;
+    Entry& entry = found == table_.end() ? table_.back() : *found;
+    if (entry.slot == nullptr) entry.slot = &slot_of(entry.segment);
+    return entry;
 }
 
 Block& Staging::room_for(Slot& slot, std::size_t framed, std::uint64_t generation) {
@@ -251,6 +251,13 @@ Blocks Staging::surrender(SegmentId segment) {
     Slot& slot = slot_of(segment);
     slot.staged_bytes = 0;
     return std::exchange(slot.staged, {});
+}
+
+std::vector<SegmentId> Staging::used_segments() {
+    const MutexLock lock{mutex_};
+    std::vector<SegmentId> used;
+    for (const auto& [segment, slot] : slots_) used.push_back(segment);
+    return used;
 }
 
 }  // namespace millrace::client

@@ -95,6 +95,8 @@ public:
     void fail(Error error);
     // Removes and returns the segment's staged blocks. The caller must fail them.
     Blocks surrender(SegmentId segment);
+    // The segments that may have staged blocks.
+    std::vector<SegmentId> used_segments();
 
 private:
     struct Slot {
@@ -106,7 +108,7 @@ private:
     struct Entry {
         double high;
         SegmentId segment;
-        Slot* slot;
+        Slot* slot;  // null until the first event, because a transaction may use few of many segments
     };
 
     Slot& slot_of(SegmentId segment) MR_REQUIRES(mutex_);

@@ -66,12 +66,16 @@ WriterCore::WriterCore(ClientCore& client, StreamName stream, WriterOptions opti
     if (note_time_every_.count() > 0) gate_.spawn(client_.runtime.executor, [this] { return note_wall_clock(); });
 }
 
-WriterCore::~WriterCore() = default;
+WriterCore::WriterCore(ClientCore& client, StreamName stream, std::size_t memory_bytes,
+                       const std::vector<SegmentRange>& parents, std::string transaction, bool connected_before)
+    : client_{client},
+      stream_{std::move(stream)},
+      transaction_{std::move(transaction)},
+      staging_{memory_bytes, client.runtime.random.next(), parents},
+      note_time_every_{0},
+      connected_before_{connected_before} {}
 
-void WriterCore::join_transaction(std::string id, bool connected_before) {
-    transaction_ = std::move(id);
-    connected_before_ = connected_before;
-}
+WriterCore::~WriterCore() = default;
 
 std::string WriterCore::name_of(SegmentId segment) const {
     if (transaction_.empty()) return segment_name(stream_, segment);
@@ -137,6 +141,8 @@ void WriterCore::drain() {
             writer->second->work();
         } else if (const auto range = ranges_.find(segment); range != ranges_.end()) {
             segment_writer(range->second).work();
+        } else if (!transaction_.empty()) {
+            segment_writer({segment, {}}).work();
         }
     }
 }
@@ -223,7 +229,7 @@ void WriterCore::end(const Error& error) {
     stopping_ = true;
     Blocks sent;  // their fate is unknown
     Blocks lost;
-    for (const auto& [id, range] : ranges_) {
+    for (const SegmentId id : staging_.used_segments()) {
         if (const auto found = segments_.find(id); found != segments_.end()) {
             for (BlockPtr& block : found->second->surrender()) sent.push_back(std::move(block));
         }

@@ -34,10 +34,11 @@ public:
     static Task<Result<std::shared_ptr<WriterCore>>> open(ClientCore& client, StreamName stream, WriterOptions options);
 
     WriterCore(ClientCore& client, StreamName stream, WriterOptions options, const std::vector<SegmentRange>& segments);
+    // Sends all events to the segments of a transaction, whose id has the UUID form.
+    WriterCore(ClientCore& client, StreamName stream, std::size_t memory_bytes,
+               const std::vector<SegmentRange>& parents, std::string transaction, bool connected_before);
     ~WriterCore();
 
-    // Sends all events to the segments of a transaction; `id` has the UUID form. REQUIRES: nothing was written yet.
-    void join_transaction(std::string id, bool connected_before);
     bool connected_before() const { return connected_before_; }
 
     // Any thread. On the executor's own thread, it sends immediately and never waits.
@@ -92,7 +93,8 @@ private:
     TimeNotes notes_{client_.controller, client_.runtime.random, stream_};
     Permits one_note_{1};  // notes must reach the controller in order
 
-    std::unordered_map<SegmentId, SegmentRange> ranges_;  // the segments that keys are routed to
+    // The segments that keys are routed to. Empty in a transaction, whose segments have no successors.
+    std::unordered_map<SegmentId, SegmentRange> ranges_;
     boost::unordered_flat_map<SegmentId, std::unique_ptr<SegmentWriter>, std::hash<SegmentId>> segments_;
     // Writers of sealed segments whose coroutines are about to end.
     std::vector<std::unique_ptr<SegmentWriter>> retired_;

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Begins and commits the transactions of one writer. Those that are due together share a call, and a call names a
+// stream's segments only if they have changed. A server without these calls gets those of Pravega's protocol.
+// Thread rule: executor-confined. Lifetime: outlives its calls; the controller client and `calls` outlive it.
+#pragma once
+
+#include <memory>
+#include <variant>
+
+#include "client/transaction/transaction_calls.h"
+#include "common/runtime/batcher.h"
+
+namespace millrace::client {
+
+class TransactionBatches {
+public:
+    TransactionBatches(Clock& clock, ControllerClient& controller, TransactionCalls& calls, StreamName stream,
+                       std::chrono::milliseconds lease);
+
+    struct Begun {
+        TransactionId id;
+        std::shared_ptr<const std::vector<SegmentRange>> parents;
+    };
+    // Makes one attempt. If its reply is lost, an empty transaction remains on the server until it expires.
+    Task<Result<Begun>> begin();
+    // Like TransactionCalls::commit() without a time.
+    Task<Result<void>> commit(TransactionId id);
+
+private:
+    struct Verdict {
+        bool accepted = false;
+        Fate earlier = Fate::kNotApplied;  // of the attempts before the one that was answered
+    };
+
+    CallTimeouts once() const;
+    Task<Result<std::vector<Begun>>> begin_all(std::size_t count);
+    Task<Result<std::vector<Verdict>>> commit_all(std::vector<TransactionId> ids);
+    bool is_offered() const { return clock_.now() >= not_offered_until_; }
+    // Whether the error says that the server lacks the calls.
+    bool notes_absence(const Error& error);
+
+    Clock& clock_;
+    ControllerClient& controller_;
+    TransactionCalls& calls_;
+    const StreamName stream_;
+    const std::chrono::milliseconds lease_;
+    Batcher<std::monostate, Begun> begins_;
+    Batcher<TransactionId, Verdict> commits_;
+    Begun last_;
+    MonotonicTime not_offered_until_ = MonotonicTime::min();
+};
+
+}  // namespace millrace::client
