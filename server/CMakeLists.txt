@@ -3,6 +3,7 @@
 # server: the only place that joins controller, segment store and client. Each room may use those that stand before it.
 add_subdirectory(os)
 add_subdirectory(frontend)
+add_subdirectory(events)
 add_subdirectory(settings)
 add_subdirectory(console)
 add_subdirectory(node)

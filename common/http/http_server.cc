@@ -4,20 +4,17 @@
 #include <algorithm>
 #include <array>
 #include <cstdio>
-#include <limits>
+#include <list>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include <boost/asio/buffer.hpp>
-#include <boost/beast/http/error.hpp>
-#include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/status.hpp>
-#include <boost/beast/http/string_body.hpp>
 #include <boost/beast/http/verb.hpp>
 
-#include "common/base/text.h"
 #include "common/http/http_metrics.h"
+#include "common/http/incoming.h"
+#include "common/http/outlet.h"
 #include "common/runtime/gate.h"
 #include "common/telemetry/log.h"
 
@@ -25,7 +22,6 @@ namespace millrace::telemetry {
 
 namespace {
 
-namespace http = boost::beast::http;
 using namespace std::chrono_literals;
 
 // Back off after a failed accept, because the cause (such as too many open files) usually persists.
@@ -33,7 +29,11 @@ constexpr auto kAcceptPause = 50ms;
 // The server briefly drains a refused request that is still arriving. Closing with unread bytes would reset the
 // connection and could discard the reply.
 constexpr auto kLingerTime = 250ms;
-constexpr std::size_t kLingerBytesMax = 1024 * 1024;
+constexpr std::size_t kLingerBytesMax = 16 * 1024 * 1024;
+// A kept connection may be idle, and a streamed response may stall, for this many times the request time.
+constexpr int kPatience = 6;
+constexpr std::size_t kSmallBodyBytes = 16 * 1024;
+constexpr std::size_t kBodyStepBytes = 256 * 1024;
 
 HttpResponse refusal(http::status status, std::string_view why) {
     return HttpResponse{static_cast<int>(status), "text/plain; charset=utf-8", std::string{why} + "\n"};
@@ -72,61 +72,12 @@ std::string head_of(const HttpResponse& response, WallTime now) {
     head += "\r\nServer: millrace\r\nDate: " + http_date(now);
     if (response.status != static_cast<int>(http::status::no_content)) {
         head += "\r\nContent-Type: " + response.content_type;
-        head += "\r\nContent-Length: " + std::to_string(response.body.size());
+        if (!response.stream) head += "\r\nContent-Length: " + std::to_string(response.body.size());
     }
     for (const auto& [name, value] : response.headers) head += "\r\n" + name + ": " + value;
-    head += "\r\nConnection: close\r\n\r\n";
+    head += response.keep_alive ? "\r\n\r\n" : "\r\nConnection: close\r\n\r\n";
     return head;
 }
-
-// A request that is arriving.
-struct Incoming {
-    explicit Incoming(std::size_t head_bytes_max) : buffer(head_bytes_max) {
-        parser.header_limit(static_cast<std::uint32_t>(head_bytes_max));
-        // The server checks the body's size itself, to name its limit.
-        parser.body_limit(std::numeric_limits<std::uint64_t>::max());
-    }
-
-    bool is_full() const { return filled == buffer.size(); }
-
-    // Returns false if the connection has ended.
-    Task<bool> receive(ByteStream& stream) {
-        const auto count = co_await stream.read_some(buffer.mutable_view().subspan(filled));
-        if (!count.ok() || *count == 0) co_return false;
-        filled += *count;
-        co_return true;
-    }
-
-    // Parses the next piece of the head or of the body.
-    boost::system::error_code parse() {
-        boost::system::error_code error;
-        const std::size_t taken = parser.put(boost::asio::const_buffer{buffer.data() + parsed, filled - parsed}, error);
-        parsed += taken;
-        if (!error && taken == 0) error = http::error::need_more;
-        // The whole head must fit into the buffer, because the parser's own limit forgets the lines that it has taken.
-        if (parser.is_header_done() && parsed > 0) {
-            const MutableByteView bytes = buffer.mutable_view();
-            std::copy(bytes.data() + parsed, bytes.data() + filled, bytes.data());
-            filled -= std::exchange(parsed, 0);
-        }
-        return error;
-    }
-
-    std::map<std::string, std::string> headers() const {
-        std::map<std::string, std::string> all;
-        for (const auto& field : parser.get()) {
-            std::string name = lower_case({field.name_string().data(), field.name_string().size()});
-            const auto [entry, is_new] = all.try_emplace(std::move(name));
-            entry->second.append(is_new ? "" : ",").append(field.value().data(), field.value().size());
-        }
-        return all;
-    }
-
-    http::request_parser<http::string_body> parser;
-    ByteBuffer buffer;
-    std::size_t filled = 0;
-    std::size_t parsed = 0;
-};
 
 class SmallHttpServer final : public HttpServer {
 public:
@@ -146,7 +97,8 @@ public:
     Task<void> close() override {
         gate_.shut();
         listener_->close();
-        for (const auto& [id, place] : places_) place.stream->close();
+        for (const Place& place : places_) place.stream->close();
+        for (const Place& place : aside_) place.stream->close();
         changed_.notify_all();
         if (options_.service) co_await options_.service->close();
         co_await gate_.close();
@@ -158,7 +110,11 @@ private:
         MonotonicTime since;
         bool evicted = false;
         bool answering = false;  // the service has the request, so closing the stream would not free the place
+        bool aside = false;
+        bool kept = false;
+        std::size_t body_bytes = 0;
     };
+    using Seat = std::list<Place>::iterator;
 
     Task<void> accept_all() {
         while (!gate_.closed()) {
@@ -177,12 +133,12 @@ private:
 
     Task<void> wait_for_a_place() {
         while (!gate_.closed() && places_.size() >= options_.connections_max) {
-            const auto found = std::ranges::find_if(places_, [](const auto& one) { return !one.second.answering; });
+            const auto found = std::ranges::find_if(places_, [](const Place& one) { return !one.answering; });
             if (found == places_.end()) {
                 co_await changed_.wait();
                 continue;
             }
-            Place& oldest = found->second;
+            Place& oldest = *found;
             const MonotonicTime yields = oldest.since + options_.yield_after;
             if (runtime_.clock.now() < yields) {
                 co_await changed_.wait_until(runtime_.clock, yields);
@@ -198,33 +154,70 @@ private:
     }
 
     void serve_in_background(const std::shared_ptr<ByteStream>& stream) {
-        const std::uint64_t id = ++last_id_;
-        places_.emplace(id, Place{stream, runtime_.clock.now()});
-        gate_.spawn(runtime_.executor, [this, id, stream]() -> Task<void> {
-            co_await serve(places_.at(id));
-            stream->close();
-            places_.erase(id);
+        const auto place = places_.insert(places_.end(), Place{stream, runtime_.clock.now()});
+        gate_.spawn(runtime_.executor, [this, place]() -> Task<void> {
+            co_await serve(place);
+            place->stream->close();
+            (place->aside ? aside_ : places_).erase(place);
             changed_.notify_all();
         });
     }
 
+    void step_aside(Seat place) {
+        if (std::exchange(place->aside, true)) return;
+        aside_.splice(aside_.end(), places_, place);
+        changed_.notify_all();
+    }
+
     // `place` lives until the caller's coroutine has ended.
-    Task<void> serve(Place& place) {
-        ByteStream& stream = *place.stream;
-        // The timer is cancelled on its executor before `stream` is destroyed.
-        Clock::TimerId limit = close_after(stream, options_.request_time);
+    Task<void> serve(Seat place) {
+        ByteStream& stream = *place->stream;
         stream.allow_stall(options_.request_time);
-        bool whole = false;
-        auto reply = co_await read_request(place, whole, limit);
-        if (reply) {
-            metrics_.count(reply->response.status);
-            const std::string head = head_of(reply->response, runtime_.clock.wall_now());
-            std::vector<ByteView> pieces{as_bytes(head)};
-            if (!reply->head_only) pieces.push_back(as_bytes(reply->response.body));
-            const auto written = co_await stream.write(pieces);
-            if (written.ok() && !whole) co_await linger(stream);
-        }
+        std::function<Task<void>(HttpOutlet&)> fill;
+        do {
+            Incoming in{options_.request_bytes_max};
+            if (place->kept && !co_await await_request(place, in)) break;
+            // The timer is cancelled on its executor before `stream` is destroyed.
+            Clock::TimerId limit = close_after(stream, options_.request_time);
+            bool whole = false;
+            auto reply = co_await read_request(place, in, whole, limit);
+            bodies_bytes_ -= std::exchange(place->body_bytes, 0);
+            if (reply) {
+                HttpResponse& response = reply->response;
+                place->kept = response.keep_alive = response.keep_alive && !response.stream && whole &&
+                                                    in.parser.get().version() == 11 && in.parser.keep_alive() &&
+                                                    kept_ < options_.kept_max;
+                if (place->kept) ++kept_;
+                metrics_.count(response.status);
+                const std::string head = head_of(response, runtime_.clock.wall_now());
+                std::vector<ByteView> pieces{as_bytes(head)};
+                if (!reply->head_only) pieces.push_back(as_bytes(response.body));
+                const auto written = co_await stream.write(pieces);
+                if (written.ok() && !whole) co_await linger(stream);
+                if (written.ok() && !reply->head_only) fill = std::move(response.stream);
+            }
+            runtime_.clock.cancel(limit);
+        } while (place->kept);
+        if (!fill) co_return;
+        step_aside(place);
+        metrics_.streams.add(1);
+        StreamOutlet outlet{runtime_, stream, kPatience * options_.request_time};
+        co_await outlet.run(fill);
+        metrics_.streams.add(-1);
+    }
+
+    // Waits without a place for the first bytes of a kept connection's next request, and then for a place.
+    Task<bool> await_request(Seat place, Incoming& in) {
+        step_aside(place);
+        const Clock::TimerId limit = close_after(*place->stream, kPatience * options_.request_time);
+        const bool arrives = co_await in.receive(*place->stream);
         runtime_.clock.cancel(limit);
+        if (arrives) co_await wait_for_a_place();
+        --kept_;
+        place->kept = place->aside = false;
+        place->since = runtime_.clock.now();
+        places_.splice(places_.end(), aside_, place);
+        co_return arrives;
     }
 
     Clock::TimerId close_after(ByteStream& stream, std::chrono::nanoseconds time) {
@@ -238,16 +231,21 @@ private:
 
     // Reads a request and returns the reply, or nothing if the client disconnected. Sets `whole` if the entire request
     // has arrived. May replace `limit`, the timer that closes the connection.
-    Task<std::optional<Reply>> read_request(Place& place, bool& whole, Clock::TimerId& limit) {
+    Task<std::optional<Reply>> read_request(Seat seat, Incoming& in, bool& whole, Clock::TimerId& limit) {
+        Place& place = *seat;
         ByteStream& stream = *place.stream;
         const MonotonicTime ends_at = runtime_.clock.now() + options_.request_time;
-        Incoming in{options_.request_bytes_max};
-        while (!in.parser.is_header_done()) {
-            if (in.is_full()) co_return too_large();
-            if (!co_await in.receive(stream)) co_return std::nullopt;
+        for (bool has_bytes = in.filled > 0; !in.parser.is_header_done(); has_bytes = false) {
+            if (!has_bytes && in.is_full()) {
+                const std::size_t head_bytes = limits_of(path_of(in.early_target())).head_bytes;
+                if (in.buffer.size() >= head_bytes) co_return too_large(head_bytes);
+                in.buffer.resize(head_bytes);
+            }
+            if (!has_bytes && !co_await in.receive(stream)) co_return std::nullopt;
             const boost::system::error_code error = in.parse();
             if (error == http::error::need_more) continue;
-            if (error == http::error::header_limit || error == http::error::buffer_overflow) co_return too_large();
+            if (error == http::error::header_limit || error == http::error::buffer_overflow)
+                co_return too_large(in.buffer.size());
             if (error && !in.parser.is_header_done()) {
                 co_return Reply{refusal(http::status::bad_request, "not an HTTP/1.1 request: " + error.message())};
             }
@@ -265,13 +263,16 @@ private:
                           .query = question == target.npos ? "" : std::string{target.substr(question + 1)},
                           .headers = in.headers(),
                           .body = {},
-                          .ends_at = ends_at};
-            const Result<void> read = co_await read_body(stream, in);
+                          .ends_at = ends_at,
+                          .step_aside = [this, seat] { step_aside(seat); }};
+            const Result<void> read = co_await read_body(place, in, limits_of(wanted).body_bytes);
             if (gate_.closed() || place.evicted || (!read && read.error().is(ErrorCode::kClosed)))
                 co_return std::nullopt;
             if (!read) {
-                const int status = read.error().is(ErrorCode::kTooLarge) ? 413 : 400;
-                co_return Reply{options_.service->refusal(status, read.error().detail()), head_only};
+                const int status = read.error().is(ErrorCode::kTooLarge)  ? 413
+                                   : read.error().is(ErrorCode::kNoSpace) ? 429
+                                                                          : 400;
+                co_return Reply{options_.service->refusal(call, status, read.error().detail()), head_only};
             }
             whole = in.filled == 0;
             call.body = std::move(in.parser.get().body());
@@ -311,33 +312,50 @@ private:
         co_return Reply{handler->second(), head_only};
     }
 
-    // Errors: kClosed (the connection has ended), kTooLarge, kBadRequest.
-    Task<Result<void>> read_body(ByteStream& stream, Incoming& in) const {
-        const Error ended{ErrorCode::kClosed, "the connection has ended"};
-        const Error oversized{ErrorCode::kTooLarge,
-                              "the body is limited to " + std::to_string(options_.body_bytes_max) + " bytes"};
-        if (in.parser.content_length().value_or(0) > options_.body_bytes_max) co_return oversized;
+    HttpLimits limits_of(std::string_view path) const {
+        const HttpLimits usual{options_.request_bytes_max, options_.body_bytes_max};
+        return options_.service ? options_.service->limits(path).value_or(usual) : usual;
+    }
+
+    // Counts the body as it arrives, so that a length alone takes nothing from others.
+    Result<void> count_body(Place& place, std::size_t bytes) {
+        bodies_bytes_ += bytes - std::exchange(place.body_bytes, bytes);
+        if (bytes <= kSmallBodyBytes || bodies_bytes_ <= options_.bodies_bytes_max) return ok();
+        return Error{ErrorCode::kNoSpace, "the bodies of all running requests are limited to " +
+                                              std::to_string(options_.bodies_bytes_max) + " bytes; try again"};
+    }
+
+    // Errors: kClosed (the connection has ended), kTooLarge, kNoSpace, kBadRequest.
+    Task<Result<void>> read_body(Place& place, Incoming& in, std::size_t bytes_max) {
+        ByteStream& stream = *place.stream;
+        const auto ended = [] { return Error{ErrorCode::kClosed, "the connection has ended"}; };
+        const auto oversized = [bytes_max] {
+            return Error{ErrorCode::kTooLarge, "the body is limited to " + std::to_string(bytes_max) + " bytes"};
+        };
+        const std::uint64_t length = in.parser.content_length().value_or(0);
+        if (length > bytes_max) co_return oversized();
         if (!in.parser.is_done() && boost::beast::iequals(in.parser.get()[http::field::expect], "100-continue")) {
             const std::vector<ByteView> go_on{as_bytes(std::string_view{"HTTP/1.1 100 Continue\r\n\r\n"})};
-            if (!co_await stream.write(go_on)) co_return ended;
+            if (!co_await stream.write(go_on)) co_return ended();
         }
+        if (length > in.buffer.size()) in.buffer.resize(std::max(in.buffer.size(), kBodyStepBytes));
         while (!in.parser.is_done()) {
             const boost::system::error_code error =
                 in.filled == 0 ? make_error_code(http::error::need_more) : in.parse();
-            if (in.parser.get().body().size() > options_.body_bytes_max) co_return oversized;
+            if (in.parser.get().body().size() > bytes_max) co_return oversized();
+            MR_CO_TRY_VOID(count_body(place, in.parser.get().body().size()));
             if (!error) continue;
             if (error != http::error::need_more || in.is_full()) {
                 co_return Error{ErrorCode::kBadRequest, "the body is not valid HTTP/1.1: " + error.message()};
             }
-            if (!co_await in.receive(stream)) co_return ended;
+            if (!co_await in.receive(stream)) co_return ended();
         }
         co_return ok();
     }
 
-    Reply too_large() const {
-        return Reply{refusal(
-            http::status::request_header_fields_too_large,
-            "request line and headers are limited to " + std::to_string(options_.request_bytes_max) + " bytes")};
+    static Reply too_large(std::size_t head_bytes) {
+        return Reply{refusal(http::status::request_header_fields_too_large,
+                             "request line and headers are limited to " + std::to_string(head_bytes) + " bytes")};
     }
 
     Task<void> linger(ByteStream& stream) {
@@ -357,9 +375,11 @@ private:
     const std::unique_ptr<Listener> listener_;
 
     HttpMetrics metrics_;
-    std::uint64_t last_id_ = 0;
-    std::map<std::uint64_t, Place> places_;  // the oldest first; at most connections_max
-    Signal changed_;                         // notified when a connection or an answer ends, or closing begins
+    std::list<Place> places_;  // the oldest first; at most connections_max
+    std::list<Place> aside_;
+    std::size_t kept_ = 0;
+    std::size_t bodies_bytes_ = 0;
+    Signal changed_;  // notified when a connection or an answer ends, or closing begins
     Gate gate_;
 };
 

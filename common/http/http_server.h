@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A small HTTP/1.1 server with one request per connection. Pages such as /metrics answer GET and HEAD at once. A
-// service takes any method and a body, and may wait. Thread rule: the runtime's executor. Lifetime: close() must have
-// completed before destruction.
+// A small HTTP/1.1 server. Pages such as /metrics answer GET and HEAD at once. A service takes any method and a body,
+// and may wait. A connection ends after its request, unless the service keeps it. Thread rule: the runtime's executor.
+// Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <chrono>
@@ -22,11 +22,28 @@
 
 namespace millrace::telemetry {
 
+// The connection of a response that has no length.
+class HttpOutlet {
+public:
+    // Returns false if the connection has ended. The server ends it if the client takes nothing for too long.
+    virtual Task<bool> send(std::string_view text) = 0;
+    virtual void close() = 0;
+    virtual bool ended() const = 0;
+
+    std::function<void()> on_end;  // runs if the client leaves or the server closes
+
+protected:
+    ~HttpOutlet() = default;
+};
+
 struct HttpResponse {
     int status = 200;
     std::string content_type = "text/plain; charset=utf-8";
     std::string body;
     std::vector<std::pair<std::string, std::string>> headers{};  // in addition to the usual ones
+    bool keep_alive = false;                                     // the client may send another request
+    // Replaces `body`. The connection no longer counts against connections_max, so the service must limit these.
+    std::function<Task<void>(HttpOutlet&)> stream = nullptr;
 };
 
 struct HttpRequest {
@@ -47,6 +64,13 @@ struct HttpCall {
     std::map<std::string, std::string> headers;  // names in lower case; commas join repeated headers
     std::string body;
     MonotonicTime ends_at;  // the service must answer by this time
+    // Frees the connection's place for others, if the service limits such calls itself. Valid during answer().
+    std::function<void()> step_aside;
+};
+
+struct HttpLimits {
+    std::size_t head_bytes = 0;
+    std::size_t body_bytes = 0;
 };
 
 // Answers all requests for its paths. The hook does not see them, so the service checks credentials itself.
@@ -54,9 +78,11 @@ class HttpService {
 public:
     virtual ~HttpService() = default;
     virtual bool serves(std::string_view path) const = 0;
+    // The limits for a path that takes larger requests than the options allow.
+    virtual std::optional<HttpLimits> limits(std::string_view path) const = 0;
     virtual Task<HttpResponse> answer(HttpCall call) = 0;
     // Words the server's refusal of a body that it cannot read.
-    virtual HttpResponse refusal(int status, std::string why) const = 0;
+    virtual HttpResponse refusal(const HttpCall& call, int status, std::string why) const = 0;
     // Ends the running answers. HttpServer::close() calls this.
     virtual Task<void> close() = 0;
 };
@@ -80,6 +106,10 @@ struct HttpServerOptions {
     std::shared_ptr<HttpService> service = nullptr;
     // Limit on the body of a request to the service. A larger one gets status 413.
     std::size_t body_bytes_max = 256 * 1024;
+    // Limit on the bodies of all running requests. Beyond it, all but small ones get status 429.
+    std::size_t bodies_bytes_max = 64 * 1024 * 1024;
+    // Limit on the connections that wait for another request. They do not count against connections_max.
+    std::size_t kept_max = 1024;
 };
 
 class HttpServer {

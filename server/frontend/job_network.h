@@ -21,7 +21,7 @@ public:
     static constexpr std::size_t kReceivedBytesMax = 20 * 1024 * 1024;
 
     // `inside` turns a store's address for clients into one that this process reaches. `exhausted` runs when the
-    // connections have together received too much; they fail from then on.
+    // connections have together received too much; they fail from then on. Without it there is no limit.
     JobNetwork(Network& inner, std::function<Endpoint(const Endpoint&)> inside, std::function<void()> exhausted)
         : inner_{inner}, inside_{std::move(inside)}, exhausted_{std::move(exhausted)} {}
 
@@ -44,11 +44,13 @@ private:
         Task<Result<std::size_t>> read_some(MutableByteView into) override {
             MR_CO_TRY(const std::size_t count, co_await inner_->read_some(into));
             network_.received_ += count;
-            if (network_.received_ <= kReceivedBytesMax) co_return count;
+            if (network_.received_ <= kReceivedBytesMax || !network_.exhausted_) co_return count;
             network_.exhausted_();
             co_return Error{ErrorCode::kClosed, "the request has read too much"};
         }
         Task<Result<void>> write(std::span<const ByteView> pieces) override { return inner_->write(pieces); }
+        std::size_t try_write(std::span<const ByteView> pieces) override { return inner_->try_write(pieces); }
+        void allow_stall(std::chrono::nanoseconds limit) override { inner_->allow_stall(limit); }
         void end_writing() override { inner_->end_writing(); }
         void close() override { inner_->close(); }
         std::string peer() const override { return inner_->peer(); }

@@ -167,6 +167,7 @@ Task<Result<void>> ServerProcess::start_pages() {
     };
     auto pages = health_pages(health);
     telemetry::HttpServerOptions options = settings_.http();
+    options.kept_max = std::min(options.kept_max, descriptor_limit() / 16);
     // Password checks for pages may take half of the connections, so an eighth remains for probes.
     if (settings_.http_api->word == "on") {
         const std::string storage = settings_.storage_root();
@@ -180,7 +181,9 @@ Task<Result<void>> ServerProcess::start_pages() {
                             .uses_tls = security_.certificate() != nullptr,
                             .advertised = settings_.advertised(),
                             .inside = [this](const Endpoint& store) { return assembly_->address_inside(store); },
-                            .requests_max = std::max<std::size_t>(1, options.connections_max * 3 / 8)});
+                            .requests_max = std::max<std::size_t>(1, options.connections_max * 3 / 8),
+                            .followers_max = std::min<std::size_t>(*settings_.http_followers, descriptor_limit() / 2),
+                            .origins = settings_.origins()});
     }
     if (security_.auth() != nullptr) {
         options.hook =

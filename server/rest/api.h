@@ -9,6 +9,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "common/http/http_server.h"
 #include "server/frontend/local_calls.h"
@@ -30,6 +31,8 @@ struct ApiOptions {
     std::function<Endpoint(const Endpoint&)> inside;
     // Limit on running requests. One user may have two thirds of them.
     std::size_t requests_max = 1;
+    std::size_t followers_max = 0;
+    std::vector<std::string> origins;  // of the pages that may use the routes for events
 };
 
 // The runtime's network reaches the data ports.

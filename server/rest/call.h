@@ -29,6 +29,7 @@ using Answer = Task<Result<HttpResponse>>;
 inline constexpr std::int64_t kAnyNumber = std::numeric_limits<std::int64_t>::max();
 
 class NodeRecord;
+struct Transfer;
 
 struct Call {
     // A client with the caller's credentials. It lasts for this request.
@@ -39,7 +40,8 @@ struct Call {
     // The decoded parts of the path and of the query.
     std::map<std::string, std::string> path;
     std::map<std::string, std::string> query;
-    Body body;  // an object for POST and PUT
+    Body body;                     // an object for POST and PUT
+    Transfer* transfer = nullptr;  // set for the routes that move events
     NodeRecord* node = nullptr;
 
     const std::string& scope() const { return path.at("scope"); }

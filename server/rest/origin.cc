@@ -26,7 +26,9 @@ bool is_private_host(const std::string& host) {
 }  // namespace
 
 Result<void> check_origin(const Headers& headers) {
-    const Error foreign{ErrorCode::kPermissionDenied, "a page of another origin may not use this server"};
+    const Error foreign{
+        ErrorCode::kPermissionDenied,
+        "a page of another origin may not use this server; http-origins can allow it the routes for events"};
     // This header stays right behind a proxy that changes Host. Browsers send it only with TLS and to localhost.
     if (const auto site = headers.find("sec-fetch-site"); site != headers.end()) {
         if (site->second == "same-origin" || site->second == "none") return ok();
@@ -37,6 +39,25 @@ Result<void> check_origin(const Headers& headers) {
     const std::string host = lower_case(header_of(headers, "host"));
     if (origin == "http://" + host || origin == "https://" + host) return ok();
     return foreign;
+}
+
+bool is_listed_origin(const Headers& headers, const std::vector<std::string>& origins) {
+    return std::ranges::count(origins, header_of(headers, "origin")) > 0;
+}
+
+void share_with_origin(HttpResponse& response, const Headers& headers) {
+    response.headers.emplace_back("Access-Control-Allow-Origin", header_of(headers, "origin"));
+    response.headers.emplace_back("Access-Control-Allow-Credentials", "true");
+    response.headers.emplace_back("Access-Control-Expose-Headers", "Retry-After");
+    response.headers.emplace_back("Vary", "Origin");
+}
+
+HttpResponse preflight_reply() {
+    HttpResponse response = no_content();
+    response.headers = {
+        {"Access-Control-Allow-Headers", "Authorization, Content-Type, Last-Event-ID, X-Requested-With"},
+        {"Access-Control-Max-Age", "600"}};
+    return response;
 }
 
 Result<void> check_host(const Headers& headers, const std::string& advertised) {

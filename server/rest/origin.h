@@ -5,8 +5,10 @@
 
 #include <map>
 #include <string>
+#include <vector>
 
 #include "common/base/result.h"
+#include "common/http/http_server.h"
 
 namespace millrace::server::rest {
 
@@ -14,6 +16,12 @@ using Headers = std::map<std::string, std::string>;  // names in lower case
 
 // kPermissionDenied if a browser says that a page of another origin made the request.
 Result<void> check_origin(const Headers& headers);
+
+bool is_listed_origin(const Headers& headers, const std::vector<std::string>& origins);
+// Lets the page that made the request read the response. REQUIRES: is_listed_origin().
+void share_with_origin(telemetry::HttpResponse& response, const Headers& headers);
+// The consent to a request that a browser announces with OPTIONS.
+telemetry::HttpResponse preflight_reply();
 
 // A page can point its own host name at this server (DNS rebinding), and then counts as the same origin. So this
 // returns kPermissionDenied if a browser uses a public name other than `advertised`.

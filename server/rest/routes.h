@@ -77,4 +77,12 @@ Answer get_event_times(Call& call);
 // newest_events.cc
 Answer get_newest_events(Call& call);
 
+// append_routes.cc
+Answer append_events(Call& call);
+Answer create_writer(Call& call);
+
+// read_routes.cc
+Answer read_page(Call& call);
+Answer follow_stream(Call& call);
+
 }  // namespace millrace::server::rest

@@ -3,6 +3,7 @@
 
 #include <vector>
 
+#include "common/base/text.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/storage/open/open_storage.h"
@@ -39,6 +40,13 @@ Result<void> ServerSettings::validate() const {
                      bind.culprit() + " needs --advertise HOST, the name or address that clients connect to"};
     }
     MR_TRY_VOID(security.validate());
+    for (const std::string& origin : origins()) {
+        const std::size_t host = origin.starts_with("https://") ? 8 : origin.starts_with("http://") ? 7 : origin.size();
+        if (host == origin.size() || origin.find_first_of("/*?#@", host) != origin.npos) {
+            return Error{ErrorCode::kInvalidArgument, http_origins.culprit() + ": '" + origin +
+                                                          "' is no origin; write https://HOST or http://HOST:PORT"};
+        }
+    }
     std::vector<const Number*> ports{&controller_port, &segmentstore_port, &http_port};
     std::erase_if(ports, [this](const Number* port) { return find(port->name()) == nullptr; });
     for (std::size_t i = 0; i < ports.size(); ++i) {
@@ -135,6 +143,17 @@ telemetry::HttpServerOptions ServerSettings::http() const {
     options.connections_max = *http_connections;
     options.request_time = *http_request;
     return options;
+}
+
+std::vector<std::string> ServerSettings::origins() const {
+    std::vector<std::string> all;
+    for (const std::string_view given : split(*http_origins, ", ")) {
+        std::string origin = lower_case(given);
+        if (origin.ends_with('/')) origin.pop_back();
+        if (origin.ends_with(origin.starts_with("https:") ? ":443" : ":80")) origin.resize(origin.rfind(':'));
+        all.push_back(std::move(origin));
+    }
+    return all;
 }
 
 void check_memory_settings(const ServerSettings& settings, const std::optional<MemoryLimit>& limit) {

@@ -229,6 +229,17 @@ struct ServerSettings : config::SettingsSet {
                                              "Maximum number of connections on each HTTP port");
     Time http_request = time_setting("http-request-timeout-seconds", Http::kRequestTime,
                                      "Time limit from accepting an HTTP connection to the end of the response");
+    Number http_followers{*this,
+                          "http-followers-max",
+                          10'000,
+                          "Maximum number of HTTP clients that follow streams; at most half of the limit on open files",
+                          {.max = 1'000'000}};
+    Text http_origins{*this,
+                      "http-origins",
+                      "",
+                      "Origins of the web pages that may write and read events, separated by commas, such as "
+                      "https://shop.example.com",
+                      {.placeholder = "ORIGINS"}};
     Time stop_grace = time_setting("stop-grace-seconds", Control::kStopGrace,
                                    "How long a shutdown waits for running controller calls to finish");
 
@@ -248,6 +259,8 @@ struct ServerSettings : config::SettingsSet {
         return bounds;
     }
     telemetry::HttpServerOptions http() const;
+    // As browsers spell them.
+    std::vector<std::string> origins() const;
 
 protected:
     explicit ServerSettings(bool requires_storage) : needs_storage{requires_storage} {}

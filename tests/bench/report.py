@@ -162,6 +162,7 @@ PARTS = [
     ),
     Part("table-keys", [], "table_bench", ("--rounds", "0"), ("--rounds", "0", "--keys", "10000"), rounds=False),
     Part("schemas", [], "decode_bench", (), ("--events", "50000")),
+    Part("http", [], "http_bench", (), ("--events", "400000")),
     Part("security", [], "security_bench", (), ("--scale", "0.1")),
     Part("cluster", [], "cluster_bench", (), ("--events", "200000", "--untiered-mb", "8"), needs=JAVA),
     Part("failover", [], "failover_bench", needs=JAVA),

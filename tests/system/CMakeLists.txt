@@ -62,6 +62,8 @@ millrace_system_test(table_command cli/table_command_test.py)
 millrace_system_test(secure_cli security/secure_cli_test.py)
 millrace_system_test(heatmap cli/heatmap_test.py)
 millrace_system_test(rest server/rest_test.py)
+millrace_system_test(http_events server/http_events_test.py)
+millrace_system_test(http_faults server/http_faults_test.py)
 millrace_system_test(top cli/top_test.py)
 millrace_system_test(limits server/limits_test.py)
 # Debian's Selenium is installed only for Debian's Python.

@@ -186,7 +186,9 @@ class RoutesTest(AccessCase):
         names = {"scope": "empty" if name == "deleteScope" else SCOPE, "stream": "orders", "group": "printers"}
         names["table"] = "prices"
         values = {key: value for key, value in names.items() if f"{{{key}}}" in OPERATIONS[name].path}
-        reply = rest.ask(name, bodies.get(name), **values, **({"from": 0, "to": 1} if "Scaling" in name else {}))
+        query = {"from": 0, "to": 1} if "Scaling" in name else {}
+        # A follower that has seen the end gets a reply that ends.
+        reply = rest.ask(name, bodies.get(name), {"Last-Event-ID": "end"}, **values, **query)
         if reply.status >= 400:
             self.said.append(reply.body["message"])
         return reply

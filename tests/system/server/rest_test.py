@@ -244,7 +244,7 @@ class OperationsTest(RestCase):
         Path(self.path("position")).write_text(head)
         self.refusal(400, "truncateStream", {"at": "@" + self.path("position")}, **ORDERS)
         self.refusal(400, "truncateStream", {"at": head}, scope="shop", stream="Clicks")
-        self.write([b"last"])
+        rest("appendEvents", b"last", writer=rest("createWriter", **ORDERS)["writer"], sequence=1, **ORDERS)
         rest("truncateStream", {"at": head}, **ORDERS)
 
         self.assertIn("not sealed", self.refusal(412, "deleteStream", **ORDERS))
@@ -253,6 +253,8 @@ class OperationsTest(RestCase):
         self.refusal(412, "updateStream", {"scalingPolicy": FIXED}, **ORDERS)
         self.assertEqual(rest("searchStreams", search="orders")["streams"][0]["state"], "sealed")
         self.assertEqual(data_of(rest("getNewestEvents", **ORDERS)), [b"last"])
+        self.assertEqual(data_of(rest("readPage", format="base64", **ORDERS)), [b"last"])
+        self.assertIn("event: end", rest("followStream", **ORDERS))
         rest("deleteStream", **ORDERS)
         for name in ("getStream", "deleteStream", "describeStream", "getHistory", "getHeatmap", "getNewestEvents"):
             self.refusal(404, name, **ORDERS)

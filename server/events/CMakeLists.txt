@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# events: appends and reads for callers that keep no state in the server, such as those of the REST API.
+millrace_library(events
+  SOURCES appender.cc batch.cc cursor.cc event_json.cc numbered_flow.cc numbered_request.cc sessions.cc tails.cc
+    tickets.cc writing.cc
+  USES auth base client frontend model runtime schema wire)
+millrace_test(events SOURCES parsers_test.cc USES base events model runtime schema)

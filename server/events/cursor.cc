@@ -1,0 +1,252 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/events/cursor.h"
+
+#include <algorithm>
+
+#include "client/reader/check_position.h"
+#include "client/reader/run_cutter.h"
+#include "client/streams/saved_position.h"
+#include "client/streams/segment_questions.h"
+#include "client/streams/stream_admin.h"
+#include "common/base/text.h"
+#include "common/runtime/at_once.h"
+#include "server/events/tickets.h"
+
+namespace millrace::server::events {
+namespace {
+
+constexpr std::size_t kWindowBytesMin = 4 * 1024;
+constexpr std::size_t kLooksAtOnce = 64;
+constexpr std::int64_t kYear2200Ms = 7'258'118'400'000;
+
+bool was_removed(const Error& error) { return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kTruncated); }
+
+}  // namespace
+
+Cursor::~Cursor() {
+    for (const auto& [segment, reading] : reading_) {
+        if (reading.watchers) reading.watchers->erase(this);
+    }
+}
+
+Task<Result<void>> Cursor::find_start(std::string from) {
+    const StreamName stream = position_.stream;
+    client::StreamAdmin admin{client_};
+    if (from == "head") {
+        MR_CO_TRY(position_, co_await admin.head(stream));
+    } else if (from == "tail") {
+        MR_CO_TRY(position_, co_await admin.tail(stream));
+    } else if (const auto time = parse_number<std::int64_t>(from); time && *time >= 0) {
+        const std::chrono::milliseconds since_1970{std::min(*time, kYear2200Ms)};
+        MR_CO_TRY(position_, co_await admin.position_at(stream, std::chrono::system_clock::time_point{since_1970}));
+    } else if (from.starts_with(stream.scope + "/")) {
+        // People edit this form, which has no check, so it gets the slower test.
+        MR_CO_TRY(Position given, Position::parse(from));
+        MR_CO_TRY_VOID(client::check_position("the position", given, stream));
+        MR_CO_TRY_VOID(co_await client::find_saved_position(client_, "the position", given));
+        position_ = std::move(given);
+    } else {
+        auto given = parse_position(from, stream);
+        if (!given) co_return std::move(given).error().while_doing("from takes head, tail, milliseconds or a position");
+        position_ = std::move(*given);
+    }
+    co_return ok();
+}
+
+Task<Result<void>> Cursor::look_at_start() {
+    std::vector<SegmentId> first;
+    reading_.clear();
+    for (const auto& [segment, offset] : position_.offsets) {
+        first.push_back(segment);
+        reading_[segment];
+    }
+    graph_.emplace(first);
+    const auto look_at = [&](std::size_t i) { return look(first[i]); };
+    co_return co_await for_each_at_once(client_.runtime.executor, first.size(), look_at, kLooksAtOnce);
+}
+
+Task<Result<void>> Cursor::open(std::string from) {
+    MR_CO_TRY_VOID(co_await find_start(std::move(from)));
+    MR_CO_TRY_VOID(co_await look_at_start());
+    Position gone{position_.stream, {}};
+    for (const auto& [segment, reading] : reading_) {
+        if (reading.gone) gone.offsets[segment] = 0;
+    }
+    if (!gone.offsets.empty()) {
+        MR_CO_TRY(const auto standing, co_await client::find_saved_position(client_, "the position", gone));
+        if (standing == client::Standing::kEarlierStream) {
+            truncated_ = true;
+            MR_CO_TRY_VOID(co_await find_start("head"));
+            MR_CO_TRY_VOID(co_await look_at_start());
+        }
+    }
+    std::uint64_t mixed = 0;
+    for (const auto& [segment, reading] : reading_) {
+        is_idle(segment) ? idle_.push_back(segment) : turns_.push_back(segment);
+        mixed = (mixed + static_cast<std::uint64_t>(position_.offsets.at(segment))) * 0x9E3779B97F4A7C15;
+    }
+    // Each page has a new cursor. If all began with the same segment, short pages would starve the others.
+    if (!turns_.empty()) {
+        std::ranges::rotate(turns_, turns_.begin() + static_cast<std::ptrdiff_t>((mixed >> 32) % turns_.size()));
+    }
+    co_return ok();
+}
+
+Task<Result<void>> Cursor::look(SegmentId segment) {
+    client::SegmentQuestions questions{client_};
+    co_return learn(segment, co_await questions.info(position_.stream, segment));
+}
+
+Result<void> Cursor::learn(SegmentId segment, const Result<wire::StreamSegmentInfo>& info) {
+    Reading& reading = reading_.at(segment);
+    std::int64_t& offset = position_.offsets.at(segment);
+    if (!info) {
+        if (!info.error().is(ErrorCode::kNotFound)) return info.error();
+        reading.end = offset;
+        reading.sealed = reading.gone = true;
+        return ok();
+    }
+    MR_TRY_VOID(client::check_end("the position", *info, offset));
+    if (offset < info->start_offset) {
+        offset = info->start_offset;
+        truncated_ = true;
+    }
+    reading.end = info->write_offset;
+    reading.sealed = info->is_sealed;
+    return ok();
+}
+
+bool Cursor::is_idle(SegmentId segment) const {
+    const Reading& reading = reading_.at(segment);
+    return !reading.sealed && reading.end == position_.offsets.at(segment);
+}
+
+bool Cursor::has_work() const {
+    return failed_ || !std::ranges::all_of(turns_, [this](SegmentId segment) { return is_idle(segment); });
+}
+
+Task<Result<std::vector<StoredEvent>>> Cursor::read(SegmentId segment, std::size_t events_max, std::size_t bytes_max) {
+    Reading& reading = reading_.at(segment);
+    if (!reading.end) MR_CO_TRY_VOID(co_await look(segment));
+    const std::int64_t begin = position_.offsets.at(segment);
+    const auto unread = static_cast<std::size_t>(*reading.end - begin);
+    std::vector<StoredEvent> events;
+    if (unread == 0) co_return events;
+    const std::size_t size = std::min({unread, bytes_max, std::max(kWindowBytesMin, events_max * usual_event_bytes_)});
+    client::SegmentQuestions questions{client_};
+    auto bytes = co_await questions.bytes(position_.stream, segment, begin, begin + static_cast<std::int64_t>(size));
+    if (!bytes) {
+        if (!was_removed(bytes.error())) co_return bytes.error();
+        reading.end.reset();
+        co_return events;
+    }
+    const Bytes window{std::move(*bytes)};
+    for (std::size_t at = 0; events.size() < events_max && at + wire::kEventHeaderBytes <= size;) {
+        const auto whole = client::framed_event_bytes(window.view().subspan(at));
+        if (!whole || *whole > unread - at || (at > 0 && at + *whole > size)) break;
+        const std::size_t end = std::min(at + *whole, size);
+        events.push_back({segment, begin + static_cast<std::int64_t>(at), *whole - wire::kEventHeaderBytes,
+                          window.slice(at + wire::kEventHeaderBytes, end - at - wire::kEventHeaderBytes)});
+        at = end;
+    }
+    if (!events.empty()) co_return events;
+    co_return Error{ErrorCode::kFailedPrecondition,
+                    "no event begins at offset " + std::to_string(begin) + " of segment " +
+                        segment_name(position_.stream, segment) +
+                        ": this is a byte stream, or the server was restored from an older copy"};
+}
+
+Task<Result<std::vector<StoredEvent>>> Cursor::peek(std::size_t events_max, std::size_t bytes_max) {
+    if (failed_) co_return *failed_;
+    std::vector<SegmentId> round;
+    for (; !turns_.empty() && round.size() < std::min(events_max, bytes_max / kWindowBytesMin); turns_.pop_front()) {
+        (is_idle(turns_.front()) ? idle_ : round).push_back(turns_.front());
+    }
+    std::vector<std::vector<StoredEvent>> found(round.size());
+    const auto read_one = [&](std::size_t i) -> Task<Result<void>> {
+        MR_CO_TRY(found[i], co_await read(round[i], (events_max - 1) / round.size() + 1, bytes_max / round.size()));
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, round.size(), read_one, kLooksAtOnce));
+    std::size_t longest = 0;
+    for (std::size_t i = 0; i < round.size(); ++i) {
+        longest = std::max(longest, found[i].size());
+        const Reading& reading = reading_.at(round[i]);
+        if (reading.sealed && reading.end == position_.offsets.at(round[i])) {
+            MR_CO_TRY_VOID(co_await leave(round[i]));
+        } else {
+            turns_.push_back(round[i]);
+        }
+    }
+    std::vector<StoredEvent> events;
+    std::size_t bytes = 0;
+    for (std::size_t turn = 0; turn < longest; ++turn) {
+        for (std::vector<StoredEvent>& of_one : found) {
+            if (turn >= of_one.size() || events.size() == events_max) continue;
+            bytes += of_one[turn].size + wire::kEventHeaderBytes;
+            events.push_back(std::move(of_one[turn]));
+        }
+    }
+    if (!events.empty()) usual_event_bytes_ = bytes / events.size() + 1;
+    co_return events;
+}
+
+Task<Result<void>> Cursor::leave(SegmentId segment) {
+    client::ControllerClient& controller = client_.controller;
+    MR_CO_TRY(auto successors, co_await controller.successors(position_.stream, segment, controller.normally()));
+    if (reading_.at(segment).gone) {
+        // A truncation removes only segments that have successors.
+        if (successors.empty()) {
+            co_return Error{ErrorCode::kNotFound, "stream " + position_.stream.to_string() + " was deleted"};
+        }
+        truncated_ = true;
+    }
+    reading_.erase(segment);
+    std::vector<client::SegmentGraph::Next> next;
+    for (client::Successor& one : successors) next.push_back({one.segment.id, std::move(one.predecessors)});
+    const client::SegmentGraph::Change change = graph_->ended(segment, next);
+    for (const SegmentId forgotten : change.forget) position_.offsets.erase(forgotten);
+    for (const SegmentId begun : change.begin) {
+        position_.offsets[begun] = 0;
+        reading_[begun];
+        turns_.push_back(begun);
+    }
+    co_return ok();
+}
+
+Task<Result<bool>> Cursor::fill(StoredEvent& event, std::size_t bytes) {
+    const std::int64_t begin = event.offset + static_cast<std::int64_t>(wire::kEventHeaderBytes);
+    client::SegmentQuestions questions{client_};
+    auto data =
+        co_await questions.bytes(position_.stream, event.segment, begin, begin + static_cast<std::int64_t>(bytes));
+    if (!data && !was_removed(data.error())) co_return data.error();
+    if (data) {
+        event.data = Bytes{std::move(*data)};
+    } else {
+        reading_.at(event.segment).end.reset();
+    }
+    co_return data.ok();
+}
+
+void Cursor::take(const StoredEvent& event) {
+    position_.offsets.at(event.segment) += static_cast<std::int64_t>(wire::kEventHeaderBytes + event.size);
+}
+
+void Cursor::watch() {
+    if (!has_work()) {
+        idle_.insert(idle_.end(), turns_.begin(), turns_.end());
+        turns_.clear();
+    }
+    for (const SegmentId segment : std::exchange(idle_, {})) {
+        reading_.at(segment).watchers = tails_.watch(position_.stream, segment, position_.offsets.at(segment), *this);
+    }
+}
+
+void Cursor::on_change(SegmentId segment, const Result<wire::StreamSegmentInfo>& info) {
+    reading_.at(segment).watchers = nullptr;
+    if (const Result<void> learnt = learn(segment, info); !learnt) failed_ = learnt.error();
+    turns_.push_back(segment);
+    changed.notify_all();
+}
+
+}  // namespace millrace::server::events

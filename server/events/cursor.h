@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Reads a stream on demand. Unlike an event reader, a cursor reads nothing ahead, has no connection of its own, never
+// waits for new events, and can skip the rest of a large event.
+// Thread rule: executor-confined, one call at a time. After an error, only position() is valid.
+#pragma once
+
+#include <deque>
+#include <optional>
+#include <vector>
+
+#include "client/reader/segment_graph.h"
+#include "millrace/event_reader.h"
+#include "server/events/event_json.h"
+#include "server/events/tails.h"
+
+namespace millrace::server::events {
+
+class Cursor final : Tails::Watcher {
+public:
+    // `client` and `tails` outlive the cursor.
+    Cursor(client::ClientCore& client, Tails& tails, StreamName stream)
+        : client_{client}, tails_{tails}, position_{std::move(stream), {}} {}
+    Cursor(const Cursor&) = delete;
+    Cursor& operator=(const Cursor&) = delete;
+    ~Cursor();
+
+    // `from` is "head", "tail", a time in milliseconds or a position. kFailedPrecondition: the position does not fit.
+    Task<Result<void>> open(std::string from);
+
+    // Returns some of the next events, from the segments in turns. It may return none even if has_work().
+    // Call take() for any number of the first ones; the next peek() returns the others again.
+    Task<Result<std::vector<StoredEvent>>> peek(std::size_t events_max, std::size_t bytes_max);
+    // Extends the event's data to `bytes`. Returns false if a truncation has removed it; call peek() then.
+    Task<Result<bool>> fill(StoredEvent& event, std::size_t bytes);
+    void take(const StoredEvent& event);
+
+    // Lies after the events taken.
+    const Position& position() const { return position_; }
+    // False at the tail, as last seen.
+    bool has_work() const;
+    // The stream is sealed and has no more events.
+    bool ended() const { return graph_->finished(); }
+    // Whether the position has jumped over a truncation since the last call.
+    bool take_truncated() { return std::exchange(truncated_, false); }
+
+    // Watches the segments that have reached their tail. A change there notifies `changed`.
+    void watch();
+    Signal changed;
+
+private:
+    struct Reading {
+        std::optional<std::int64_t> end;  // empty: ask the store
+        bool sealed = false;
+        bool gone = false;
+        std::shared_ptr<Tails::Watchers> watchers;
+    };
+
+    void on_change(SegmentId segment, const Result<wire::StreamSegmentInfo>& info) override;
+    Task<Result<void>> find_start(std::string from);
+    Task<Result<void>> look_at_start();
+    Task<Result<void>> look(SegmentId segment);
+    Result<void> learn(SegmentId segment, const Result<wire::StreamSegmentInfo>& info);
+    bool is_idle(SegmentId segment) const;
+    Task<Result<std::vector<StoredEvent>>> read(SegmentId segment, std::size_t events_max, std::size_t bytes_max);
+    Task<Result<void>> leave(SegmentId segment);
+
+    client::ClientCore& client_;
+    Tails& tails_;
+    Position position_;
+    std::optional<client::SegmentGraph> graph_;
+    // Outside peek(), each of these is in turns_, in idle_, or watched.
+    std::map<SegmentId, Reading> reading_;
+    std::deque<SegmentId> turns_;
+    std::vector<SegmentId> idle_;
+    std::optional<Error> failed_;
+    std::size_t usual_event_bytes_ = 256;
+    bool truncated_ = false;
+};
+
+}  // namespace millrace::server::events

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/events/event_json.h"
+
+#include <algorithm>
+#include <cstring>
+
+#include "common/schema/events.h"
+
+namespace millrace::server::events {
+namespace {
+
+// A small max_bytes shortens the raw bytes, but should not hide a value.
+constexpr std::size_t kDecodedAlwaysBytes = 64 * 1024;
+
+// Appends nothing and returns false unless the text is UTF-8.
+bool append_text_field(std::string& out, std::string_view name, std::string_view text) {
+    const std::size_t before = out.size();
+    out.append(",\"").append(name).append("\":");
+    if (schema::append_string(out, text)) return true;
+    out.resize(before);
+    return false;
+}
+
+// memmem() takes linear time for any text.
+bool holds_text(std::string_view text, std::string_view part) {
+    return !text.empty() && ::memmem(text.data(), text.size(), part.data(), part.size()) != nullptr;
+}
+
+std::string_view without_last_character(std::string_view text) {
+    for (int i = 0; i < 3 && !text.empty() && (text.back() & 0xC0) == 0x80; ++i) text.remove_suffix(1);
+    return text.substr(0, text.empty() ? 0 : text.size() - 1);
+}
+
+void append_content(std::string& out, EventView::Format format, std::string_view bytes, bool cut) {
+    if (format == EventView::Format::kJson && !cut) {
+        if (const Result<schema::Json> value = schema::Json::parse(bytes)) {
+            out.append(",\"json\":").append(value->dump());
+            return;
+        }
+    }
+    if (format != EventView::Format::kBase64) {
+        if (append_text_field(out, "text", bytes)) return;
+        if (cut && append_text_field(out, "text", without_last_character(bytes))) return;
+    }
+    schema::append_base64(out.append(",\"data\":"), bytes);
+}
+
+}  // namespace
+
+bool EventView::decodes_this(const StoredEvent& event) const {
+    return decodes && schema::schema_id_of(as_text(event.data)).has_value();
+}
+
+std::size_t EventView::bytes_needed(const StoredEvent& event) const {
+    return std::min(event.size, contains.empty() && !decodes_this(event) ? bytes_max : kBytesMax);
+}
+
+std::string EventView::show(const StoredEvent& event, std::string_view decoded, std::string_view fault) const {
+    const std::string_view bytes = as_text(event.data);
+    if (!contains.empty() && !holds_text(bytes, contains) && !holds_text(decoded, contains)) return "";
+    std::string out;
+    out.reserve(80 + std::min(bytes.size(), bytes_max));
+    schema::append_integer(out.append("{\"segment\":"), event.segment.value);
+    schema::append_integer(out.append(",\"offset\":"), event.offset);
+    schema::append_integer(out.append(",\"size\":"), event.size);
+    if (decodes_this(event)) {
+        schema::append_integer(out.append(",\"schema_id\":"), schema::schema_id_of(bytes).value_or(0));
+        if (decoded.size() > std::max(bytes_max, kDecodedAlwaysBytes)) fault = "the value is larger than max_bytes";
+        if (fault.empty() && format == Format::kJson) return out.append(",\"decoded\":").append(decoded) + "}";
+        if (fault.empty()) {
+            append_text_field(out, "decoded", decoded);
+        } else if (!append_text_field(out, "decode_error", fault)) {
+            append_text_field(out, "decode_error", "the event does not fit its schema");
+        }
+    }
+    const bool cut = event.size > bytes_max;
+    if (cut) out += ",\"cut\":true";
+    append_content(out, format, bytes.substr(0, bytes_max), cut);
+    out += '}';
+    return out;
+}
+
+}  // namespace millrace::server::events

@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The routes that append events.
+#include "common/base/crc32c.h"
+#include "common/model/routing_hash.h"
+#include "common/schema/registry_terms.h"
+#include "server/rest/registry_routes.h"
+#include "server/rest/routes.h"
+#include "server/rest/transfer.h"
+
+namespace millrace::server::rest {
+namespace {
+
+// The event loop parses bodies up to these sizes itself, which takes about 0.1 ms.
+constexpr std::size_t kLinesInlineBytes = 128 * 1024;
+constexpr std::size_t kJsonInlineBytes = 4 * 1024;
+// An event's entries in the batch and in the writer.
+constexpr std::size_t kEventOverheadBytes = 96;
+
+std::string user_of(const Call& call) { return call.caller ? std::string{call.caller->name()} : ""; }
+
+Task<Result<records::SchemaReply>> schema_of_stream(Call& call) {
+    records::SchemaRequest request;
+    request.set_action(records::SchemaRequest::GET_VERSION);
+    request.set_subject(schema::subject_of_stream(call.stream().stream));
+    request.set_number(schema::kNewestVersion);
+    if (call.text("schema") != "latest") {
+        const Result<std::int64_t> number = call.number("schema", 1, INT32_MAX, std::nullopt);
+        if (!number) co_return bad_input("schema must be latest or the number of a version");
+        request.set_number(static_cast<std::int32_t>(*number));
+    }
+    MR_CO_TRY(records::SchemaReply reply, co_await ask_registry(call, std::move(request)));
+    if (reply.refusal() != 0) co_return Error{ErrorCode::kNotFound, reply.reasons(0)};
+    co_return reply;
+}
+
+// `key` is for the events that have none.
+Task<Result<events::Batch>> batch_of(Call& call, double key) {
+    using events::BodyFormat;
+    MR_CO_TRY(const std::size_t index, choice_in(call, "format", {"raw", "lines", "json-lines"}));
+    const auto format = static_cast<BodyFormat>(index);
+    std::string& body = call.transfer->body;
+    std::optional<records::SchemaReply> found;
+    if (call.query.contains("schema")) {
+        MR_CO_TRY(found, co_await schema_of_stream(call));
+    } else if (format == BodyFormat::kRaw ||
+               body.size() <= (format == BodyFormat::kLines ? kLinesInlineBytes : kJsonInlineBytes)) {
+        co_return events::parse_batch(std::move(body), format, key, nullptr);
+    }
+    const Permits::Permit permit = co_await call.schema_work.take();
+    if (call.client.runtime.clock.now() >= call.transfer->ends_at) {
+        co_return Error{ErrorCode::kUnavailable, "too many batches wait to be parsed; try again"};
+    }
+    co_return co_await run_blocking(call.client.runtime.blocking, [&]() -> Result<events::Batch> {
+        if (!found) return events::parse_batch(std::move(body), format, key, nullptr);
+        MR_TRY(auto parsed, schema::Schema::parse(schema::source_in(*found)));
+        const schema::EventEncoder encoder{found->versions(0).id(), std::move(parsed), call.text("message")};
+        return events::parse_batch(std::move(body), format, key, &encoder);
+    });
+}
+
+Result<events::NumberedRequest> numbered_request(const Call& call, bool atomic) {
+    events::NumberedRequest request;
+    request.stream = call.stream();
+    if (!call.query.contains("writer")) return bad_input("the query has a sequence, but lacks the parameter writer");
+    MR_TRY(request.writer, events::WriterTicket::parse(call.text("writer"), request.stream, user_of(call)));
+    MR_TRY(request.sequence, call.number("sequence", 1, events::NumberedRequest::kSequenceMax, std::nullopt));
+    request.digest = crc32c(as_bytes(call.text("key")), crc32c(as_bytes(call.transfer->body), atomic ? 1 : 0));
+    request.atomic = atomic;
+    request.ends_at = call.transfer->ends_at;
+    return request;
+}
+
+HttpResponse verdict_reply(const events::Verdict& verdict, std::int64_t sequence, std::size_t count) {
+    using enum events::Verdict::Kind;
+    if (verdict.kind == kStored || verdict.kind == kDuplicate) {
+        return json_reply(
+            {{"events", count}, {"duplicate", verdict.kind == kDuplicate}, {"next_sequence", verdict.next_sequence}});
+    }
+    const std::string why = verdict.kind == kReused
+                                ? " belongs to other events; a retry must repeat its request unchanged"
+                                : " leaves a gap; send sequence " + std::to_string(verdict.next_sequence) + " first";
+    return json_reply(
+        {{"message", "sequence " + std::to_string(sequence) + why}, {"next_sequence", verdict.next_sequence}}, 409);
+}
+
+Error with_advice(const Error& error, const std::string& advice) {
+    return error.fate() == Fate::kUnknown ? Error{error.code(), error.detail() + "; " + advice} : error;
+}
+
+}  // namespace
+
+Answer append_events(Call& call) {
+    MR_CO_TRY_VOID(check_transfer(call, Permission::kReadUpdate,
+                                  {"format", "key", "atomic", "writer", "sequence", "schema", "message"}));
+    Transfer& transfer = *call.transfer;
+    MR_CO_TRY(const bool atomic, flag_in(call, "atomic"));
+    std::optional<events::NumberedRequest> numbered;
+    if (call.query.contains("writer") || call.query.contains("sequence")) {
+        MR_CO_TRY(numbered, numbered_request(call, atomic));
+    }
+    // Keyless events stay together and in order. A retry must find them in the same place.
+    const double key = call.query.contains("key") ? routing_position(call.text("key"))
+                       : numbered                 ? numbered->writer.key()
+                                                  : position_of_hash(call.client.runtime.random.next());
+    Result<events::Batch> batch = co_await batch_of(call, key);
+    if (!batch && batch.error().is(ErrorCode::kTooLarge)) co_return error_reply(413, batch.error().detail());
+    if (!batch) co_return batch.error();
+    const std::size_t count = batch->events.size();
+    const MemoryBudget::Grant memory = transfer.batches.try_take(batch->bytes.size() + count * kEventOverheadBytes);
+    if (!memory) {
+        co_return error_reply(429, "the events of all running appends are limited to " +
+                                       std::to_string(transfer.batches.bytes_max() >> 20) + " MiB; try again");
+    }
+
+    events::Appender& appender = transfer.lease.session.appender;
+    if (numbered) {
+        const Result<events::Verdict> verdict = co_await appender.append_once(*numbered, *batch);
+        if (!verdict) co_return with_advice(verdict.error(), "some of the events may be stored, but a retry is safe");
+        co_return verdict_reply(*verdict, numbered->sequence, count);
+    }
+    const StreamName stream = call.stream();
+    const Result<void> stored = co_await (atomic ? appender.append_atomically(stream, *batch, transfer.ends_at)
+                                                 : appender.append(stream, *batch, transfer.ends_at));
+    if (!stored) {
+        co_return with_advice(stored.error(), atomic ? "the batch may be stored" : "some of the events may be stored");
+    }
+    co_return json_reply({{"events", count}, {"duplicate", false}});
+}
+
+Answer create_writer(Call& call) {
+    MR_CO_TRY_VOID(check_transfer(call, Permission::kReadUpdate, {}));
+    const StreamName stream = call.stream();
+    MR_CO_TRY(const auto ticket, co_await call.transfer->lease.session.appender.issue_writer(stream, user_of(call)));
+    co_return json_reply({{"writer", ticket.text(stream)}, {"next_sequence", 1}}, 201);
+}
+
+}  // namespace millrace::server::rest

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/rest/transfer.h"
+
+#include <algorithm>
+
+#include "common/base/text.h"
+
+namespace millrace::server::rest {
+
+Result<void> check_transfer(const Call& call, Permission permission, std::initializer_list<std::string_view> known) {
+    for (const auto& [name, value] : call.query) {
+        if (std::ranges::count(known, name) > 0) continue;
+        return bad_input("this route has no parameter '" + name.substr(0, 100) + "'" +
+                         (known.size() == 0 ? "" : "; it takes " + join({known.begin(), known.end()}, ", ")));
+    }
+    const StreamName stream = call.stream();
+    // The streams of reader groups and of the system have other permissions, and other contents than events.
+    MR_TRY_VOID(check_user_name("scope", stream.scope));
+    MR_TRY_VOID(check_user_name("stream", stream.stream));
+    if (!call.caller) return ok();
+    const std::string resource = auth::stream_resource(stream.scope, stream.stream);
+    if (call.caller->may(permission, resource)) return ok();
+    return Error{ErrorCode::kPermissionDenied, "user '" + std::string{call.caller->name()} + "' needs " +
+                                                   (permission == Permission::kRead ? "READ" : "READ_UPDATE") + " on " +
+                                                   resource};
+}
+
+Result<std::size_t> choice_in(const Call& call, const std::string& name,
+                              std::initializer_list<std::string_view> words) {
+    if (!call.query.contains(name)) return std::size_t{0};
+    const auto* const found = std::ranges::find(words, call.text(name));
+    if (found == words.end()) return bad_input(name + " must be one of " + join({words.begin(), words.end()}, ", "));
+    return static_cast<std::size_t>(found - words.begin());
+}
+
+Result<bool> flag_in(const Call& call, const std::string& name) {
+    MR_TRY(const std::size_t index, choice_in(call, name, {"false", "true"}));
+    return index == 1;
+}
+
+HttpResponse keep_event_source_trying(HttpResponse response, const std::string& last_event_id) {
+    if (response.status != 429 && response.status < 500) return response;
+    return {.content_type = "text/event-stream",
+            .body = "retry: 1000\nevent: failure\nid: " + last_event_id + "\ndata: " + response.body + "\n"};
+}
+
+}  // namespace millrace::server::rest
