@@ -103,11 +103,14 @@ bool SimDisk::Impl::apply_in_part(SparseBytes& to, const Change& change, bool cr
         any |= survives;
         if (!survives) {
             MR_PROBE("sim.disk.write_torn");
-        } else if (change.kind == Change::Kind::kZero) {
-            to.zero(at, piece_end - at);
         } else {
-            to.write(at, change.bytes.view().subspan(at - change.offset, piece_end - at));
-            if (crashed && options.corrupt_one_in > 0 && random.one_in(options.corrupt_one_in)) {
+            const bool has_bytes = change.kind == Change::Kind::kWrite;
+            if (has_bytes)
+                to.write(at, change.bytes.view().subspan(at - change.offset, piece_end - at));
+            else
+                to.zero(at, piece_end - at);
+            if (crashed && (has_bytes || change.as_write) && options.corrupt_one_in > 0 &&
+                random.one_in(options.corrupt_one_in)) {
                 flip_bits(to, at, piece_end);
             }
         }

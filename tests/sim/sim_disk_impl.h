@@ -19,6 +19,7 @@ struct Change {
     std::uint64_t offset = 0;  // for kResize, the new size
     std::uint64_t length = 0;
     ByteBuffer bytes;          // for kWrite, the data
+    bool as_write = false;     // for kZero: the program wrote the zeros, so a crash may corrupt them
     std::uint64_t number = 0;  // the order in which the changes took effect
 };
 

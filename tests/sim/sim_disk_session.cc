@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Implements a process's view of SimDisk: Disk, File and DirectoryLock.
+#include <cstring>
 #include <filesystem>
 
 #include "common/runtime/rare.h"
@@ -72,7 +73,13 @@ public:
         Change change;
         change.offset = offset;
         change.length = bytes.size();
-        change.bytes.append(bytes);
+        // A journal fills its files with megabytes of zeros, which need no pages.
+        change.as_write = !bytes.empty() && bytes[0] == std::byte{0} &&
+                          std::memcmp(bytes.data(), bytes.data() + 1, bytes.size() - 1) == 0;
+        if (change.as_write)
+            change.kind = Change::Kind::kZero;
+        else
+            change.bytes.append(bytes);
         co_return co_await change_contents(std::move(change));
     }
 
