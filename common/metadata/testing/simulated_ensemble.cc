@@ -224,6 +224,7 @@ std::optional<ChangeId> SimulatedEnsemble::ended(SessionId session) const {
     return found == servers_->sessions.end() ? std::nullopt : found->second.ended;
 }
 ChangeId SimulatedEnsemble::last_change() const { return servers_->last_change; }
+std::uint64_t SimulatedEnsemble::requests() const { return servers_->requests; }
 std::uint64_t SimulatedEnsemble::breaks() const { return servers_->breaks; }
 std::uint64_t SimulatedEnsemble::unheard() const { return servers_->unheard; }
 

@@ -110,6 +110,8 @@ public:
     // The change that ended the session; empty while the session is alive.
     std::optional<ChangeId> ended(SessionId session) const;
     ChangeId last_change() const;
+    // The requests that sessions have sent, without pings.
+    std::uint64_t requests() const;
     // Fault counts, so that a test can check that faults occurred.
     std::uint64_t breaks() const;
     std::uint64_t unheard() const;  // writes that took effect but whose reply was lost

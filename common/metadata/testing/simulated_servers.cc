@@ -144,6 +144,7 @@ void SimulatedEnsemble::Servers::down(const Connection& connection, UniqueFuncti
 void SimulatedEnsemble::Servers::send(const Connection& connection, SimulatedRequest request) {
     // Faults strike at a random time between now and shortly after the reply.
     if (request.kind != Kind::kPing) {
+        ++requests;
         const std::chrono::nanoseconds about = options.latency_max * 6;
         if (strikes(options.break_one_in)) after(a_while(about), [this, connection] { break_connection(connection); });
         if (strikes(options.expire_one_in)) {

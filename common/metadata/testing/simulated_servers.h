@@ -90,6 +90,7 @@ public:
     MemoryTree tree{true};  // the leader's tree
     ChangeId last_change;
     std::map<Nonce, ChangeId> applied;
+    std::uint64_t requests = 0;
     std::uint64_t breaks = 0;
     std::uint64_t unheard = 0;
 

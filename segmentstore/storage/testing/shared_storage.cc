@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/rare.h"
+
 namespace millrace::storage {
 
 class SharedStorage::Writer final : public ObjectWriter {
@@ -20,6 +22,8 @@ public:
         SharedStorage& storage = client_.storage_;
         if (storage.objects_.contains(name_)) co_return Error{ErrorCode::kAlreadyExists, name_.to_string()};
         const bool unknown = storage.draw(storage.faults_.finish_unknown_in);
+        if (unknown) MR_PROBE("storage.finish_unknown");
+        storage.counts_.bytes_written += bytes_.size();
         if (!unknown || storage.random_.one_in(2)) storage.objects_[name_] = Bytes{std::move(bytes_)};
         co_await sleep_for(client_.clock_, storage.draw_delay());
         if (unknown) co_return Error{ErrorCode::kUnavailable, "nobody says whether it is there", Fate::kUnknown};
@@ -40,8 +44,9 @@ std::chrono::nanoseconds SharedStorage::draw_delay() {
 Task<Result<void>> SharedStorage::Client::call() {
     co_await sleep_for(clock_, storage_.draw_delay());
     if (dead_) co_return Error{ErrorCode::kClosed, "the process is dead"};
-    if (storage_.draw(storage_.faults_.unavailable_in)) co_return Error{ErrorCode::kUnavailable, "the storage is away"};
-    co_return ok();
+    if (!storage_.draw(storage_.faults_.unavailable_in)) co_return ok();
+    MR_PROBE("storage.call_failed");
+    co_return Error{ErrorCode::kUnavailable, "the storage is away"};
 }
 
 Task<Result<std::unique_ptr<ObjectWriter>>> SharedStorage::Client::create(ObjectName name, Claim) {
@@ -56,7 +61,10 @@ Task<Result<Bytes>> SharedStorage::Client::read(ObjectName name, std::uint64_t o
     const auto found = storage_.objects_.find(name);
     if (found == storage_.objects_.end()) co_return Error{ErrorCode::kNotFound, name.to_string()};
     const std::uint64_t begin = std::min<std::uint64_t>(offset, found->second.size());
-    co_return found->second.slice(begin, std::min<std::uint64_t>(length, found->second.size() - begin));
+    const std::uint64_t count = std::min<std::uint64_t>(length, found->second.size() - begin);
+    ++storage_.counts_.reads;
+    storage_.counts_.bytes_read += count;
+    co_return found->second.slice(begin, count);
 }
 
 Task<Result<std::uint64_t>> SharedStorage::Client::size(ObjectName name) {

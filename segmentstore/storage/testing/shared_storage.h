@@ -35,6 +35,12 @@ public:
     // No more faults; calls still take a while.
     void heal() { faults_ = {.delay_max = faults_.delay_max}; }
     const std::map<ObjectName, Bytes>& objects() const { return objects_; }
+    struct Counts {
+        std::uint64_t reads = 0;
+        std::uint64_t bytes_read = 0;
+        std::uint64_t bytes_written = 0;
+    };
+    const Counts& counts() const { return counts_; }
 
 private:
     class Writer;
@@ -45,6 +51,7 @@ private:
     SeededRandom random_;
     SharedStorageFaults faults_;
     std::map<ObjectName, Bytes> objects_;
+    Counts counts_;
 };
 
 class SharedStorage::Client final : public ObjectStorage {
