@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "common/cluster/state.h"
+#include "common/runtime/mutant.h"
+#include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 #include "server/node/retry.h"
 
@@ -123,7 +125,7 @@ Task<Result<void>> DiskGuard::wait_until_alone(metadata::SettledStore& store) {
 
 std::string DiskGuard::reason_to_doubt() const {
     const records::DiskRecord& record = stored_.record;
-    if (!stored_.exists()) return "";
+    if (!stored_.exists() || MR_MUTANT("disk.never_doubts")) return "";
     if (record.journal() != as_text(bookie_->instance())) {
         // A new journal has no ledger's header, so no takeover accepts it as a witness anyway.
         return bookie_->written_before_open() == 0 ? "" : "is not the disk that the node used last";
@@ -173,6 +175,7 @@ Task<Result<void>> DiskGuard::take_record(metadata::SettledStore& store, std::ui
     }
     doubt_ = reason_to_doubt();
     if (!doubt_.empty()) {
+        MR_PROBE("disk.doubted");
         MR_LOG_WARN("this node cannot vouch for the ledgers that it had", {"reason", named_directory() + " " + doubt_});
         MR_CO_TRY_VOID(co_await bookie_->distrust(named_directory() + " " + doubt_));
         next.set_doubt(next.sequence() + 1);

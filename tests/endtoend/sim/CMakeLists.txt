@@ -2,7 +2,8 @@
 #
 # endtoend/sim: client, controller and segment store in one simulated world, by seed.
 millrace_library(sim_cluster
-  SOURCES embedded_metadata.cc reply_faults.cc sim_cluster.cc sim_nodes.cc stream_workload.cc transaction_load.cc
+  SOURCES embedded_metadata.cc node_faults.cc reply_faults.cc sim_cluster.cc sim_nodes.cc stream_workload.cc
+    transaction_load.cc
   USES node cluster bookie ledger ledger_testing storage_testing client controller port store metadata_testing metadata sim_rpc sim history wire model runtime base)
 # A seed spends a fifth of its time in the C library's allocator. Sanitizers bring their own.
 find_library(MILLRACE_MIMALLOC mimalloc)

@@ -153,7 +153,7 @@ Task<void> SimNodes::watch_promises(std::uint32_t node, std::shared_ptr<Process>
             for (const bookie::HeldLedger& held : ledgers) {
                 if (!held.fenced || !held.owner || machine.fenced.contains(held.id)) continue;
                 const auto answer = co_await connection->read(held.id, ledger::kNoEntry, ledger::Fence::kYes);
-                if (answer) machine.fenced.insert(held.id);
+                if (answer && !process->ending) machine.fenced.insert(held.id);
             }
             connection->close();
         }
@@ -162,14 +162,18 @@ Task<void> SimNodes::watch_promises(std::uint32_t node, std::shared_ptr<Process>
     --tasks_;
 }
 
-void SimNodes::check_promises(std::uint32_t node, const bookie::Bookie& store) {
-    if (!options_.checks_promises) return;
+// A replaced disk has broken promises, so the node must distrust it at its next start: that is the verdict. A ledger
+// may then be missing altogether, because a takeover ignores a bookie without the ledger's header.
+void SimNodes::check_promises(std::uint32_t node, const bookie::Bookie& store, bool is_verdict) {
     Machine& machine = machines_[node - 1];
+    if (!options_.checks_promises || machine.awaits_verdict != is_verdict) return;
+    machine.awaits_verdict = false;
     const std::vector<bookie::HeldLedger> earlier = std::exchange(machine.held, store.ledgers());
     for (const bookie::HeldLedger& was : earlier) {
         if (!was.owner || was.entries == 0) continue;
         const auto is = std::ranges::find(machine.held, was.id, &bookie::HeldLedger::id);
         std::string lost;
+        if (is_verdict && (is == machine.held.end() || !is->owner)) continue;
         if (is == machine.held.end()) {
             lost = "all";
         } else if (!is->damaged && is->entries < was.entries) {
@@ -182,6 +186,7 @@ void SimNodes::check_promises(std::uint32_t node, const bookie::Bookie& store) {
         if (std::ranges::count(record.ledgers, was.id, &ledger::LedgerRun::id) == 0) continue;
         broken_promises_ += machine.host->name() + " lost " + lost + " of ledger " + to_string(was.id) + "; ";
     }
+    if (is_verdict) machine.fenced.clear();
 }
 
 Task<void> SimNodes::register_bookies() {
@@ -321,6 +326,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
                                  .node = machine.roles.id,
                                  .place = node,
                                  .is_dispensable = true,
+                                 .birth = [&machine] { return machine.birth; },
                                  .on_lost = [this](const Error& error) { broken_promises_ += error.detail() + "; "; }});
     }
     process.node.emplace(process.runtime, process.sessions.kept, process.rpc,
@@ -358,6 +364,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         bookie.before_serving = [this, node, &process](bookie::Bookie& opened) -> Task<Result<void>> {
             if (!process.ending) check_promises(node, opened);
             if (process.disk) MR_CO_TRY_VOID(co_await process.disk->claim(opened));
+            if (!process.ending) check_promises(node, opened, true);
             if (!options_.bookie.before_serving) co_return ok();
             co_return co_await options_.bookie.before_serving(opened);
         };
@@ -394,6 +401,15 @@ void SimNodes::die(std::uint32_t node, sim::Death death) {
     if (process->sessions.newest) process->sessions.newest->die();
     if (process->storage != nullptr) process->storage->die();
     process->end();
+}
+
+void SimNodes::replace_disk(std::uint32_t node, const sim::SimDisk::Image& image, Copy copy) {
+    Machine& machine = machines_.at(node - 1);
+    die(node, sim::Death::kPowerCut);
+    machine.host->disk().load(image);
+    machine.was_replaced = machine.awaits_verdict = true;
+    if (copy == Copy::kOfFiles) ++machine.birth;
+    if (!machine.down) start(node);
 }
 
 void SimNodes::terminate(std::uint32_t node) {
@@ -460,27 +476,35 @@ std::optional<ledger::LogRecord> SimNodes::log_record(ContainerId log) const {
     return ledger::decode_record(log, node->value).value().record;
 }
 
+std::vector<ledger::LedgerRun> SimNodes::ledgers() const {
+    std::vector<ledger::LedgerRun> all;
+    for (std::uint32_t number = 0; number < options_.containers; ++number) {
+        const ledger::LogRecord record = log_record(ContainerId{number}).value_or(ledger::LogRecord{});
+        all.insert(all.end(), record.ledgers.begin(), record.ledgers.end());
+    }
+    return all;
+}
+
+records::DiskRecord SimNodes::disk_record(std::uint32_t node) const {
+    records::DiskRecord record;
+    if (const metadata::Node* const found = ensemble_.peek(server::disk_path(machines_.at(node - 1).roles.id)))
+        MR_CHECK(record.ParseFromString(found->value));
+    return record;
+}
+
 std::string SimNodes::audit() const {
     std::string text = broken_promises_;
-    // No seed rolls a disk back, so a doubt is a false alarm.
-    for (const Machine& machine : machines_) {
-        const metadata::Node* const node = ensemble_.peek(server::disk_path(machine.roles.id));
-        records::DiskRecord disk;
-        if (node != nullptr && disk.ParseFromString(node->value) && disk.doubt() != 0) {
-            text += machine.host->name() + " has doubted its disk; ";
-        }
+    for (std::uint32_t node = 1; node <= size(); ++node) {
+        if (!machines_[node - 1].was_replaced && disk_record(node).doubt() != 0)
+            text += "node " + std::to_string(node) + " has doubted its disk without a reason; ";
     }
     std::set<ledger::LedgerId> named;
     const cluster::LogKind log = state().settings.log;
-    for (std::uint32_t number = 0; number < options_.containers; ++number) {
-        const ledger::LogRecord record = log_record(ContainerId{number}).value_or(ledger::LogRecord{});
-        for (const ledger::LedgerRun& run : record.ledgers) {
-            named.insert(run.id);
-            for (const ledger::BookieId& member : run.members) {
-                const auto wrong =
-                    server::is_built_in(member) ? cluster::LogKind::kBookKeeper : cluster::LogKind::kBuiltIn;
-                if (log == wrong) text += "ledger " + to_string(run.id) + " is still on bookie " + member + "; ";
-            }
+    for (const ledger::LedgerRun& run : ledgers()) {
+        named.insert(run.id);
+        for (const ledger::BookieId& member : run.members) {
+            const auto wrong = server::is_built_in(member) ? cluster::LogKind::kBookKeeper : cluster::LogKind::kBuiltIn;
+            if (log == wrong) text += "ledger " + to_string(run.id) + " is still on bookie " + member + "; ";
         }
     }
     for (std::uint32_t number = 1; number <= machines_.size(); ++number) {

@@ -18,6 +18,7 @@
 #include "segmentstore/log/ledger/testing/fake_bookie_server.h"
 #include "segmentstore/storage/testing/shared_storage.h"
 #include "server/node/cluster_node.h"
+#include "server/node/disk_records.h"
 #include "tests/endtoend/sim/sim_servers.h"
 
 namespace millrace::testing {
@@ -33,6 +34,8 @@ public:
         cluster::NodeId id = cluster::kNoNode;  // by default the machine's number
     };
     enum class Mount : std::uint8_t { kWorks, kMissing, kHangs };
+    // A copy of the files gives the journal's directory a new creation time, and a snapshot of the blocks does not.
+    enum class Copy : std::uint8_t { kOfFiles, kOfBlocks };
     struct Options {
         std::vector<Roles> machines = std::vector<Roles>(3);
         std::uint32_t containers = 6;
@@ -69,6 +72,9 @@ public:
     void kill(std::uint32_t node, sim::Death death = sim::Death::kKill);
     // As SIGTERM.
     void terminate(std::uint32_t node);
+    // Cuts the machine's power, and gives it a disk with this content. The node starts again unless it is down.
+    void replace_disk(std::uint32_t node, const sim::SimDisk::Image& image, Copy copy);
+    std::uint32_t size() const { return static_cast<std::uint32_t>(machines_.size()); }
     bool runs(std::uint32_t node) const;
     void cut_from_zookeeper(std::uint32_t node, std::chrono::nanoseconds duration);
     // From now on, a silent node does not lose its session.
@@ -96,6 +102,9 @@ public:
     const cluster::ClusterState& state() const;
     cluster::Status status() const { return cluster::status_of(state()); }
     std::optional<ledger::LogRecord> log_record(ContainerId log) const;
+    // The ledgers of all logs.
+    std::vector<ledger::LedgerRun> ledgers() const;
+    records::DiskRecord disk_record(std::uint32_t node) const;
     // The node's /health page. REQUIRES: it runs.
     std::string health(std::uint32_t node) const;
 
@@ -110,6 +119,9 @@ private:
         std::shared_ptr<Process> process{};
         std::set<ledger::LedgerId> fenced{};     // its bookie has confirmed these fences
         std::vector<bookie::HeldLedger> held{};  // at the last check
+        std::uint64_t birth = 1;                 // of its journal's directory
+        bool was_replaced = false;               // its disk, at any time
+        bool awaits_verdict = false;             // no start has judged the replaced disk yet
     };
     struct Bookie {
         sim::Node* host = nullptr;
@@ -127,7 +139,7 @@ private:
     void restart_soon(std::uint32_t node);
     Task<void> write_log(cluster::LogKind log);
     Task<void> watch_promises(std::uint32_t node, std::shared_ptr<Process> process);
-    void check_promises(std::uint32_t node, const bookie::Bookie& store);
+    void check_promises(std::uint32_t node, const bookie::Bookie& store, bool is_verdict = false);
 
     sim::World& world_;
     const Options options_;

@@ -28,8 +28,10 @@ class SimClusterOfNodes : public sim::SeededTest {};
 TEST_P(SimClusterOfNodes, KeepsWhatItAcknowledgedAndHealsItself) {
     StreamWorkload workload{seed(), kOnNodes};
     EXPECT_EQ(workload.run(), "");
+    RecordProperty("longest_wait_ms", static_cast<int>(workload.longest_wait() / std::chrono::milliseconds{1}));
     // The objects of a killed process live until they are closed.
     expect_error_lines("process is dead");
+    expect_error_lines("the storage is away");
     if (workload.disks_fail()) expect_error_lines("i/o error");
 }
 
@@ -57,6 +59,14 @@ std::vector<const char*> never_reached(std::vector<const char*> missing) {
 TEST(SimClusterOfNodesRun, ReachesFailovers) {
     EXPECT_EQ(never_reached({"cluster.node_is_gone", "cluster.address_waits", "cluster.asks_stores",
                              "cluster.container_declined", "cluster.ledger_collected", "endtoend.log_setting_changed"}),
+              std::vector<const char*>{});
+}
+
+TEST(SimClusterOfNodesRun, ReachesLossesOfDisksZonesAndStorage) {
+    EXPECT_EQ(never_reached({"endtoend.disk_wiped", "endtoend.disk_rolled_back_to_snapshot",
+                             "endtoend.disk_restored_from_files", "disk.doubted", "endtoend.node_cut_off",
+                             "endtoend.node_stays_dead", "endtoend.zone_crashed", "endtoend.zone_cut_off",
+                             "storage.call_failed", "storage.finish_unknown"}),
               std::vector<const char*>{});
 }
 
@@ -121,6 +131,8 @@ TEST(SimClusterMutants, AcknowledgingBeforeTheSyncIsCaught) {
 }
 
 TEST(SimClusterMutants, ForgettingAFenceIsCaught) { EXPECT_TRUE(is_caught("bookie.fence_in_memory_only")); }
+
+TEST(SimClusterMutants, TrustingARolledBackDiskIsCaught) { EXPECT_TRUE(is_caught("disk.never_doubts")); }
 
 TEST(SimClusterMutants, CollectingWhatARecordLacksIsCaught) { EXPECT_TRUE(is_caught("collector.absence_is_evidence")); }
 

@@ -10,6 +10,7 @@
 #include "common/base/crc32c.h"
 #include "common/model/routing_hash.h"
 #include "common/runtime/rare.h"
+#include "tests/endtoend/sim/node_faults.h"
 #include "tests/endtoend/sim/sim_cluster.h"
 #include "tests/endtoend/sim/sim_nodes.h"
 #include "tests/endtoend/sim/transaction_load.h"
@@ -24,6 +25,8 @@ const StreamName kStream{"scope", "stream"};
 
 // The time limit for settling after all faults have healed.
 constexpr std::chrono::minutes kSettleMax{5};
+// After the faults, the servers must serve within this time, and no event or first connection may wait longer.
+constexpr std::chrono::seconds kProgressWithin{40};
 
 std::chrono::milliseconds random_ms(Random& random, std::uint64_t low, std::uint64_t high) {
     return std::chrono::milliseconds{random.between(low, high + 1)};
@@ -182,6 +185,7 @@ StreamWorkload::StreamWorkload(std::uint64_t seed, Options options)
       stretch_{options_.on_nodes ? 3 : 1},
       world_{seed},
       random_{world_.fork_seed()},
+      trouble_time_{stretch_ * random_ms(random_, 3000, 20'000)},
       plan_{draw_plan(random_, options_.plan, stretch_)},
       client_node_{world_.add_node("client")},
       cluster_{make_servers()},
@@ -194,6 +198,10 @@ StreamWorkload::StreamWorkload(std::uint64_t seed, Options options)
 std::unique_ptr<SimServers> StreamWorkload::make_nodes() {
     SimNodes::Options options;
     options.machines.resize(random_.one_in(2) ? 3 : random_.between(4, 6));
+    if (random_.one_in(3)) {
+        options.zones = random_.one_in(3) ? 2 : 3;
+        options.machines.resize(random_.between(3, 7));
+    }
     options.containers = static_cast<std::uint32_t>(random_.between(1, 7));
     options.rebalance_after = std::chrono::seconds{random_.between(1, 20)};
     options.tiering_window_bytes = 64u * 1024 << random_.between(0, 6);
@@ -275,10 +283,10 @@ std::string StreamWorkload::set_up() {
     if (auto problem = wait([this] { return cluster_->serving(); }, 1min, "the cluster's first start");
         !problem.empty())
         return problem;
-    // Repeated kills can keep all nodes of a cluster down for more than a minute.
+    // Repeated kills can keep all servers down for as long as the faults last.
     client_ = std::make_unique<client::ClientCore>(
         runtime_, client::Home{runtime_.executor, std::this_thread::get_id()}, rpc_, cluster_->controllers(),
-        client::Timeouts{.connect = options_.on_nodes ? 10min : 1min, .retry = 0s});
+        client::Timeouts{.connect = trouble_time_ + kProgressWithin, .retry = 0s});
     admin_ = std::make_unique<client::StreamAdmin>(*client_);
     const Result<void> made = world_.run([this] { return make_stream(); });
     if (!made) return "making a stream: " + made.error().to_string();
@@ -319,6 +327,7 @@ Task<void> StreamWorkload::write_events(std::shared_ptr<Writer> writer) {
             writer->core->write(place, payload, [this, writer, write](const Result<void>& outcome) mutable {
                 --writer->outstanding;
                 write.end = time();
+                if (healed_) longest_wait_ = std::max(longest_wait_, time() - std::max(*healed_, write.begin));
                 if (outcome) {
                     ++acked_;
                     write.outcome = history::Outcome::kAcked;
@@ -502,6 +511,10 @@ void StreamWorkload::make_trouble() {
     }
     cluster_->set_own_faults(random_.one_in(2));
     injector_->start();
+    if (options_.on_nodes && !options_.plan) {
+        node_faults_ = std::make_unique<NodeFaults>(world_, static_cast<SimNodes&>(*cluster_));
+        node_faults_->start();
+    }
 }
 
 // Runs without faults until the writers are done.
@@ -512,17 +525,21 @@ std::string StreamWorkload::settle() {
     cluster_->reply_faults().heal();
     cluster_->set_own_faults(false);
     cluster_->faults_have_ended();
+    if (node_faults_) node_faults_->heal();
     stop_scaling_ = true;
-    const history::Time healed = time();
-    if (auto problem = wait([this] { return cluster_->serving(); }, kSettleMax, "the cluster to serve again");
+    healed_ = time();
+    if (auto problem = wait([this] { return cluster_->serving(); }, kProgressWithin, "the cluster to serve again");
         !problem.empty()) {
         return problem;
     }
     if (auto problem = wait([this] { return writing_ == 0; }, kSettleMax, "the writers"); !problem.empty())
         return problem;
     history_.add(history::Measure{"ns until all is acknowledged after healing", "",
-                                  static_cast<std::uint64_t>(time() - healed),
+                                  static_cast<std::uint64_t>(time() - *healed_),
                                   static_cast<std::uint64_t>(std::chrono::nanoseconds{1min}.count())});
+    history_.add(history::Measure{"ns that an event waited after healing", "",
+                                  static_cast<std::uint64_t>(longest_wait_),
+                                  static_cast<std::uint64_t>(std::chrono::nanoseconds{kProgressWithin}.count())});
     if (auto problem = wait([this] { return !scaling_ && !truncating_; }, kSettleMax, "the last scale and truncation");
         !problem.empty()) {
         return problem;
@@ -594,6 +611,7 @@ Task<Result<std::vector<std::string>>> StreamWorkload::segments_left(std::vector
 }
 
 std::string StreamWorkload::clean_up() {
+    if (node_faults_) node_faults_->replace_dead();
     // Let delayed requests arrive, and let the workflows that they start finish.
     world_.run_for(10s);
     Result<std::vector<std::string>> of_transactions = std::vector<std::string>{};
@@ -654,7 +672,7 @@ std::string StreamWorkload::run() {
         truncating_ = true;
         world_.spawn_on(client_node_, [this] { return truncate_now_and_then(); }, "truncator");
     }
-    world_.run_for(stretch_ * random_ms(random_, 3000, 20'000));
+    world_.run_for(trouble_time_);
     stop_writing_ = random_.one_in(2);
 
     if (auto problem = settle(); !problem.empty()) return problem;

@@ -6,7 +6,8 @@
 // 1. The workload creates a stream. Writers write keyed events of many sizes. Some give up halfway, and the history
 //    records the outcomes that the client reports. Segments split and merge. One reader follows from the head; others
 //    occasionally stop and resume. Half of the seeds truncate the stream at the first reader's position.
-// 2. All faults end. Writers flush, the stream is sealed, and all readers finish. A new reader reads the whole stream.
+// 2. All faults end, and no event may wait long from then on. Writers flush, the stream is sealed, and all readers
+// finish. A new reader reads the whole stream.
 // 3. The workload deletes the stream, which must leave no segment and no unfinished workflow.
 // Thread rule: the world's thread.
 #pragma once
@@ -25,6 +26,7 @@
 
 namespace millrace::testing {
 
+class NodeFaults;
 class TransactionLoad;
 
 class StreamWorkload {
@@ -33,7 +35,7 @@ public:
         std::optional<sim::FaultPlan> plan;  // if empty, the seed chooses
         bool rpc_faults = true;              // by seed
         bool reply_faults = true;            // by seed
-        bool on_nodes = false;               // a cluster of three to five nodes instead of one store
+        bool on_nodes = false;               // a cluster of three to six nodes instead of one store
         bool transactions = false;           // transactional writers join the others
         // With nodes. Otherwise the seed chooses the kind of bookies.
         bool only_built_in_bookies = false;
@@ -54,6 +56,8 @@ public:
     std::uint64_t unknown() const { return unknown_; }
     const SimServers::Counts& cluster_counts() const { return cluster_->counts(); }
     std::uint64_t strikes() const { return strikes_; }
+    // The longest time that an event waited for its outcome after the faults had ended.
+    std::chrono::nanoseconds longest_wait() const { return std::chrono::nanoseconds{longest_wait_}; }
     bool disks_fail() const;
 
 private:
@@ -87,6 +91,7 @@ private:
     const int stretch_;
     sim::World world_;
     SeededRandom random_;
+    const std::chrono::milliseconds trouble_time_;
     history::History history_;
     sim::FaultPlan plan_;
     sim::Node& client_node_;
@@ -98,9 +103,12 @@ private:
     std::unique_ptr<client::ClientCore> client_;
     std::unique_ptr<client::StreamAdmin> admin_;
     std::unique_ptr<sim::FaultInjector> injector_;
+    std::unique_ptr<NodeFaults> node_faults_;
     std::vector<std::shared_ptr<Writer>> writers_;
     std::vector<std::shared_ptr<Reader>> readers_;
     std::unique_ptr<TransactionLoad> transactions_;
+    std::optional<history::Time> healed_;
+    history::Time longest_wait_ = 0;
     bool stop_writing_ = false;
     bool stop_scaling_ = false;
     std::size_t writing_ = 0;    // writers that still write

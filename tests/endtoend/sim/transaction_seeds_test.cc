@@ -22,6 +22,7 @@ protected:
         StreamWorkload workload{seed(), {.plan = {}, .on_nodes = on_nodes, .transactions = true}};
         EXPECT_EQ(workload.run(), "");
         expect_error_lines("process is dead");
+        if (on_nodes) expect_error_lines("the storage is away");
         if (!workload.disks_fail()) return;
         for (const char* line : {"journal failed", "segment store failed", "i/o error"}) expect_error_lines(line);
     }

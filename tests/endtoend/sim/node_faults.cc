@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/endtoend/sim/node_faults.h"
+
+#include <algorithm>
+
+#include "common/runtime/rare.h"
+#include "tests/sim/sim_disk_image.h"
+
+namespace millrace::testing {
+
+using namespace std::chrono_literals;
+
+NodeFaults::NodeFaults(sim::World& world, SimNodes& nodes) : world_{world}, nodes_{nodes}, random_{world.fork_seed()} {}
+
+void NodeFaults::start() {
+    active_ = std::make_shared<bool>();
+    if (random_.one_in(4)) now_and_then(20s, &NodeFaults::wipe);
+    if (random_.one_in(3)) now_and_then(6s, &NodeFaults::roll_back);
+    if (random_.one_in(3)) now_and_then(20s, &NodeFaults::cut_off);
+    if (random_.one_in(3)) now_and_then(10s, &NodeFaults::disturb_storage);
+    if (!nodes_.zone_of(1).empty() && random_.one_in(2)) now_and_then(30s, &NodeFaults::crash_zone);
+}
+
+void NodeFaults::heal() {
+    active_.reset();
+    nodes_.storage().set_faults({});
+    while (!off_.empty()) set_power(*off_.begin(), true);
+    if (!random_.one_in(nodes_.zone_of(1).empty() ? 4 : 2)) return;
+    const Group group = any_group();
+    // A write needs two bookies.
+    if (group.size() + 2 > nodes_.size() || !lose_copies(group)) return;
+    if (group.size() > 1) MR_PROBE("endtoend.zone_stays_dead");
+    MR_PROBE("endtoend.node_stays_dead");
+    for (const std::uint32_t node : group) set_power(node, false);
+}
+
+void NodeFaults::replace_dead() {
+    while (!off_.empty()) {
+        nodes_.replace_disk(*off_.begin(), {}, SimNodes::Copy::kOfFiles);
+        set_power(*off_.begin(), true);
+    }
+}
+
+void NodeFaults::now_and_then(std::chrono::milliseconds pause_max, void (NodeFaults::*strike)()) {
+    then(a_while(1ms, pause_max), [this, pause_max, strike] {
+        (this->*strike)();
+        now_and_then(pause_max, strike);
+    });
+}
+
+void NodeFaults::then(std::chrono::milliseconds delay, UniqueFunction<void()> work) {
+    world_.after(delay, [active = std::weak_ptr{active_}, work = std::move(work)]() mutable {
+        if (!active.expired()) work();
+    });
+}
+
+std::chrono::milliseconds NodeFaults::a_while(std::chrono::milliseconds least, std::chrono::milliseconds most) {
+    return least + std::chrono::milliseconds{random_.between(0, static_cast<std::uint64_t>((most - least).count()))};
+}
+
+std::uint32_t NodeFaults::any_node() { return static_cast<std::uint32_t>(random_.between(1, nodes_.size() + 1)); }
+
+NodeFaults::Group NodeFaults::any_group() {
+    const std::uint32_t chosen = any_node();
+    const std::string zone = nodes_.zone_of(chosen);
+    if (zone.empty() || random_.one_in(4)) return {chosen};
+    Group group;
+    for (std::uint32_t node = 1; node <= nodes_.size(); ++node) {
+        if (nodes_.zone_of(node) == zone) group.push_back(node);
+    }
+    return group;
+}
+
+bool NodeFaults::lose_copies(const Group& group) {
+    std::set<ledger::LedgerId> hit;
+    for (const ledger::LedgerRun& run : nodes_.ledgers()) {
+        for (const std::uint32_t node : group) {
+            if (std::ranges::count(run.members, server::built_in_bookie(node)) == 0) continue;
+            if (weakened_.contains(run.id) || !hit.insert(run.id).second) return false;
+        }
+    }
+    weakened_.merge(hit);
+    return true;
+}
+
+void NodeFaults::wipe() {
+    const Group group = any_group();
+    if (!lose_copies(group)) return;
+    MR_PROBE("endtoend.disk_wiped");
+    if (group.size() > 1) MR_PROBE("endtoend.zone_wiped");
+    for (const std::uint32_t node : group) nodes_.replace_disk(node, {}, SimNodes::Copy::kOfFiles);
+}
+
+// Takes a backup of one disk, and restores it at a later strike.
+void NodeFaults::roll_back() {
+    if (!backup_) {
+        const std::uint32_t node = any_node();
+        backup_ = {node, nodes_.machine(node).disk().image(), nodes_.disk_record(node).sequence()};
+        return;
+    }
+    const auto [node, image, sequence] = *backup_;
+    if (random_.one_in(2) || !lose_copies({node})) return;
+    backup_.reset();
+    // The node can only notice a snapshot that is older than its record. Of the record's next updates, one may have
+    // been on its way, and two may count writes that the snapshot has.
+    const bool is_snapshot = nodes_.disk_record(node).sequence() > sequence + 3 && !random_.one_in(4);
+    if (is_snapshot)
+        MR_PROBE("endtoend.disk_rolled_back_to_snapshot");
+    else
+        MR_PROBE("endtoend.disk_restored_from_files");
+    nodes_.replace_disk(node, *image, is_snapshot ? SimNodes::Copy::kOfBlocks : SimNodes::Copy::kOfFiles);
+}
+
+// The group lives on, and often keeps its sessions and its clients, so its peers suspect it wrongly.
+void NodeFaults::cut_off() {
+    const Group group = any_group();
+    MR_PROBE("endtoend.node_cut_off");
+    if (group.size() > 1) MR_PROBE("endtoend.zone_cut_off");
+    const std::chrono::milliseconds duration = a_while(1s, random_.one_in(4) ? 15s : 6s);
+    const bool loses_all = random_.one_in(3);
+    std::vector<std::string> others;
+    if (loses_all) others.emplace_back("client");
+    for (std::uint32_t node = 1; node <= nodes_.size(); ++node) {
+        if (std::ranges::count(group, node) == 0) others.push_back(nodes_.machine(node).name());
+    }
+    for (const std::uint32_t node : group) {
+        if (loses_all) nodes_.cut_from_zookeeper(node, duration);
+        const std::string host = nodes_.machine(node).name();
+        for (const std::string& other : others) {
+            world_.network().partition(host, other);
+            then(duration, [this, host, other] { world_.network().heal(host, other); });
+        }
+    }
+}
+
+void NodeFaults::crash_zone() {
+    const Group group = any_group();
+    if (group.size() > 1) MR_PROBE("endtoend.zone_crashed");
+    for (const std::uint32_t node : group) {
+        set_power(node, false);
+        then(a_while(2s, 15s), [this, node] { set_power(node, true); });
+    }
+}
+
+void NodeFaults::disturb_storage() {
+    storage::SharedStorageFaults faults;
+    if (random_.one_in(3)) faults.delay_max = a_while(10ms, 3s);
+    // 1 is an outage.
+    if (!random_.one_in(4)) faults.unavailable_in = random_.one_in(3) ? 1 : random_.between(2, 20);
+    if (random_.one_in(2)) faults.finish_unknown_in = random_.between(1, 6);
+    nodes_.storage().set_faults(faults);
+}
+
+void NodeFaults::set_power(std::uint32_t node, bool on) {
+    world_.network().set_down(nodes_.machine(node).name(), !on);
+    if (on) {
+        off_.erase(node);
+        nodes_.start(node);
+    } else {
+        off_.insert(node);
+        nodes_.kill(node, sim::Death::kPowerCut);
+    }
+}
+
+}  // namespace millrace::testing
