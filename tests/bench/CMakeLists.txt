@@ -23,6 +23,10 @@ millrace_bench(store SOURCES appenders.cc frame_call.cc load.cc segment_retentio
 millrace_bench(transaction SOURCES transaction_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
 millrace_bench(table_puts SOURCES table_puts_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
 millrace_bench(controller SOURCES controller_bench.cc USES proto rpc_grpc rpc runtime_asio base)
+# It measures memory through the allocator of the simulated clusters.
+if(MILLRACE_MIMALLOC AND NOT MILLRACE_SANITIZER)
+  millrace_bench(year SOURCES year_bench.cc year_load.cc USES sim_cluster sim telemetry)
+endif()
 
 # These tests check how reports are made from figures. No test checks the figures themselves.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)

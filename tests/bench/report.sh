@@ -13,7 +13,7 @@ case " $* " in *" -h "* | *" --help "*) exec python3 -B "$bench/report.py" --hel
 python3 -B "$bench/report.py" --check "$@"
 install_packages "report packages" install-report.log gnuplot-nox
 if [[ -z ${MILLRACE:-} ]]; then
-    "$root/scripts/build.sh" release millrace millrace_check_history millrace_{store,controller,transaction,table_puts}_bench
+    "$root/scripts/build.sh" release millrace millrace_check_history millrace_{store,controller,transaction,table_puts,year}_bench
     export MILLRACE=$root/build/release/bin/millrace
 fi
 exec python3 -B "$bench/report.py" "$@"

@@ -1,0 +1,106 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""year_bench.py DIRECTORY: a year of a three-node cluster in simulated time, to see whether anything grows but the data.
+
+Prints each figure after a day, a month and a year, and draws DIRECTORY/year.svg. Exits with 1 if a figure at the end
+exceeds twice its value at a month. Needs the target millrace_year_bench.
+"""
+
+import collections
+import json
+import os
+import statistics
+import subprocess
+import sys
+from typing import NamedTuple
+
+import plots
+from bench_server import load_program
+from figures import BenchParser, Figures, number, positive, table
+
+MONTH = 30
+WEEK = 7
+GROWTH_MAX = 2
+Series = dict[str, dict[int, float]]
+
+
+class Figure(NamedTuple):
+    key: str
+    title: str
+    unit: float = 1
+    bounded: bool = True
+    plotted: bool = True
+
+
+FIGURES = [
+    Figure("live", "live data, MB", 1e6, bounded=False, plotted=False),
+    Figure("stored", "long-term storage, MB", 1e6, bounded=False),
+    Figure("overhead", "storage beyond the live data, MB", 1e6),
+    Figure("written_per_window", "written to storage per window, MB", 1e6),
+    Figure("memory", "memory of all nodes, MB", 1e6),
+    Figure("journals", "journals of all nodes, MB", 1e6, plotted=False),
+    Figure("znodes", "znodes"),
+    Figure("znode_bytes", "data in ZooKeeper, KB", 1e3, plotted=False),
+    Figure("requests_per_window", "ZooKeeper requests per window"),
+    Figure("takeover_ms", "takeover, simulated ms"),
+    Figure("takeover_read", "read from storage by a takeover, MB", 1e6),
+    Figure("reads_for_slow_stream", "storage reads for a whole slow stream", bounded=False, plotted=False),
+    # This one is real time, so it depends on the machine's other work.
+    Figure("cpu_ms_per_window", "CPU of the simulation per window, ms", bounded=False),
+]
+
+
+def simulate(days: int, windows: int, streams: int) -> Series:
+    series: Series = collections.defaultdict(dict)
+    lines = subprocess.check_output([load_program("year"), str(days), str(windows), str(streams)], text=True)
+    for sample in map(json.loads, lines.splitlines()):
+        day = sample.pop("day")
+        for key, value in sample.items():
+            series[key][day] = value
+    series["overhead"] = {day: series["stored"][day] - live for day, live in series["live"].items()}
+    return series
+
+
+def value_at(series: Series, figure: Figure, day: int) -> float:
+    """Compaction works in bursts, so a rate is the mean of a week."""
+    days = range(max(1, day - WEEK + 1), day + 1) if figure.key.endswith("_per_window") else [day]
+    return statistics.mean(series[figure.key][one] for one in days) / figure.unit
+
+
+def plot(path: str, series: Series, days: int) -> None:
+    script = f'set multiplot layout 3,3\nset xlabel "day"\nset xrange [0:{days}]\nset xtics 90\nset yrange [0:*]\n'
+    script += 'set offsets 0, 0, graph 0.1, 0\nset tics font "sans,10"\nunset key\n'
+    for figure in (one for one in FIGURES if one.plotted):
+        rows = [[day, value_at(series, figure, day)] for day in series[figure.key] if day % 5 == 0 or day in (1, days)]
+        script += plots.block(figure.key, rows) + f"set title {plots.quoted(figure.title)} noenhanced\n"
+        script += f'plot ${figure.key} with lines lw 2 lc rgb "{plots.COLOURS[0]}"\n'
+    plots.gnuplot(path, script + "unset multiplot\n", width=1000, height=660)
+
+
+def main() -> int:
+    parser = BenchParser(__doc__, rounds=0)
+    parser.add_argument("--days", type=positive, default=365, help=f"at least {MONTH}")
+    parser.add_argument("--windows", type=positive, default=4, help="in a day, at most 288; default: 4")
+    parser.add_argument("--streams", type=positive, default=1000, help="the slow ones")
+    arguments = parser.parse()
+    if arguments.days < MONTH:
+        parser.error(f"--days must be at least {MONTH}")
+    series = simulate(arguments.days, arguments.windows, arguments.streams)
+    figures = Figures(arguments.json)
+    rows, grown = [], []
+    for figure in FIGURES:
+        day, month, end = (value_at(series, figure, one) for one in (1, MONTH, arguments.days))
+        target = {"at_most": GROWTH_MAX * month} if figure.bounded else {}
+        figures.add("year", figure.title, end, **target)
+        rows.append([figure.title, number(day), number(month), number(end)])
+        if figure.bounded and end > GROWTH_MAX * month:
+            grown.append(figure.title)
+    print(table(["figure", "day 1", f"day {MONTH}", f"day {arguments.days}"], rows))
+    plot(os.path.join(arguments.directory, "year.svg"), series, arguments.days)
+    if grown:
+        print(f"more than doubled since day {MONTH}: {'; '.join(grown)}", file=sys.stderr)
+    return 1 if grown else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
