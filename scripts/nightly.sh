@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# nightly.sh [PART...]: everything that the tests of scripts/test.sh leave out because it takes long: some hours in all.
+# nightly.sh [--resume] [PART...]: everything that the tests of scripts/test.sh leave out because it takes long: some hours in all.
 #   sanitizers  all tests in the address-sanitizer build, and those that meet threads with the thread sanitizer
 #   loops       the system tests with three event loops, and some of them with the thread sanitizer
 #   model       the model of the ledger client, with its rules intact and with each one broken
@@ -29,10 +29,13 @@
 #   kubernetes  the pods of the Kubernetes manifests as local processes (needs root)
 #   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
 # Without PART, all of them, after scripts/test.sh and the test that embeds the client library. A failed part does not stop the others; the last line names it.
+# build/logs/nightly-passed lists each part that passed in a clean tree, with its commit. --resume skips those of this commit.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java java_client flink s3 erasure epochs security console http schemas upgrade compose kubernetes machines)
+resumes=false
+[[ ${1:-} != --resume ]] || { resumes=true && shift; }
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 for part in "${parts[@]}"; do
@@ -200,9 +203,19 @@ night_machines() {
     "$system/packaging/debian_packages.sh"
 }
 
+# Prints nothing if the tree differs from its commit, because a result then says nothing about the commit.
+clean_commit() { [[ -n $(git status --porcelain 2>&1) ]] || git rev-parse HEAD; }
+
+passed=$logs/nightly-passed
+mkdir -p "$logs"
 failed=()
 for part in "${all[@]}"; do
     [[ " ${parts[*]} " == *" $part "* ]] || continue
+    tested=$(clean_commit)
+    if $resumes && [[ -n $tested ]] && grep -qs "^$tested $part " "$passed"; then
+        say "== nightly: $part has already passed on this commit"
+        continue
+    fi
     begin=$SECONDS
     say "== nightly: $part"
     set +e
@@ -211,8 +224,11 @@ for part in "${all[@]}"; do
     set -e
     if ((status == 0)); then
         say "== nightly: $part passed in $(((SECONDS - begin) / 60)) minutes"
+        [[ -z $tested || $tested != "$(clean_commit)" ]] || say "$tested $part $((SECONDS - begin)) s" >>"$passed"
     else
         failed+=("$part")
+        # A part that fails by chance must not count as passed.
+        [[ -z $tested || ! -e $passed ]] || sed -i "/^$tested $part /d" "$passed"
         say "== nightly: $part FAILED after $(((SECONDS - begin) / 60)) minutes"
     fi
 done
