@@ -12,15 +12,16 @@ def json_lines(pairs):
 
 
 class Stream:
-    """Creates the stream if `segments` is given."""
+    """Creates the stream if `segments` is given. Its policy allows merges, so start the server with --scaling off."""
 
     def __init__(self, rest, name, segments=None, scope="shop"):
         self.rest, self.names = rest, {"scope": scope, "stream": name}
         self.path = f"/api/v1/streams/{scope}/{name}"
         if segments:
             rest.ask("createScope", {"scopeName": scope})
-            policy = {"type": "FIXED_NUM_SEGMENTS", "minSegments": segments}
+            policy = {"type": "BY_RATE_IN_EVENTS_PER_SEC", "targetRate": 1000, "scaleFactor": 2, "minSegments": segments}
             rest("createStream", {"streamName": name, "scalingPolicy": policy}, scope=scope)
+            self("updateStream", {"scalingPolicy": policy | {"minSegments": 1}})
 
     def __call__(self, operation, body=None, status=None, **query):
         return self.rest(operation, body, status, **self.names, **query)

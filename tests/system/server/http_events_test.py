@@ -43,7 +43,7 @@ def name_of(stream, segment):
 
 class EventsCase(SystemTest):
     def start(self, *options, segments=1):
-        self.running = self.server(*options)
+        self.running = self.server("--scaling", "off", *options)
         self.rest = Rest(self.running.http)
         return Stream(self.rest, "orders", segments)
 
@@ -338,7 +338,7 @@ class UsersTest(SecureTest):
         secrets = self.secrets
         for user in ("ann", "bob"):
             secrets.add_user(user, owner_of("shop"))
-        server = self.secure_server()
+        server = self.secure_server("--scaling", "off")
 
         def stream_of(authorization, segments=None):
             return Stream(Rest(server.http, secrets.tls(), authorization), "orders", segments)

@@ -99,7 +99,7 @@ class FaultsTest(SystemTest):
 
     def test_kills_and_scales(self):
         listed, unlisted = self.site(), self.site()
-        servers = self.start_servers("--http-origins", listed)
+        servers = self.start_servers("--scaling", "off", "--http-origins", listed)
         stream = Stream(Rest(servers[0].http), "orders", SEGMENTS)
         urls = [f"http://{server.http}{stream.path}" for server in servers]
 
