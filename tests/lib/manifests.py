@@ -54,7 +54,7 @@ def expand(text, environment):
     return re.sub(r"\$\((\w+)\)", lambda reference: environment[reference[1]], text)
 
 
-def environment_of(objects, set_name, ordinal):
+def environment_of(objects, set_name, ordinal, zone=""):
     """The variables of a StatefulSet's pod. A Secret in `objects` has its values in `data`, without base64."""
     stateful_set = objects["StatefulSet", set_name]
     (container,) = stateful_set["spec"]["template"]["spec"]["containers"]
@@ -62,6 +62,7 @@ def environment_of(objects, set_name, ordinal):
         "metadata.name": f"{set_name}-{ordinal}",
         "metadata.namespace": stateful_set["metadata"]["namespace"],
         "metadata.labels['apps.kubernetes.io/pod-index']": str(ordinal),
+        "metadata.labels['topology.kubernetes.io/zone']": zone,
     }
 
     def data_of(kind, reference):

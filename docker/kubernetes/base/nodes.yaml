@@ -100,6 +100,8 @@ spec:
               if [ -e /secrets/node.pem ]; then unset MILLRACE_TLS_NAMES; fi
               # All pods share their settings, but only the node whose disk is lost may get --replace-node.
               if [ -n "$LOST_NODE" ] && [ "$LOST_NODE" = "$MILLRACE_NODE_ID" ]; then set -- --replace-node "$LOST_NODE"; fi
+              # Before Kubernetes 1.35, a pod does not get the zone of its machine as a label, so the settings name it.
+              export MILLRACE_ZONE="${POD_ZONE:-$(printenv "ZONE_OF_$MILLRACE_NODE_ID")}"
               exec millrace node "$@"
           envFrom:
             - configMapRef: {name: millrace-settings}
@@ -113,6 +115,9 @@ spec:
             - name: MILLRACE_NODE_ID
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            - name: POD_ZONE
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
             - name: LOST_NODE
               valueFrom:
                 configMapKeyRef: {name: millrace-lost-disk, key: node, optional: true}

@@ -4,13 +4,14 @@
 kubernetes_pods_test.py runs them.
 """
 
+import os
 import re
 import subprocess
 import unittest
 from pathlib import Path
 
 from lib import ROOT
-from lib.harness import SystemTest, run
+from lib.harness import MILLRACE, SystemTest, run
 from lib.manifests import (
     FOUR_NODES,
     MANIFESTS,
@@ -96,6 +97,18 @@ class ManifestsTest(SystemTest):
             name = "millrace-2.millrace-nodes.millrace.svc"
             for setting, value in {"security": "on", "node-id": "2", "advertise": name, "storage": storage}.items():
                 self.assertRegex(settings, rf"(?m)^{setting}\W+{re.escape(value)}\s")
+
+    @needs_kustomize
+    def test_a_pod_passes_its_zone_on(self):
+        objects = objects_in(render(MANIFESTS / "base"))
+        command = objects["StatefulSet", "millrace"]["spec"]["template"]["spec"]["containers"][0]["command"]
+        named = {"ZONE_OF_1": "a", "ZONE_OF_2": "b"}
+        for label, settings, zone in (("c", named, "c"), ("", named, "b"), ("", {}, "")):
+            environment = environment_of(objects, "millrace", 2, label) | settings
+            environment["PATH"] = f"{os.path.dirname(MILLRACE)}:{os.defpath}"
+            printed = subprocess.check_output([*command, "sh", "--print-settings"], env=environment, text=True)
+            self.assertRegex(printed, rf"(?m)^zone\W+{zone}(\s|$)")
+        self.refused(run("node", "--print-settings", "--zone", "a b"), 2, "--zone", "63 letters")
 
 
 if __name__ == "__main__":
