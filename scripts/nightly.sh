@@ -12,6 +12,7 @@
 #   kills       real servers under kill -9: 30, 200 and 200 times
 #   cluster     a cluster under kill -9: 50 times with built-in bookies, 20 with Apache's; the cluster tests on Apache's
 #   partitions  each fault of a cluster in network namespaces, three times (needs root)
+#   zones       nine real nodes lose a zone; a simulated cluster of 100 nodes
 #   soak        a cluster under mild faults for 30 minutes: nothing may grow
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
@@ -33,7 +34,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions soak large java java_client flink s3 erasure epochs security console http schemas upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions zones soak large java java_client flink s3 erasure epochs security console http schemas upgrade compose kubernetes machines)
 resumes=false
 [[ ${1:-} != --resume ]] || { resumes=true && shift; }
 parts=("$@")
@@ -106,6 +107,11 @@ night_partitions() {
     scripts/build.sh release millrace millrace_check_history millrace_shifted_clock
     python3 -B "$system/cluster/cluster_partitions.py" --rounds 2
     python3 -B "$system/cluster/cluster_partitions.py" --session 4 --hurry
+}
+night_zones() {
+    scripts/build.sh release millrace millrace_check_history millrace_sim_moves_test
+    python3 -B "$system/cluster/zone_loss.py"
+    MILLRACE_SIM_NODES=100 build/release/tests/endtoend/sim/millrace_sim_moves_test --gtest_filter='*AGrownCluster*'
 }
 night_soak() {
     scripts/build.sh release millrace millrace_check_history

@@ -48,8 +48,10 @@ class CommandsTest(MovesCase):
         if nodes.log == "built-in":
             self.refused(nodes.run("cluster", "set", "log", "bookkeeper"), 1, "3 writable Apache bookies", "has 0")
 
-        nodes.add(4)
+        nodes.add(4, "--zone", "b")
         nodes.start(4)
+        text = self.done(nodes.run("cluster", "status")).out.decode()
+        self.assertRegex(text, r"(?s)SERVES +ZONE\n.*\nzone b: 1 node, 4 containers\n.*\nwarning: ")
         self.assertEqual(self.done(nodes.run("cluster", "drain", "1", timeout=180)).out, b"node 1 is drained\n")
         first = nodes.status()["nodes"][0]
         self.assertEqual((first["drained"], first["containers"]), (True, 0))
