@@ -22,7 +22,7 @@
 #   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories
 #   epochs      a stream that keeps a million epochs through kill -9 and then drops them (hours); a stream of 3,000 segments
 #   security    Java and Python with tokens that expire often, also on a cluster; the schema registry; Compose's variants as local processes
-#   console     the web console with 10,000 streams and 10,000 segments, and the screenshot of the docs
+#   console     the web console with 10,000 streams and 10,000 segments, a node that is down, and the screenshot of the docs
 #   http        events over HTTP under kill -9: one server, a cluster, 10,000 segments; a million fuzzed inputs
 #   schemas     4,000 Avro schemas against Apache's library, a registry under kill -9, and a full one
 #   upgrade     a rolling upgrade of a cluster from the last release, which it builds from git; its streams of 7,000 epochs

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The web console in a real browser. Run it with /usr/bin/python3, which has Debian's Selenium.
 
-CONSOLE_LONG=1 adds 10,000 streams, and takes a screenshot of a longer load: the one that docs/use/console.md shows.
+CONSOLE_LONG=1 adds 10,000 streams and a cluster, and takes a screenshot of a longer load: the one that docs/use/console.md shows.
 """
 
 import json
@@ -17,7 +17,8 @@ from selenium.webdriver import ActionChains, Keys
 
 from lib.bookies import new_address
 from lib.browser import DESKTOP, PHONE, Browser
-from lib.harness import SystemTest
+from lib.harness import SystemTest, wait_for
+from lib.nodes import ClusterCase, needs_zookeeper
 from lib.raw_calls import OK, Http2, field
 from lib.schemas import record
 from lib.secure import SecureTest
@@ -35,7 +36,7 @@ return [50, canvas.width - 5].map((x) => {
   return { tiles, red: data[4 * 100] };
 });
 """
-IDLE_RED = 18
+IDLE_RED = 238
 
 browser = None
 
@@ -95,10 +96,80 @@ class ConsoleTest(InBrowser, ShellTest):
     def segments(self):
         return self.json("stream", "describe", "s/t")["segments"]
 
+    def open_events(self, count):
+        browser.wait(lambda: browser.count(".events .line") == count, f"{count} events")
+        for _ in range(count):
+            browser.find("//button[@aria-expanded='false']").click()
+
+    def see_lines(self, wanted):
+        shown = "return Array.from(document.querySelectorAll('.events .line'), (line) => line.textContent)"
+        browser.wait(lambda: browser.script(shown) == wanted, f"the lines {wanted}")
+
+    def test_events_page_from_either_end_or_a_time_and_follow(self):
+        lines = [f"event {number}" for number in range(120)]
+        self.lines("write", "s/t", "--key", "k", stdin="\n".join(lines[:70]).encode())
+        border = int(time.time()) + 1
+        wait_for(lambda: time.time() > border, "the next second")
+        self.lines("write", "s/t", "--key", "k", stdin="\n".join(lines[70:]).encode())
+        newest = lines[::-1]
+        self.visit("console/#/streams/s/t?tab=events")
+        self.see_lines(newest[:50])
+        self.assertRegex(browser.text(".events td"), r"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d$")
+        for step, page in (("Older", newest[50:100]), ("Older", newest[100:]), ("Newer", newest[50:100])):
+            browser.click(step)
+            self.see_lines(page)
+        browser.fill(start="Oldest")
+        self.see_lines(lines[:50])
+        browser.click("Newer")
+        self.see_lines(lines[50:100])
+        for start, second, page in (("after", border, lines[70:]), ("before", border - 1, newest[50:100])):
+            instant = time.strftime("%FT%TZ", time.gmtime(second))
+            browser.driver.get(
+                f"http://{self.running.http}/console/#/streams/s/t?tab=events&start={start}&time={instant}"
+            )
+            self.see_lines(page)
+
+        browser.fill(start="Newest", contains="t 11")
+        matches = [*newest[:10], "event 11"]
+        self.see_lines(matches)
+        self.lines("write", "s/t", "--key", "k", stdin=b"other\nlast 11")
+        self.see_lines(["last 11", *matches])
+        browser.click("Write an event")
+        browser.fill(event="typed at 11\n\u00e9", key="k")
+        browser.click("Write event")
+        self.see_lines(["typed at 11 \u00e9", "last 11", *matches])
+        self.assertEqual(self.lines("read", "s/t", "--last", "1"), ["typed at 11", "\u00e9"])
+        self.check_accessibility()
+        self.check_phone("console-phone-events")
+
+    def test_groups_and_tables_have_pages(self):
+        self.lines("group", "create", "s/g", "t")
+        self.lines("write", "s/t", "--key", "k", stdin=b"x" * (2048 - 8))
+        self.lines("table", "create", "s/prices")
+        rows = [f"item{number:02}\t{number}" for number in range(60)]
+        self.lines("table", "load", "s/prices", stdin="\n".join([*rows, f"<b>\t{MARKUP}"]).encode())
+        self.visit("console/#/groups")
+        browser.click("s/g")
+        browser.wait(lambda: re.search(r"\tnone\t0\t2 KiB\t\d+ s", browser.text("main")), "a segment's lag and age")
+        self.start("read", "s/t", "-g", "g", "--reader", "worker", "-f", stdout=subprocess.DEVNULL)
+        browser.see("nothing is unread", ".tiles")
+        browser.see("\tworker\t2,048\t0 B")
+
+        browser.click("Tables")
+        browser.click("s/prices")
+        browser.see("Entries\n61", ".tiles")
+        self.see_lines([MARKUP, *map(str, range(49))])
+        self.assertIsNone(browser.script("return window.injected"))
+        browser.click("Next")
+        self.see_lines([str(number) for number in range(49, 60)])
+        browser.fill(prefix="item1")
+        self.see_lines([str(number) for number in range(10, 20)])
+
     def test_a_new_stream_splits_in_the_map(self):
         self.visit()
         browser.see("1 of 1", ".tiles")
-        browser.see("s/t")
+        browser.see("Free space", ".tiles")
+        browser.see("s/t\tactive\t2\t0 B\t")
         self.check_accessibility()
         browser.click("Streams")
         browser.click("Create scope")
@@ -120,7 +191,7 @@ class ConsoleTest(InBrowser, ShellTest):
         def tiles():
             return browser.script(READ_CANVAS)[1]["tiles"]
 
-        browser.wait(lambda: browser.script(READ_CANVAS)[1]["red"] > IDLE_RED, "the colour of a busy segment")
+        browser.wait(lambda: browser.script(READ_CANVAS)[1]["red"] not in (0, IDLE_RED), "the colour of a busy segment")
         for load.rate, segments in ((800, 2), (1800, 4), (3600, 8)) if IS_LONG else ((3000, 3),):
             browser.wait(lambda: tiles() >= segments, f"{segments} segments in the map")
         if IS_LONG:
@@ -133,7 +204,7 @@ class ConsoleTest(InBrowser, ShellTest):
             for _ in range(4):
                 end = browser.wait(lambda: (now := browser.text("#map-summary")) != end and now, "a new column")
         browser.see("worst of 1 group", ".tiles")
-        browser.see("99th percentile")
+        self.assertNotIn("latency", browser.text())
         self.assertEqual(browser.script(READ_CANVAS)[0]["tiles"], 1)
         self.assertRegex(browser.text("#map-summary"), r"^1 to \d+ segments")
         ActionChains(browser.driver).move_to_element(browser.find("//canvas")).perform()
@@ -152,26 +223,40 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.tab_to("Show the map as a table")
         browser.press(Keys.ENTER)
         browser.see("0 \u2013 1\t1\t", "details")
-        browser.tab_to("Segments")
-        browser.press(Keys.ARROW_RIGHT)
-        browser.see("shop/billing", "[role=tabpanel]")
         self.check_accessibility()
         browser.click("Dark mode")
         self.check_accessibility()
         browser.screenshot("console-dark")
         self.check_phone("console-phone")
+        browser.click("Light mode")
+        browser.tab_to("Load")
+        browser.press(Keys.END, Keys.ARROW_LEFT)
+        browser.see("shop/billing", "[role=tabpanel]")
+
+        # The tab keeps the lag. The server keeps the latency, of writes that ended before the visit.
+        def lag_chart():
+            return browser.script("return document.querySelector('svg[aria-label^=Reader]')?.ariaLabel.split('.')[0]")
+
+        browser.click("Load")
+        since = browser.wait(lag_chart, "the chart of the lag")
+        browser.driver.refresh()
+        self.assertEqual(browser.wait(lag_chart, "the chart of the lag"), since)
+        browser.click("Overview")
+        browser.see("99th percentile")
 
     def test_events_stay_text_and_changes_need_a_confirmation(self):
         events = [MARKUP.encode(), b'{"id":12345678901234567890,"a":"<b>,"}', b"\x00\xff<i>", "x\u202ey".encode()]
         self.lines("write", "s/t", "--key", "k", stdin=b"\n".join(events))
         self.visit("console/#/streams/s/t?tab=events")
+        self.open_events(len(events))
         for shown in (MARKUP, '{\n  "id": 12345678901234567890,\n  "a": "<b>,"\n}', "00 ff 3c 69 3e", "x\\u202ey"):
             browser.see(shown, ".events")
-        self.assertEqual(browser.count(".events pre *"), 0)
+        self.assertEqual(browser.count(".events pre *, .events .line *"), 0)
         self.assertIsNone(browser.script("return window.injected"))
         browser.fill(format="Hex")
         browser.see("3c 69 6d 67", ".events")
 
+        browser.click("Load")
         browser.click("Scale")
         browser.fill(parts="3")
         browser.click("Scale stream")
@@ -184,6 +269,7 @@ class ConsoleTest(InBrowser, ShellTest):
         self.running.start()
         browser.see("Live", "header")
 
+        browser.click("Events")
         browser.click("Truncate")
         browser.fill(confirmation="s/other")
         self.assertFalse(browser.control("Truncate stream").is_enabled())
@@ -221,7 +307,8 @@ class ConsoleTest(InBrowser, ShellTest):
         line = json.dumps({"id": 2**53 + 1, "tags": {"<b>": MARKUP}})
         self.lines("write", "s/t", "--schema", "--key", "k", stdin=line.encode())
         self.lines("write", "s/t", "--key", "k", stdin=b"\0\0\0\0\7")
-        browser.click("Newest events")
+        browser.click("Events")
+        self.open_events(2)
         for shown in ('"id": 9007199254740993', f'"<b>": {json.dumps(MARKUP)}', "no schema with the id 7"):
             browser.see(shown, ".events")
         browser.script("document.querySelector('.events').scrollIntoView()")
@@ -266,6 +353,29 @@ class DefaultPortsTest(InBrowser, SystemTest):
         browser.see("1 of 1", ".tiles")
 
 
+@needs_zookeeper
+@unittest.skipUnless(IS_LONG, "takes long, so only scripts/nightly.sh runs it")
+class ClusterTest(InBrowser, ClusterCase):
+    def test_trouble_appears_in_a_users_words(self):
+        nodes = self.cluster(count=0, log="built-in")
+        for number, zone in enumerate("abc", 1):
+            nodes.add(number, "--zone", zone)
+        nodes[1].ports = (9090, 12345, None)
+        nodes.start(1, 2, 3)
+        nodes.wait_until_shared_by(1, 2, 3)
+        self.visit(nodes[1].console())
+        browser.see("Zones up\n3 of 3", ".tiles")
+        browser.see("healthy", ".tiles")
+        browser.screenshot("cluster")
+        nodes.kill(3)
+        browser.see("Node 3 is down. Zone c has no running node. Events have two of three copies. Writes continue.")
+        self.check_accessibility()
+        browser.screenshot("cluster-node-down")
+        nodes.kill(2)
+        browser.see("Writes wait until two nodes can store them.")
+        browser.screenshot("cluster-two-down")
+
+
 class LoginTest(InBrowser, SecureTest):
     def test_a_user_may_do_only_what_its_rules_allow(self):
         self.secrets.add_user("viewer", "prn::/scope:s,READ;prn::/scope:s/*,READ")
@@ -275,23 +385,26 @@ class LoginTest(InBrowser, SecureTest):
         self.visit(f"https://{server.http}/console/#/streams/s/t")
         browser.fill(user="viewer", password="wrong" + Keys.ENTER)
         browser.see("The user or the password is wrong.")
+        browser.see("admin.password")
         self.check_accessibility()
         browser.fill(password=self.secrets.passwords["viewer"] + Keys.ENTER)
         browser.see("Segment map")
+        browser.driver.refresh()
+        browser.click("Overview")
         browser.see("You have no permission to see this")
+        browser.driver.back()
 
         browser.click("Seal")
         browser.fill(confirmation="s/t" + Keys.ENTER)
         browser.wait(lambda: re.search("READ_UPDATE|permission", browser.text("dialog [role=alert]")), "a refusal")
         self.assertIn(b"active", self.done(self.secrets.run(server.controller, "stream", "describe", "s/t")).out)
         browser.click("Cancel")
-        self.assertEqual(
-            browser.script("return [localStorage.length, sessionStorage.length, document.cookie]"), [0, 0, ""]
-        )
+        self.assertEqual(browser.script("return [localStorage.length, document.cookie]"), [0, ""])
         self.assertRegex(browser.driver.current_url, r"//[\d.:]+/console/#/streams/s/t$")
 
         browser.click("Log out viewer")
         browser.wait(lambda: browser.find("//input[@name='by-token']").click() or True, "the login form")
+        self.assertEqual(browser.script("return sessionStorage.length"), 0)
         browser.fill(token=self.secrets.bearer("admin") + Keys.ENTER)
         browser.click("Overview")
         browser.see("1 of 1", ".tiles")
