@@ -13,6 +13,8 @@
 #   cluster     a cluster under kill -9: 50 times with built-in bookies, 20 with Apache's; the cluster tests on Apache's
 #   partitions  each fault of a cluster in network namespaces, three times (needs root)
 #   zones       nine real nodes lose a zone; a simulated cluster of 100 nodes
+#   failover    three machines with a ZooKeeper server each: ten kills and ten silent machines of each kind (needs root)
+#   calm        saturated cores, slow disks and pauses for 30 minutes: no container may move
 #   soak        a cluster under mild faults for 30 minutes: nothing may grow
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
@@ -34,7 +36,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions zones soak large java java_client flink s3 erasure epochs security console http schemas upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions zones failover calm soak large java java_client flink s3 erasure epochs security console http schemas upgrade compose kubernetes machines)
 resumes=false
 [[ ${1:-} != --resume ]] || { resumes=true && shift; }
 parts=("$@")
@@ -112,6 +114,15 @@ night_zones() {
     scripts/build.sh release millrace millrace_check_history millrace_sim_moves_test
     python3 -B "$system/cluster/zone_loss.py"
     MILLRACE_SIM_NODES=100 build/release/tests/endtoend/sim/millrace_sim_moves_test --gtest_filter='*AGrownCluster*'
+}
+night_failover() {
+    scripts/build.sh release millrace millrace_check_history
+    python3 -B tests/bench/failover_bench.py build kill kill-leader silent silent-quorum
+    python3 -B tests/bench/failover_bench.py build pravega-restart --rounds 3
+}
+night_calm() {
+    scripts/build.sh release millrace millrace_check_history millrace_slow_disk
+    python3 -B "$system/cluster/cluster_calm.py"
 }
 night_soak() {
     scripts/build.sh release millrace millrace_check_history
