@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/load/load_report.h"
+#include "common/runtime/beat.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
@@ -146,7 +147,7 @@ Task<void> PeerWatch::watch(PeerPtr peer) {
         if (!peer->is_store()) {
             if (!is_silent) co_await peer->pause(2 * kHeartbeatEvery);
         } else if (answer || peer->suspect) {
-            co_await peer->pause(kHeartbeatEvery);
+            co_await peer->pause(next_beat(runtime_.clock, kHeartbeatEvery) - runtime_.clock.now());
         } else if (!is_silent) {
             co_await peer->pause(kRetryPause * peer->patience);
         }
