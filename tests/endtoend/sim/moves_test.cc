@@ -41,6 +41,11 @@ protected:
         const std::string bytes = settings.SerializeAsString();
         ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().set(path, bytes, metadata::kAnyVersion); }).ok());
     }
+    // From now on a dead node stays registered, because its session lasts and level 2 evicts nobody.
+    void keep_registrations() {
+        nodes_->keep_sessions();
+        set_level(cluster::kSecondLevel);
+    }
 
     void write(int segment, std::size_t bytes) {
         ++outstanding_;
@@ -219,7 +224,7 @@ TEST_F(Moves, TheOwnerServesOnWhileItsSuccessorIsFrozen) {
     start();
     ASSERT_EQ(change({kDrain, 3}), "done");
     ASSERT_EQ(wait_healthy(), "done");
-    nodes_->keep_sessions();
+    keep_registrations();
     const ContainerId id = container(segment_on(2));
     ASSERT_EQ(change({kUndrain, 3}), "done");
     ASSERT_EQ(change({kMove, 3, id}), "done");
@@ -276,7 +281,7 @@ TEST_F(Moves, AFourthNodeReplacesTheFirst) {
 
 TEST_F(Moves, TheRegistrationOfACrashedNodeIsNoSignOfHealth) {
     start();
-    nodes_->keep_sessions();
+    keep_registrations();
     nodes_->kill(3);
     EXPECT_EQ(wait_healthy(10s), "the time is up: node 3 has not answered");
     nodes_->start(3);
