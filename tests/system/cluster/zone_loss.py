@@ -10,7 +10,8 @@ import sys
 import time
 import unittest
 
-from lib.nodes import ClusterCase
+from lib.harness import wait_for
+from lib.nodes import ClusterCase, cluster_status
 
 ALL = range(1, 10)
 PAUSE_MAX_S = 10
@@ -31,12 +32,14 @@ class ZoneLossTest(ClusterCase):
         began = time.monotonic()
         for number in lost:
             nodes[number].process.send_signal(signal_number)
+        witness = nodes[left[0]].controller
+        wait_for(
+            lambda: all(place["node"] in left for place in cluster_status(witness)["places"]), "a failover", pause_s=0.2
+        )
+        served_s = time.monotonic() - began
         pause_s = load.take_longest_pause()
         for number in lost:
             nodes[number].kill()
-        nodes.wait_for_status(lambda now: all(place["node"] in left for place in now["places"]), "all containers")
-        served_s = time.monotonic() - began
-        for number in lost:
             shutil.rmtree(nodes[number].directory)
 
         status = nodes.wait_for_status(lambda now: now["under_replicated"] == 0, "three copies in two zones")
