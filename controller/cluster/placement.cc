@@ -85,7 +85,9 @@ private:
         if (is_orphan || unfitness(best) < unfitness(member)) assign(container, best->id);
     }
 
-    bool takes_more(const Member& store) const { return takes_more_containers(state_, verdicts_, store); }
+    bool takes_more(const Member& store) const {
+        return takes_more_containers(state_, verdicts_, store) && !suspects_.contains(store.stat.created);
+    }
 
     void return_to_pin(ContainerId container, NodeId node) {
         const Member* const member = state_.member(node);

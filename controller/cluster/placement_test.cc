@@ -189,7 +189,7 @@ TEST(ContainerPlacement, ARestartOrASuspectDrawsNoContainersToItsZone) {
     EXPECT_THAT(place_containers(state, {.gone = {}, .stable = nodes}).assigned, ElementsAre(1, 4, 5));
     EXPECT_THAT(place_containers(state, {.gone = {1}, .stable = {}}).assigned, ElementsAre(2, 4, 5));
     state.members[4].suspects = {metadata::ChangeId{2}, metadata::ChangeId{3}};
-    EXPECT_THAT(place_containers(state, {.gone = {1}, .stable = {}}).assigned, ElementsAre(6, 4, 5));
+    EXPECT_THAT(place_containers(state, {.gone = {1}, .stable = nodes}).assigned, ElementsAre(6, 4, 5));
 }
 
 TEST(ContainerPlacement, RemembersABoundedNumberOfNodesUntilTheyAreReplaced) {

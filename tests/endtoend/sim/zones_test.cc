@@ -82,6 +82,8 @@ protected:
         for (const auto& [node, member] : nodes_->state().members) {
             if (nodes_->zone_of(node) == zone) lost.push_back(node);
         }
+        // Real sessions last too long to help.
+        nodes_->keep_sessions();
         const int before = acknowledged_;
         (void)writes_within(0s, kEventBytes);
         EXPECT_TRUE(within(1s, [&] { return acknowledged_ > before; }));
@@ -232,7 +234,7 @@ TEST_F(ManyNodes, AGrownClusterWorksAndCostsEachNodeNoMore) {
     }));
 
     lose_a_zone();
-    ASSERT_TRUE(soon(20s, [this] { return nodes_->serving(); }));
+    ASSERT_TRUE(soon(10s, [this] { return nodes_->serving(); }));
     ASSERT_TRUE(writes_within(10s, kEventBytes));
     expect_each_event_once();
 }
