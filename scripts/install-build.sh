@@ -16,8 +16,8 @@ packages=(
     libcurl4-openssl-dev libssl-dev libpugixml-dev
     libspdlog-dev libcli11-dev nlohmann-json3-dev libre2-dev
     libgtest-dev libgmock-dev
-    # The allocators of the server, and of the simulated clusters.
-    libjemalloc-dev libmimalloc-dev
+    # The server's allocator.
+    libjemalloc-dev
     # Bundles the web console. It is one native program, and needs no Node.js.
     esbuild
     # The system tests and the tour of the README, where a project of the reader's own is built as CMake does by default.

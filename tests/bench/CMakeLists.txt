@@ -24,7 +24,7 @@ millrace_bench(transaction SOURCES transaction_bench.cc USES client rpc_grpc rpc
 millrace_bench(table_puts SOURCES table_puts_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
 millrace_bench(controller SOURCES controller_bench.cc USES proto rpc_grpc rpc runtime_asio base)
 # It measures memory through the allocator of the simulated clusters.
-if(MILLRACE_MIMALLOC AND NOT MILLRACE_SANITIZER)
+if(NOT MILLRACE_SANITIZER)
   millrace_bench(year SOURCES year_bench.cc year_load.cc USES sim_cluster sim telemetry)
 endif()
 

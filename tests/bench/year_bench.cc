@@ -6,13 +6,14 @@
 // An idle cluster has too many timers to simulate each second of a year. So the nodes run for a few seconds in each
 // window, and time leaps over the rest. No node ever restarts: a measurement that would disturb the cluster runs in a
 // forked copy of the whole simulation.
-#include <mimalloc.h>
+#include <jemalloc/jemalloc.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
+#include <map>
 
 #include "common/telemetry/log.h"
 #include "tests/bench/year_load.h"
@@ -23,14 +24,15 @@ namespace {
 using namespace std::chrono_literals;
 using testing::SimNodes;
 
+// The simulation has one thread.
 std::int64_t heap_bytes() {
-    std::int64_t sum = 0;
-    const auto add = [](const mi_heap_t*, const mi_heap_area_t*, void* block, std::size_t bytes, void* to) {
-        if (block != nullptr) *static_cast<std::int64_t*>(to) += static_cast<std::int64_t>(bytes);
-        return true;
+    const auto counter = [](const char* name) {
+        std::int64_t value = 0;
+        std::size_t size = sizeof value;
+        MR_CHECK(mallctl(name, &value, &size, nullptr, 0) == 0);
+        return value;
     };
-    mi_heap_visit_blocks(mi_heap_get_default(), true, add, &sum);
-    return sum;
+    return counter("thread.allocated") - counter("thread.deallocated");
 }
 
 std::uint64_t cpu_ms() { return static_cast<std::uint64_t>(std::clock() / (CLOCKS_PER_SEC / 1000)); }
@@ -68,6 +70,10 @@ public:
     }
 
     void measure() {
+        std::map<std::string, int> znodes;
+        for (const std::string& path : nodes_.metadata_paths())
+            ++znodes[path.substr(0, path.find('/', path.find('/', 1) + 1))];
+        for (const auto& [folder, count] : znodes) print(("znodes in " + folder).c_str(), count);
         in_a_copy([this] { measure_memory(); });
         in_a_copy([this] { measure_takeover(); });
     }
