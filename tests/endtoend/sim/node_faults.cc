@@ -29,8 +29,11 @@ void NodeFaults::heal() {
     const Group group = any_group();
     // A write needs two bookies.
     if (group.size() + 2 > nodes_.size() || !lose_copies(group)) return;
-    if (group.size() > 1) MR_PROBE("endtoend.zone_stays_dead");
-    MR_PROBE("endtoend.node_stays_dead");
+    // Probes count only while the world runs.
+    world_.after(0s, [is_zone = group.size() > 1] {
+        MR_PROBE("endtoend.node_stays_dead");
+        if (is_zone) MR_PROBE("endtoend.zone_stays_dead");
+    });
     for (const std::uint32_t node : group) set_power(node, false);
 }
 

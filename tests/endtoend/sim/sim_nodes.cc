@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <map>
 #include <set>
 
 #include "common/cluster/records.h"
@@ -502,6 +503,12 @@ std::string SimNodes::audit() const {
     const cluster::LogKind log = state().settings.log;
     for (const ledger::LedgerRun& run : ledgers()) {
         named.insert(run.id);
+        std::map<std::string, std::size_t> copies_in;
+        for (std::uint32_t node = 1; node <= size() && zones_ > 0 && log == cluster::LogKind::kBuiltIn; ++node) {
+            if (std::ranges::count(run.members, server::built_in_bookie(machines_[node - 1].roles.id)) == 0) continue;
+            if (++copies_in[zone_of(node)] > (run.members.size() + zones_ - 1) / zones_)
+                text += "ledger " + to_string(run.id) + " has too many copies in zone " + zone_of(node) + "; ";
+        }
         for (const ledger::BookieId& member : run.members) {
             const auto wrong = server::is_built_in(member) ? cluster::LogKind::kBookKeeper : cluster::LogKind::kBuiltIn;
             if (log == wrong) text += "ledger " + to_string(run.id) + " is still on bookie " + member + "; ";

@@ -56,18 +56,30 @@ std::vector<const char*> never_reached(std::vector<const char*> missing) {
 }
 
 // The workload must keep reaching the cases that it exists for.
-TEST(SimClusterOfNodesRun, ReachesFailovers) {
-    EXPECT_EQ(never_reached({"cluster.node_is_gone", "cluster.address_waits", "cluster.asks_stores",
-                             "cluster.container_declined", "cluster.ledger_collected", "endtoend.log_setting_changed"}),
-              std::vector<const char*>{});
-}
-
-TEST(SimClusterOfNodesRun, ReachesLossesOfDisksZonesAndStorage) {
-    EXPECT_EQ(never_reached({"endtoend.disk_wiped", "endtoend.disk_rolled_back_to_snapshot",
-                             "endtoend.disk_restored_from_files", "disk.doubted", "endtoend.node_cut_off",
-                             "endtoend.node_stays_dead", "endtoend.zone_crashed", "endtoend.zone_cut_off",
-                             "storage.call_failed", "storage.finish_unknown"}),
-              std::vector<const char*>{});
+TEST(SimClusterOfNodesRun, ReachesFailoversAndLosses) {
+    const std::vector<const char*> cases{"cluster.address_waits",
+                                         "cluster.asks_stores",
+                                         "cluster.container_declined",
+                                         "cluster.eviction_was_wrong",
+                                         "cluster.ledger_collected",
+                                         "cluster.minority_evicts_nobody",
+                                         "cluster.node_evicted",
+                                         "cluster.node_is_gone",
+                                         "cluster.suspicion_withdrawn",
+                                         "disk.doubted",
+                                         "endtoend.disk_restored_from_files",
+                                         "endtoend.disk_rolled_back_to_snapshot",
+                                         "endtoend.disk_wiped",
+                                         "endtoend.log_setting_changed",
+                                         "endtoend.node_cut_off",
+                                         "endtoend.node_stays_dead",
+                                         "endtoend.zone_crashed",
+                                         "endtoend.zone_cut_off",
+                                         "endtoend.zone_stays_dead",
+                                         "endtoend.zone_wiped",
+                                         "storage.call_failed",
+                                         "storage.finish_unknown"};
+    EXPECT_EQ(never_reached(cases), std::vector<const char*>{});
 }
 
 // A cluster sends too few calls to fill a queue of messages, so faults_test.cc reaches those two faults.
