@@ -65,10 +65,17 @@ protected:
         return status(id).value();
     }
     void split_first() {
-        const auto one = description().segments.at(0);
-        const double middle = one.range.high / 2;
-        ASSERT_TRUE(
-            world_.run([&] { return admin_->scale(stream_, {one.id}, {{0, middle}, {middle, one.range.high}}); }).ok());
+        for (;;) {
+            const StreamDescription before = description();
+            const auto one = before.segments.at(0);
+            const double middle = one.range.high / 2;
+            const Result<void> split =
+                world_.run([&] { return admin_->scale(stream_, {one.id}, {{0, middle}, {middle, one.range.high}}); });
+            if (split) return;
+            // A roll may have replaced the segment meanwhile.
+            ASSERT_TRUE(split.error().is(ErrorCode::kFailedPrecondition) && description().epoch != before.epoch)
+                << split.error().to_string();
+        }
     }
     Result<std::int64_t> length_of(const std::string& segment) {
         controller::segments::WireSegments store{runtime_, nodes_->store_of(segment)};
