@@ -77,6 +77,10 @@
                   <file file="${project.basedir}/../../proto/controller/controller.proto"/>
                   <footer>option java_package = "io.millrace.proto"; option java_outer_classname = "Pb";</footer>
                 </concat>
+                <concat destfile="${project.build.directory}/proto/transaction_calls.proto" overwrite="false">
+                  <file file="${project.basedir}/../../proto/records/transaction_calls.proto"/>
+                  <footer>option java_package = "io.millrace.proto"; option java_outer_classname = "Batches";</footer>
+                </concat>
               </target>
             </configuration>
           </execution>

@@ -136,7 +136,7 @@ final class ControllerChannel {
         ClientCall<byte[], byte[]> call = attempt.used.newCall(
                 MethodDescriptor.newBuilder(BYTES, BYTES)
                         .setType(MethodDescriptor.MethodType.UNARY)
-                        .setFullMethodName(SERVICE + method)
+                        .setFullMethodName(method.startsWith("/") ? method.substring(1) : SERVICE + method)
                         .build(),
                 CallOptions.DEFAULT.withStreamTracerFactory(attempt.tracer));
         Metadata headers = new Metadata();

@@ -24,6 +24,8 @@ final class Core {
     final StoreCalls stores;
     /** Once a store has served one transaction, the next ones outlast an outage as a running writer does. */
     final AtomicBoolean transactionsConnected = new AtomicBoolean();
+    /** Only the client's thread uses this. */
+    final Map<TransactionBatches.Key, TransactionBatches> transactions = cache(64);
     /** The ways to end the open writers, readers and connections when the client closes. */
     private final Set<Runnable> open = new LinkedHashSet<>();
 

@@ -41,8 +41,11 @@ final class Messages {
 
     /** Sorts the segments of an epoch by their keys. There are none if the stream is sealed. */
     static List<Segment> epoch(List<Pb.SegmentRange> ranges) {
-        List<Segment> sorted = ranges.stream()
-                .map(Messages::segment)
+        return tiling(ranges.stream().map(Messages::segment).toList());
+    }
+
+    static List<Segment> tiling(List<Segment> segments) {
+        List<Segment> sorted = segments.stream()
                 .sorted(Comparator.comparingDouble(one -> one.keys().low()))
                 .toList();
         double end = 0;

@@ -49,10 +49,13 @@ final class Staging {
     private final Runnable wake;
     private final Map<SegmentId, Slot> slots = new HashMap<>();
     private final Deque<Generation> flushes = new ArrayDeque<>();
+    private List<Segment> firstSegments;
     /** The keys up to highs[i] go to routes[i]. */
     private double[] highs;
 
-    private Slot[] routes;
+    /** A route is null until its first event or the first scale, because a transaction may use few of many. */
+    private @Nullable Slot[] routes;
+
     private List<Slot> woken = new ArrayList<>();
     private Generation current = new Generation();
     private long memory;
@@ -63,8 +66,10 @@ final class Staging {
     Staging(long memoryMax, List<Segment> segments, Runnable wake) {
         this.memoryMax = memoryMax;
         this.wake = wake;
-        highs = segments.stream().mapToDouble(segment -> segment.keys().high()).toArray();
-        routes = segments.stream().map(this::slotOf).toArray(Slot[]::new);
+        firstSegments = segments;
+        highs = new double[segments.size()];
+        for (int i = 0; i < highs.length; ++i) highs[i] = segments.get(i).keys().high();
+        routes = new Slot[highs.length];
     }
 
     void write(double key, byte[] payload, EventWriter.Callback done, boolean mayWait) {
@@ -161,8 +166,8 @@ final class Staging {
             Slot[] newRoutes = new Slot[newHighs.length];
             int size = 0;
             for (int i = 0; i < routes.length; ++i) {
-                if (routes[i] != sealed) {
-                    size = route(newHighs, newRoutes, size, highs[i], routes[i]);
+                if (slotAt(i) != sealed) {
+                    size = route(newHighs, newRoutes, size, highs[i], slotAt(i));
                     continue;
                 }
                 for (Segment next : successors) {
@@ -175,6 +180,7 @@ final class Staging {
             }
             highs = Arrays.copyOf(newHighs, size);
             routes = Arrays.copyOf(newRoutes, size);
+            firstSegments = List.of();
             for (; !sealed.blocks.isEmpty(); sealed.blocks.remove()) move(sealed.blocks.getFirst());
             surrender(sealed);
             slots.remove(sealed.segment.id());
@@ -252,7 +258,16 @@ final class Staging {
         for (int size = highs.length; size > 1; size -= size / 2) {
             low += (size / 2) & (int) (Double.doubleToRawLongBits(highs[low + size / 2 - 1] - key) >> 63);
         }
-        return routes[low];
+        return slotAt(low);
+    }
+
+    private Slot slotAt(int route) {
+        Slot slot = routes[route];
+        if (slot == null) {
+            slot = slotOf(firstSegments.get(route));
+            routes[route] = slot;
+        }
+        return slot;
     }
 
     private void add(

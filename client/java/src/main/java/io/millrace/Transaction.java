@@ -2,7 +2,6 @@
 package io.millrace;
 
 import io.millrace.MillraceException.Code;
-import io.millrace.proto.Pb;
 import java.time.Duration;
 import java.util.List;
 import java.util.UUID;
@@ -59,9 +58,9 @@ public final class Transaction implements AutoCloseable {
 
     static Transaction begin(Core core, StreamName stream, Duration lease) {
         checkLease(lease);
-        Pb.CreateTxnResponse created = core.loop.await(() -> new TransactionCalls(core, stream).create(lease));
-        UUID id = new UUID(created.getTxnId().getHighBits(), created.getTxnId().getLowBits());
-        Transaction begun = new Transaction(core, stream, id, lease, Messages.epoch(created.getActiveSegmentsList()));
+        TransactionBatches.Begun created =
+                core.loop.await(() -> TransactionBatches.of(core, stream, lease).begin());
+        Transaction begun = new Transaction(core, stream, created.id(), lease, created.parents());
         core.loop.execute(() -> begun.pingAfter(lease.dividedBy(4)));
         return begun;
     }
@@ -112,7 +111,8 @@ public final class Transaction implements AutoCloseable {
         try {
             if (!flushed) loop.join(events.flush());
             flushed = true;
-            loop.await(() -> calls.decide("commitTransaction", id));
+            loop.await(() ->
+                    TransactionBatches.of(writer.core, writer.stream, lease).commit(id));
         } catch (MillraceException failure) {
             if (flushed && failure.mayHaveTakenEffect()) commitInDoubt = true;
             resolve(failure);
