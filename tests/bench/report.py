@@ -90,6 +90,11 @@ class Transactions(Part):
         return transaction_bench.obstacle(directory)
 
 
+class TransactionPeers(Part):
+    def obstacle(self, directory: str) -> str | None:
+        return peers_bench.obstacle() or transaction_bench.obstacle(directory)
+
+
 def store(name, scenario, whole=(), quick=()):
     return Part(
         name,
@@ -139,6 +144,9 @@ PARTS = [
     Part("scaling", ["B10"], "scaling_bench"),
     Part("java-scale-pause", [], "java_scale_pause", (), ("--rates", "250"), rounds=False, needs=JAVA),
     Transactions("transactions", ["B11"], "transaction_bench", (), ("--seconds", "1")),
+    TransactionPeers(
+        "transaction-peers", ["B11"], "transaction_peers_bench", (), ("--seconds", "1", "--warm-ups", "0", "postgresql")
+    ),
     Part("kills", ["B12"], "kills_bench", (), ("--client-kills", "1", "--raw-kills", "2"), rounds=False),
     store("ready", "B12", whole=("--log-mib", "1024"), quick=("--log-mib", "64")),
     store("cost", "B13", whole=("--bulk-seconds", "30")),
