@@ -182,7 +182,8 @@ class StandaloneTest(SecureCase):
             self.java.do("case", name, fault=fault)
 
     def test_cases(self):
-        self.run_cases("administration", "positions", "stalePositions", "segmentReader", "transactions", "backPressure")
+        transactions = ("transactions", "concurrentTransactions")
+        self.run_cases("administration", "positions", "stalePositions", "segmentReader", *transactions, "backPressure")
 
     @only_long
     def test_long_cases(self):

@@ -120,6 +120,54 @@ class RollingUpgradeTest(MovesCase):
     def test_two_versions_serve_together_on_apache_bookies(self):
         self.upgrade("bookkeeper")
 
+    def test_transactions_of_both_versions_stay_open_while_the_level_rises(self):
+        nodes = self.cluster(log="built-in", session_s=SESSION_S)
+        for number in NUMBERS:
+            nodes.add(number, executable=OLDER)
+        nodes.start()
+        for command in (("scope", "create", "s"), ("stream", "create", "s/t", "--segments", "8")):
+            self.done(nodes.run(*command))
+        write = ("write", "s/t", "--atomic", "--key-field", "1", "--controller", nodes.controllers)
+        writers, committed = [], []
+
+        def events(label, keys):
+            return [f"key{key} {label}\n".encode() for key in keys]
+
+        def transact(stage):
+            """With each version's client, commits one transaction and leaves another open."""
+            for client in (OLDER, MILLRACE):
+                whole, part = (events(f"{stage}-{len(writers)}-{kind}", range(3)) for kind in ("whole", "part"))
+                self.done(run(*write, stdin=b"".join(whole), executable=client))
+                committed.extend(whole)
+                writer = self.enterContext(
+                    subprocess.Popen([client, *write], stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+                )
+                self.addCleanup(writer.kill)
+                self.assertIn(b"transaction", writer.stderr.readline())
+                writer.stdin.write(b"".join(part))
+                writer.stdin.flush()
+                writers.append((writer, part))
+
+        def read():
+            return sorted(self.done(nodes.run("read", "s/t")).out.splitlines(keepends=True))
+
+        transact("old")
+        for number in NUMBERS:
+            self.stop(nodes, number)
+            nodes.add(number, executable=MILLRACE).launch()
+            self.wait_healthy(nodes)
+            transact(f"mixed{number}")
+        self.done(nodes.run("cluster", "finish-upgrade"))
+        transact("new")
+        self.assertEqual(read(), sorted(committed))
+        for number, (writer, part) in enumerate(writers):
+            # These keys reach segments that the transaction has not used yet.
+            rest = events(f"rest-{number}", range(40))
+            said = writer.communicate(b"".join(rest), timeout=120)[1]
+            self.assertEqual(writer.returncode, 0, said)
+            committed += part + rest
+        self.assertEqual(read(), sorted(committed))
+
     def upgrade(self, log):
         """The new version may have the feature level of the older one, or a higher one."""
         nodes = self.cluster(log=log, session_s=SESSION_S)

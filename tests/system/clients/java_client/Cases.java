@@ -342,6 +342,33 @@ final class Cases {
         refused(Code.FAILED_PRECONDITION, late::abort);
     }
 
+    /** Concurrent threads share their calls, and each must get its own id and its own verdict. */
+    void concurrentTransactions() {
+        streams.create(stream, StreamConfig.of(4));
+        List<CompletableFuture<List<String>>> threads = IntStream.range(0, 16)
+                .mapToObj(key -> CompletableFuture.supplyAsync(() -> transact(key), task -> new Thread(task).start()))
+                .toList();
+        sameForEachKey(threads.stream().flatMap(one -> one.join().stream()).toList(), readAll());
+    }
+
+    private List<String> transact(int key) {
+        List<String> committed = new ArrayList<>();
+        for (int round = 0; round < 6; ++round) {
+            Transaction transaction = client.beginTransaction(stream, LEASE);
+            transaction.events().write("k" + key, bytes(key + " " + round)).join();
+            if ((key + round) % 3 == 0) {
+                client.resumeTransaction(stream, transaction.id(), LEASE).abort();
+                refused(Code.FAILED_PRECONDITION, transaction::commit);
+                transaction.close();
+            } else {
+                transaction.commit();
+                check(transaction.awaitVisible(Driver.PATIENCE), "the event becomes visible");
+                committed.add(key + " " + round);
+            }
+        }
+        return committed;
+    }
+
     /** The abandoned transaction is the clock: it began later, with twice the lease. */
     void pings() throws InterruptedException {
         streams.create(stream, StreamConfig.of(1));
