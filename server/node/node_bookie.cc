@@ -138,6 +138,9 @@ std::optional<cluster::BookieReport> NodeBookie::follow(bool leaving) {
     report_.nearly_full = is_nearly_full(status);
     if (now >= count_due_ || (status.ledgers == 0) != (report_.ledgers == 0)) {
         report_.ledgers = status.ledgers;
+        // Each change wakes all nodes, so the figure may be a tenth off. A report of 0 would mean "unknown".
+        const auto [less, more] = std::minmax(status.free_bytes, report_.free_bytes);
+        if (more - less >= more / 10) report_.free_bytes = std::max<std::uint64_t>(status.free_bytes, 1);
         count_due_ = now + view_.state().pace() * kCountEvery;
     }
     if (now >= pinning_due_) {
