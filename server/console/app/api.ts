@@ -29,8 +29,8 @@ export interface Cluster {
   under_replicated: number;
   leader: number | null;
   /** A standalone server and older nodes leave these out. */
-  copies?: number;
-  acks?: number;
+  copies?: number | null;
+  acks?: number | null;
   zones?: { name: string; nodes: number; containers: number }[];
   unspread?: number;
   warnings?: string[];

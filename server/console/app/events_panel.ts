@@ -8,7 +8,7 @@ import { h, render } from "./dom";
 import { type EventList, EventLoader, keyOfEvent, listFrom } from "./event_list";
 import { bytes, count, counted, dateTime } from "./format";
 import { Payloads } from "./payload";
-import { connection, poll } from "./poll";
+import { connection, isOffline, poll } from "./poll";
 import { remember, remembered } from "./route";
 import { button, type Column, choice, empty, PAGE_ROWS, problem, searchInput, stepButton, table } from "./widgets";
 
@@ -45,7 +45,7 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
   const follows = () => follow.checked && (isNewest() || (isForward() && list.events.length < PAGE_ROWS));
 
   const columns: Column<StoredEvent>[] = [
-    { title: "Stored", cell: (event) => (event.time_ms ? stamp(event.time_ms) : "–") },
+    { title: "Time", cell: (event) => (event.time_ms ? stamp(event.time_ms) : "–") },
     { title: "Segment", cell: (event) => segmentName(event.segment), class: "minor" },
     { title: "Offset", cell: (event) => count(event.offset), class: "number minor" },
     { title: "Size", cell: (event) => bytes(event.size), class: "number minor" },
@@ -95,7 +95,7 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
     const loader = new EventLoader(name, filter.value);
     poll(own.signal, {
       get everyMs() {
-        return list.isComplete ? 1000 : 0;
+        return list.isComplete || isOffline() ? 1000 : 0;
       },
       load: () => (isNewest() ? loader.newest(list) : isForward() ? loader.forward(list) : loader.backward(list)),
       show(loaded) {

@@ -208,7 +208,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
   poll(signal, {
     // The server asks every segment of every epoch, so a slow answer lengthens the pause.
     get everyMs() {
-      return 5000 + 20 * storageMs;
+      return 2000 + 20 * storageMs;
     },
     async load() {
       const began = performance.now();

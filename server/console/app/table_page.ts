@@ -131,7 +131,7 @@ export function tablePage(signal: AbortSignal, name: TableName): Page {
         tiles,
         tile("Entries", count(reply.entries)),
         tile("Partitions", count(reply.partitions)),
-        tile("Longest key", bytes(reply.key_bytes), secondary),
+        tile("Key limit", bytes(reply.key_bytes), secondary),
       );
       showEntries();
     },

@@ -23,7 +23,8 @@ export const unserved = (cluster: Cluster) =>
   cluster.nodes.reduce((rest, node) => rest - node.containers, cluster.containers);
 
 function summary(cluster: Cluster): Trouble | undefined {
-  const { nodes, copies, acks = 0, containers } = cluster;
+  const { nodes, containers } = cluster;
+  const [copies, acks] = [cluster.copies ?? 0, cluster.acks ?? 0];
   const sentences = Object.entries(STATES).flatMap(([state, word]) => {
     const ids = nodes.filter((node) => node.state === state).map((node) => node.id);
     return ids.length > 0 ? `${nodesNamed(ids)} ${ids.length > 1 ? "are" : "is"} ${word}.` : [];
@@ -34,8 +35,7 @@ function summary(cluster: Cluster): Trouble | undefined {
   const bookies = nodes.flatMap((node) => node.bookie ?? []);
   const writable =
     bookies.length > 0 ? bookies.filter((one) => ["writable", "retiring"].includes(one.state)).length : Infinity;
-  const lacksCopies =
-    copies !== undefined && writable < copies && (sentences.length > 0 || cluster.under_replicated > 0);
+  const lacksCopies = writable < copies && (sentences.length > 0 || cluster.under_replicated > 0);
   const isBlocked = writable < acks;
   if (lacksCopies && !isBlocked) sentences.push(`Events have ${inWords(writable)} of ${inWords(copies)} copies.`);
   else if (cluster.under_replicated > 0 && !isBlocked) {

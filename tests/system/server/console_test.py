@@ -366,6 +366,7 @@ class ClusterTest(InBrowser, ClusterCase):
         self.visit(nodes[1].console())
         browser.see("Zones up\n3 of 3", ".tiles")
         browser.see("healthy", ".tiles")
+        self.assertRegex(browser.text("[aria-label=Nodes]"), r"\tc\t.*\t[\d.]+ [KMGT]iB\t")
         browser.screenshot("cluster")
         nodes.kill(3)
         browser.see("Node 3 is down. Zone c has no running node. Events have two of three copies. Writes continue.")
