@@ -32,7 +32,9 @@ public:
         std::size_t moving = 0;
         for (std::uint32_t number = 0; number < state_.containers(); ++number)
             moving += !is_at_rest(ContainerId{number});
-        while (moving < kMovesAtOnce && rebalance_one()) ++moving;
+        // With more containers each is smaller, and four at a time would take minutes.
+        const std::size_t moving_max = std::max<std::size_t>(kMovesAtOnce, state_.containers() / 32);
+        while (moving < moving_max && rebalance_one()) ++moving;
         remember_nodes();
         return std::move(map_);
     }
