@@ -104,6 +104,7 @@ night_cluster() {
     CLUSTER_LOG=bookkeeper python3 -B "$system/cluster/cluster_kill_loop.py" 20
     CLUSTER_LOG=bookkeeper python3 -B "$system/cluster/cluster_test.py"
     IDLE_LONG=1 python3 -B "$system/cluster/idle_test.py"
+    CONTAINERS=1024 python3 -B "$system/cluster/many_containers_test.py"
 }
 night_partitions() {
     scripts/build.sh release millrace millrace_check_history millrace_shifted_clock

@@ -149,6 +149,7 @@ set_tests_properties(system.kill_loop system.raw_kill_loop system.java system.bo
   system.cluster_script system.cluster_released system.cluster_log system.compose PROPERTIES PROCESSORS 2)
 millrace_system_test(controllers cluster/controllers_test.py)
 millrace_system_test(idle cluster/idle_test.py)
+millrace_system_test(many_containers cluster/many_containers_test.py)
 set_property(TEST system.controllers APPEND PROPERTY ENVIRONMENT "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
 set_tests_properties(system.controllers PROPERTIES PROCESSORS 2)
 millrace_system_test(moves cluster/moves_test.py)
