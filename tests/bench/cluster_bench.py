@@ -8,6 +8,8 @@ Scenarios, by default all:
 
     rate      one writer with events of 100 B as fast as it goes: events a second, and CPU per event
     lone      one event of 100 B under way
+    steady    2,000 events a second on 12 segments, with and without shared syncs: CPU per event, and latency
+    idle      the CPU and the memory of an idle node, with 16 and with 1,024 containers
     takeover  a node is killed with much data that only its logs have; until the others serve its containers
 """
 
@@ -20,6 +22,7 @@ import time
 from bench_server import BenchServer, measured, new_stream
 from figures import BenchParser, Figures, rotated
 from process import cpu_seconds
+from process import status as process_status
 
 from lib.harness import wait_for
 from lib.nodes import NUMBERS, Nodes, ensemble_for
@@ -30,6 +33,7 @@ UNTIERED = ("--tiering-window-bytes", "1GiB", "--tiering-age-max-seconds", "24h"
 CONTAINERS = 16
 PROBE_S = 0.005
 IDLE_SHARE = 0.15
+STEADY_RATE = 2000
 
 
 class Contender:
@@ -52,11 +56,11 @@ class Contender:
 
         wait_for(is_idle, "the servers to become idle")
 
-    def measure(self, command, events):
-        stream = new_stream(self.controller, command, 1)
+    def measure(self, command, events, *options, segments=1):
+        stream = new_stream(self.controller, command, segments)
         self.wait_until_idle()
         before = self.cpu_seconds()
-        options = ("--events", str(events), "--size", "100")
+        options = ("--events", str(events), "--size", "100", *options)
         report = measured("bench", command, stream, *options, controller=self.controller)
         self.wait_until_idle()
         return {**report, "cpu_us": (self.cpu_seconds() - before) / events * 1e6}
@@ -112,6 +116,34 @@ class ClusterBench:
             self.compare("lone", f"{part} in us", {name: report["latency_us"][part] for name, report in done.items()})
         self.compare("lone", "us of CPU per event", {name: report["cpu_us"] for name, report in done.items()})
 
+    @contextlib.contextmanager
+    def own_cluster(self, *options):
+        with tempfile.TemporaryDirectory(dir=self.directory) as directory, contextlib.ExitStack() as stack:
+            nodes = start_cluster(stack, "built-in", self.ensembles["built-in"], directory, *options)
+            yield Contender(nodes.controllers, list(nodes.nodes.values()))
+
+    def steady(self, number):
+        for name, options in rotated([("default", ()), ("no shared syncs", ("--bookie-gather-seconds", "0"))], number):
+            with self.own_cluster(*options) as cluster:
+                events = STEADY_RATE * self.arguments.seconds
+                report = cluster.measure("write", events, "--rate", str(STEADY_RATE), segments=12)
+            add = self.figures.adder("steady", f", {name}")
+            add("us of CPU per event", report["cpu_us"])
+            for part in ("p50", "p99"):
+                add(f"{part} in us", report["latency_us"][part])
+
+    def idle(self, _number):
+        for containers in (CONTAINERS, 1024):
+            with self.own_cluster("--containers", str(containers)) as cluster:
+                cluster.wait_until_idle()
+                before = cluster.cpu_seconds()
+                time.sleep(self.arguments.seconds)
+                share = (cluster.cpu_seconds() - before) / self.arguments.seconds / len(NUMBERS)
+                resident = max(process_status(node.process.pid)["resident_bytes"] for node in cluster.processes)
+            add = self.figures.adder("idle", f", {containers} containers")
+            add("percent of a core for each node", 100 * share, at_most=1)
+            add("resident MiB", resident / 1024**2)
+
     def takeover(self, number):
         for log in sorted(LOGS, reverse=number % 2 == 0):
             with tempfile.TemporaryDirectory(dir=self.directory) as directory, contextlib.ExitStack() as stack:
@@ -145,9 +177,10 @@ class ClusterBench:
 
 
 def main():
-    scenarios = ("rate", "lone", "takeover")
+    scenarios = ("rate", "lone", "steady", "idle", "takeover")
     parser = BenchParser(__doc__, scenarios)
     parser.add_argument("--events", type=int, default=6_000_000, help="of rate")
+    parser.add_argument("--seconds", type=int, default=15, help="of steady and idle")
     parser.add_argument("--untiered-mb", type=int, default=256, help="in the logs of each node at a takeover")
     arguments = parser.parse()
     figures = Figures(arguments.json)

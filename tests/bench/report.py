@@ -172,7 +172,9 @@ PARTS = [
     Part("schemas", [], "decode_bench", (), ("--events", "50000")),
     Part("http", [], "http_bench", (), ("--events", "400000")),
     Part("security", [], "security_bench", (), ("--scale", "0.1")),
-    Part("cluster", [], "cluster_bench", (), ("--events", "200000", "--untiered-mb", "8"), needs=JAVA),
+    Part(
+        "cluster", [], "cluster_bench", (), ("--events", "200000", "--untiered-mb", "8", "--seconds", "2"), needs=JAVA
+    ),
     Part("year", [], "year_bench", (), ("--days", "30", "--windows", "1", "--streams", "20"), rounds=False),
     Part("failover", [], "failover_bench", needs=JAVA),
     Part("outage", [], "outage_bench", (), ("--outage-seconds", "15"), needs=JAVA),
