@@ -15,7 +15,7 @@
 #   zones       nine real nodes lose a zone; a simulated cluster of 100 nodes
 #   failover    three machines with a ZooKeeper server each: ten kills and ten silent machines of each kind (needs root)
 #   calm        saturated cores, slow disks and pauses for 30 minutes: no container may move
-#   soak        a cluster under mild faults for 30 minutes: nothing may grow
+#   soak        a cluster under mild faults for 30 minutes, and a simulated year: nothing may grow
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
 #   java_client our Java client: ten kills, a cluster with dead and silent nodes, 10,000 segments, a million fuzzed inputs
@@ -128,6 +128,8 @@ night_calm() {
 night_soak() {
     scripts/build.sh release millrace millrace_check_history
     python3 -B tests/bench/cluster_soak.py build/soak --minutes 30
+    scripts/build.sh release millrace_year_bench
+    python3 -B tests/bench/year_bench.py build
 }
 night_large() {
     scripts/build.sh release millrace

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """year_bench.py DIRECTORY: a year of a three-node cluster in simulated time, to see whether anything grows but the data.
 
-Prints each figure after a day, a month and a year, and draws DIRECTORY/year.svg. Exits with 1 if a figure at the end
-exceeds twice its value at a month. Needs the target millrace_year_bench.
+Prints each figure after a day, a month and a year, and draws DIRECTORY/year.svg. Exits with 1 if a figure that must
+not follow the data exceeds twice its value at a month. Needs the target millrace_year_bench.
 """
 
 import collections
@@ -35,7 +35,9 @@ class Figure(NamedTuple):
 FIGURES = [
     Figure("live", "live data, MB", 1e6, bounded=False, plotted=False),
     Figure("stored", "long-term storage, MB", 1e6, bounded=False),
-    Figure("overhead", "storage beyond the live data, MB", 1e6),
+    # The time index of the kept events is part of this, so it grows with them. Its share must not.
+    Figure("overhead", "storage beyond the live data, MB", 1e6, bounded=False),
+    Figure("overhead_share", "storage beyond the live data, %", 0.01, plotted=False),
     Figure("written_per_window", "written to storage per window, MB", 1e6),
     Figure("memory", "memory of all nodes, MB", 1e6),
     Figure("journals", "journals of all nodes, MB", 1e6, plotted=False),
@@ -58,6 +60,7 @@ def simulate(days: int, windows: int, streams: int) -> Series:
         for key, value in sample.items():
             series[key][day] = value
     series["overhead"] = {day: series["stored"][day] - live for day, live in series["live"].items()}
+    series["overhead_share"] = {day: series["overhead"][day] / live for day, live in series["live"].items()}
     return series
 
 
