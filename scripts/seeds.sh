@@ -8,7 +8,7 @@
 #   bookies         a client of bookies that break, stall and send nonsense
 #   own-bookie      Millrace's bookie through crashes, full disks and damage
 #   endtoend        client, controller and segment store; 10,000 seeds take some minutes
-#   cluster         the same on three to five nodes with ZooKeeper and either kind of bookies, and changes between them
+#   cluster         the same on three to six nodes with ZooKeeper and either kind of bookies, and changes between them
 #   groups          reader groups under scales, joins, and crashes of readers and servers
 #   merges          merges of segments among truncations, tiering and crashes
 #   tables          table segments through crashes and takeovers, checked for linearizability
