@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""year_bench.py DIRECTORY: a year of a three-node cluster in simulated time, to see whether anything grows but the data.
+"""year_bench.py DIRECTORY: a year of three nodes in simulated time, to see whether anything grows but the data.
 
 Prints each figure after a day, a month and a year, and draws DIRECTORY/year.svg. Exits with 1 if a figure that must
 not follow the data exceeds twice its value at a month. Needs the target millrace_year_bench.
