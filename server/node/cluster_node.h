@@ -47,6 +47,8 @@ struct ClusterNodeOptions {
     // Copies the cluster's metadata to long-term storage; optional.
     std::function<Task<Result<void>>()> save_metadata = nullptr;
     std::string zone{};  // empty: none
+    // Returns the token that this node shows to other stores; null without security.
+    std::function<std::string()> node_token = nullptr;
 };
 
 class ClusterNode {
@@ -111,7 +113,7 @@ private:
     cluster::View view_;
     TransactionHold transaction_hold_{runtime_.clock, view_, options_.times.session_timeout};
     NodeRpc rpc_;
-    PeerWatch peer_watch_{runtime_, sessions_, rpc_, view_, options_.id};
+    PeerWatch peer_watch_{runtime_, sessions_, rpc_, view_, options_.id, options_.node_token};
     cluster::Registration registration_;
     std::optional<cluster::Membership> membership_;
     std::optional<NodeBookie> bookie_;

@@ -19,17 +19,19 @@ namespace millrace::server {
 // The connections to one registration of a node.
 class PeerWatch::Peer {
 public:
-    Peer(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, const cluster::Member& member)
+    Peer(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, const cluster::Member& member,
+         const controller::segments::TokenSource& token)
         : node{member.id},
           patience{1 << std::min(member.wrong_evictions, cluster::kWrongEvictionsMax)},
           clock_{runtime.clock},
-          rpc_{rpc} {
+          rpc_{rpc},
+          shows_token_{token != nullptr} {
         if (member.controller) controller_ = cluster::controller_inside(member);
         if (!member.data) return;
         const auto report = [&view, id = node](std::string finding) {
             view.strangers().note(id, cluster::Strangers::Port::kStore, std::move(finding));
         };
-        store_.emplace(runtime, member.data_inside, controller::segments::TokenSource{},
+        store_.emplace(runtime, member.data_inside, token,
                        controller::segments::WantedStore{view.name_of(node), report});
     }
 
@@ -37,7 +39,7 @@ public:
 
     Task<Result<void>> ping(Deadline deadline) {
         Result<void> answer = Error{ErrorCode::kClosed, "the watch has ended"};
-        if (store_) answer = co_await store_->ping(deadline);
+        if (store_) answer = co_await ping_store(deadline);
         // A data port at its limit of connections closes new ones, so the controller's port has the last word.
         if (answer || !controller_ || dropped || deadline.passed(clock_)) co_return answer;
         if (!channel_) channel_ = rpc_.channel(*controller_);
@@ -64,8 +66,17 @@ public:
     bool dropped = false;
 
 private:
+    // A store ends connections that show no token, and a KeepAlive has none. A store checks the token of a
+    // LocateOffset, and then refuses the request without a look at any container.
+    Task<Result<void>> ping_store(Deadline deadline) {
+        if (!shows_token_) co_return co_await store_->ping(deadline);
+        MR_CO_TRY_VOID(co_await store_->ask("", wire::LocateOffset{}, deadline));
+        co_return ok();
+    }
+
     Clock& clock_;
     rpc::Rpc& rpc_;
+    const bool shows_token_;
     std::optional<controller::segments::WireSegments> store_;
     std::optional<Endpoint> controller_;
     std::unique_ptr<rpc::Channel> channel_;
@@ -73,8 +84,8 @@ private:
 };
 
 PeerWatch::PeerWatch(Runtime runtime, metadata::KeptSessions& sessions, rpc::Rpc& rpc, cluster::View& view,
-                     cluster::NodeId node)
-    : runtime_{runtime}, sessions_{sessions}, rpc_{rpc}, view_{view}, node_{node} {}
+                     cluster::NodeId node, std::function<std::string()> node_token)
+    : runtime_{runtime}, sessions_{sessions}, rpc_{rpc}, view_{view}, node_{node}, node_token_{std::move(node_token)} {}
 
 std::set<metadata::ChangeId> PeerWatch::follow() {
     std::set<metadata::ChangeId> suspects;
@@ -110,7 +121,8 @@ void PeerWatch::choose_peers() {
     for (const cluster::NodeId node : ring_.watched_by(node_)) {
         const cluster::Member& member = state.members.at(node);
         if (peers_.insert(before.extract(member.stat.created)).inserted) continue;
-        const PeerPtr peer = peers_[member.stat.created] = std::make_shared<Peer>(runtime_, rpc_, view_, member);
+        const PeerPtr peer = peers_[member.stat.created] =
+            std::make_shared<Peer>(runtime_, rpc_, view_, member, node_token_);
         gate_.spawn(runtime_.executor, [this, peer] { return watch(peer); });
     }
     for (const auto& [registration, peer] : before) drop(peer);
@@ -192,7 +204,7 @@ Task<bool> PeerWatch::reaches_majority(std::set<cluster::NodeId> without) {
     for (const auto& [id, member] : view_.state().members) {
         if (id == node_ || without.contains(id) || gate_.closed()) continue;
         ++count->waiting;
-        const auto peer = std::make_shared<Peer>(runtime_, rpc_, view_, member);
+        const auto peer = std::make_shared<Peer>(runtime_, rpc_, view_, member, node_token_);
         gate_.spawn(runtime_.executor, [count, peer, deadline]() -> Task<void> {
             if (co_await peer->ping(deadline)) ++count->answers;
             --count->waiting;

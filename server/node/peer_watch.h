@@ -6,9 +6,11 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
+#include <string>
 #include <vector>
 
 #include "common/cluster/eviction.h"
@@ -27,7 +29,7 @@ public:
     static constexpr std::chrono::milliseconds kRetryPause{100};
 
     PeerWatch(Runtime runtime, metadata::KeptSessions& sessions, rpc::Rpc& rpc, cluster::View& view,
-              cluster::NodeId node);
+              cluster::NodeId node, std::function<std::string()> node_token);
 
     // Call this after every change of the view. Returns the suspects, for this node's registration.
     std::set<metadata::ChangeId> follow();
@@ -51,6 +53,7 @@ private:
     rpc::Rpc& rpc_;
     cluster::View& view_;
     const cluster::NodeId node_;
+    const std::function<std::string()> node_token_;  // null without security
     telemetry::Counter& evictions_ =
         telemetry::counter("millrace_cluster_evictions_total", "Nodes that this node has evicted");
     telemetry::Counter& suspicions_ = telemetry::counter(

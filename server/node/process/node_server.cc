@@ -243,7 +243,8 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
                       .disk = disk_ ? &*disk_ : nullptr,
                       .cluster = cluster_,
                       .save_metadata = [this] { return copy_keeper_->save_now(); },
-                      .zone = *settings_.zone});
+                      .zone = *settings_.zone,
+                      .node_token = process_.controller_options().node_token});
     if (settings_.is_store) {
         NodeBookieOptions bookie = bookie_options(settings_, joined.settings);
         bookie.before_serving = [this](bookie::Bookie& opened) { return disk_->claim(opened); };
