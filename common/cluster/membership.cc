@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/transient.h"
 #include "common/cluster/eviction.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
@@ -99,7 +100,9 @@ Task<void> Membership::keep() {
         const Result<metadata::ChangeId> written = co_await session->multi(std::move(change));
         // The refresh also shows whether a write of unknown fate took effect.
         (void)co_await view_.refresh(Deadline::after(runtime_.clock, View::kTick));
-        if (!written && !gate_.closed()) co_await sleep_for(runtime_.clock, View::kTick);
+        // A suspicion must not wait long after a reconnect.
+        if (!written && !gate_.closed())
+            co_await sleep_for(runtime_.clock, View::kTick / (is_transient(written.error()) ? 5 : 1));
     }
 }
 

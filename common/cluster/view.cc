@@ -85,7 +85,14 @@ Task<void> View::follow() {
             current_since_.reset();
             watches_->sync = true;
         }
-        if (!gate_.closed()) co_await watches_->work.wait_until(runtime_.clock, next_beat(runtime_.clock, kTick));
+        if (gate_.closed()) break;
+        const MonotonicTime next = next_beat(runtime_.clock, kTick);
+        // A failover may wait for this node's reconnect, so read again as soon as the session is back.
+        if (session_->state() == SessionState::kSuspended) {
+            co_await session_->state_changed(SessionState::kSuspended, Deadline{next});
+        } else {
+            co_await watches_->work.wait_until(runtime_.clock, next);
+        }
     }
 }
 
