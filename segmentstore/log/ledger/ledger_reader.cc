@@ -11,6 +11,7 @@ namespace millrace::ledger {
 namespace {
 
 constexpr std::chrono::milliseconds kReadRetry{200};
+constexpr std::size_t kStretchEntries = 256;
 
 Bytes in_one_piece(std::vector<Bytes> pieces) {
     if (pieces.size() == 1) return std::move(pieces.front());
@@ -19,14 +20,17 @@ Bytes in_one_piece(std::vector<Bytes> pieces) {
     return Bytes{std::move(whole)};
 }
 
-// Tries the members in turn. The first choice varies by entry, to spread the load.
+// Tries the members in turn. The first choice varies, to spread the load. It stays the same for a stretch of entries,
+// because a bookie serves consecutive entries from one read of its disk.
 Task<Result<Bytes>> read_from_members(Clock& clock, BookieWatch& watch, LedgerRun run, EntryId entry,
                                       std::chrono::nanoseconds max_wait) {
     const std::string name = "entry " + to_string(entry) + " of ledger " + to_string(run.id);
+    const auto first =
+        static_cast<std::size_t>(run.id.number()) + static_cast<std::size_t>(entry.number()) / kStretchEntries;
     std::vector<BookieId> order;
     for (const bool suspects : {false, true})
         for (std::size_t i = 0; i < run.members.size(); ++i) {
-            const BookieId& bookie = run.members[(i + static_cast<std::size_t>(entry.number())) % run.members.size()];
+            const BookieId& bookie = run.members[(first + i) % run.members.size()];
             if (watch.is_suspect(bookie) == suspects) order.push_back(bookie);
         }
     const MonotonicTime latest = clock.now() + max_wait;
