@@ -43,7 +43,7 @@ void Scaler::report(const cluster::LoadReport& report) {
     const MonotonicTime now = runtime_.clock.now();
     const double seconds = std::chrono::duration<double>{report.interval}.count();
     pace_ = report.pace;
-    is_idle_ = is_idle_ && report.streams.empty();
+    if (std::exchange(groups_, report.groups) != report.groups || !report.streams.empty()) idle_rounds_ = 0;
     auto same = std::ranges::find(measured_, report.groups, &Measured::groups);
     if (same == measured_.end()) {
         if (measured_.size() >= kMeasuredMax) return;
@@ -144,7 +144,9 @@ Task<std::vector<std::string>> Scaler::end_round() {
         }
     }
     measured_.clear();
-    is_idle_ = std::ranges::all_of(streams_, [](const auto& one) { return one.second.load.is_dormant(); });
+    const bool are_dormant =
+        std::ranges::all_of(streams_, [](const auto& one) { return one.second.load.is_dormant(); });
+    idle_rounds_ = are_dormant ? std::min(idle_rounds_ + 1, kIdleRounds) : 0;
     const std::vector<cluster::LoadReport> held = *std::exchange(held_reports_, std::nullopt);
     for (const cluster::LoadReport& late : held) report(late);
     co_return planned;

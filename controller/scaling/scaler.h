@@ -27,8 +27,8 @@ public:
            std::uint32_t containers);
 
     void report(const cluster::LoadReport& report);
-    // Whether no stream needed the last round, and no report has named one since.
-    bool is_idle() const { return is_idle_; }
+    // Whether no stream needs measurements. That is certain only after every store has named its idle streams.
+    bool is_idle() const { return idle_rounds_ >= kIdleRounds; }
     // Errors: kNotFound.
     Task<Result<cluster::Heatmap>> heatmap(StreamName name);
     // The rates of the streams whose reports come to this controller, in the order of their names.
@@ -39,6 +39,9 @@ public:
     Task<void> close();
 
 private:
+    // Stores name their idle streams in each tenth report.
+    static constexpr std::uint32_t kIdleRounds = 15;
+
     struct Watched {
         StreamLoad load;
         std::uint32_t group = 0;
@@ -77,8 +80,9 @@ private:
     ScalingMetrics metrics_;
     std::map<StreamName, Watched> streams_;  // only run() removes entries
     std::vector<Measured> measured_;
-    bool is_idle_ = false;
-    std::uint32_t pace_ = 1;  // of the last report
+    std::uint32_t idle_rounds_ = 0;  // in a row, with `groups_` unchanged
+    cluster::NameGroups groups_;     // of the last report
+    std::uint32_t pace_ = 1;         // of the last report
     // Set while end_round() runs. The reports that arrive meanwhile belong to the next round.
     std::optional<std::vector<cluster::LoadReport>> held_reports_;
     RateLimit warnings_{std::chrono::minutes{1}};
