@@ -4,6 +4,12 @@
 #include "client/streams/segment_questions.h"
 
 namespace millrace::server::events {
+namespace {
+
+// If thousands of followers woke at once, every other request on this loop would wait for all of them.
+constexpr std::size_t kWokenInATurn = 16;
+
+}  // namespace
 
 std::shared_ptr<Tails::Watchers> Tails::watch(const StreamName& stream, SegmentId segment, std::int64_t end,
                                               Watcher& watcher) {
@@ -12,9 +18,12 @@ std::shared_ptr<Tails::Watchers> Tails::watch(const StreamName& stream, SegmentI
         entry->second = std::make_shared<Watchers>();
         gate_.spawn(client_.runtime.executor, [this, entry, segment]() -> Task<void> {
             const auto info = co_await next_change(entry->first, *entry->second);
-            const Watchers watchers = std::exchange(*entry->second, {});
+            const std::shared_ptr<Watchers> watchers = std::move(entry->second);
             watched_.erase(entry);
-            for (Watcher* const one : watchers) one->on_change(segment, info);
+            for (std::size_t woken = 1; !watchers->empty(); ++woken) {
+                watchers->extract(watchers->begin()).value()->on_change(segment, info);
+                if (woken % kWokenInATurn == 0) co_await yield();
+            }
         });
     }
     entry->second->insert(&watcher);
