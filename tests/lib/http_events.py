@@ -19,7 +19,12 @@ class Stream:
         self.path = f"/api/v1/streams/{scope}/{name}"
         if segments:
             rest.ask("createScope", {"scopeName": scope})
-            policy = {"type": "BY_RATE_IN_EVENTS_PER_SEC", "targetRate": 1000, "scaleFactor": 2, "minSegments": segments}
+            policy = {
+                "type": "BY_RATE_IN_EVENTS_PER_SEC",
+                "targetRate": 1000,
+                "scaleFactor": 2,
+                "minSegments": segments,
+            }
             rest("createStream", {"streamName": name, "scalingPolicy": policy}, scope=scope)
             self("updateStream", {"scalingPolicy": policy | {"minSegments": 1}})
 

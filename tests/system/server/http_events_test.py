@@ -5,14 +5,15 @@ import base64
 import hmac
 import http.client
 import json
+import shutil
 import struct
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 from pathlib import Path
 
-from lib.harness import SystemTest, run, wait_for
+from lib.harness import SystemTest, connect, run, wait_for
 from lib.http_events import Stream, json_lines
 from lib.pages import commands_of, run_commands
 from lib.raw_frames import NONE, Connection
@@ -39,6 +40,13 @@ def by_key(text):
 
 def name_of(stream, segment):
     return f"shop/{stream.names['stream']}/{segment & 0xFFFFFFFF}.#epoch.{segment >> 32}"
+
+
+def unread_bytes(server):
+    """The bytes in the kernel's queues of the HTTP port's connections, in both directions."""
+    port = f":{server.ports[2]:04X}"
+    rows = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()]
+    return sum(int(size, 16) for row in rows if port in row[1] + row[2] for size in row[4].split(":"))
 
 
 class EventsCase(SystemTest):
@@ -101,7 +109,41 @@ class AppendTest(EventsCase):
         Stream(self.rest, "none").append(b"a", 404)
         Stream(self.rest, "_MARKorders").append(b"a", 400)
         self.says("not a position", stream.page(Stream(self.rest, "other").page()["position"], 400))
+        self.says("not a position", stream.page("A" * 120_000, 400))
+        self.assertEqual(self.rest.send("GET", f"{stream.path}/page?from={'A' * 300_000}").status, 431)
         self.assertEqual(stream.events(), [])
+
+    def test_unfinished_bodies_are_limited(self):
+        stream = self.start("--http-request-timeout-seconds", "100")
+
+        def status():
+            return self.rest.ask("appendEvents", bytes(20_000), **stream.names).status
+
+        with ExitStack() as stack:
+            for _ in range(8):
+                head = f"POST {stream.path}/events HTTP/1.1\r\nContent-Length: {8 * MIB}\r\n\r\n"
+                stack.enter_context(connect(self.running.http)).sendall(head.encode() + bytes(8 * MIB - 1))
+                wait_for(lambda: not unread_bytes(self.running), "the server to read the body")
+            self.assertEqual(status(), 429)
+            stream.append(b"small")
+        wait_for(lambda: status() == 200, "free memory")
+
+    def test_a_restored_copy(self):
+        stream = self.start()
+        writer = stream.writer()
+        stream.append(b"one", writer=writer, sequence=1)
+        self.assertEqual(self.running.terminate(), 0)
+        shutil.copytree(self.path("data"), self.path("copy"))
+        self.running.start()
+        stream.append(b"two", writer=writer, sequence=2)
+        position = stream.page()["position"]
+        stream.scale(2)
+        later = stream.writer()
+        self.assertEqual(self.running.terminate(), 0)
+        self.running = self.server(name="copy", ports=self.running.ports)
+        self.says("older copy", stream.page(position, 412))
+        self.says("older copy", stream.append(b"one", 412, writer=later, sequence=1))
+        self.assertEqual(stream.append(b"three", 409, writer=writer, sequence=3)["next_sequence"], 2)
 
     def test_schemas(self):
         stream = self.start()

@@ -99,7 +99,9 @@ class FaultsTest(SystemTest):
 
     def test_kills_and_scales(self):
         listed, unlisted = self.site(), self.site()
-        servers = self.start_servers("--scaling", "off", "--http-origins", listed)
+        # Each page asks for the length of every segment.
+        patience = ("--http-request-timeout-seconds", "100") if SEGMENTS > 1000 else ()
+        servers = self.start_servers("--scaling", "off", "--http-origins", listed, *patience)
         stream = Stream(Rest(servers[0].http), "orders", SEGMENTS)
         urls = [f"http://{server.http}{stream.path}" for server in servers]
 
@@ -170,6 +172,8 @@ class FaultsTest(SystemTest):
                 place = {"segment": event["segment"], "offset": event["offset"]}
                 history.add("read", reader=reader, **place, **fields_of(event["text"]))
             history.add("read_to_end", reader=reader, stream="shop/orders")
+        for _ in range(KILLS):
+            history.add("fault", fault="kill")
         history.add("floor", name="acked", value=48 * KILLS)
         history.close()
         return judge(history.path)

@@ -13,7 +13,7 @@ process.stdin.on("end", () => (stopping = true)).resume();
 async function ask(path, options, mayOvertake = false) {
   for (;;) {
     const url = urls[Math.floor(Math.random() * urls.length)] + path;
-    const [status, body] = await fetch(url, { ...options, signal: AbortSignal.timeout(30_000) })
+    const [status, body] = await fetch(url, { ...options, signal: AbortSignal.timeout(120_000) })
       .then(async (reply) => [reply.status, await reply.json()])
       .catch(() => [503]);
     if (status < 300) return body;
@@ -54,7 +54,8 @@ async function read() {
 const writers = Promise.all([
   write("keyed", { keys: 20, atomic: false }),
   write("keyless", { keys: 0, atomic: false }),
-  write("atomic", { keys: 20, atomic: true }),
+  // A transaction may have at most 4,096 segments.
+  write("atomic", { keys: 20, atomic: Number(process.env.HTTP_SEGMENTS ?? 0) < 4000 }),
   write("onekey", { keys: 1, atomic: true }),
 ]);
 await Promise.all([writers.then(() => say({ stopped: true })), read()]);
