@@ -21,7 +21,8 @@ constexpr char kClaimHigh = 'h';
 constexpr char kClaimLow = 'l';
 
 // A mark has 34 bits of sequence, a zero, 12 bits of digest and 16 bits of epoch. The store subtracts the number of
-// events from a mark, and the zero keeps that result above the previous mark.
+// events from a mark, and the zero keeps that result above the previous mark. A claim has the same fields, but counts
+// transactions instead of epochs.
 constexpr int kSequenceShift = 29;
 constexpr int kDigestShift = 16;
 constexpr std::int64_t kDigestMask = 0xFFF;
@@ -83,6 +84,11 @@ private:
 
     bool is_of_other_events(std::int64_t mark) const {
         return sequence_in(mark) == request_.sequence && ((mark >> kDigestShift ^ request_.digest) & kDigestMask) != 0;
+    }
+
+    // The bits of a mark or a claim that name the request.
+    std::int64_t stamp() const {
+        return request_.sequence << kSequenceShift | (request_.digest & kDigestMask) << kDigestShift;
     }
 
     // Whether the segment with this mark has stored its part of the request.
@@ -190,8 +196,7 @@ private:
         for (const Batch::Event* const event : part) wire::encode_event(as_bytes(batch_.payload(*event)), framed);
         // An epoch that is too low only makes the next request look at more segments.
         const std::int32_t epochs = std::max(since_, layout_.epoch).number() - segment.epoch().number();
-        const std::int64_t mark = request_.sequence << kSequenceShift |
-                                  (request_.digest & kDigestMask) << kDigestShift | std::min(epochs, kEpochsMax);
+        const std::int64_t mark = stamp() | std::min(epochs, kEpochsMax);
         const auto events = static_cast<std::int32_t>(std::max<std::size_t>(1, part.size()));
         return flow.append(mark, events, Bytes{std::move(framed)});
     }
@@ -207,10 +212,14 @@ private:
         if (sequence_in(claim) > request_.sequence) co_return overtaken();
         if (sequence_in(claim) == request_.sequence) {
             MR_CO_TRY(const bool committed, co_await finish_claimed(homes_[at], claim));
-            if (committed) co_return ok();
+            if (committed) {
+                reused_ = is_of_other_events(claim);
+                co_return ok();
+            }
         }
+        const std::int64_t earlier = sequence_in(claim) == request_.sequence ? (claim & kEpochsMax) + 1 : 0;
         MR_CO_TRY(const TransactionId id, co_await prepare_batch(client_, request_.stream, batch_, request_.ends_at));
-        MR_CO_TRY_VOID(co_await replace_claim(present, std::max(claim + 1, request_.sequence << kSequenceShift), id));
+        MR_CO_TRY_VOID(co_await replace_claim(present, stamp() | (earlier & kEpochsMax), id));
         MR_CO_TRY(const bool committed, co_await commit_batch(client_, request_.stream, id, request_.ends_at));
         if (committed) co_return ok();
         co_return Error{ErrorCode::kUnavailable, "transaction " + id.to_string() + " was aborted"};

@@ -260,6 +260,7 @@ class RetryTest(EventsCase):
             self.assertEqual(value >> 29, 1)
             self.assertTrue(store.set_attribute(name_of(stream, 0), mark, NONE, value))
         stream.scale(3)
+        self.says("other events", stream.append(batch("b"), 409, **request))
         self.assertFalse(stream.append(batch("a"), **request)["duplicate"])
         self.assertCountEqual(stream.texts(), texts_of("a"))
 
