@@ -71,9 +71,13 @@ export function troublesOf(cluster: Cluster, reasons: Record<string, string>): T
       reported.has(part) ? [] : `${here} reports: ${why} (${part})`,
     ),
   ];
+  // This warning names the wanted number of copies, which would contradict the summary while a node is down.
+  const warnings = (cluster.warnings ?? []).filter(
+    (text) => !(cluster.nodes.some((node) => node.state === "gone") && text.startsWith("each event has")),
+  );
   return [
     ...(whole ? [whole] : []),
     ...details.map((text) => ({ text: sentence(text), isGrave: true })),
-    ...(cluster.warnings ?? []).map((text) => ({ text: sentence(text), isGrave: false })),
+    ...warnings.map((text) => ({ text: sentence(text), isGrave: false })),
   ];
 }

@@ -234,13 +234,17 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.see("shop/billing", "[role=tabpanel]")
 
         # The tab keeps the lag. The server keeps the latency, of writes that ended before the visit.
-        def lag_chart():
-            return browser.script("return document.querySelector('svg[aria-label^=Reader]')?.ariaLabel.split('.')[0]")
+        def lag_samples():
+            return (
+                browser.find("//*[starts-with(@aria-label, 'Reader lag')]//*[@class='line']")
+                .get_attribute("d")
+                .count(",")
+            )
 
         browser.click("Load")
-        since = browser.wait(lag_chart, "the chart of the lag")
+        browser.wait(lambda: lag_samples() >= 3, "three samples of the lag")
         browser.driver.refresh()
-        self.assertEqual(browser.wait(lag_chart, "the chart of the lag"), since)
+        self.assertGreaterEqual(browser.wait(lag_samples, "the chart of the lag"), 3)
         browser.click("Overview")
         browser.see("99th percentile")
 
@@ -370,6 +374,7 @@ class ClusterTest(InBrowser, ClusterCase):
         browser.screenshot("cluster")
         nodes.kill(3)
         browser.see("Node 3 is down. Zone c has no running node. Events have two of three copies. Writes continue.")
+        self.assertNotIn("has 3 copies", browser.text())
         self.check_accessibility()
         browser.screenshot("cluster-node-down")
         nodes.kill(2)
