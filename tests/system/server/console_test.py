@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The web console in a real browser. Run it with /usr/bin/python3, which has Debian's Selenium.
 
-CONSOLE_LONG=1 adds 10,000 streams and a cluster, and takes a screenshot of a longer load: the one that docs/use/console.md shows.
+CONSOLE_LONG=1 adds 10,000 streams and a cluster, and takes the screenshot of a longer load for docs/use/console.md.
 """
 
 import json
@@ -242,6 +242,7 @@ class ConsoleTest(InBrowser, ShellTest):
             )
 
         browser.click("Load")
+        browser.click("Resume")
         browser.wait(lambda: lag_samples() >= 3, "three samples of the lag")
         browser.driver.refresh()
         self.assertGreaterEqual(browser.wait(lag_samples, "the chart of the lag"), 3)
