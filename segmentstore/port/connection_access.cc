@@ -109,7 +109,9 @@ Result<ConnectionAccess::Granted> ConnectionAccess::check(wire::FrameType type, 
             principal->user());
     }
     const MonotonicTime until = clock.now() + (std::min(principal->expires(), now + kPermitLifeMax) - now);
-    return Granted{until, principal->is_node()};
+    const bool may_create = needed == Permission::kReadUpdate || (type == wire::FrameType::kGetSegmentAttribute &&
+                                                                  principal->may(Permission::kReadUpdate, segment));
+    return Granted{until, principal->is_node(), may_create};
 }
 
 Result<std::shared_ptr<const Principal>> ConnectionAccess::authenticate(std::string_view token) {

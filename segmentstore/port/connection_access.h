@@ -66,6 +66,7 @@ public:
     struct Granted {
         MonotonicTime until;
         bool is_node = false;
+        bool may_create = false;  // see Permit
     };
 
     ConnectionAccess(SessionShared& shared, transport::Connection& connection, AccessOwner& owner);

@@ -100,6 +100,15 @@ TEST_P(FirstUsesTest, AMergeOrADeletionOverrulesAPermissionOnItsWay) {
     EXPECT_TRUE(leaks(3, true));
 }
 
+TEST_P(FirstUsesTest, AReaderCreatesNoSegment) {
+    stop();
+    start_secure();
+    Peer& peer = connect();
+    call<wire::NoSuchSegment>(peer, wire::GetSegmentAttribute{1, segment(1), {}, token("s", "t", Permission::kRead)});
+    EXPECT_TRUE(questions_.empty());
+    call<wire::SegmentAttribute>(peer, wire::GetSegmentAttribute{2, segment(1), {}, token("s", "t")});
+}
+
 // Another owner may have merged the segment meanwhile.
 TEST_P(FirstUsesTest, APermissionEndsWithItsContainer) {
     delay_ = 3s;

@@ -109,7 +109,7 @@ void Handler::serve(M& message, const Request& request, bool refused) {
     else if constexpr (std::is_same_v<M, wire::DeleteSegment>)
         segments_.on(std::move(message), permit);
     else if constexpr (std::is_same_v<M, wire::GetSegmentAttribute>)
-        get_attribute(std::move(message));
+        get_attribute(std::move(message), permit);
     else if constexpr (std::is_same_v<M, wire::MergeSegmentsBatch>)
         merges_.on(std::move(message), permit);
     else if constexpr (requires { merges_.on(std::move(message)); })
@@ -119,9 +119,9 @@ void Handler::serve(M& message, const Request& request, bool refused) {
 }
 
 // The upload of a large event begins with this request, which can be a transaction's first use of the segment.
-void Handler::get_attribute(wire::GetSegmentAttribute message) {
+void Handler::get_attribute(wire::GetSegmentAttribute message, const Permit& permit) {
     const ContainerHandle& container = shared_.container_for(message.segment);
-    if (shared_.first_uses == nullptr || !shared_.first_uses->is_candidate(message.segment) ||
+    if (!permit.may_create || shared_.first_uses == nullptr || !shared_.first_uses->is_candidate(message.segment) ||
         container->info(message.segment).status != container::Status::kNoSuchSegment)
         return segments_.on(std::move(message));
     message.delegation_token = std::string{};

@@ -72,7 +72,7 @@ private:
     void serve(Request& request, bool refused);
     template <class M>
     void serve(M& message, const Request& request, bool refused);
-    void get_attribute(wire::GetSegmentAttribute message);
+    void get_attribute(wire::GetSegmentAttribute message, const Permit& permit);
 
     SessionShared& shared_;
     Outlet& outlet_;

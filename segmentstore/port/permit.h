@@ -17,6 +17,7 @@ struct Permit {
     std::shared_ptr<limits::Tenant> tenant;  // null if no limits apply
     bool is_state = false;                   // see limits::holds_state()
     bool is_users = false;                   // the token was a user's, not a node's
+    bool may_create = true;                  // the request may be the first use of a transaction's segment
 
     bool expires() const { return until != MonotonicTime::max(); }
     bool has_expired(const Clock& clock) const { return expires() && clock.now() >= until; }

@@ -46,6 +46,7 @@ Result<Permit> Session::permit_for(wire::FrameType type, const std::string& segm
         MR_TRY(const ConnectionAccess::Granted granted, access_.check(type, segment, token));
         permit.until = granted.until;
         permit.is_users = !granted.is_node;
+        permit.may_create = granted.may_create;
         is_limited = is_limited && permit.is_users;
     } else {
         is_limited = is_limited && only_clients_send(type, segment);
