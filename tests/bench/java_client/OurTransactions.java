@@ -19,7 +19,8 @@ public final class OurTransactions implements TransactionLoops.Session {
     }
 
     public static void main(String[] arguments) {
-        MillraceClient client = MillraceClient.create(ClientOptions.of(arguments[1]));
+        ClientOptions options = ClientOptions.of(arguments[1]).connectTimeout(Duration.ofMinutes(1));
+        MillraceClient client = MillraceClient.create(options);
         StreamName stream = StreamName.parse(arguments[2]);
         TransactionLoops.serve(Integer.parseInt(arguments[0]), () -> new OurTransactions(client, stream));
     }
