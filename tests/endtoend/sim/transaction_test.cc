@@ -5,6 +5,7 @@
 #include "controller/segments/wire_segments.h"
 #include "controller/store/paths.h"
 #include "controller/store/transaction_store.h"
+#include "controller/transactions/id.h"
 #include "controller/transactions/router.h"
 #include "proto/records/cluster.pb.h"
 #include "proto/records/transaction_calls.pb.h"
@@ -410,6 +411,35 @@ TEST_F(Transacting, TheHolderVisitsASegmentThatAnotherControllerHasAllowed) {
     EXPECT_EQ(left_after_a_commit(), 0);
     const sim::ScopedMutant mutant{"transactions.stand_in_allows_silently"};
     EXPECT_EQ(left_after_a_commit(), 1);
+}
+
+TEST_F(Transacting, AStoreWithoutAControllerAsksTheHolderAndThenItsSuccessor) {
+    start_with({.min_segments = 2},
+               {.machines = {{.store = false}, {.store = false}, {.store = false}, {.controller = false}}}, 4);
+    calls_.emplace(client_->controller, stream_);
+    const TransactionId first = filled();
+    nodes_->kill(holder());
+    const TransactionId second = filled();
+    for (const TransactionId id : {first, second}) {
+        commit_and_wait(id);
+        EXPECT_EQ(segments_of(id), 0);
+    }
+    EXPECT_EQ(bytes(), 2 * kBytes);
+}
+
+TEST(TransactionSegmentName, RoundTripsAndSurvivesDamage) {
+    namespace transactions = controller::transactions;
+    const StreamName stream{"s", "t"};
+    SeededRandom random{1};
+    for (int i = 0; i < 5000; ++i) {
+        const transactions::Id id{random.next(), random.next()};
+        std::string name = transactions::segment_of(stream, SegmentId::of(i, StreamEpoch{i % 7}), id);
+        ASSERT_TRUE(transactions::parse_transaction_segment(stream, name).value().id == id);
+        name.replace(random.next() % name.size(), random.next() % 40, random.next() % 3,
+                     static_cast<char>(random.next()));
+        if (const auto parsed = transactions::parse_transaction_segment(stream, name))
+            EXPECT_EQ(transactions::segment_of(stream, parsed->parent, parsed->id), name);
+    }
 }
 
 TEST_F(Transacting, TheNewRulesBeginWithTheThirdLevel) {
