@@ -5,6 +5,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 
 const urls = process.argv.slice(2);
+const segments = Number(process.env.HTTP_SEGMENTS ?? 0);
 const say = (record) => console.log(JSON.stringify(record));
 let stopping = false;
 process.stdin.on("end", () => (stopping = true)).resume();
@@ -47,7 +48,8 @@ async function read() {
   for (let page = { position: "head" }; !page.ended; ) {
     page = await ask(`/page?limit=200&from=${page.position}`);
     say({ read: page.events });
-    if (page.at_tail) await pause(100);
+    // A page costs the server a question to each segment.
+    if (page.at_tail) await pause(Math.max(100, segments / 2));
   }
 }
 
@@ -55,7 +57,7 @@ const writers = Promise.all([
   write("keyed", { keys: 20, atomic: false }),
   write("keyless", { keys: 0, atomic: false }),
   // A transaction may have at most 4,096 segments.
-  write("atomic", { keys: 20, atomic: Number(process.env.HTTP_SEGMENTS ?? 0) < 4000 }),
+  write("atomic", { keys: 20, atomic: segments < 4000 }),
   write("onekey", { keys: 1, atomic: true }),
 ]);
 await Promise.all([writers.then(() => say({ stopped: true })), read()]);
