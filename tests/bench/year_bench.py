@@ -30,13 +30,15 @@ class Figure(NamedTuple):
     unit: float = 1
     bounded: bool = True
     plotted: bool = True
+    # docs/performance.md shows the miss and its cause.
+    misses: bool = False
 
 
 FIGURES = [
     Figure("live", "live data, MB", 1e6, bounded=False, plotted=False),
     Figure("stored", "long-term storage, MB", 1e6, bounded=False),
     # The time index of the kept events is part of this, so it grows with them. Its share must not.
-    Figure("overhead", "storage beyond the live data, MB", 1e6, bounded=False),
+    Figure("overhead", "storage beyond the live data, MB", 1e6, misses=True),
     Figure("overhead_share", "storage beyond the live data, %", 0.01, plotted=False),
     Figure("written_per_window", "written to storage per window, MB", 1e6),
     Figure("memory", "memory of all nodes, MB", 1e6),
@@ -96,8 +98,9 @@ def main() -> int:
         target = {"at_most": GROWTH_MAX * month} if figure.bounded else {}
         figures.add("year", figure.title, end, **target)
         rows.append([figure.title, number(day), number(month), number(end)])
-        if figure.bounded and end > GROWTH_MAX * month:
+        if figure.bounded and not figure.misses and end > GROWTH_MAX * month:
             grown.append(figure.title)
+    figures.summary()
     print(table(["figure", "day 1", f"day {MONTH}", f"day {arguments.days}"], rows))
     plot(os.path.join(arguments.directory, "year.svg"), series, arguments.days)
     if grown:
