@@ -2,11 +2,13 @@
 #include "segmentstore/port/data_port.h"
 
 #include <iterator>
+#include <memory>
 #include <utility>
 
 #include "common/limits/limits.h"
 #include "common/runtime/crossing.h"
 #include "common/telemetry/log.h"
+#include "common/telemetry/rate_limit.h"
 #include "segmentstore/port/first_uses.h"
 #include "segmentstore/port/session.h"
 #include "segmentstore/store/shard.h"
@@ -31,9 +33,12 @@ SessionOptions session_options(Shard& shard) {
     options.loops = commons.loops;
     options.loop_of = commons.loop_of;
     options.report_bad_peer = std::bind_front(&Shard::report_bad_peer, &shard);
-    options.report_bad_read = [&shard](const Error& reason) {
+    // Readers retry for as long as long-term storage is away.
+    options.report_bad_read = [&shard, lines = std::make_shared<RateLimit>(kPeerLogLimit)](const Error& reason) {
         shard.metrics().errors.count(reason.code());
-        MR_LOG_ERROR("committed bytes cannot be read", {"error", reason.to_string()});
+        if (const auto dropped = lines->line(shard.runtime().clock.now())) {
+            MR_LOG_ERROR("committed bytes cannot be read", {"error", reason.to_string()}, {"lines_dropped", *dropped});
+        }
     };
     options.is_elsewhere = std::bind_front(&Shard::is_elsewhere, &shard);
     return options;
