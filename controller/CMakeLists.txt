@@ -7,6 +7,7 @@ add_subdirectory(schemas)
 millrace_library(controller
   SOURCES cluster/changes.cc cluster/cluster_changes.cc
     cluster/cluster_topology.cc cluster/leader.cc cluster/load_balancer.cc cluster/node_timers.cc cluster/placement.cc
+    cluster/quick_returns.cc
     cluster/store_links.cc retention/age_clock.cc retention/choice.cc retention/cut_finder.cc retention/keeper.cc
     retention/retention.cc retention/tail.cc
     scaling/border_grid.cc scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc scaling/planner.cc

@@ -19,6 +19,7 @@ Leader::Leader(Runtime runtime, cluster::View& view, metadata::MetadataStore& se
       node_{node},
       duties_{std::move(duties)},
       timers_{times},
+      quick_returns_{times},
       balances_load_{times.rebalance_after.count() > 0} {
     gate_.spawn(runtime_.executor, [this] { return place(); });
 }
@@ -37,6 +38,7 @@ Task<void> Leader::place() {
     bool elected = false;
     while (!gate_.closed()) {
         const NodeVerdicts verdicts = timers_.judge(view_.state(), runtime_.clock.now(), view_.current_for());
+        quick_returns_.follow(view_.state(), runtime_.clock.now());
         if (leads()) {
             if (!std::exchange(elected, true)) {
                 MR_LOG_INFO("this node is the leader", {"node", node_});
@@ -44,6 +46,7 @@ Task<void> Leader::place() {
                 gate_.spawn(runtime_.executor, [this] { return adopt(); });
             }
             cluster::ContainerMap next = place_containers(view_.state(), verdicts);
+            quick_returns_.give_back(view_.state(), next);
             cluster::drop_old_evictions(view_.state(), next);
             if (next != view_.state().map) {
                 if (!verdicts.gone.empty()) MR_PROBE("cluster.node_is_gone");

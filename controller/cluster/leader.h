@@ -13,6 +13,7 @@
 #include "common/cluster/view.h"
 #include "controller/cluster/load_balancer.h"
 #include "controller/cluster/node_timers.h"
+#include "controller/cluster/quick_returns.h"
 
 namespace millrace::controller {
 
@@ -48,6 +49,7 @@ private:
     const cluster::NodeId node_;
     const Duties duties_;
     NodeTimers timers_;
+    QuickReturns quick_returns_;
     const bool balances_load_;
     LoadBalancer balancer_{view_.state().containers()};
     Gate gate_;

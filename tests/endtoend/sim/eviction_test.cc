@@ -130,6 +130,20 @@ TEST_F(Eviction, ASilentLeaderCostsLessThanFourSecondsAndReturnsAsAFollower) {
     EXPECT_EQ(evictions(), 1u);
 }
 
+TEST_F(Eviction, ANodeThatRestartsSoonGetsItsOwnContainersBackUnlessItKeepsCrashing) {
+    start_built_in();
+    const std::vector<cluster::NodeId> before = nodes_->state().map.assigned;
+    for (int crash = 1; crash <= 3; ++crash) {
+        nodes_->kill(1);
+        ASSERT_TRUE(writes_within(1500ms));
+        ASSERT_NE(nodes_->state().map.assigned, before);
+        nodes_->start(1);
+        world_.run_for(5s);
+        EXPECT_EQ(nodes_->state().map.assigned == before, crash < 3);
+        EXPECT_TRUE(writes_within(100ms));
+    }
+}
+
 TEST_F(Eviction, AMajorityEvictsSeveralNodesAtOnce) {
     start(5);
     nodes_->machine(1).pause();

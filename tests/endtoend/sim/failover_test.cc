@@ -69,6 +69,8 @@ TEST_F(Failover, TheLeaderDiesWithItsBookieAndReturns) {
     EXPECT_EQ(nodes_->status().leader, 2u);
     EXPECT_EQ(nodes_->status().under_replicated, 6u);
 
+    // A quicker restart would get its containers back at once.
+    world_.run_for(SimNodes::kSessionTimeout);
     nodes_->bookie(1).start();
     nodes_->start(1);
     world_.run_for(55s);
