@@ -41,6 +41,12 @@ public:
     // In a cluster, a store that leaves a request unanswered is opening the container, or is about to lose it.
     bool in_cluster() const { return controller_.controllers().several(); }
 
+    // The time limit for connecting to a store. In a cluster the first attempt is short, because a silent store
+    // probably has a successor already.
+    std::chrono::nanoseconds connect_time(const Retry& retry, std::chrono::nanoseconds longest) const {
+        return in_cluster() && !retry.failing() ? std::chrono::milliseconds{1500} : longest;
+    }
+
     // REQUIRES: the controller client is closed, which ends all lookups.
     Task<void> close() { return gate_.close(); }
 

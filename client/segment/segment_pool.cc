@@ -99,7 +99,7 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
     }
     Lane& lane = lane_to(address);
     const Seat seat{lane};
-    auto connection = co_await connect(lane, endpoint, within(kConnectAttempt));
+    auto connection = co_await connect(lane, endpoint, within(locations_.connect_time(retry, kConnectAttempt)));
     if (!connection) {
         suspect(name);
         co_return std::move(connection).error();

@@ -114,7 +114,8 @@ Task<SegmentWriter::Ending> SegmentWriter::attempt() {
     token_ = std::move(*token);
     if (stopping()) co_return Ending{End::kBroken, Error{ErrorCode::kClosed, "the writer is closing"}};
 
-    const Deadline connect_by{std::min(client.runtime.clock.now() + kAppendConnectAttempt, retry_.give_up_at())};
+    const auto connect_time = client.locations.connect_time(retry_, kAppendConnectAttempt);
+    const Deadline connect_by{std::min(client.runtime.clock.now() + connect_time, retry_.give_up_at())};
     if (upload_is_next()) co_return co_await upload(*store, connect_by);
     auto connection = client.appends.connection_for(*store, id_, connect_by);
     if (!connection) co_return Ending{End::kBroken, std::move(connection).error()};
