@@ -26,6 +26,10 @@ struct NodeMetrics {
     telemetry::Gauge& logs_on_bookkeeper =
         telemetry::gauge("millrace_cluster_logs_on_bookkeeper_count",
                          "Containers of this node whose logs have ledgers on Apache bookies");
+    telemetry::Counter& evictions =
+        telemetry::counter("millrace_cluster_evictions_total", "Nodes that this node has evicted");
+    telemetry::Counter& suspicions = telemetry::counter(
+        "millrace_cluster_suspicions_total", "Times that a watched node stopped answering this node's heartbeats");
 };
 
 }  // namespace millrace::server

@@ -147,7 +147,7 @@ Task<void> PeerWatch::watch(PeerPtr peer) {
         if (is_silent && MR_MUTANT("cluster.one_miss_suspects")) misses = kMissesMax;
         if (const bool suspect = misses == kMissesMax; std::exchange(peer->suspect, suspect) != suspect) {
             if (suspect) {
-                suspicions_.add();
+                metrics_.suspicions.add();
                 MR_LOG_WARN("a node does not answer", {"node", peer->node}, {"reason", answer.error().detail()});
             } else {
                 MR_PROBE("cluster.suspicion_withdrawn");
@@ -183,7 +183,7 @@ Task<void> PeerWatch::evict_condemned() {
         const Result<metadata::ChangeId> written = co_await session->multi(cluster::evict(view_.state(), node_, nodes));
         if (written) {
             MR_PROBE("cluster.node_evicted");
-            evictions_.add(nodes.size());
+            metrics_.evictions.add(nodes.size());
             for (const cluster::NodeId node : nodes) MR_LOG_WARN("evicted a node that does not answer", {"node", node});
         } else if (!written.error().is(ErrorCode::kVersionMismatch) && !stopped_) {
             co_await sleep_for(runtime_.clock, kRetryPause);

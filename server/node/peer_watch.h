@@ -16,7 +16,7 @@
 #include "common/cluster/eviction.h"
 #include "common/cluster/view.h"
 #include "common/rpc/rpc.h"
-#include "common/telemetry/metrics.h"
+#include "server/node/node_metrics.h"
 
 namespace millrace::server {
 
@@ -54,10 +54,7 @@ private:
     cluster::View& view_;
     const cluster::NodeId node_;
     const std::function<std::string()> node_token_;  // null without security
-    telemetry::Counter& evictions_ =
-        telemetry::counter("millrace_cluster_evictions_total", "Nodes that this node has evicted");
-    telemetry::Counter& suspicions_ = telemetry::counter(
-        "millrace_cluster_suspicions_total", "Times that a watched node stopped answering this node's heartbeats");
+    NodeMetrics metrics_;
     // The ring and the peers follow from these two.
     std::vector<metadata::ChangeId> registrations_;
     std::uint32_t level_ = 0;
