@@ -109,7 +109,7 @@ class StandaloneTest(SystemTest):
         server.start()
         succeed("scope", "create", "s", controller=server.controller)
         succeed("stream", "create", "s/t", controller=server.controller)
-        succeed("write", "s/t", stdin=b"one\n", controller=server.controller)
+        self.assertEqual(run("write", "s/t", stdin=b"one\n", controller=server.controller).code, 0)
         self.assertEqual(succeed("read", "s/t", controller=server.controller), b"one\n")
         self.assertEqual(server.terminate(), 0)
 
