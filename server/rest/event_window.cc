@@ -2,6 +2,7 @@
 #include "server/rest/event_window.h"
 
 #include <algorithm>
+#include <cstring>
 
 #include "common/base/base64.h"
 #include "common/base/binary.h"
@@ -64,7 +65,9 @@ WindowEvents events_in(const EventWindow& window, const EventChoice& choice) {
         const std::size_t size = end_of_event(bytes, at) - at - kWindowHeaderBytes;
         const std::string_view payload = as_text(bytes.subspan(at + kWindowHeaderBytes, size));
         found.begin = window.begin + static_cast<std::int64_t>(at);
-        if (payload.find(choice.contains) == std::string_view::npos) continue;
+        // memmem() takes linear time for any text, unlike find().
+        const std::string_view part = choice.contains;
+        if (!part.empty() && ::memmem(payload.data(), payload.size(), part.data(), part.size()) == nullptr) continue;
         found.events.push_back({{"segment", window.segment.value},
                                 {"offset", found.begin},
                                 {"size", size},
