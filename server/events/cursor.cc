@@ -43,6 +43,7 @@ Task<Result<void>> Cursor::find_start(std::string from) {
         // People edit this form, which has no check, so it gets the slower test.
         MR_CO_TRY(Position given, Position::parse(from));
         MR_CO_TRY_VOID(client::check_position("the position", given, stream));
+        if (admit) MR_CO_TRY_VOID(admit(given.offsets.size()));
         MR_CO_TRY_VOID(co_await client::find_saved_position(client_, "the position", given));
         position_ = std::move(given);
     } else {
@@ -67,6 +68,7 @@ Task<Result<void>> Cursor::look_at_start() {
 
 Task<Result<void>> Cursor::open(std::string from) {
     MR_CO_TRY_VOID(co_await find_start(std::move(from)));
+    if (admit) MR_CO_TRY_VOID(admit(position_.offsets.size()));
     MR_CO_TRY_VOID(co_await look_at_start());
     Position gone{position_.stream, {}};
     for (const auto& [segment, reading] : reading_) {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <optional>
 #include <vector>
 
@@ -27,6 +28,8 @@ public:
 
     // `from` is "head", "tail", a time in milliseconds or a position. kFailedPrecondition: the position does not fit.
     Task<Result<void>> open(std::string from);
+    // If set, open() asks this before it does any work for the segments of a position, which a caller can invent.
+    std::function<Result<void>(std::size_t segments)> admit;
 
     // Returns some of the next events, from the segments in turns. It may return none even if has_work().
     // Call take() for any number of the first ones; the next peek() returns the others again.

@@ -64,6 +64,7 @@ public:
     Follower(Call& call, EventView view, bool batches)
         : transfer_{std::move(*call.transfer)}, call_{call}, view_{std::move(view)}, batches_{batches} {
         call_.transfer = &transfer_;
+        cursor_.admit = [this](std::size_t segments) { return weigh(segments); };
     }
 
     Task<Result<void>> open(std::string from) {
@@ -86,7 +87,8 @@ public:
     }
 
 private:
-    Result<void> weigh() { return place_.weigh(1 + cursor_.position().offsets.size() / kSegmentsPerFollower); }
+    Result<void> weigh(std::size_t segments) { return place_.weigh(1 + segments / kSegmentsPerFollower); }
+    Result<void> weigh() { return weigh(cursor_.position().offsets.size()); }
 
     Task<Result<void>> follow(telemetry::HttpOutlet& outlet) {
         Clock& clock = call_.client.runtime.clock;
@@ -95,6 +97,8 @@ private:
         // With this id, a client that began at the tail resumes from here.
         MR_CO_TRY_VOID(add_message("position", "{}"));
         while (!outlet.ended()) {
+            // A truncation can move the position while there is nothing to read.
+            MR_CO_TRY_VOID(add_truncation());
             if (!out_.empty()) MR_CO_TRY_VOID(co_await flush());
             if (cursor_.ended()) {
                 out_ = "event: end\nid: " + std::string{kEndId} + "\ndata: {}\n\n";

@@ -335,6 +335,9 @@ class ReadTest(EventsCase):
 
     def test_followers_are_limited_and_stalled_ones_block_nobody(self):
         stream = self.start("--http-followers-max", "21", "--http-connections-max", "4")
+        # A position counts by its width before the server looks for its segments.
+        invented = "/".join(stream.path.split("/")[-2:]) + ":" + ",".join(f"0.{number}@0" for number in range(4400))
+        self.says("counts as 23", stream("followStream", status=429, **{"from": invented}))
         stalled = [self.follow(stream) for _ in range(20)]
         eager = self.follow(stream)
         self.says("http-followers-max", stream("followStream", status=429))
