@@ -36,6 +36,11 @@ protected:
         }
     }
 
+    // A kernel ends all connections of a killed process at once. The simulator leaves one in four silent.
+    void kill_with_resets(std::uint32_t node) {
+        for (const char* other : {"client", "node1", "node2", "node3"}) world_.network().cut(host(node), other);
+        nodes_->kill(node);
+    }
     void set_level(std::uint32_t level) {
         metadata::MetadataStore& session = nodes_->zookeeper();
         const std::string path{cluster::kSettingsPath};
@@ -108,7 +113,7 @@ protected:
 TEST_F(Eviction, AKilledNodeCostsLessThanTwoSeconds) {
     start_built_in();
     for (const cluster::NodeId victim : {1, 3}) {
-        nodes_->kill(victim);
+        kill_with_resets(victim);
         EXPECT_TRUE(writes_within(1500ms));
         EXPECT_TRUE(is_evicted(victim));
         nodes_->start(victim);
@@ -134,7 +139,7 @@ TEST_F(Eviction, ANodeThatRestartsSoonGetsItsOwnContainersBackUnlessItKeepsCrash
     start_built_in();
     const std::vector<cluster::NodeId> before = nodes_->state().map.assigned;
     for (int crash = 1; crash <= 3; ++crash) {
-        nodes_->kill(1);
+        kill_with_resets(1);
         ASSERT_TRUE(writes_within(1500ms));
         ASSERT_NE(nodes_->state().map.assigned, before);
         nodes_->start(1);
@@ -241,7 +246,7 @@ TEST_F(Eviction, PravegasJavaClientBeginsTransactionsAfterASessionOrWhenTheNodeI
     };
     hold.follow();
     for (const cluster::NodeId victim : {3, 2}) {
-        nodes_->kill(victim);
+        kill_with_resets(victim);
         ASSERT_TRUE(within(2s, [&] { return hold.follow(), hold.concerns(call_by("grpc-java-netty/1.47.0")); }));
         EXPECT_FALSE(hold.concerns(call_by("millrace grpc-java-netty/1.47.0")));
         EXPECT_TRUE(within(1ms, begin_on(1)));
