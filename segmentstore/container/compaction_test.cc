@@ -355,6 +355,23 @@ TEST_F(CompactionTest, AReplacedObjectStaysForTheGraceUnlessAnErasureIsAskedFor)
     }
 }
 
+TEST_F(CompactionTest, AJobThatLackedSpaceIsNoTroubleOnceItIsNotDue) {
+    write("kept", std::string(100 * kKiB, 'k'));
+    for (const char* name : {"deleted", "deleted-too"}) write(name, std::string(200 * kKiB, 's'));
+    end_window();
+    storage.room(storage_bytes() + 50 * kKiB);
+    for (const char* name : {"deleted", "deleted-too"}) ASSERT_EQ(container->remove(name).status, Status::kOk);
+    ASSERT_TRUE(world.run_until([&] { return !container->compaction_trouble().empty(); }, 1h));
+
+    // Beside this much live data, the dead bytes may stay.
+    storage.room(1024 * 1024 * kKiB);
+    for (int i = 0; i < 8; ++i) write("large", std::string(512 * kKiB, 'l'));
+    end_window();
+    world.run_for(10min);
+    EXPECT_TRUE(storage_has("ssss"));
+    EXPECT_EQ(container->compaction_trouble(), "");
+}
+
 TEST_F(CompactionTest, NothingIsRewrittenUntilTheNewFormatsAreAllowed) {
     allowed = false;
     write("kept", "kept");

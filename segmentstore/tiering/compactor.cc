@@ -18,6 +18,7 @@ namespace {
 
 // An object that a job could not handle rests for this many times max_age, which is an hour by default.
 constexpr int kSetAsideAges = 12;
+constexpr std::string_view kLacksSpace = "compaction lacks space: ";
 
 }  // namespace
 
@@ -58,6 +59,10 @@ Task<void> Compactor::run() {
         const std::optional<CompactionJob> job = unfinished_ ? std::nullopt : next_job();
         if (!job && !unfinished_) {
             failure_.clear();
+            // A job that lacked space may never be due again, so its objects must not wait for it to succeed.
+            std::erase_if(set_aside_, [this](const auto& entry) {
+                return entry.second.reason.starts_with(kLacksSpace) && !is_set_aside(entry.first);
+            });
             idle_ = true;
             parts_.on_progress();
             MonotonicTime look = parts_.clock.now() + options_.max_age;
@@ -88,7 +93,7 @@ Task<void> Compactor::run() {
         if (job && done.error().is(ErrorCode::kNoSpace)) {
             for (const ObjectId id : job->objects) {
                 set_aside_[id] = {parts_.clock.now() + options_.max_age,
-                                  "compaction lacks space: " + done.error().detail()};
+                                  std::string{kLacksSpace} + done.error().detail()};
             }
         }
         parts_.metrics.compaction_failures.add();
