@@ -86,7 +86,9 @@ public final class OurClient implements Destination {
 
     @Override
     public Feed feed(boolean fromStart) {
-        EventReader reader = fromStart ? client.reader(stream) : client.reader(client.streams().tail(stream));
+        EventReader reader = fromStart
+                ? client.reader(stream)
+                : client.reader(client.streams().tail(stream));
         Duration patience = Duration.ofSeconds(1);
         return new Feed() {
             @Override
