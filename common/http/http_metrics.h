@@ -17,7 +17,7 @@ struct HttpMetrics {
         counter("millrace_telemetry_http_responses_total", "HTTP responses, by status class", {{"class", "4xx"}});
     Counter& failed =
         counter("millrace_telemetry_http_responses_total", "HTTP responses, by status class", {{"class", "5xx"}});
-    Gauge& streams = gauge("millrace_telemetry_http_followers", "HTTP connections that follow a stream");
+    Gauge& streams = gauge("millrace_telemetry_http_followers_count", "HTTP connections that follow a stream");
 
     void count(int status) { (status >= 500 ? failed : status >= 400 ? refused : answered).add(); }
 };

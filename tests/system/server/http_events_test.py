@@ -22,7 +22,7 @@ from lib.schemas import body_of, record
 from lib.secure import SecureTest, owner_of
 
 KEYED = {"format": "json-lines"}
-FOLLOWERS = "millrace_telemetry_http_followers"
+FOLLOWERS = "millrace_telemetry_http_followers_count"
 MIB = 1 << 20
 
 
