@@ -56,7 +56,11 @@ protected:
 
 TEST_F(Controllers, EachTruncatesItsShareAndTheOthersTakeOverFromADeadOne) {
     start(3min);
+    // At level 2, a paused node keeps its share for as long as its session lasts.
+    set_level(cluster::kSecondLevel);
+    world_.run_for(5s);
     const std::size_t of_the_leader = held_by(1);
+    ASSERT_GT(of_the_leader, 0u);
     nodes_->keep_sessions();
     nodes_->machine(1).pause();
     world_.run_for(10min);

@@ -42,13 +42,7 @@ protected:
         nodes_->kill(node);
     }
     void set_level(std::uint32_t level) {
-        metadata::MetadataStore& session = nodes_->zookeeper();
-        const std::string path{cluster::kSettingsPath};
-        records::ClusterSettings settings;
-        ASSERT_TRUE(settings.ParseFromString(world_.run([&] { return session.get(path); })->value));
-        settings.set_version(level);
-        ASSERT_TRUE(
-            world_.run([&] { return session.set(path, settings.SerializeAsString(), metadata::kAnyVersion); }).ok());
+        NodesFixture::set_level(level);
         world_.run_for(1s);
     }
 

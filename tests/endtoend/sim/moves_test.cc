@@ -33,14 +33,6 @@ protected:
         world_.spawn_on(client_host_, [this] { return write_steadily(); }, "writer");
         world_.run_for(1s);
     }
-    void set_level(std::uint32_t level) {
-        const std::string path{cluster::kSettingsPath};
-        records::ClusterSettings settings;
-        ASSERT_TRUE(settings.ParseFromString(world_.run([&] { return nodes_->zookeeper().get(path); })->value));
-        settings.set_version(level);
-        const std::string bytes = settings.SerializeAsString();
-        ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().set(path, bytes, metadata::kAnyVersion); }).ok());
-    }
     // From now on a dead node stays registered, because its session lasts and level 2 evicts nobody.
     void keep_registrations() {
         nodes_->keep_sessions();

@@ -9,8 +9,10 @@
 
 #include "client/streams/stream_admin.h"
 #include "client/writer/writer_core.h"
+#include "common/cluster/settings.h"
 #include "controller/segments/wire_segments.h"
 #include "controller/time/mark_log.h"
+#include "proto/records/cluster.pb.h"
 #include "tests/endtoend/sim/sim_nodes.h"
 
 namespace millrace::testing {
@@ -40,6 +42,14 @@ protected:
     void open_writer() {
         if (writer_) world_.run([this] { return writer_->stop(); });
         writer_ = world_.run([this] { return client::WriterCore::open(*client_, stream_, {}); }).value();
+    }
+    void set_level(std::uint32_t level) {
+        const std::string path{cluster::kSettingsPath};
+        records::ClusterSettings settings;
+        ASSERT_TRUE(settings.ParseFromString(world_.run([&] { return nodes_->zookeeper().get(path); })->value));
+        settings.set_version(level);
+        const std::string bytes = settings.SerializeAsString();
+        ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().set(path, bytes, metadata::kAnyVersion); }).ok());
     }
     void TearDown() override {
         world_.heal();

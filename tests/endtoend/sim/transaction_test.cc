@@ -154,12 +154,7 @@ protected:
         return request;
     }
     void set_level(std::uint32_t level) {
-        const std::string path{cluster::kSettingsPath};
-        records::ClusterSettings settings;
-        ASSERT_TRUE(settings.ParseFromString(world_.run([&] { return nodes_->zookeeper().get(path); })->value));
-        settings.set_version(level);
-        const std::string bytes = settings.SerializeAsString();
-        ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().set(path, bytes, metadata::kAnyVersion); }).ok());
+        NodesFixture::set_level(level);
         world_.run_for(1s);
     }
     std::ptrdiff_t znodes() {

@@ -46,14 +46,6 @@ protected:
         open_writer();
         ASSERT_TRUE(writes_within(1s, kEventBytes));
     }
-    void set_level(std::uint32_t level) {
-        const std::string path{cluster::kSettingsPath};
-        records::ClusterSettings settings;
-        ASSERT_TRUE(settings.ParseFromString(world_.run([&] { return nodes_->zookeeper().get(path); })->value));
-        settings.set_version(level);
-        const std::string bytes = settings.SerializeAsString();
-        ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().set(path, bytes, metadata::kAnyVersion); }).ok());
-    }
     // Looks less often than within(), for conditions that cost more than a step of the simulation.
     ::testing::AssertionResult soon(std::chrono::seconds limit, const std::function<bool()>& done) {
         for (auto left = limit / 100ms; left > 0 && !done(); --left) world_.run_for(100ms);
