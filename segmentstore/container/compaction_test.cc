@@ -359,7 +359,7 @@ TEST_F(CompactionTest, AJobThatLackedSpaceIsNoTroubleOnceItIsNotDue) {
     write("kept", std::string(100 * kKiB, 'k'));
     for (const char* name : {"deleted", "deleted-too"}) write(name, std::string(200 * kKiB, 's'));
     end_window();
-    storage.room(storage_bytes() + 50 * kKiB);
+    storage.room(50 * kKiB);
     for (const char* name : {"deleted", "deleted-too"}) ASSERT_EQ(container->remove(name).status, Status::kOk);
     ASSERT_TRUE(world.run_until([&] { return !container->compaction_trouble().empty(); }, 1h));
 
