@@ -84,7 +84,7 @@ night_seeds() {
     scripts/build.sh release millrace_container_compaction_test
     build/release/segmentstore/container/millrace_container_compaction_test --gtest_also_run_disabled_tests --gtest_filter='*AYearOfSensors'
     scripts/build.sh release millrace
-    MILLRACE_WINDOWS=400 python3 -B "$system/server/compaction_test.py"
+    COMPACTION_WINDOWS=400 python3 -B "$system/server/compaction_test.py"
 }
 night_images() { scripts/crash_images.sh 100000; }
 night_fuzz() { scripts/fuzz.sh 2; }

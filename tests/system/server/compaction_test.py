@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A real server compacts slow streams, short-lived writers and a stream with retention, under kill -9.
 
-Each window stands for five minutes. MILLRACE_WINDOWS sets their number; scripts/nightly.sh asks for ten times as many.
+Each window stands for five minutes. COMPACTION_WINDOWS sets their number; scripts/nightly.sh asks for ten times as many.
 """
 
 import json
@@ -14,7 +14,7 @@ from lib.harness import SystemTest, bytes_below, run, wait_for
 from lib.pages import commands_of, run_commands
 from lib.raw_frames import NONE, Connection, event
 
-WINDOWS = int(os.environ.get("MILLRACE_WINDOWS", "40"))
+WINDOWS = int(os.environ.get("COMPACTION_WINDOWS", "40"))
 SENSORS = [f"s/sensor/{number}.#epoch.0" for number in range(10)]
 BUSY = "s/busy/0.#epoch.0"
 SHARED = "s/shared/0.#epoch.0"
