@@ -66,7 +66,7 @@ def batches(server, add, arguments):
     for name, body, query, numbered, target in (
         ("lines", lines, "format=lines", False, {"at_least": 0.5}),
         ("lines with a writer id", lines, "format=lines", True, {"at_least": 0.5}),
-        ("JSON lines with keys", keyed, "format=json-lines", False, {}),
+        ("JSON lines with keys", keyed, "format=json-lines", False, {"at_least": 0.5}),
     ):
         stream = server.stream("rate", 1)
         each = max(1, arguments.events // BATCH_EVENTS // CONNECTIONS)
@@ -87,7 +87,7 @@ def lone(server, add, _):
     size = ("--events", "1000", "--size", "100")
     native = measured("bench", "latency", server.stream("lone", 1), *size, controller=server.controller)["latency_us"]
     add("append p50, us, C++ writer", native["p50"])
-    for name, numbered, target in (("plain", False, {"at_most": 1.5}), ("with a writer id", True, {})):
+    for name, numbered, target in (("plain", False, {"at_most": 1.5}), ("with a writer id", True, {"at_most": 1.5})):
         times = []
         with contextlib.closing(Poster(server, server.stream("lone", 1), numbered=numbered)) as poster:
             for _ in range(1000):
