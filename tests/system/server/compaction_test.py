@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A real server compacts slow streams, short-lived writers and a stream with retention, under kill -9.
 
-Each window stands for five minutes. COMPACTION_WINDOWS sets their number; scripts/nightly.sh asks for ten times as many.
+Each window stands for five minutes. COMPACTION_WINDOWS sets their number; scripts/nightly.sh asks for 400.
 """
 
 import json
