@@ -468,7 +468,11 @@ class FileSystemTest(FaultTest):
                 events = self.still_serves(store, events)
                 self.degraded(store, place, reason)
                 mend()
-                wait_for(lambda: self.health(store)["status"] == "serving", "health says that all is well")
+                try:
+                    wait_for(lambda: self.health(store)["status"] == "serving", "health says that all is well")
+                except AssertionError as error:
+                    error.add_note(f"health says {self.health(store)}, and the log ends with: {store.log_tail()}")
+                    raise
                 events = self.still_serves(store, events)
         self.assertEqual(store.terminate(), 0)
         self.assertEqual(
