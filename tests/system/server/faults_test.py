@@ -428,7 +428,8 @@ class FileSystemTest(FaultTest):
 
     def storage_store(self):
         place = self.mounted("lts", "24m")
-        store = self.store(*MOVED, "--storage-dir", os.path.join(place, "storage"))
+        # This disk has no room for the objects that compaction has replaced.
+        store = self.store(*MOVED, "--storage-dir", os.path.join(place, "storage"), "--compaction-grace-seconds", "0")
         store.start()
         self.fill(store, 20)
         return store, place
