@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Checks the pages: the messages and tests that they quote exist in the source, and their links resolve."""
+"""Checks the pages: their form, their links, and that the messages and tests that they quote exist in the source."""
 
+import glob
 import os
 import re
 import unittest
 
 from lib import ROOT
 
-DOCS = os.path.join(ROOT, "docs")
+PAGES = ["README.md", *sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))]
 
 
 def text_of(*path):
@@ -132,15 +133,8 @@ def anchors_of(page):
 
 class LinksTest(unittest.TestCase):
     def test_links_between_pages_lead_somewhere(self):
-        pages = ["README.md"]
-        pages += sorted(
-            os.path.relpath(os.path.join(at, name), ROOT)
-            for at, _, names in os.walk(DOCS)
-            for name in names
-            if name.endswith(".md")
-        )
         checked = 0
-        for page in pages:
+        for page in PAGES:
             text = text_of(page)
             for target in re.findall(r"\]\(([^)\s]+)\)", text):
                 if re.match(r"[a-z]+:", target):
@@ -158,18 +152,65 @@ class LinksTest(unittest.TestCase):
                 checked += 1
         self.assertGreater(checked, 100)
 
-    def test_the_index_has_every_page(self):
-        listed = {
-            os.path.normpath(target.partition("#")[0])
-            for target in re.findall(r"\]\(([^)\s]+)\)", text_of("docs", "README.md"))
-        }
-        folders = {target for target in listed if os.path.isdir(os.path.join(DOCS, target))}
-        for at, _, names in os.walk(DOCS):
-            for page in (os.path.relpath(os.path.join(at, name), DOCS) for name in names if name.endswith(".md")):
-                self.assertTrue(
-                    page == "README.md" or page in listed or os.path.dirname(page) in folders,
-                    f"docs/README.md lacks {page}",
-                )
+
+def unlisted(pages, read):
+    """Returns the pages that their index lacks. The index is the nearest README.md above a page."""
+    missing = []
+    for page in pages:
+        folder = os.path.dirname(page)
+        while folder and (f"{folder}/README.md" == page or f"{folder}/README.md" not in pages):
+            folder = os.path.dirname(folder)
+        if folder and f"]({os.path.relpath(page, folder)}" not in read(f"{folder}/README.md"):
+            missing.append(page)
+    return missing
+
+
+class IndexTest(unittest.TestCase):
+    def test_the_indexes_have_every_page_and_decision(self):
+        self.assertIn("docs/internals/decisions/README.md", PAGES)
+        self.assertEqual(unlisted([page for page in PAGES if not page.startswith("docs/figures/")], text_of), [])
+
+    def test_a_page_that_its_index_lacks_is_noticed(self):
+        pages = dict.fromkeys(("d/use/a.md", "d/use/b.md", "d/why/c.md", "d/why/e.md"), "")
+        pages |= {"d/README.md": "[a](use/a.md) [e](why/e.md)", "d/why/README.md": "[c](c.md#top)"}
+        self.assertEqual(unlisted(pages, pages.get), ["d/use/b.md", "d/why/e.md", "d/why/README.md"])
+
+    def test_decisions_have_names_and_begin_alike(self):
+        for page in PAGES:
+            if page.startswith("docs/internals/decisions/") and not page.endswith("README.md"):
+                self.assertRegex(os.path.basename(page), r"^[a-z]")
+                self.assertRegex(text_of(page), r"(?s)\A# [^\n]+\n\n\*\*Problem\.\*\* .*\n\*\*Decision\.\*\*", page)
+
+
+def badly_broken(page):
+    """Returns the lines of prose that hold more than one sentence, or a sentence that the next line continues."""
+    page = re.sub(r"(?ms)^ *```.*?^ *```$", "", page)
+    lines = ["" if re.match(r"    |\s*[|#<]|!\[", line) else line for line in page.splitlines()]
+    item = r"\s*(?:[-*]|\d+\.) "
+    bad = []
+    for line, following in zip(lines, [*lines[1:], ""], strict=True):
+        # Code, link targets, quotations and a bold lead-in may have full stops of their own.
+        words = re.sub(r'`[^`]*`|\]\([^)]*\)|"[^"]*[^".?!]"|\b(?:e\.g|i\.e|vs)\.|\.\.+', "x", line)
+        words = re.sub(rf"^(?:{item}|\s*)(?:\*\*.*?\*\*)?", "x", words)
+        is_wrapped = line and following and not re.match(item, following) and not re.search(r'[.?!:][)"*]*$', line)
+        if is_wrapped or re.search(r'[.?!][)"*]* +\S', words):
+            bad.append(line)
+    return bad
+
+
+class ProseTest(unittest.TestCase):
+    def test_prose_has_one_sentence_to_a_line(self):
+        for page in PAGES:
+            if page.startswith(("docs/README", "docs/internals/", "docs/formats/", "docs/protocol/")):
+                with self.subTest(page):
+                    self.assertEqual(badly_broken(text_of(page)), [])
+
+    def test_joined_and_wrapped_sentences_are_noticed(self):
+        for line in ("One. Two.", "- One (or two). gRPC too.", "**Lead.** One? `Two`."):
+            self.assertEqual(badly_broken(line), [line])
+        self.assertEqual(badly_broken("It goes\non here.\n"), ["It goes"])
+        fine = "1. **Lead.** It says `a. B`.\n   Two:\n\n| A. B |\n\n```\nA. B\nc\n```\n\n    A. B\n\n- a\n- b\n"
+        self.assertEqual(badly_broken(fine), [])
 
 
 if __name__ == "__main__":
