@@ -66,7 +66,8 @@ class FilesTest(SystemTest):
 
     def test_each_alert_has_a_paragraph(self):
         page = (ROOT / "docs/troubleshooting.md").read_text()
-        self.assertCountEqual(re.findall(r"^### `(Millrace\w+)`\n\n[^#\n].{80}", page, re.MULTILINE), alerts())
+        explained = re.findall(r"^### `(Millrace\w+)`\n\n[^#\n](?:\n?.){80}", page, re.MULTILINE)
+        self.assertCountEqual(explained, alerts())
         for name, rule in alerts().items():
             self.assertEqual(rule["annotations"]["runbook"], f"docs/troubleshooting.md#{name.lower()}")
 
