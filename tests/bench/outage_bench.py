@@ -20,7 +20,7 @@ import tempfile
 import threading
 import time
 
-from failover_bench import JAVA_KEEPS_ADDRESSES_S, java_writer
+from failover_bench import JAVA_KEEPS_ADDRESSES_S
 from figures import BenchParser, Figures, positive
 from java_bench import BUILD, HERE
 
@@ -99,6 +99,17 @@ class SteadyWriter(threading.Thread):
         wait_for(lambda: check_runs(self.process) or len(self.waits_s) >= enough, "acknowledgements")
         waits_s, self.waits_s = self.waits_s, []
         return max(waits_s)
+
+
+def java_writer(nodes: Nodes, classpath: str, stack: contextlib.ExitStack) -> subprocess.Popen:
+    """Writes until it gets a line, and then prints its longest wait."""
+    java = ("java", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", classpath, "millrace.bench.Main")
+    command = [*java, f"tcp://{nodes.controllers}", "pause", *STREAM.split("/"), "0"]
+    writer = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    stack.callback(writer.kill)
+    if writer.stdout.readline() != "running\n":
+        raise SystemExit("the Java writer did not start")
+    return writer
 
 
 def restart(nodes, stack, figures, arguments):
