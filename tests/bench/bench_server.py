@@ -108,7 +108,8 @@ def version(executable=MILLRACE):
     return subprocess.run([executable, "version"], capture_output=True, text=True, check=True).stdout.splitlines()[0]
 
 
-def machine(directory):
+def machine(directory=None):
+    """With a directory, this also measures the limits of its disk."""
     with open("/proc/cpuinfo", encoding="utf-8") as file:
         models = [line.split(":", 1)[1].strip() for line in file if line.startswith("model name")]
     with open("/proc/meminfo", encoding="utf-8") as file:
@@ -118,5 +119,5 @@ def machine(directory):
         "model": models[0] if models else platform.machine(),
         "memory_gib": round(memory_kib / 1024**2, 1),
         "kernel": platform.release(),
-        "limits": limits(directory),
+        **({"limits": limits(directory)} if directory else {}),
     }

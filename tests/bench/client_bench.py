@@ -126,7 +126,7 @@ class ClientBench:
             "B3",
             "e/s of the null server's, C++ client",
             of_store["events_per_second"] / of_null["events_per_second"],
-            at_least=0.6,
+            at_least=0.8,
         )
         add(
             "B3",

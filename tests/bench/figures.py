@@ -54,7 +54,7 @@ def target_of(sample):
 
 
 def target_text(target):
-    return next((f"{bound.replace('_', ' ')} {value:g}" for bound, value in target.items()), "")
+    return next((f"{bound.replace('_', ' ')} {value:,g}" for bound, value in target.items()), "")
 
 
 def verdict(met):
@@ -62,7 +62,8 @@ def verdict(met):
 
 
 def number(value):
-    if value and abs(value) < 1000:
+    # From 999.5 on, three digits would need an exponent.
+    if value and abs(value) < 999.5:
         return f"{value:.3g}"
     return f"{value:,.0f}"
 
@@ -99,9 +100,16 @@ class Figures:
         print(f"  {scenario} {name}: {number(value)}", flush=True)
         self.samples.setdefault((scenario, name), []).append(value)
         self.targets[scenario, name] = target
+        self.append({"scenario": scenario, "figure": name, "value": value, **target})
+
+    def add_curve(self, scenario: str, name: str, points: list) -> None:
+        """Keeps the points of a published plot."""
+        self.append({"scenario": scenario, "figure": name, "points": points})
+
+    def append(self, sample: dict) -> None:
         if self.path:
             with open(self.path, "a", encoding="utf-8") as file:
-                file.write(json.dumps({"scenario": scenario, "figure": name, "value": value, **target}) + "\n")
+                file.write(json.dumps(sample) + "\n")
 
     def adder(self, scenario, suffix=""):
         """Returns add() for one scenario, with `suffix` after each name."""
@@ -124,7 +132,8 @@ def summed_up(samples):
     """Returns one record per figure, in the order of their first samples."""
     groups = {}
     for sample in samples:
-        groups.setdefault((sample["scenario"], sample["figure"]), []).append(sample)
+        if "value" in sample:
+            groups.setdefault((sample["scenario"], sample["figure"]), []).append(sample)
     records = []
     for (scenario, figure), group in groups.items():
         values = [sample["value"] for sample in group]

@@ -9,6 +9,7 @@ failover  the leader of three nodes is killed under a running job
 """
 
 import contextlib
+import itertools
 import json
 import os
 import signal
@@ -43,7 +44,7 @@ def kafka_connector():
 class Bench:
     def __init__(self, arguments, directory, stack, figures):
         self.arguments, self.directory, self.stack = arguments, Path(directory), stack
-        self.add = figures.adder("flink")
+        self.figures, self.add = figures, figures.adder("flink")
         # The namespace has no name server, and Flink looks up its own host name.
         (self.directory / "hosts").write_text(f"127.0.0.1 localhost {socket.gethostname()}\n")
         self.java = f"-Djdk.net.hosts.file={directory}/hosts"
@@ -68,8 +69,13 @@ class Bench:
         after = [sample for sample in samples if sample["seconds"] > peak[-1]["seconds"]]
         rise = next(one for one in peak if one["parallelism"] > peak[0]["parallelism"])
         fall = next(one for one in after if one["parallelism"] < peak[-1]["parallelism"])
+        split = next(one for one in peak if one["segments"] > peak[0]["segments"])
+        self.add("seconds until the stream splits", split["seconds"] - peak[0]["seconds"])
         self.add("seconds until the parallelism rises", rise["seconds"] - peak[0]["seconds"], at_most=45)
         self.add("seconds until it falls, with a wait of 20 s", fall["seconds"] - after[0]["seconds"])
+        points = [[one[key] for key in ("seconds", "load", "segments", "parallelism")] for one in samples]
+        changes = [next(same) for _, same in itertools.groupby(points, lambda point: point[1:])]
+        self.figures.add_curve("flink", "seconds, load, segments and parallelism", [*changes, points[-1]])
 
     def history(self):
         server = self.make(Millrace, "millrace").start()

@@ -71,7 +71,7 @@ class JavaBench:
             done[server]["server_us"] = (cpu_seconds(server.process.pid) - before) / (1.2 * events) * 1e6
         of_store, of_null = done[self.server], done[self.null]
         add = self.figures.add
-        add("B1", "million e/s, Java client", of_store["events_per_second"] / 1e6)
+        add("B1", "million e/s, Java client", of_store["events_per_second"] / 1e6, at_least=1)
         add("B1", "million e/s of the null server, Java client", of_null["events_per_second"] / 1e6)
         add(
             "B1",

@@ -28,6 +28,11 @@ class Load:
         return f"{shape}, {self.client} client"
 
     @property
+    def unit(self) -> str:
+        """The figure by which the systems are compared."""
+        return "p50 in ms" if self.lone else "events/s"
+
+    @property
     def in_java(self):
         """The same load with the Java client."""
         return next(

@@ -77,9 +77,15 @@ def results_of(report):
 
 
 def add_figures(report, figures):
-    """Adds the ratios of each round. The target for a durable peer applies only where the server is the bound."""
+    """Adds the figures of each round. The target for a durable peer applies only where the server is the bound."""
     for results in results_of(report):
-        title = results.load.title
+        load, title = results.load, results.load.title
+        for system in results.systems:
+            for value in results.values(system, "p50_ms" if load.lone else "events_per_second"):
+                figures.add(SCENARIO, f"{load.unit}, {system}; {title}", value)
+        for value in results.speedups(OURS, NULL):
+            figures.add(SCENARIO, f"speed relative to {NULL}; {title}", value)
+        figures.add(SCENARIO, f"share of the disk; {title}", results.share_of_disk())
         for peer in results.peers:
             if peer == KAFKA_DEFAULT:
                 target = {"at_least": 1}
@@ -87,8 +93,11 @@ def add_figures(report, figures):
                 target = {"at_least": TARGET} if results.bound() == SERVER else {}
             for value in results.speedups(OURS, peer):
                 figures.add(SCENARIO, f"speed relative to {peer}; {title}", value, **target)
-            for value in results.ratios(OURS, peer, "server_us"):
-                figures.add(SCENARIO, f"server CPU per event relative to {peer}; {title}", value)
+            for value in results.ratios(peer, OURS, "server_us"):
+                figures.add(SCENARIO, f"server CPU of {peer} / Millrace's; {title}", value)
+    for when, sizes in report["resident_bytes"].items():
+        for product, size in sizes.items():
+            figures.add(SCENARIO, f"resident MB {when}, {product}", size / 1e6)
 
 
 def ratio_table(everything, ratios):

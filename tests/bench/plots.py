@@ -192,3 +192,14 @@ plot {", ".join(latencies)}
 unset multiplot
 """
     return gnuplot(path, script, height=420)
+
+
+def plot_year(path: os.PathLike | str, curves: dict[str, list]) -> bool:
+    """One panel for each title, with its points by day. False when there is no gnuplot."""
+    days = max(points[-1][0] for points in curves.values())
+    script = f'set multiplot layout 3,3\nset xlabel "day"\nset xrange [0:{days}]\nset xtics 90\nset yrange [0:*]\n'
+    script += 'set offsets 0, 0, graph 0.1, 0\nset tics font "sans,10"\nunset key\n'
+    for title, points in curves.items():
+        script += block("curve", points) + f"set title {quoted(title)} noenhanced\n"
+        script += f'plot $curve with lines lw 2 lc rgb "{COLOURS[0]}"\n'
+    return gnuplot(path, script + "unset multiplot\n", width=1000, height=660)

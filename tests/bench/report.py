@@ -13,8 +13,12 @@ Runs the benchmarks one after the other, and writes these files into OUT_DIRECTO
 
 SCENARIO is a label such as B1, or the name of one part such as cluster; the default is all parts. --quick runs short
 versions that test the report itself, and their figures mean nothing. The benchmarks need 30 GB of disk (8 with --quick)
-below OUT_DIRECTORY or --work, and remove their data at the end. A whole run takes well over an hour. Run it through
+below OUT_DIRECTORY or --work, and remove their data at the end. A whole run takes hours. Run it through
 report.sh, which builds first, or set MILLRACE to an executable in a build directory.
+
+With --publish, each finished part also goes into docs/figures/data, and from there into the README and the manual.
+--resume may use the same OUT_DIRECTORY again, and replaces its files. --import and --pages measure nothing, and
+take no OUT_DIRECTORY.
 """
 
 import argparse
@@ -26,25 +30,42 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
+from pathlib import Path
 
 import peers_bench
 import plots
+import report_data
+import report_pages
+import soak
 import transaction_bench
 from bench_server import MILLRACE, STORE_BENCH, machine, version
 from figures import machine_text, number, read_samples, summed_up, target_text, verdict
+from process import machine_cpu_seconds
+from report_data import Refusal
+
+from lib import ROOT
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 GIGABYTE = 10**9
 DISK_BYTES = 30 * GIGABYTE
 QUICK_DISK_BYTES = 8 * GIGABYTE
 ROUNDS_MIN = 5
+# Several benchmarks have three rounds by default, and a quick run has one.
+IMPORTED_ROUNDS_MIN = 3
+# The machine is busy if other work takes this share of a core in each of some seconds.
+BUSY_CORES = 0.2
+BUSY_SECONDS = 10
 JAVA = ("java", "mvn")
 
 
 class Part:
-    """One run of a measuring program. `scenarios` are the labels of docs/performance.md that it measures."""
+    """One run of a measuring program. `scenarios` are the labels of docs/performance.md that it measures.
 
-    def __init__(self, name, scenarios, program, whole=(), quick=(), rounds=True, needs=()):
+    `rounds` is the number of the program's rounds for each round of the report, or 0 if it has no such option.
+    """
+
+    def __init__(self, name, scenarios, program, whole=(), quick=(), rounds=1, needs=()):
         self.name = name
         self.scenarios = scenarios
         self.program = program
@@ -61,7 +82,7 @@ class Part:
     def command(self, directory, samples, arguments):
         command = [sys.executable, "-B", os.path.join(HERE, self.program + ".py"), directory, "--json", samples]
         command += self.quick if arguments.quick else self.whole
-        return command + (["--rounds", str(arguments.rounds)] if self.rounds else [])
+        return command + (["--rounds", str(self.rounds * arguments.rounds)] if self.rounds else [])
 
     def labelled(self, sample):
         """Several programs have a scenario such as `rate`, so the report puts the part's name before it."""
@@ -93,6 +114,12 @@ class Transactions(Part):
 class TransactionPeers(Part):
     def obstacle(self, directory: str) -> str | None:
         return peers_bench.obstacle() or transaction_bench.obstacle(directory)
+
+
+class Soak(Part):
+    def obstacle(self, directory: str) -> str | None:
+        has_room = shutil.disk_usage(directory).free >= soak.DISK_BYTES
+        return None if has_room else f"it needs {soak.DISK_BYTES // GIGABYTE} GB of free disk"
 
 
 def store(name, scenario, whole=(), quick=()):
@@ -134,6 +161,13 @@ PARTS = [
         ("curve",),
         ("curve", "--seconds", "1", "--segments", "10", "1000"),
     ),
+    Part(
+        "segments-capacity",
+        ["B20"],
+        "many_segments_bench",
+        ("capacity",),
+        ("capacity", "--seconds", "1", "--segments", "10", "1000"),
+    ),
     Part("segments-idle", ["B6"], "many_segments_bench", ("idle",), ("idle", "--segments", "1000")),
     store("connections", "B7", whole=("--seconds", "5")),
     client("tail", "B8"),
@@ -142,12 +176,12 @@ PARTS = [
     Part("compaction", [], "compaction_bench", (), ("--megabytes", "200", "--alone-seconds", "2")),
     Part("scale-pause", ["B10"], "segments_bench", ("pause",), ("--scales", "3", "pause")),
     Part("scaling", ["B10"], "scaling_bench"),
-    Part("java-scale-pause", [], "java_scale_pause", (), ("--rates", "250"), rounds=False, needs=JAVA),
+    Part("java-scale-pause", [], "java_scale_pause", (), ("--rates", "250"), rounds=0, needs=JAVA),
     Transactions("transactions", ["B11"], "transaction_bench", (), ("--seconds", "1")),
     TransactionPeers(
         "transaction-peers", ["B11"], "transaction_peers_bench", (), ("--seconds", "1", "--warm-ups", "0", "postgresql")
     ),
-    Part("kills", ["B12"], "kills_bench", (), ("--client-kills", "1", "--raw-kills", "2"), rounds=False),
+    Part("kills", ["B12"], "kills_bench", (), ("--client-kills", "1", "--raw-kills", "2"), rounds=0),
     store("ready", "B12", whole=("--log-mib", "1024"), quick=("--log-mib", "64")),
     store("cost", "B13", whole=("--bulk-seconds", "30")),
     client("cost", "B13", quick=("--events", "500000", "--cost-seconds", "1")),
@@ -155,7 +189,8 @@ PARTS = [
     Peers("peers", ["B17"], "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
     JavaClient("cluster-peers", ["B18"], "cluster_peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "steady")),
     JavaClient("java-client", [], "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "lone", "read")),
-    JavaClient("flink", [], "flink_bench", (), ("--epochs", "50", "history")),
+    JavaClient("elastic", [], "flink_bench", ("follow",), ("follow",), rounds=0),
+    JavaClient("flink", [], "flink_bench", ("history", "copy", "failover"), ("--epochs", "50", "history")),
     Part("idle", [], "store_bench", ("idle",), ("idle",)),
     Part("client-read", [], "client_bench", ("read",), ("--events", "500000", "--old-events", "50000", "read")),
     Part("client-lines", [], "client_bench", ("lines",), ("--lines-mb", "20", "lines")),
@@ -168,16 +203,18 @@ PARTS = [
         ("--keys", "0", "--seconds", "0.5"),
         needs=("etcd", "redis-server", "redis-benchmark"),
     ),
-    Part("table-keys", [], "table_bench", ("--rounds", "0"), ("--rounds", "0", "--keys", "10000"), rounds=False),
+    Part("table-keys", [], "table_bench", ("--rounds", "0"), ("--rounds", "0", "--keys", "10000"), rounds=0),
     Part("schemas", [], "decode_bench", (), ("--events", "50000")),
     Part("http", [], "http_bench", (), ("--events", "400000")),
     Part("security", [], "security_bench", (), ("--scale", "0.1")),
     Part(
         "cluster", [], "cluster_bench", (), ("--events", "200000", "--untiered-mb", "8", "--seconds", "2"), needs=JAVA
     ),
-    Part("year", [], "year_bench", (), ("--days", "30", "--windows", "1", "--streams", "20"), rounds=False),
-    Part("failover", [], "failover_bench", needs=JAVA),
+    Part("year", [], "year_bench", (), ("--days", "30", "--windows", "1", "--streams", "20"), rounds=0),
+    # The targets of failover hold for the median of ten faults.
+    JavaClient("failover", ["B19"], "failover_bench", rounds=2),
     Part("outage", [], "outage_bench", (), ("--outage-seconds", "15"), needs=JAVA),
+    Soak("soak", [], "soak", (), ("--minutes", "0.2", "--calibration-seconds", "1"), rounds=0),
 ]
 SCENARIOS = sorted({scenario for part in PARTS for scenario in part.scenarios}, key=lambda name: int(name[1:]))
 NAMES = [*SCENARIOS, *(part.name for part in PARTS)]
@@ -189,14 +226,15 @@ def chosen_parts(names):
 
 def chosen_samples(part, samples, names):
     """A part can measure several scenarios. If only a label chose it, the report has only that scenario's figures."""
-    return [part.labelled(sample) for sample in samples if not names or {part.name, sample["scenario"]} & set(names)]
+    is_whole = not names or part.name in names or set(part.scenarios) <= set(names)
+    return [part.labelled(sample) for sample in samples if is_whole or sample["scenario"] in names]
 
 
-def parse():
+def parse(words=None):
     parser = argparse.ArgumentParser(
         prog="report.sh", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("out", metavar="OUT_DIRECTORY", help="new or empty")
+    parser.add_argument("out", nargs="?", metavar="OUT_DIRECTORY", help="new or empty, unless --resume")
     parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=" ".join(NAMES))
     parser.add_argument(
         "--rounds", type=int, help=f"at least {ROUNDS_MIN}, unless --quick; default {ROUNDS_MIN}, with --quick 1"
@@ -204,14 +242,44 @@ def parse():
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--work", metavar="DIRECTORY", help="on the disk that is measured; default OUT_DIRECTORY")
     parser.add_argument("--check", action="store_true", help="only look whether arguments and disk are right")
-    arguments = parser.parse_intermixed_args()
+    parser.add_argument("--publish", action="store_true", help="write the figures into the README and the manual")
+    parser.add_argument("--resume", action="store_true", help="with --publish: skip what this commit has measured")
+    parser.add_argument(
+        "--import",
+        dest="imported",
+        nargs="+",
+        metavar=("PART COMMIT FILE", "FILE"),
+        help="publish the files that the part's benchmark wrote with --json, on this machine and at that commit",
+    )
+    parser.add_argument("--busy", action="store_true", help="with --import: the machine had other work")
+    parser.add_argument("--pages", action="store_true", help="only write the pages again from their data")
+    arguments = parser.parse_intermixed_args(words)
+    if arguments.quick and (arguments.publish or arguments.imported):
+        parser.error("the figures of a --quick run mean nothing, so they cannot be published")
+    if arguments.resume and not arguments.publish:
+        parser.error("--resume needs --publish")
+    if arguments.busy and not arguments.imported:
+        parser.error("--busy needs --import")
+    if arguments.imported or arguments.pages:
+        if arguments.out:
+            parser.error("--import and --pages take no OUT_DIRECTORY")
+        if arguments.imported and len(arguments.imported) < 3:
+            parser.error("--import needs a part, a commit and at least one file")
+        return arguments
+    if not arguments.out:
+        parser.error("OUT_DIRECTORY is missing")
     if unknown := set(arguments.scenarios) - set(NAMES):
         parser.error(f"no scenario '{unknown.pop()}'; there are {', '.join(NAMES)}")
     if arguments.rounds is None:
         arguments.rounds = 1 if arguments.quick else ROUNDS_MIN
     if arguments.rounds < (1 if arguments.quick else ROUNDS_MIN):
         parser.error(f"--rounds {arguments.rounds}: medians need at least {ROUNDS_MIN} rounds")
-    if os.path.exists(arguments.out) and (not os.path.isdir(arguments.out) or os.listdir(arguments.out)):
+    resumes = arguments.resume and os.path.exists(os.path.join(arguments.out, "samples.jsonl"))
+    if (
+        not resumes
+        and os.path.exists(arguments.out)
+        and (not os.path.isdir(arguments.out) or os.listdir(arguments.out))
+    ):
         parser.error(f"'{arguments.out}' exists and is not an empty directory")
     if arguments.work and not os.path.isdir(arguments.work):
         parser.error(f"--work '{arguments.work}' is not a directory")
@@ -260,6 +328,68 @@ def run_part(part, arguments, directory):
     return chosen_samples(part, samples, arguments.scenarios), None
 
 
+def busy_cores() -> float:
+    """Returns 0 once the machine is idle for a second, or else the cores that other work takes."""
+    os.sync()
+    for _ in range(BUSY_SECONDS):
+        before = machine_cpu_seconds()
+        time.sleep(1)
+        if (cores := machine_cpu_seconds() - before) < BUSY_CORES:
+            return 0
+    return cores
+
+
+def import_samples(root: Path, name: str, commit: str, *paths: str, is_busy: bool = False) -> None:
+    part = next((part for part in PARTS if part.name == name), None)
+    if not part:
+        raise Refusal(f"there is no part '{name}'; there are {', '.join(part.name for part in PARTS)}")
+    report_data.check_clean(root, *paths)
+    samples = []
+    for path in paths:
+        try:
+            samples += read_samples(path)
+            records = report_data.records_of(name, samples)
+        except OSError as error:
+            raise Refusal(f"cannot read '{path}': {error.strerror}") from None
+        except (ValueError, LookupError, TypeError, AttributeError) as error:
+            raise Refusal(f"'{path}' is not a file that a benchmark wrote with --json: {error!r}") from None
+    wanted = {figure for figure in report_pages.SHOWN if figure.part == name}
+    if not records or (wanted and wanted.isdisjoint(records)):
+        raise Refusal(f"the files have no figure that the pages show for the part '{name}'")
+    if part.rounds and report_data.rounds_of(records) < IMPORTED_ROUNDS_MIN:
+        raise Refusal(f"the files have fewer than {IMPORTED_ROUNDS_MIN} rounds")
+    date = datetime.date.fromtimestamp(max(map(os.path.getmtime, paths))).isoformat()
+    run = {"commit": report_data.code_commit(root, commit), "date": date, "machine": machine(), "busy": is_busy}
+    report_pages.publish(root, name, run, records)
+
+
+def measure_parts(root: Path, arguments: argparse.Namespace, directory: str, report: dict) -> Iterator[dict]:
+    """Yields the samples of the chosen parts, and adds to the report's notes."""
+
+    def note(text: str) -> None:
+        print(text, flush=True)
+        report["notes"].append(text)
+
+    commit = report_data.code_commit(root) if arguments.publish else ""
+    for part in chosen_parts(arguments.scenarios):
+        if arguments.resume and report_pages.lacking(root, part.name, commit) == []:
+            note(f"{part.name}: skipped, because commit {commit} has measured it")
+            continue
+        if cores := 0 if arguments.quick else busy_cores():
+            note(f"{part.name}: the machine is busy; other work takes {cores:.1f} cores")
+        samples, failure = run_part(part, arguments, directory)
+        yield from samples
+        if failure:
+            note(failure)
+        elif arguments.publish and samples:
+            report_data.check_clean(root, arguments.out, directory)
+            if report_data.code_commit(root) != commit:
+                raise Refusal(f"the tree has left commit {commit} during the part '{part.name}'")
+            date = datetime.date.today().isoformat()
+            run = {"commit": commit, "date": date, "machine": report["machine"], "busy": bool(cores)}
+            report_pages.publish(root, part.name, run, report_data.records_of(part.name, samples))
+
+
 def markdown(report):
     where = report["machine"]
     lines = [
@@ -283,16 +413,26 @@ def markdown(report):
     return "\n".join(lines) + "\n"
 
 
-def main():
-    arguments = parse()
+def main(arguments, root=ROOT):
+    if arguments.imported or arguments.pages:
+        if arguments.imported:
+            import_samples(root, *arguments.imported, is_busy=arguments.busy)
+        report_pages.write_pages(root)
+        return 0
+    if arguments.publish:
+        report_data.check_clean(root, arguments.out, arguments.work)
     if arguments.check:
         return 0
+    if arguments.publish:
+        report_data.check_executable(root, version())
+        # An interrupted run may have left the pages behind their data.
+        report_pages.write_pages(root)
     samples = os.path.join(os.path.abspath(arguments.out), "samples.jsonl")
     notes = [] if shutil.which("redis-server") else ["Redis is not installed: the figures against it are left out"]
     for note in notes:
         print(note, flush=True)
     with (
-        open(samples, "w", encoding="utf-8") as file,
+        open(samples, "w", buffering=1, encoding="utf-8") as file,
         tempfile.TemporaryDirectory(dir=os.path.abspath(arguments.work), prefix="report-") as directory,
     ):
         # PostgreSQL may run as another user.
@@ -303,16 +443,12 @@ def main():
             "quick": arguments.quick,
             "rounds": arguments.rounds,
             "machine": machine(directory),
+            "notes": notes,
         }
-        for part in chosen_parts(arguments.scenarios):
-            measured, note = run_part(part, arguments, directory)
-            file.writelines(json.dumps(sample) + "\n" for sample in measured)
-            file.flush()
-            if note:
-                print(note, flush=True)
-                notes.append(note)
+        for sample in measure_parts(root, arguments, directory, report):
+            file.write(json.dumps(sample) + "\n")
     figures = summed_up(read_samples(samples))
-    report.update(notes=notes, figures=figures)
+    report.update(figures=figures)
     if not plots.plot_report(report, arguments.out):
         notes.append("gnuplot is not installed: there are no plots")
         print(notes[-1], flush=True)
@@ -329,4 +465,7 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main(parse()))
+    except Refusal as refusal:
+        sys.exit(f"report.sh: cannot publish: {refusal}.")

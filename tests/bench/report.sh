@@ -1,15 +1,21 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# report.sh OUT_DIRECTORY [--rounds N] [--quick] [--work DIRECTORY] [SCENARIO...]: measures Millrace against what bounds it and against its
-# peers on this machine, and writes figures.json, figures.md and plots (report.py says how). Builds what is measured, unless MILLRACE names an
-# executable in a build directory. Installs gnuplot; leaves out the figures that need Redis, etcd, PostgreSQL or Java if these are missing.
+# report.sh OUT_DIRECTORY [--rounds N] [--quick] [--work DIRECTORY] [--publish [--resume]] [SCENARIO...]: measures Millrace against what bounds
+# it and against its peers on this machine, and writes figures.json, figures.md and plots (report.py says how). Builds what is measured, unless
+# MILLRACE names an executable in a build directory. Installs gnuplot; leaves out the figures that need Redis, etcd, PostgreSQL or Java if these
+# are missing. --publish also writes the figures into the README and the manual.
+# report.sh --import PART COMMIT FILE... [--busy]: publishes the samples that a benchmark wrote with --json.
+# report.sh --pages: writes the pages again from their data.
 set -euo pipefail
 bench=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$bench/../../scripts/packages.sh"
 
 # Report help and bad arguments before the long build starts.
-case " $* " in *" -h "* | *" --help "*) exec python3 -B "$bench/report.py" --help ;; esac
+case " $* " in
+*" -h "* | *" --help "*) exec python3 -B "$bench/report.py" --help ;;
+*" --import "* | *" --pages "*) exec python3 -B "$bench/report.py" "$@" ;;
+esac
 python3 -B "$bench/report.py" --check "$@"
 install_packages "report packages" install-report.log gnuplot-nox
 if [[ -z ${MILLRACE:-} ]]; then

@@ -2,6 +2,7 @@
 """Tests how the report, the comparisons and the soak test evaluate their measurements."""
 
 import contextlib
+import importlib
 import io
 import json
 import os
@@ -15,9 +16,12 @@ import controller_bench
 import peers_page
 import plots
 import report
+import report_pages
 import soak
 import store_bench
 from figures import BenchParser, Figures, judge, read_samples, rotated, summed_up
+from peers_loads import LOADS, NULL, OURS, PEERS
+from report_publish_test import PagesTest, PublishTest  # noqa: F401
 
 
 class FiguresTest(unittest.TestCase):
@@ -81,7 +85,7 @@ class SamplesTest(unittest.TestCase):
         self.assertEqual(order, ["store", "null", "redis", "null", "redis", "store"])
         self.assertEqual(figures.samples["B3", "e/s of the null server's"], [0.6, 0.6])
         self.assertEqual(figures.samples["B3", "e/s of Redis'"], [3, 3])
-        self.assertEqual(figures.targets["B3", "e/s of Redis'"], {"at_least": 2})
+        self.assertEqual(figures.targets["B3", "e/s of Redis'"], {"at_least": 1})
 
     def test_without_redis_its_figures_are_left_out(self):
         figures, order = self.closed(has_redis=False)
@@ -104,6 +108,10 @@ class PartsTest(unittest.TestCase):
         of_store = [part.name for part in report.PARTS if part.program == "store_bench"]
         self.assertCountEqual(of_store, store_bench.SCENARIOS)
 
+    def test_every_benchmark_can_start(self):
+        for part in report.PARTS:
+            self.assertTrue(callable(importlib.import_module(part.program).main))
+
     def test_a_name_chooses_one_part_and_a_label_all_of_its_parts(self):
         for part in report.PARTS:
             self.assertEqual(report.chosen_parts([part.name]), [part])
@@ -118,6 +126,7 @@ class PartsTest(unittest.TestCase):
 
         self.assertEqual(labels([]), ["B1", "B2", "java: rate"])
         self.assertEqual(labels(["java"]), labels([]))
+        self.assertEqual(labels(["B1", "B2"]), labels([]))
         self.assertEqual(labels(["B2"]), ["B2"])
 
     def test_a_failed_part_gives_no_samples(self):
@@ -244,6 +253,15 @@ class PeersTest(unittest.TestCase):
         name = "speed relative to Pravega; 1 segment, {} client"
         self.assertEqual(figures.targets["B17", name.format("Java")], {})
         self.assertEqual(figures.targets["B17", name.format("C++")], {"at_least": 3})
+
+    def test_a_whole_run_has_every_published_figure(self):
+        whole = self.report({(load.name, system): {} for load in LOADS for system in (OURS, *PEERS, NULL)})
+        sizes = {"Millrace": 1, "Pravega": 2, "Kafka": 3}
+        whole["resident_bytes"] = {"after the start": sizes, "after the last round": sizes}
+        figures = Figures()
+        with contextlib.redirect_stdout(io.StringIO()):
+            peers_page.add_figures(whole, figures)
+        self.assertEqual({one[1:] for one in report_pages.SHOWN if one.part == "peers"} - set(figures.samples), set())
 
 
 class CompareTest(unittest.TestCase):

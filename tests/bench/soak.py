@@ -29,6 +29,7 @@ import time
 import plots
 import process
 from bench_server import BenchServer, measured
+from figures import Figures
 
 from lib.harness import spawn
 
@@ -246,6 +247,17 @@ def told(verdict):
         )
 
 
+def add_figures(figures: Figures, verdict: dict) -> None:
+    add, memory = figures.adder("soak"), verdict["climbs"]["resident_bytes"]
+    add("events/s", verdict["events_per_second"])
+    add("seconds without an acknowledgement", verdict["seconds_without_events"])
+    add("resident MB", memory["median"] / 1e6)
+    add("resident MB, growth in a minute", memory["slope_per_minute"] / 1e6)
+    add("MB of journal and metadata", verdict["climbs"]["journal_bytes"]["median"] / 1e6)
+    for quarter in ("first", "last"):
+        add(f"p99.9 in ms, {quarter} quarter", verdict["times"]["p999_us"][f"{quarter}_quarter"] / 1e3)
+
+
 def plotted(table, path, title):
     rows = [
         [
@@ -294,6 +306,7 @@ def parse():
     parser.add_argument("--keep-at-most", default="8GiB")
     parser.add_argument("--keep-free", type=float, default=10, metavar="GB")
     parser.add_argument("--work", metavar="DIRECTORY", help="for the data; default OUT_DIRECTORY")
+    parser.add_argument("--json", metavar="FILE", help="append the figures to this file, for report.py")
     # The options after -- go to millrace standalone.
     own, options = (
         (sys.argv[1:], [])
@@ -360,6 +373,8 @@ def main():
     with open(os.path.join(arguments.out, "soak.json"), "w", encoding="utf-8") as file:
         json.dump(verdict, file, indent=1)
     told(verdict)
+    if arguments.json:
+        add_figures(Figures(arguments.json), verdict)
     title = (
         f"{rate / 1e3:,.0f} thousand events of 1 KB a second, half load, keeping "
         f"{arguments.keep_at_least} to {arguments.keep_at_most}"

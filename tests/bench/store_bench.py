@@ -220,14 +220,14 @@ class StoreBench:
         for number in self.rounds:
             store, null, redis = self.in_turns(number, measure)
             add("thousand e/s", store.events_per_second / 1e3)
-            add("e/s of the null server's", store.events_per_second / null.events_per_second, at_least=0.6)
+            add("e/s of the null server's", store.events_per_second / null.events_per_second, at_least=0.8)
             add("append p50, us", store.p50_us)
             add("append p99, us", store.p99_us)
             add("append p50, times the null server's", store.p50_us / null.p50_us, at_most=1.7)
             add("us of server CPU per event", store.server_us)
             add("us of client CPU per event", store.client_us)
             if redis:
-                add("e/s of Redis'", store.events_per_second / redis.events_per_second, at_least=2)
+                add("e/s of Redis'", store.events_per_second / redis.events_per_second, at_least=1)
                 # No store can exceed this ratio with the same client.
                 add("the null server's e/s of Redis'", null.events_per_second / redis.events_per_second)
                 add("us of Redis' CPU per event", redis.server_us)

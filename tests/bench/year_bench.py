@@ -8,6 +8,7 @@ not follow the data exceeds twice its value at a month. Needs the target millrac
 
 import collections
 import json
+import math
 import os
 import statistics
 import subprocess
@@ -30,7 +31,7 @@ class Figure(NamedTuple):
     unit: float = 1
     bounded: bool = True
     plotted: bool = True
-    # docs/performance.md shows the miss and its cause.
+    # docs/performance.md shows the miss.
     misses: bool = False
 
 
@@ -72,14 +73,8 @@ def value_at(series: Series, figure: Figure, day: int) -> float:
     return statistics.mean(series[figure.key][one] for one in days) / figure.unit
 
 
-def plot(path: str, series: Series, days: int) -> None:
-    script = f'set multiplot layout 3,3\nset xlabel "day"\nset xrange [0:{days}]\nset xtics 90\nset yrange [0:*]\n'
-    script += 'set offsets 0, 0, graph 0.1, 0\nset tics font "sans,10"\nunset key\n'
-    for figure in (one for one in FIGURES if one.plotted):
-        rows = [[day, value_at(series, figure, day)] for day in series[figure.key] if day % 5 == 0 or day in (1, days)]
-        script += plots.block(figure.key, rows) + f"set title {plots.quoted(figure.title)} noenhanced\n"
-        script += f'plot ${figure.key} with lines lw 2 lc rgb "{plots.COLOURS[0]}"\n'
-    plots.gnuplot(path, script + "unset multiplot\n", width=1000, height=660)
+def points_of(series: Series, figure: Figure, days: int) -> list[list[float]]:
+    return [[day, value_at(series, figure, day)] for day in series[figure.key] if day % 5 == 0 or day in (1, days)]
 
 
 def main() -> int:
@@ -95,14 +90,20 @@ def main() -> int:
     rows, grown = [], []
     for figure in FIGURES:
         day, month, end = (value_at(series, figure, one) for one in (1, MONTH, arguments.days))
-        target = {"at_most": GROWTH_MAX * month} if figure.bounded else {}
-        figures.add("year", figure.title, end, **target)
+        target = {"at_most": GROWTH_MAX} if figure.bounded else {}
+        figures.add("year", f"{figure.title}, day {MONTH}", month)
+        figures.add("year", f"{figure.title}, day {arguments.days}", end)
+        growth = end / month if month else (math.inf if end else 1)
+        figures.add("year", f"{figure.title}, day {arguments.days} / day {MONTH}", growth, **target)
         rows.append([figure.title, number(day), number(month), number(end)])
         if figure.bounded and not figure.misses and end > GROWTH_MAX * month:
             grown.append(figure.title)
     figures.summary()
     print(table(["figure", "day 1", f"day {MONTH}", f"day {arguments.days}"], rows))
-    plot(os.path.join(arguments.directory, "year.svg"), series, arguments.days)
+    curves = {figure.title: points_of(series, figure, arguments.days) for figure in FIGURES if figure.plotted}
+    for title, points in curves.items():
+        figures.add_curve("year", title, points)
+    plots.plot_year(os.path.join(arguments.directory, "year.svg"), curves)
     if grown:
         print(f"more than doubled since day {MONTH}: {'; '.join(grown)}", file=sys.stderr)
     return 1 if grown else 0

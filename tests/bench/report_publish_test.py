@@ -1,0 +1,224 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that the pages agree with their data, and how the report publishes figures. report_test.py runs these too."""
+
+import contextlib
+import io
+import json
+import shutil
+import tempfile
+import unittest
+from pathlib import Path
+from unittest import mock
+
+import report
+import report_data
+import report_pages
+import year_bench
+from report_data import Figure, Refusal, git
+from report_tables import HEADLINES, TABLES
+
+from lib import ROOT
+
+MACHINE = {"processors": 2, "model": "m", "memory_gib": 1, "kernel": "k"}
+LIMITS = {"direct_write_mb_s": 500, "fdatasync_4k_p50_us": 100}
+
+
+def samples_of(scenario, figure, *values, **target):
+    return [{"scenario": scenario, "figure": figure, "value": value, **target} for value in values]
+
+
+SAMPLES = {
+    "idle": samples_of("idle", "resident MiB", 70, 50, 61, at_most=60),
+    "schemas": samples_of("schemas", "events/s of read --decode", 6e5, 7e5, 8e5, at_least=5e5),
+}
+
+
+class PagesTest(unittest.TestCase):
+    def test_pages_and_plots_agree_with_their_data(self):
+        data = report_data.load(ROOT)
+        outdated = [*report_pages.outdated_pages(ROOT, data), *report_pages.outdated_plots(ROOT, data)]
+        self.assertEqual(outdated, [], "run tests/bench/report.sh --pages")
+
+    def test_each_table_and_each_figure_stands_once(self):
+        text = "".join((ROOT / page).read_text() for page in report_pages.PAGES)
+        names = [name for _, name, _ in report_pages.BLOCK.findall(text) if name != "origins"]
+        self.assertCountEqual(names, [*TABLES, *report_pages.PLOTS, "headlines", "other-misses"])
+        figures = [figure for table in TABLES.values() for figure in table.figures]
+        self.assertEqual(len(figures), len(set(figures)))
+        self.assertLessEqual({figure.part for figure in figures}, {part.name for part in report.PARTS})
+
+    def test_the_readme_only_repeats_figures(self):
+        self.assertLessEqual(len(HEADLINES), 6)
+        for line in HEADLINES:
+            self.assertEqual({line.ours, line.other, line.judged} - report_pages.SHOWN, set())
+
+
+class PublishTest(unittest.TestCase):
+    """A repository with the real pages and no data. Made-up samples take the place of the benchmarks."""
+
+    def setUp(self):
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.root = self.directory / "tree"
+        (self.root / "docs").mkdir(parents=True)
+        for page in report_pages.PAGES:
+            shutil.copy(ROOT / page, self.root / page)
+        git(self.root, "init")
+        self.first = self.commit("server.cc")
+        self.built, self.busy, self.ran, self.samples = self.first, 0, [], dict(SAMPLES)
+        self.said = self.enterContext(contextlib.redirect_stdout(io.StringIO()))
+        self.enterContext(mock.patch("report.run_part", self.run_part))
+        self.enterContext(mock.patch("report.busy_cores", lambda: self.busy))
+        self.enterContext(mock.patch("report.version", lambda: f"millrace 0 (commit {self.built})"))
+        self.enterContext(mock.patch("report.machine", lambda *disk: MACHINE | ({"limits": LIMITS} if disk else {})))
+        self.enterContext(mock.patch("plots.plot_report"))
+        self.enterContext(mock.patch.multiple(report, DISK_BYTES=0, MILLRACE="/bin/sh", STORE_BENCH="/bin/sh"))
+
+    def commit(self, path):
+        with (self.root / path).open("a") as file:
+            file.write("more\n")
+        git(self.root, "add", ".")
+        settings = ("-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false")
+        git(self.root, *settings, "commit", "--no-verify", "-m", path)
+        return git(self.root, "rev-parse", "HEAD")[:12]
+
+    def run_part(self, part, _arguments, _directory):
+        self.ran.append(part.name)
+        samples = self.samples[part.name]
+        return samples() if callable(samples) else (samples, None)
+
+    def report(self, *words):
+        return report.main(report.parse(list(map(str, words))), self.root)
+
+    def publish(self, *words):
+        return self.report(tempfile.mkdtemp(dir=self.directory), "--publish", *words)
+
+    def file_of(self, samples, name="samples"):
+        (self.directory / name).write_text("".join(json.dumps(sample) + "\n" for sample in samples))
+        return self.directory / name
+
+    def page(self, path="docs/performance.md"):
+        return (self.root / path).read_text()
+
+    def test_a_part_goes_into_data_and_page(self):
+        self.assertEqual(self.publish("idle"), 0)
+        ((run, record),) = report_data.load(self.root).values()
+        self.assertEqual((run["commit"], run["rounds"], record["values"]), (self.first, 3, [70, 50, 61]))
+        self.assertIn("idle store | 61 (50 to 70) **missed** | at most 60 |\n", self.page())
+        self.assertIn("Parts: `cost` (not measured), `idle` (3 rounds).", self.page())
+        self.assertIn(f"All figures come from commit {self.first}, {run['date']}, on 2 processors (m)", self.page())
+        self.assertIn("| puts/s | not measured |", self.page())
+
+    def test_an_edited_figure_is_noticed_and_written_again(self):
+        self.publish("idle")
+        right = self.page()
+        (self.root / "docs/performance.md").write_text(right.replace("61 (50 to 70) **missed**", "50"))
+        outdated = report_pages.outdated_pages(self.root, report_data.load(self.root))
+        self.assertEqual(list(outdated), ["docs/performance.md"])
+        self.report("--pages")
+        self.assertEqual(self.page(), right)
+
+    def test_an_interrupted_run_resumes_also_after_a_commit_of_its_figures(self):
+        self.samples["schemas"] = mock.Mock(side_effect=KeyboardInterrupt)
+        words = (self.root / "out", "--publish", "--resume", "idle", "schemas")
+        for _ in range(2):
+            with self.assertRaises(KeyboardInterrupt):
+                self.report(*words)
+            self.built = f"{self.first}-dirty"
+        shutil.rmtree(self.root / "out")
+        self.built, self.samples = self.commit("README.md"), SAMPLES
+        self.report(*words)
+        self.assertEqual(self.ran, ["idle", "schemas", "schemas", "schemas"])
+        self.assertIn(f"All figures come from commit {self.first}", self.page())
+
+    def test_another_commit_measures_again_and_keeps_the_other_parts(self):
+        self.publish("idle", "schemas")
+        self.built, self.busy = self.commit("server.cc"), 1.5
+        self.publish("--resume", "idle")
+        self.assertEqual(self.ran, ["idle", "schemas", "idle"])
+        self.assertIn("idle: the machine is busy; other work takes 1.5 cores", self.said.getvalue())
+        self.assertRegex(self.page(), rf"- Run 1: commit {self.built}.*the machine had other work.*\n")
+        self.assertRegex(self.page(), rf"- Run 2: commit {self.first}.* 100 us\.\n")
+        for caption in ("`idle` (3 rounds, run 1)", "`schemas` (3 rounds, run 2)"):
+            self.assertIn(caption, self.page())
+
+    def test_a_failed_part_keeps_its_data(self):
+        self.publish("idle")
+        before = self.page()
+        self.samples["idle"] = lambda: ([], "idle: FAILED")
+        self.assertEqual(self.publish("idle"), 1)
+        self.assertEqual(self.page(), before)
+
+    def test_figures_must_belong_to_one_commit(self):
+        (self.root / "new.cc").touch()
+        self.assertRaisesRegex(Refusal, "new.cc is not committed", self.publish, "idle")
+        self.commit("new.cc")
+        self.assertRaisesRegex(Refusal, "not built from this commit", self.publish, "idle")
+        self.built = f"{self.commit('new.cc')}-dirty"
+        self.assertRaisesRegex(Refusal, "not built from this commit", self.publish, "idle")
+        self.assertEqual(self.ran, [])
+        self.built = self.commit("new.cc")
+        self.samples["idle"] = lambda: self.commit("bench.py") and (SAMPLES["idle"], None)
+        self.assertRaisesRegex(Refusal, "has left commit", self.publish, "idle")
+        self.assertEqual(report_data.load(self.root), {})
+
+    def test_a_quick_run_is_not_published(self):
+        with self.assertRaises(SystemExit), contextlib.redirect_stderr(io.StringIO()) as said:
+            self.publish("--quick")
+        self.assertIn("cannot be published", said.getvalue())
+
+    def test_imports_add_up_and_hide_no_miss(self):
+        kill = samples_of("kill", "s, C++ writer", 1, 1.5, 3, at_most=2) + samples_of("kill", "new", 2, 2, 2, at_most=1)
+        self.report("--import", "failover", self.first, self.file_of(kill))
+        self.assertIn("| `failover`, kill: new | 2 (2 to 2) **missed** | at most 1 |", self.page())
+        second = self.commit("server.cc")
+        self.report("--import", "failover", "HEAD", self.file_of(samples_of("silent", "s, C++ writer", 3, 3, 3, 3)))
+        commits = {figure: run["commit"] for figure, (run, _) in report_data.load(self.root).items()}
+        self.assertEqual(commits[Figure("failover", "kill", "s, C++ writer")], self.first)
+        self.assertEqual(commits[Figure("failover", "silent", "s, C++ writer")], second)
+        self.assertIn("| `kill -9` of a node | 1.5 (1 to 3) | not measured |", self.page())
+        self.assertIn("Part: `failover` (3 to 4 rounds, run 1, run 2).", self.page())
+        # The part is incomplete, so a resumed run measures it.
+        self.assertTrue(report_pages.lacking(self.root, "failover", second))
+
+    def test_bad_imports_are_refused(self):
+        good = self.file_of(SAMPLES["idle"])
+        (self.directory / "torn").write_text(good.read_text()[:-9])
+        for words, error in (
+            (("lazy", "HEAD", good), "no part 'lazy'"),
+            (("idle", "0123456789", good), "0123456789"),
+            (("failover", "HEAD", good), "no figure that the pages show"),
+            (("idle", "HEAD", self.directory / "absent"), "cannot read"),
+            (("idle", "HEAD", good, self.directory / "torn"), "torn' is not a file that a benchmark wrote"),
+            (("idle", "HEAD", self.file_of(SAMPLES["idle"][:1], "quick")), "fewer than 3 rounds"),
+        ):
+            self.assertRaisesRegex(Refusal, error, self.report, "--import", *words)
+        self.assertEqual(report_data.load(self.root), {})
+
+    def test_the_readme_has_a_figure_with_its_baseline_and_its_plot(self):
+        samples = samples_of("flink", "seconds until the parallelism rises", 50, at_most=45)
+        samples += samples_of("flink", "seconds until the stream splits", 3)
+        curve = {"scenario": "flink", "figure": "seconds, load, segments and parallelism"}
+        self.samples["elastic"] = [*samples, {**curve, "points": [[0, 500, 1, 1], [30, 4000, 8, 8]]}]
+        self.publish("elastic")
+        self.assertIn("| 50 s (**target missed**) | its stream splits: 3 s |", self.page("README.md"))
+        self.assertIn("](docs/figures/flink.svg)", self.page("README.md"))
+        self.assertIn(">4,000<", self.page("docs/figures/flink.svg"))
+        data = report_data.load(self.root)
+        self.assertEqual(report_pages.outdated_plots(self.root, data), [])
+        data[Figure("elastic", *curve.values())].record["points"][1][3] = 9
+        self.assertEqual(report_pages.outdated_plots(self.root, data), ["flink.svg"])
+
+    @unittest.skipUnless(shutil.which("gnuplot"), "needs gnuplot")
+    def test_the_years_own_samples_fill_its_table_and_plot(self):
+        series = {figure.key: {day: figure.unit * day for day in range(1, 366)} for figure in year_bench.FIGURES}
+        path = self.directory / "samples"
+        with (
+            mock.patch("year_bench.simulate", return_value=series),
+            mock.patch("sys.argv", ["year_bench.py", str(self.directory), "--json", str(path)]),
+            contextlib.redirect_stderr(io.StringIO()),
+        ):
+            year_bench.main()
+        self.report("--import", "year", "HEAD", path)
+        self.assertEqual(report_pages.lacking(self.root, "year", self.first), [])
+        self.assertIn("| znodes | 30 | 365 | 12.2 **missed** | at most 2 |", self.page())
+        self.assertIn("znodes", self.page("docs/figures/year.svg"))
