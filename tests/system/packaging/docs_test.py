@@ -9,6 +9,7 @@ import unittest
 from lib import ROOT
 
 PAGES = ["README.md", *sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))]
+GENERATED = ("docs/cli-reference.md", "docs/settings.md", "docs/metrics.md")
 
 
 def text_of(*path):
@@ -168,7 +169,7 @@ def unlisted(pages, read):
 class IndexTest(unittest.TestCase):
     def test_the_indexes_have_every_page_and_decision(self):
         self.assertIn("docs/internals/decisions/README.md", PAGES)
-        self.assertEqual(unlisted([page for page in PAGES if not page.startswith("docs/figures/")], text_of), [])
+        self.assertEqual(unlisted(PAGES, text_of), [])
 
     def test_a_page_that_its_index_lacks_is_noticed(self):
         pages = dict.fromkeys(("d/use/a.md", "d/use/b.md", "d/why/c.md", "d/why/e.md"), "")
@@ -200,8 +201,8 @@ def badly_broken(page):
 
 class ProseTest(unittest.TestCase):
     def test_prose_has_one_sentence_to_a_line(self):
-        for page in PAGES:
-            if page.startswith(("docs/README", "docs/internals/", "docs/formats/", "docs/protocol/")):
+        for page in [*PAGES, "tests/released/README.md"]:
+            if not page.startswith(GENERATED):
                 with self.subTest(page):
                     self.assertEqual(badly_broken(text_of(page)), [])
 
@@ -211,6 +212,21 @@ class ProseTest(unittest.TestCase):
         self.assertEqual(badly_broken("It goes\non here.\n"), ["It goes"])
         fine = "1. **Lead.** It says `a. B`.\n   Two:\n\n| A. B |\n\n```\nA. B\nc\n```\n\n    A. B\n\n- a\n- b\n"
         self.assertEqual(badly_broken(fine), [])
+
+
+def excess_words(read):
+    """Returns by how many words the pages for users and operators exceed their budget."""
+    manual = r"README|docs/(start|concepts|guarantees|troubleshooting|use/|operate/)"
+    return max(0, sum(len(read(page).split()) for page in PAGES if re.match(manual, page)) - 48_000)
+
+
+class LengthTest(unittest.TestCase):
+    def test_the_manual_is_short(self):
+        self.assertEqual(excess_words(text_of), 0)
+
+    def test_a_word_too_many_is_noticed(self):
+        words = {"README.md": 1, "docs/use/cli.md": 24_000, "docs/operate/s3.md": 24_000, "docs/glossary.md": 9}
+        self.assertEqual(excess_words(lambda page: "word " * words.get(page, 0)), 1)
 
 
 if __name__ == "__main__":
