@@ -6,6 +6,7 @@
 
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
+#include "segmentstore/port/answers.h"
 
 namespace millrace::segmentstore {
 
@@ -20,6 +21,8 @@ std::optional<std::string_view> transaction_parent(std::string_view segment) {
     return segment.substr(0, segment.size() - kSuffixBytes);
 }
 
+Error too_many_first_uses() { return {ErrorCode::kTooLarge, "the store is busy with too many transactions"}; }
+
 }  // namespace
 
 bool FirstUses::is_candidate(std::string_view segment) const {
@@ -27,9 +30,10 @@ bool FirstUses::is_candidate(std::string_view segment) const {
     return parent && parse_segment_name(*parent).ok();
 }
 
+// Clients see the errors, and each cause has a code of its own.
 Task<Result<bool>> FirstUses::create(ContainerHandle container, std::string segment) {
     if (finished_.contains(segment)) co_return false;
-    if (waiting_ >= kWaitingMax) co_return Error{ErrorCode::kUnavailable, "too many segments wait for their creation"};
+    if (waiting_ >= kWaitingMax) co_return too_many_first_uses();
     const std::uint64_t finishes_before = finishes_;
     MR_CO_TRY(const bool allowed, co_await ask(segment));
     if (!allowed) co_return false;
@@ -38,13 +42,13 @@ Task<Result<bool>> FirstUses::create(ContainerHandle container, std::string segm
         co_return false;
     }
     // This loop would not know of a merge or a deletion that another owner has served, or that it has forgotten.
-    if (containers_.find(container->id()) != container || containers_.is_paused(container->id()) ||
-        finishes_ - finishes_before >= DeletedNames::kRemembered)
-        co_return Error{ErrorCode::kUnavailable, "the permission came too late"};
+    if (containers_.find(container->id()) != container || containers_.is_paused(container->id()))
+        co_return Error{ErrorCode::kClosed, kStoppedMessage};
+    if (finishes_ - finishes_before >= DeletedNames::kRemembered) co_return too_many_first_uses();
     const container::Status status =
         throttle_.may_free() ? container->create_for_append(segment).status : container::Status::kFull;
-    if (status == container::Status::kFull) co_return Error{ErrorCode::kNoSpace, "the log is full"};
-    if (status == container::Status::kStopped) co_return Error{ErrorCode::kClosed, "the container stopped"};
+    if (status == container::Status::kFull) co_return Error{ErrorCode::kNoSpace, kFullMessage};
+    if (status == container::Status::kStopped) co_return Error{ErrorCode::kClosed, kStoppedMessage};
     co_return status == container::Status::kOk || status == container::Status::kAlreadyExists;
 }
 
@@ -60,7 +64,8 @@ Task<Result<bool>> FirstUses::ask(std::string segment) {
     Result<bool> allowed = co_await place->second.batcher.add(std::move(segment));
     --waiting_;
     if (--place->second.waiting == 0) questions_.erase(place);
-    if (!allowed) co_return Error{ErrorCode::kUnavailable, allowed.error().detail()};
+    if (!allowed)
+        co_return Error{ErrorCode::kUnavailable, std::string{kNoCoordinatorMessage} + ": " + allowed.error().detail()};
     co_return allowed;
 }
 

@@ -122,6 +122,23 @@ TEST_P(FirstUsesTest, APermissionEndsWithItsContainer) {
     EXPECT_FALSE(exists(1));
 }
 
+TEST_P(FirstUsesTest, ARefusalBlamesTheControllerOnlyForItsOwnFailure) {
+    Peer& peer = connect();
+    verdict_ = Error{ErrorCode::kClosed, "it shuts down"};
+    EXPECT_EQ(call<wire::WrongHost>(peer, wire::GetSegmentAttribute{1, segment(1), {}, ""}).server_stack_trace,
+              "no controller has confirmed that the transaction is open: it shuts down");
+    verdict_ = true;
+    delay_ = 3s;
+    peer.send(wire::GetSegmentAttribute{2, segment(1), {}, ""});
+    for (const bool here : {false, true}) {
+        world_.run_for(500ms);
+        store_->serve(container_of(parent_, options_.containers), here);
+    }
+    world_.run_for(3s);
+    const std::string why = next<wire::WrongHost>(peer).server_stack_trace;
+    EXPECT_TRUE(why.starts_with("the segment's container has closed")) << why;
+}
+
 INSTANTIATE_TEST_SUITE_P(Loops, FirstUsesTest, ::testing::Values(1, 3));
 
 }  // namespace

@@ -129,11 +129,9 @@ void Handler::get_attribute(wire::GetSegmentAttribute message, const Permit& per
         const Result<bool> created = co_await shared_.first_uses->create(container, message.segment);
         if (replies_.stopped()) co_return;
         if (created && shared_.containers.find(container->id()) == container) co_return segments_.on(message);
-        const bool is_full = !created && created.error().is(ErrorCode::kNoSpace);
+        const std::string why = created ? std::string{kStoppedMessage} : created.error().detail();
         const Asked asked{message.request_id, message.segment};
-        late_.add([this, refusal = wrong_host(asked, is_full ? kFullMessage : kNoCoordinatorMessage)] {
-            replies_.send(refusal);
-        });
+        late_.add([this, refusal = wrong_host(asked, why)] { replies_.send(refusal); });
     });
 }
 

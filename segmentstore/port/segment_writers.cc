@@ -112,8 +112,12 @@ Task<void> SegmentWriters::create_and_set_up(std::shared_ptr<SessionWriter> writ
     if (replies_.stopped() || writer->failed) co_return;
     if (!writer->container) co_return replies_.refuse_set_up(*writer, message.request_id, kStoppedMessage);
     if (!created) {
-        const bool is_full = created.error().is(ErrorCode::kNoSpace);
-        co_return replies_.turn_away(*writer, message.request_id, is_full ? kFullMessage : kNoCoordinatorMessage);
+        // The refusal leaves later, so it needs a text that outlives the error.
+        const char* why = kNoCoordinatorMessage;
+        if (created.error().is(ErrorCode::kNoSpace)) why = kFullMessage;
+        if (created.error().is(ErrorCode::kClosed)) why = kStoppedMessage;
+        if (created.error().is(ErrorCode::kTooLarge)) why = "the store is busy with too many transactions";
+        co_return replies_.turn_away(*writer, message.request_id, why);
     }
     answer_set_up(writer, message, was_missing, *created ? FirstUse::kCreated : FirstUse::kRefused);
 }
