@@ -330,6 +330,23 @@ TEST(StoreFailover, DoesNotTryAFrozenStoreAgainForItsOtherSegments) {
     EXPECT_LT(w.took, 100ms);
 }
 
+TEST(StoreFailover, ReportsWhyAStoreDoesNotServeASegment) {
+    ThreeNodes w;
+    const auto length = [&] {
+        Retry retry = w.client.segment_retry(true);
+        const auto request = [&](wire::RequestId id) -> wire::Message {
+            return wire::GetStreamSegmentInfo{id, segment_name(w.stream, SegmentId{0}), ""};
+        };
+        return w.timed(
+            [&] { return w.client.pool.call(w.stream, SegmentId{0}, request, retry, 1min, Permission::kRead); });
+    };
+    ASSERT_TRUE(length().ok());
+    w.move(0, 1);
+    const auto refused = length();
+    ASSERT_FALSE(refused.ok());
+    EXPECT_TRUE(refused.error().detail().ends_with(".#epoch.0: the container has moved")) << refused.error().detail();
+}
+
 TEST(StoreFailover, StaysWithAStoreThatThrottlesOrIsIdle) {
     ThreeNodes w;
     w.open_and_connect();

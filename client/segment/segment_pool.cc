@@ -131,9 +131,11 @@ Task<Result<wire::Message>> SegmentPool::call(StreamName stream, SegmentId segme
         suspect(name);
         co_return std::move(reply).error().while_doing("segment store " + address);
     }
-    if (std::holds_alternative<wire::WrongHost>(*reply)) {
+    if (const auto* wrong = std::get_if<wire::WrongHost>(&*reply)) {
         suspect(name);
-        co_return Error{ErrorCode::kWrongHost, "segment store " + address + " does not serve " + name};
+        const std::string why = wrong->server_stack_trace.substr(0, wrong->server_stack_trace.find('\n'));
+        co_return Error{ErrorCode::kWrongHost,
+                        "segment store " + address + " does not serve " + name + (why.empty() ? "" : ": " + why)};
     }
     if (const auto* refused = std::get_if<wire::ErrorMessage>(&*reply)) {
         if (auto limit = limit_refusal(refused->message)) co_return std::move(*limit);

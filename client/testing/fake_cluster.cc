@@ -166,7 +166,7 @@ FakeSegment* FakeCluster::find(const std::string& name) {
 bool FakeCluster::turned_away(Peer& peer, wire::RequestId request, const std::string& name) {
     const FakeSegment* const segment = find(name);
     if (segment == nullptr || owners[segment->id] == peer.store) return false;
-    peer.send(wire::WrongHost{request, name, "", ""});
+    peer.send(wire::WrongHost{request, name, "", "the container has moved\n\tat a line of a stack trace"});
     return true;
 }
 

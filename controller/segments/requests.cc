@@ -30,7 +30,10 @@ Error refusal(const std::string& what, const wire::Message& reply) {
         [&](const auto& m) -> Error {
             using Kind = std::decay_t<decltype(m)>;
             if constexpr (std::is_same_v<Kind, wire::WrongHost>) {
-                return {ErrorCode::kWrongHost, what + ": another store owns the segment, " + m.correct_host};
+                // This reply need not mean another owner: long-term storage may be away, for example.
+                std::string why = m.server_stack_trace.substr(0, m.server_stack_trace.find('\n'));
+                if (why.empty()) why = "its container is moving, opening or halted; see the store's /health";
+                return {ErrorCode::kWrongHost, what + ": the store does not serve it now: " + why};
             } else if constexpr (std::is_same_v<Kind, wire::NoSuchSegment>) {
                 return {ErrorCode::kNotFound, what + ": the store does not have the segment"};
             } else if constexpr (std::is_same_v<Kind, wire::AuthTokenCheckFailed>) {

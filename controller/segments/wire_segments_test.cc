@@ -161,6 +161,14 @@ TEST_F(WireSegmentsTest, OtherRepliesAreErrorsWithTheirMeaning) {
     }
 }
 
+TEST_F(WireSegmentsTest, WrongHostCarriesTheStoresReason) {
+    const std::string name = "s/x/0.#epoch.0";
+    store_.reply_with = wire::WrongHost{0, name, "", "long-term storage does not answer"};
+    EXPECT_TRUE(create(name).error().detail().ends_with(" now: long-term storage does not answer"));
+    store_.reply_with = wire::WrongHost{0, name, "", ""};
+    EXPECT_TRUE(create(name).error().detail().ends_with("/health"));
+}
+
 TEST_F(WireSegmentsTest, ClosingEndsWhatIsOutstanding) {
     store_.silent = true;
     Result<void> result;
