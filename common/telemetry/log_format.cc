@@ -40,6 +40,14 @@ void append_quoted(std::string& line, std::string_view value) {
     line += '"';
 }
 
+bool reports_damage(const Field& field) {
+    return field.value.starts_with(std::string{millrace::to_string(ErrorCode::kCorrupt)} + ": ");
+}
+
+// A parser that finds damage knows neither the kind of server nor the remedy, so the log adds the help for all of them.
+constexpr const char* kDamageHelp =
+    "see docs/operate/faults.md (in a cluster: repair.md); 'millrace admin verify DATA-DIR' checks a standalone server";
+
 }  // namespace
 
 std::string_view to_string(Level level) {
@@ -93,6 +101,8 @@ std::string format(Level level, std::string_view event, std::initializer_list<Fi
     line += event;
     line += context;
     append_fields(line, fields);
+    if (level >= Level::kWarn && std::ranges::any_of(fields, reports_damage))
+        append_fields(line, {{"help", kDamageHelp}});
     if (line.size() > kLineBytesMax) {
         line.resize(kLineBytesMax - 3);
         line += "...";

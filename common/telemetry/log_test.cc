@@ -33,6 +33,14 @@ TEST(LogLine, WritesKeysAndQuotesWhatWouldNotParse) {
     EXPECT_EQ(log_line::format(Level::kDebug, "x", {{"name", "M\u00fcller"}}), "debug x name=M\u00fcller");
 }
 
+TEST(LogLine, AddsHelpToAReportOfDamage) {
+    const Error damage{ErrorCode::kCorrupt, "bad checksum"};
+    const std::string line = log_line::format(Level::kError, "halted", {{"error", damage}});
+    EXPECT_TRUE(line.starts_with("error halted error=\"corrupt data: bad checksum\" help=\"see docs/")) << line;
+    EXPECT_EQ(log_line::format(Level::kWarn, "x", {{"error", Error{ErrorCode::kClosed, "y"}}}),
+              "warn x error=\"closed: y\"");
+}
+
 TEST(LogLine, GoesToStderrWithUtcTime) {
     testing::internal::CaptureStderr();
     MR_LOG_INFO("service started", {"port", 9090});
