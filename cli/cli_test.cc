@@ -373,6 +373,42 @@ TEST(Grammar, RefusesWrongUsageNamingTheCulpritAndHinting) {
     }
 }
 
+// Returns the text that the command line prints after the error's own.
+std::string advice_after(const char* command, ErrorCode code, const char* detail) {
+    CommandLine line;
+    line.command = command;
+    testing::internal::CaptureStderr();
+    fail(line, Error{code, detail});
+    const std::string printed = testing::internal::GetCapturedStderr();
+    return printed.substr(printed.find(detail) + std::string_view{detail}.size());
+}
+
+TEST(Advice, NamesTheListOfAMissingThing) {
+    EXPECT_EQ(advice_after("write", ErrorCode::kNotFound, "stream s/t does not exist"),
+              "\n'millrace stream create s/t' creates it; 'millrace stream list s' shows the scope's streams.\n");
+    EXPECT_EQ(advice_after("group describe", ErrorCode::kNotFound, "reader group s/g does not exist"),
+              "\n'millrace group list s' shows the scope's groups.\n");
+    EXPECT_EQ(advice_after("read", ErrorCode::kNotFound, "segment s/t/0.#epoch.0 does not exist"), "\n");
+}
+
+TEST(Advice, FollowsOnlyDamageOnAServer) {
+    const auto advises = [](const char* command, const char* detail) {
+        return advice_after(command, ErrorCode::kCorrupt, detail).find("admin verify") != std::string::npos;
+    };
+    EXPECT_TRUE(advises("standalone", "1.wal is damaged at offset 0"));
+    EXPECT_TRUE(advises("stream describe", "the record at /controller/x cannot be read"));
+    EXPECT_FALSE(advises("node", "1.wal is damaged. Move the journal aside and add --replace-node 1"));
+    EXPECT_FALSE(advises("read", "no event begins here"));
+}
+
+TEST(Advice, PointsToTheStatusIfANodeStandsInTheWay) {
+    EXPECT_EQ(advice_after("cluster move", ErrorCode::kInvalidArgument, "node 3 is leaving"),
+              "\n'millrace cluster status' shows the nodes and their states.\n");
+    EXPECT_EQ(advice_after("cluster move", ErrorCode::kInvalidArgument,
+                           "node 3 is drained; 'millrace cluster undrain 3' ends that"),
+              "\n");
+}
+
 TEST(Grammar, RefusesAFileThatIsNotThere) {
     const Ran ran = run_quietly({"write", "a/b", "/nowhere/to/be/found"});
     EXPECT_EQ(ran.code, 1);

@@ -28,16 +28,52 @@ std::string controller_advice(const ControllersSetting& controller) {
            (controller.get().size() == 1 ? " For a cluster, list all nodes there, separated by commas." : "");
 }
 
-// Empty unless the error says that a scope is missing.
-std::string scope_advice(const CommandLine& line, const Error& error) {
-    const std::vector<std::string_view> words = split(error.detail(), " '");
-    if (!error.is(ErrorCode::kNotFound) || words.size() != 5 || words[0] != "scope" ||
-        !error.detail().ends_with(" does not exist")) {
-        return "";
+// Empty unless the error says that a scope, a stream, a table or a reader group is missing.
+std::string missing_advice(const CommandLine& line, const Error& error) {
+    if (!error.is(ErrorCode::kNotFound) || !error.detail().ends_with(" does not exist")) return "";
+    std::vector<std::string_view> words = split(error.detail(), " '");
+    if (words[0] == "reader") words.erase(words.begin());
+    if (words.size() != 5) return "";
+    const std::string kind{words[0]};
+    const std::string name{words[1]};
+    if (kind == "stream" || kind == "table" || kind == "group") {
+        const std::string list =
+            "'millrace " + kind + " list " + name.substr(0, name.find('/')) + "' shows the scope's " + kind + "s.";
+        return line.command == "write" && kind == "stream" ? "'millrace stream create " + name + "' creates it; " + list
+                                                           : list;
     }
+    if (kind != "scope") return "";
     const std::string list = "'millrace scope list' shows the scopes.";
     if (line.command.ends_with("delete")) return list;
-    return "'millrace scope create " + std::string{words[1]} + "' creates it; " + list;
+    return "'millrace scope create " + name + "' creates it; " + list;
+}
+
+bool names_a_remedy(const std::string& detail) {
+    for (const char* mark : {"'millrace ", " --", "/health", "docs/", "is it mounted?"}) {
+        if (detail.find(mark) != std::string::npos) return true;
+    }
+    return false;
+}
+
+// Empty unless a server's own data is damaged. A damaged input or event has other remedies.
+// The advice continues the error's line, because the last line of a server's log should name the cause.
+std::string damage_advice(const CommandLine& line, const Error& error) {
+    if (!error.is(ErrorCode::kCorrupt) || names_a_remedy(error.detail())) return "";
+    const bool is_server = line.command == "standalone" || line.command == "node" || line.command == "segmentstore" ||
+                           line.command == "controller";
+    if (!is_server && error.detail().find("the record at /") == std::string::npos) return "";
+    return ". See docs/operate/faults.md (in a cluster: repair.md); "
+           "'millrace admin verify DATA-DIR' checks a standalone server";
+}
+
+// Empty unless the state of a node stands in the way of a change to the cluster.
+std::string node_advice(const CommandLine& line, const Error& error) {
+    if (!line.command.starts_with("cluster ") || line.command == "cluster status" ||
+        !error.is(ErrorCode::kInvalidArgument) || error.detail().find("node ") == std::string::npos ||
+        names_a_remedy(error.detail())) {
+        return "";
+    }
+    return "'millrace cluster status' shows the nodes and their states.";
 }
 
 }  // namespace
@@ -64,13 +100,15 @@ void add_retry_option(CLI::App& command, CommandLine& line) {
 }
 
 int fail(const CommandLine& line, const Error& error) {
-    std::cerr << "millrace" << (line.command.empty() ? "" : " ") << line.command << ": " << error.detail() << std::endl;
+    std::cerr << "millrace" << (line.command.empty() ? "" : " ") << line.command << ": " << error.detail()
+              << damage_advice(line, error) << std::endl;
     const bool asked_controller = line.settings == &line.client && error.detail().starts_with("controller");
     if (asked_controller && error.is(ErrorCode::kUnavailable)) {
         std::cerr << controller_advice(line.client.controller) << std::endl;
     }
-    if (const std::string advice = scope_advice(line, error); !advice.empty()) std::cerr << advice << std::endl;
-    if (const std::string advice = login_advice(line, error); !advice.empty()) std::cerr << advice << std::endl;
+    for (const auto advise : {missing_advice, node_advice, login_advice}) {
+        if (const std::string advice = advise(line, error); !advice.empty()) std::cerr << advice << std::endl;
+    }
     return kFailed;
 }
 
