@@ -123,7 +123,8 @@ class ClusterBench:
             yield Contender(nodes.controllers, list(nodes.nodes.values()))
 
     def steady(self, number):
-        for name, options in rotated([("default", ()), ("no shared syncs", ("--bookie-gather-seconds", "0"))], number):
+        variants = [("default", ()), ("shared syncs", ("--bookie-gather-seconds", "2500us"))]
+        for name, options in rotated(variants, number):
             with self.own_cluster(*options) as cluster:
                 events = STEADY_RATE * self.arguments.seconds
                 report = cluster.measure("write", events, "--rate", str(STEADY_RATE), segments=12)

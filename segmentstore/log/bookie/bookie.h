@@ -32,7 +32,8 @@ using ledger::LedgerId;
 using InstanceId = std::array<std::byte, 16>;
 
 struct BookieOptions {
-    static constexpr TunableTime kGatherMax{.initial = std::chrono::microseconds{2500},
+    // Off, because waits of 2.5 ms save a fifth of the CPU time but make the median latency two to five times as long.
+    static constexpr TunableTime kGatherMax{.initial = std::chrono::nanoseconds{0},
                                             .max = std::chrono::milliseconds{100}};
 
     // The journal's directory, created if missing. The caller holds its lock, or that of the directory above.

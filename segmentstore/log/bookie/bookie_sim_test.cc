@@ -285,6 +285,7 @@ private:
                            .file_bytes = kMiB,
                            .keep_free_bytes = 0,
                            .reserve_bytes = 4 * kMiB,
+                           .gather_max = 2500us,
                            .scrub_interval = 20s};
     std::unique_ptr<Bookie> bookie_;
     std::shared_ptr<ledger::BookieConnection> connection_;

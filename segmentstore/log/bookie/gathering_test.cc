@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Three bookies share their syncs under a steady load, and do not slow writers that wait for each acknowledgement.
+// Three bookies can share their syncs under a steady load, and do not slow writers that wait for each acknowledgement.
 #include <cmath>
 #include <map>
 
@@ -10,6 +10,8 @@ namespace millrace::bookie {
 namespace {
 
 using namespace std::chrono_literals;
+
+constexpr std::chrono::nanoseconds kGather = 2500us;
 
 class ThreeBookies {
 public:
@@ -29,7 +31,7 @@ public:
             world.run_for(10ms);
         }
         acknowledged = 0;
-        slowest = {};
+        slowest = total = {};
     }
     ~ThreeBookies() {
         world.run([this] { return tasks.close(); });
@@ -51,6 +53,7 @@ public:
         co_await answers->second.wait();
         ++acknowledged;
         slowest = std::max<std::chrono::nanoseconds>(slowest, world.now() - began);
+        total += world.now() - began;
     }
     std::uint64_t syncs() const { return bookies_[0]->written() + bookies_[1]->written() + bookies_[2]->written(); }
 
@@ -58,6 +61,7 @@ public:
     Gate tasks;
     std::uint64_t acknowledged = 0;
     std::chrono::nanoseconds slowest{};
+    std::chrono::nanoseconds total{};  // the sum of all latencies
 
 private:
     std::vector<std::unique_ptr<Bookie>> bookies_;
@@ -68,6 +72,7 @@ private:
 struct SteadyLoad {
     std::uint64_t syncs = 0;
     std::chrono::nanoseconds slowest{};
+    std::chrono::nanoseconds total{};  // the sum of all latencies
 };
 
 // 2,000 entries a second, at random times.
@@ -81,7 +86,7 @@ SteadyLoad steady_load(std::chrono::nanoseconds gather_max) {
     }
     three.world.run_for(50ms);
     EXPECT_EQ(three.acknowledged, 2000u);
-    return {three.syncs() - before, three.slowest};
+    return {three.syncs() - before, three.slowest, three.total};
 }
 
 std::uint64_t appends_of_waiting_writers(std::int64_t writers, std::chrono::nanoseconds gather_max) {
@@ -99,17 +104,20 @@ std::uint64_t appends_of_waiting_writers(std::int64_t writers, std::chrono::nano
     return three.acknowledged;
 }
 
+TEST(BookieGathering, TheDefaultDelaysNoEntry) {
+    EXPECT_LE(steady_load(BookieOptions{}.gather_max).total, steady_load(0ns).total);
+}
+
 TEST(BookieGathering, ASteadyLoadSharesItsSyncs) {
     const SteadyLoad at_once = steady_load(0ns);
-    const SteadyLoad gathered = steady_load(BookieOptions::kGatherMax.initial);
+    const SteadyLoad gathered = steady_load(kGather);
     EXPECT_LT(gathered.syncs, at_once.syncs * 6 / 10);
-    EXPECT_LE(gathered.slowest, at_once.slowest + BookieOptions::kGatherMax.initial);
+    EXPECT_LE(gathered.slowest, at_once.slowest + kGather);
 }
 
 TEST(BookieGathering, WritersThatWaitForAcknowledgementsKeepTheirRate) {
     for (const std::int64_t writers : {1, 3, 8}) {
-        EXPECT_GE(appends_of_waiting_writers(writers, BookieOptions::kGatherMax.initial),
-                  appends_of_waiting_writers(writers, 0ns) * 9 / 10)
+        EXPECT_GE(appends_of_waiting_writers(writers, kGather), appends_of_waiting_writers(writers, 0ns) * 9 / 10)
             << writers << " writers";
     }
 }

@@ -70,8 +70,8 @@ struct NodeSettings : ServerSettings {
                        {.max = kPortMax, .placeholder = "PORT"}};
     Time bookie_gather = time_setting(
         "bookie-gather-seconds", bookie::BookieOptions::kGatherMax,
-        "Longest time that a steady trickle of events waits to share a sync of the built-in bookie; 0 gives the lowest "
-        "latency, for more CPU time and disk operations");
+        "Longest time that a steady trickle of events waits to share a sync of the built-in bookie; 2500us saves most "
+        "disk operations and some CPU time, but adds about 1.5 ms to the median latency");
     Text ledgers{*this,
                  "ledgers",
                  metadata::ZooKeeperOptions{}.ledgers,
