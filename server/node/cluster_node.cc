@@ -12,6 +12,7 @@
 #include "common/telemetry/log.h"
 #include "controller/transactions/calls.h"
 #include "server/node/disk_guard.h"
+#include "server/node/survey_pace.h"
 
 namespace millrace::server {
 
@@ -23,6 +24,9 @@ constexpr const char* kWayOutOfDoubt =
     "a log waits for bookies whose disks were copied after a crash, rolled back or damaged. Start the nodes on their "
     "newest disks. If these are the newest, run 'millrace cluster trust-disks', which accepts the loss of the events "
     "that they lack";
+
+// 0 below 256 containers, and 4 from 1,024 on.
+std::uint32_t size_class(std::uint32_t containers) { return std::min(containers / 256, 4u); }
 
 }  // namespace
 
@@ -163,25 +167,30 @@ void ClusterNode::abort(Error error) {
 
 Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
     const Deadline max_wait = Deadline::after(runtime_.clock, kOpeningTimeout);
+    SurveyPace pace{size_class(options_.containers)};
     while (!gate_.closed()) {
-        if (store_)
+        const bool surveys = pace.is_due(view_.wakes());
+        if (store_) {
             follow_store();
-        else
+            if (surveys) survey_store();
+        } else {
             registration_.report.troubles = {{"addresses", view_.strangers().trouble()}};
+        }
         registration_.report.roll_call = view_.state().settings.roll_call;
         registration_.suspects = peer_watch_.follow();
         transaction_hold_.follow();
         follow_chores();
         if (ending_) {
             registration_.state = NodeState::kLeaving;
-        } else if (view_.is_registered_here(options_.id) && (has_its_containers() || max_wait.passed(runtime_.clock))) {
+        } else if (registration_.state != NodeState::kServing && view_.is_registered_here(options_.id) &&
+                   (has_its_containers() || max_wait.passed(runtime_.clock))) {
             registration_.state = NodeState::kServing;
         }
         membership_->update(registration_);
         if (ready && registration_.state == NodeState::kServing && membership_->is_published()) {
             std::exchange(ready, nullptr)();
         }
-        update_metrics();
+        if (surveys) update_metrics();
         co_await wait_for_next_round();
     }
 }
@@ -189,7 +198,7 @@ Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
 // A round looks at every container. So a node with hundreds of them rests after each round, which lets one round handle
 // many changes, and skips up to three ticks while nothing changes.
 Task<void> ClusterNode::wait_for_next_round() {
-    const std::uint32_t size = std::min(options_.containers / 256, 4u);
+    const std::uint32_t size = size_class(options_.containers);
     const std::uint64_t seen = view_.wakes();
     if (size == 0) co_return co_await view_.wait();
     co_await sleep_for(runtime_.clock, size * std::chrono::milliseconds{5});
@@ -215,9 +224,12 @@ void ClusterNode::follow_store() {
         if (trust_calls_.value_or(settings.trust_calls) != settings.trust_calls) options_.disk->trust();
         trust_calls_ = settings.trust_calls;
     }
-    cluster::NodeReport& report = registration_.report;
-    report.bookie = bookie_->follow(ending_);
+    registration_.report.bookie = bookie_->follow(ending_);
     registration_.containers = store_->follow_map(ending_, urgent_from_.passed(runtime_.clock));
+}
+
+void ClusterNode::survey_store() {
+    cluster::NodeReport& report = registration_.report;
     report.logs_on_built_in = store_->logs().logs_on(is_built_in);
     report.logs_on_bookkeeper = store_->logs().logs_on(std::not_fn(is_built_in));
     report.unspread = store_->logs().unspread();

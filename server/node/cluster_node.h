@@ -98,6 +98,7 @@ private:
     Task<void> leave();
     Task<Result<std::vector<bool>>> ask_coordinator(StreamName stream, std::vector<std::string> segments);
     void follow_store();
+    void survey_store();
     void follow_chores();
     cluster::ChoreStep begin_chore(cluster::Chore chore);
     // Returns one entry per part of the segment store. A healthy part has an empty sentence.
