@@ -857,6 +857,23 @@ TEST_F(ContainerTest, ReplayWaitsForALogThatIsOutOfReach) {
     EXPECT_FALSE(failure);
 }
 
+TEST_F(ContainerTest, AWaitingReplayEndsWhenAnotherOwnerTakesTheLog) {
+    create();
+    close();
+    disk.unavailable = true;
+    disk.exclusive = false;
+    log = std::make_unique<log::FakeLog>(disk);
+    container = std::make_unique<Container>(world.executor(), world.clock(), *log, credits, *caches.back(), options,
+                                            [this](Error error) { failure = std::move(error); });
+    auto recovered = std::make_shared<std::optional<Result<void>>>();
+    world.spawn([recovered, opening = container.get()]() -> Task<void> { *recovered = co_await opening->recover(); });
+    world.run_for(1min);
+    EXPECT_FALSE(*recovered);
+    log->set_fenced(true);
+    ASSERT_TRUE(world.run_until([&] { return recovered->has_value(); }, 2s));
+    EXPECT_TRUE((*recovered)->error().is(ErrorCode::kFenced));
+}
+
 TEST_F(ContainerTest, AReaderOfALogThatIsOutOfReachComesAgain) {
     create();
     auto writer = container->setup_append(kName, writer_id(1)).handle;

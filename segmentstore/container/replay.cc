@@ -82,6 +82,9 @@ Task<Result<Bytes>> Replay::read_entry(log::Index index, Settlement& settlement)
         Result<Bytes> body = co_await log_.read(index, 0, kMaxEntryBytes);
         if (body || !body.error().is(ErrorCode::kUnavailable)) co_return body;
         if (retry.at_longest()) {
+            // A new owner may have truncated the entry, and then it never becomes readable.
+            const Result<void> owner = co_await log_.confirm_ownership();
+            if (!owner && owner.error().is(ErrorCode::kFenced)) co_return owner.error();
             MR_LOG_WARN("replay waits for the log", {"container", to_string(container_)},
                         {"reason", body.error().to_string()});
         }
