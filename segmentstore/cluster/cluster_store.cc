@@ -13,6 +13,7 @@ namespace millrace::segmentstore {
 Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     check_storage_ = std::move(options.check_storage);
     ack_quorum_ = options.logs.ack_quorum;
+    const std::string own_name = options.records.owner;
     records_ = ledger::make_log_records(runtime_, sessions_, std::move(options.records));
     // A lower bound would cut every large window short.
     options.logs.all_bytes_max = std::max(options.logs.all_bytes_max, 8 * options.store.tiering_window_bytes);
@@ -32,6 +33,7 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     hand_overs_.emplace(runtime_, *store_, view_, node_);
     gate_.spawn(runtime_.executor, [this] { return watch_storage(); });
     gate_.spawn(runtime_.executor, [this] { return watch_isolation(); });
+    gate_.spawn(runtime_.executor, [this, own_name] { return watch_owners(own_name); });
     co_return ok();
 }
 
@@ -117,6 +119,24 @@ Task<bool> ClusterStore::is_isolated() {
         ++unproven;
     }
     co_return unproven > 0 && !view_.is_current() && !gate_.closed();
+}
+
+// Another node may claim a log and leave it again while this one misses both changes of the map. An idle container
+// never notices that. So the store closes it, and follow_map() opens it again. After a stale read, that costs a pause.
+Task<void> ClusterStore::watch_owners(std::string own_name) {
+    constexpr auto kTurns = static_cast<std::uint32_t>(kOwnerCheckEvery / kCheckEvery);
+    const auto stays_here = [this](ContainerId container) {
+        return !gate_.closed() && view_.is_current() && assignments_->is_assigned_here(container) &&
+               store_->status(container).serving;
+    };
+    for (std::uint32_t turn = 0; co_await wait_for_next_check(); turn = (turn + 1) % kTurns) {
+        for (std::uint32_t number = turn; number < view_.state().containers(); number += kTurns) {
+            const ContainerId container{number};
+            if (!stays_here(container)) continue;
+            const auto record = co_await ledger::read_log_record(sessions_.current(), container);
+            if (record && record->owner != own_name && stays_here(container)) store_->serve(container, false);
+        }
+    }
 }
 
 Task<void> ClusterStore::close() {

@@ -36,6 +36,8 @@ public:
     static constexpr std::chrono::seconds kCheckEvery{5};
     // Appends work without the shared storage, so a node keeps its containers through a short outage.
     static constexpr std::chrono::minutes kStorageOutageMax{5};
+    // In this time the store reads the log record of each of its containers once.
+    static constexpr std::chrono::minutes kOwnerCheckEvery{1};
 
     ClusterStore(Runtime runtime, metadata::Sessions& sessions, cluster::View& view, ledger::Bookies& bookies,
                  cluster::NodeId node)
@@ -60,6 +62,7 @@ private:
     Task<void> watch_storage();
     Task<void> watch_isolation();
     Task<bool> is_isolated();
+    Task<void> watch_owners(std::string own_name);
     // Returns false if the store is closing.
     Task<bool> wait_for_next_check();
 

@@ -50,6 +50,17 @@ protected:
     void cut_from_bookies(const std::string& host) {
         for (const char* bookie : {"bookie1", "bookie2", "bookie3"}) world_.network().partition(host, bookie);
     }
+    // Changes the record of log 0 as another node's claim does, and returns the new epoch.
+    OwnerEpoch claim_first_log() {
+        const std::string path = "/cluster/logs/0/0";
+        const metadata::Node node = world_.run([&] { return nodes_->zookeeper().get(path); }).value();
+        ledger::StoredRecord claimed = ledger::decode_record(ContainerId{0}, node.value).value();
+        claimed.record.epoch = next(claimed.record.epoch);
+        claimed.record.owner = "another node";
+        const std::string value = ledger::encode_record(ContainerId{0}, claimed);
+        EXPECT_TRUE(world_.run([&] { return nodes_->zookeeper().set(path, value, node.stat.version); }).ok());
+        return claimed.record.epoch;
+    }
     bool has_intent() const {
         return std::ranges::any_of(nodes_->metadata_paths(), [](const std::string& path) {
             return path.starts_with("/controller/intents/") && path.find('+') != std::string::npos;
@@ -111,17 +122,21 @@ TEST_F(Failover, AnOutageOfZooKeeperStopsNoWriterAndMovesNothing) {
 // Another node has claimed the log, but the map names the old owner. This happens when the leader undoes a move.
 TEST_F(Failover, AnIdleContainerReopensALogThatItHasLost) {
     start();
-    const ContainerId container{0};
-    const std::string path = "/cluster/logs/0/0";
-    const metadata::Node node = world_.run([&] { return nodes_->zookeeper().get(path); }).value();
-    ledger::StoredRecord claimed = ledger::decode_record(container, node.value).value();
-    claimed.record.epoch = next(claimed.record.epoch);
-    const std::string value = ledger::encode_record(container, claimed);
-    ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().set(path, value, node.stat.version); }).ok());
+    const OwnerEpoch claimed = claim_first_log();
     // Stop a bookie, so that the old owner has to use its log record and discovers the claim.
     nodes_->bookie(1).stop();
-    EXPECT_TRUE(within(1min, [&] { return nodes_->log_record(container)->epoch > claimed.record.epoch; }));
+    EXPECT_TRUE(within(1min, [&] { return nodes_->log_record(ContainerId{0})->epoch > claimed; }));
     EXPECT_TRUE(writes_within(kFailoverTime));
+}
+
+TEST_F(Failover, AnIdleContainerNoticesALostLogWithoutAnyFault) {
+    start();
+    delete_stream();
+    // Tiering uses the record too, so it must have come to rest.
+    world_.run_for(30min);
+    const OwnerEpoch claimed = claim_first_log();
+    EXPECT_TRUE(within(segmentstore::ClusterStore::kOwnerCheckEvery + 5s,
+                       [&] { return nodes_->log_record(ContainerId{0})->epoch > claimed; }));
 }
 
 TEST_F(Failover, GetUriWaitsForTheSuccessor) {
