@@ -76,7 +76,13 @@ NodeFaults::Group NodeFaults::any_group() {
 
 bool NodeFaults::lose_copies(const Group& group) {
     std::set<ledger::LedgerId> hit;
-    for (const ledger::LedgerRun& run : nodes_.ledgers()) {
+    std::vector<ledger::LedgerRun> runs = nodes_.ledgers();
+    // A prepared ledger has its headers already, and may become current without the one that is lost now.
+    for (std::uint32_t log = 0; log < nodes_.state().containers(); ++log) {
+        const auto record = nodes_.log_record(ContainerId{log});
+        if (record && record->prepared) runs.push_back(*record->prepared);
+    }
+    for (const ledger::LedgerRun& run : runs) {
         for (const std::uint32_t node : group) {
             if (std::ranges::count(run.members, server::built_in_bookie(node)) == 0) continue;
             if (weakened_.contains(run.id) || !hit.insert(run.id).second) return false;
