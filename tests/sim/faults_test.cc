@@ -81,6 +81,16 @@ TEST(SimDiskFaults, ASlowDiskIsSlowForEveryCall) {
     EXPECT_GE(f.world.now() - begin, 10 * 20ms);
 }
 
+TEST(SimDiskFaults, ASlowTransferEndsWithTheSlowness) {
+    OneFile f{1, DiskOptions{.slow_one_in = 0}};
+    f.node.disk().options().slow_factor = 1'000'000;
+    const MonotonicTime begin = f.world.now();
+    f.world.after(5s, [&] { f.node.disk().options().slow_factor = 1; });
+    ASSERT_TRUE(f.write(0, bytes_of(100'000, 1)).ok());
+    EXPECT_GE(f.world.now() - begin, 5s);
+    EXPECT_LT(f.world.now() - begin, 7s);
+}
+
 TEST(SimDiskFaults, AFullDiskRefusesGrowthOnlyAndOnlyUntilThereIsRoom) {
     OneFile f{1};
     ASSERT_TRUE(f.write(0, bytes_of(5000, 1)).ok());

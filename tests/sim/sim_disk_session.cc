@@ -20,6 +20,18 @@ Error disk_error(ErrorCode code, const std::string& what, const std::string& pat
 
 Error process_is_dead(const std::string& path) { return disk_error(ErrorCode::kClosed, "process is dead:", path); }
 
+// A slow disk can need a minute for megabytes. The transfer ends with that fault, or the fault would outlast its end.
+Task<void> transfer(SimDisk::Impl& disk, std::uint64_t bytes) {
+    constexpr std::chrono::nanoseconds kStep = std::chrono::seconds{1};
+    const bool is_slow = disk.options.slow_factor > 1;
+    std::chrono::nanoseconds left = disk.latency(bytes);
+    for (; is_slow && left > kStep; left -= kStep) {
+        co_await sleep_for(disk.clock, kStep);
+        if (disk.options.slow_factor <= 1 && disk.clock.now() >= disk.stalled_until) co_return;
+    }
+    co_await sleep_for(disk.clock, left);
+}
+
 // A write that a crash may tear while it waits to take effect.
 class UnderWay {
 public:
@@ -54,7 +66,7 @@ public:
 
     Task<Result<std::size_t>> read_at(std::uint64_t offset, MutableByteView into) override {
         MR_CO_TRY_VOID(check_alignment(offset, into));
-        co_await sleep_for(disk_->clock, disk_->latency(into.size()));
+        co_await transfer(*disk_, into.size());
         if (!session_->alive) co_return process_is_dead(path_);
         if (disk_->strikes(disk_->faults.fail_read_in, disk_->faults.fail_read_one_in)) {
             MR_PROBE("sim.disk.read_failed");
@@ -167,7 +179,7 @@ private:
         if (!writable_) co_return disk_error(ErrorCode::kPermissionDenied, "opened for reading only:", path_);
         if (!session_->alive) co_return process_is_dead(path_);
         UnderWay under_way{session_, inode_, change};
-        co_await sleep_for(disk_->clock, disk_->latency(change.length));
+        co_await transfer(*disk_, change.length);
         if (!session_->alive) co_return process_is_dead(path_);
         under_way.done();
 
