@@ -182,6 +182,8 @@ Task<void> ClusterNode::follow_cluster(std::function<void()> ready) {
         follow_chores();
         if (ending_) {
             registration_.state = NodeState::kLeaving;
+            // The controller does not start again. If this node stayed the leader, nobody would choose its successors.
+            if (store_ && (!controller_ || controller_is_stale())) registration_.controller.reset();
         } else if (registration_.state != NodeState::kServing && view_.is_registered_here(options_.id) &&
                    (has_its_containers() || max_wait.passed(runtime_.clock))) {
             registration_.state = NodeState::kServing;

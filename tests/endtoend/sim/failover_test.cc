@@ -267,6 +267,27 @@ TEST_F(Failover, ANodeThatEndsInOrderPassesItsContainersOnFirst) {
     EXPECT_TRUE(within(10s, [this] { return !nodes_->runs(1); }));
 }
 
+// The only controller is the leader for certain, and its node would wait a minute for successors that nobody chooses.
+TEST_F(Failover, ANodeThatEndsWithoutItsControllerDoesNotLead) {
+    start({.machines = {{}, {.controller = false}, {.controller = false}}});
+    // A call that waits for node 3 delays the controller's restart in a new session.
+    nodes_->machine(3).pause();
+    world_.spawn_on(client_host_, [this, segment = segment_on("node3")]() -> Task<void> {
+        client::ControllerClient controller{runtime_, rpc_, nodes_->controllers(), 1s};
+        (void)co_await controller.segment_endpoint(stream_, segment);
+        co_await controller.close();
+    });
+    world_.run_for(20ms);
+    const cluster::View& view = nodes_->node(1)->view();
+    const auto old_session = view.session();
+    nodes_->expire_session(1);
+    ASSERT_TRUE(within(1s, [&] { return view.session() != old_session && view.is_registered_here(1); }));
+    nodes_->terminate(1);
+    nodes_->machine(3).resume();
+    EXPECT_TRUE(within(1s, [this] { return nodes_->state().member(1) && !nodes_->state().member(1)->controller; }));
+    EXPECT_TRUE(within(10s, [this] { return !nodes_->runs(1); }));
+}
+
 TEST_F(Failover, TheLeaderFinishesTheWorkflowOfADeadController) {
     start({.machines = {{.store = false}, {.store = false}, {.controller = false}}});
     // Node 2 leads from now on, and the client stays with node 1.
