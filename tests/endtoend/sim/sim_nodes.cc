@@ -64,7 +64,6 @@ server::NodeBookieOptions SimNodes::small_bookie() {
     options.store.file_bytes = 8 * 1024 * 1024;
     options.store.keep_free_bytes = 0;
     options.store.reserve_bytes = 4 * 1024 * 1024;
-    // Only some commits wait, so this also covers the default, in which none does.
     options.store.gather_max = std::chrono::microseconds{2500};
     return options;
 }
