@@ -19,6 +19,7 @@
 
 #include "common/runtime/asio/asio_clock.h"
 #include "common/runtime/asio/asio_network.h"
+#include "common/runtime/asio/commit_priority.h"
 #include "common/runtime/asio/kernel_disk.h"
 #include "common/runtime/asio/thread_pool.h"
 
@@ -46,8 +47,8 @@ struct AsioRuntime::Parts {
           disk_pool{"mr-disk", options.disk_threads},
           remote_disk_pool{"mr-remote-disk", options.remote_disk_threads},
           resolver_pool{"mr-resolver", kResolverThreads},
-          disk{make_kernel_disk(disk_pool)},
-          remote_disk{make_kernel_disk(remote_disk_pool)},
+          disk{make_kernel_disk(disk_pool, commit_priority, DiskRank::kGoesFirst)},
+          remote_disk{make_kernel_disk(remote_disk_pool, commit_priority, DiskRank::kGivesWay)},
           network{make_asio_network(*io, *clock, resolver_pool)},
           random{options.seed ? *options.seed : seed_from_kernel()} {}
 
@@ -77,6 +78,7 @@ struct AsioRuntime::Parts {
     std::optional<boost::asio::io_context> io;
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work;
     std::unique_ptr<AsioClock> clock;
+    CommitPriority commit_priority;
     ThreadPool blocking_pool;
     ThreadPool disk_pool;
     ThreadPool remote_disk_pool;

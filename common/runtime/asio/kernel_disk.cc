@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Thread rule: functions that take an OpenFile or a path are blocking and run on the pool. They share only the
-// descriptor and one atomic with other threads.
+// descriptor, one atomic and the CommitPriority with other threads.
 #include "common/runtime/asio/kernel_disk.h"
 
 #include <fcntl.h>
@@ -24,6 +24,7 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
+#include "common/runtime/asio/commit_priority.h"
 #include "common/runtime/blocking_pool.h"
 
 namespace millrace {
@@ -105,14 +106,24 @@ struct Descriptor {
     const int fd;
 };
 
+std::uint64_t device_of(int fd) {
+    struct stat status{};
+    return ::fstat(fd, &status) == 0 ? status.st_dev : 0;
+}
+
 struct OpenFile {
     OpenFile(int fd, std::string name, bool asked, bool granted)
-        : descriptor{fd}, path{std::move(name)}, direct_asked{asked}, direct{granted} {}
+        : descriptor{fd},
+          path{std::move(name)},
+          device{granted ? device_of(fd) : 0},
+          direct_asked{asked},
+          direct{granted} {}
 
     int fd() const { return descriptor.fd; }
 
     const Descriptor descriptor;
     const std::string path;
+    const std::uint64_t device;  // 0 without direct I/O
     const bool direct_asked;
     std::atomic<bool> direct;
 };
@@ -185,6 +196,20 @@ Result<void> sync_data(const OpenFile& file) {
     return ok();
 }
 
+Result<void> commit_bytes(OpenFile& file, std::uint64_t offset, ByteView bytes, CommitPriority* priority) {
+    const auto began = std::chrono::steady_clock::now();
+    MR_TRY_VOID(write_fully(file, offset, bytes));
+    MR_TRY_VOID(sync_data(file));
+    if (priority != nullptr) priority->note_commit(file.device, bytes.size(), began, std::chrono::steady_clock::now());
+    return ok();
+}
+
+Result<std::size_t> read_bytes(OpenFile& file, std::uint64_t offset, MutableByteView into, CommitPriority* priority) {
+    if (priority == nullptr) return read_fully(file, offset, into);
+    return priority->read(file.device, std::chrono::steady_clock::now(), offset, into,
+                          [&file](std::uint64_t at, MutableByteView piece) { return read_fully(file, at, piece); });
+}
+
 Result<void> set_length(const OpenFile& file, std::uint64_t length) {
     if (uninterrupted([&] { return ::ftruncate(file.fd(), static_cast<off_t>(length)); }) != 0) {
         return disk_error(errno, "truncate", file.path).with_unknown_fate();
@@ -232,12 +257,17 @@ Result<void> allocate_space(OpenFile& file, std::uint64_t length) {
 
 class KernelFile final : public File {
 public:
-    KernelFile(BlockingPool& pool, std::shared_ptr<OpenFile> file) : pool_{pool}, file_{std::move(file)} {}
+    KernelFile(BlockingPool& pool, std::shared_ptr<OpenFile> file, CommitPriority& priority, DiskRank rank)
+        : pool_{pool}, file_{std::move(file)} {
+        if (file_->device != 0) (rank == DiskRank::kGoesFirst ? goes_first_ : gives_way_) = &priority;
+    }
 
     // Jobs share ownership of the descriptor, so that it cannot be closed and reused while a job runs.
     Task<Result<std::size_t>> read_at(std::uint64_t offset, MutableByteView into) override {
         check_direct_arguments(*file_, offset, into.data(), into.size());
-        return on_disk_thread(pool_, [file = file_, offset, into] { return read_fully(*file, offset, into); });
+        return on_disk_thread(pool_, [file = file_, offset, into, priority = gives_way_] {
+            return read_bytes(*file, offset, into, priority);
+        });
     }
     Task<Result<void>> write_at(std::uint64_t offset, ByteView bytes) override {
         check_direct_arguments(*file_, offset, bytes.data(), bytes.size());
@@ -248,15 +278,13 @@ public:
     }
     Task<Result<void>> write_and_sync(std::uint64_t offset, ByteView bytes) override {
         check_direct_arguments(*file_, offset, bytes.data(), bytes.size());
-        return on_disk_thread(pool_, [file = file_, offset, bytes]() -> Result<void> {
-            MR_TRY_VOID(write_fully(*file, offset, bytes));
-            return sync_data(*file);
+        return on_disk_thread(pool_, [file = file_, offset, bytes, priority = goes_first_] {
+            return commit_bytes(*file, offset, bytes, priority);
         });
     }
     Task<Result<void>> write_and_sync_here(std::uint64_t offset, ByteView bytes) override {
         check_direct_arguments(*file_, offset, bytes.data(), bytes.size());
-        MR_CO_TRY_VOID(write_fully(*file_, offset, bytes));
-        co_return sync_data(*file_);
+        co_return commit_bytes(*file_, offset, bytes, goes_first_);
     }
     Task<Result<void>> zero_fill(std::uint64_t length) override {
         check_direct_arguments(*file_, 0, nullptr, length);
@@ -282,6 +310,8 @@ public:
 private:
     BlockingPool& pool_;
     const std::shared_ptr<OpenFile> file_;
+    CommitPriority* goes_first_ = nullptr;
+    CommitPriority* gives_way_ = nullptr;
 };
 
 int open_flags(OpenMode mode) {
@@ -416,13 +446,14 @@ Result<std::unique_ptr<DirectoryLock>> take_lock(const std::string& directory) {
 
 class KernelDisk final : public Disk {
 public:
-    explicit KernelDisk(BlockingPool& pool) : pool_{pool} {}
+    KernelDisk(BlockingPool& pool, CommitPriority& priority, DiskRank rank)
+        : pool_{pool}, priority_{priority}, rank_{rank} {}
 
     Task<Result<std::unique_ptr<File>>> open(std::string path, OpenOptions options) override {
         using Opened = Result<std::unique_ptr<File>>;
         return on_disk_thread(pool_, [this, path = std::move(path), options]() mutable -> Opened {
             MR_TRY(auto file, open_file(std::move(path), options));
-            return std::unique_ptr<File>{std::make_unique<KernelFile>(pool_, std::move(file))};
+            return std::unique_ptr<File>{std::make_unique<KernelFile>(pool_, std::move(file), priority_, rank_)};
         });
     }
     Task<Result<std::vector<std::string>>> list(std::string directory) override {
@@ -462,10 +493,14 @@ public:
 
 private:
     BlockingPool& pool_;
+    CommitPriority& priority_;
+    const DiskRank rank_;
 };
 
 }  // namespace
 
-std::unique_ptr<Disk> make_kernel_disk(BlockingPool& pool) { return std::make_unique<KernelDisk>(pool); }
+std::unique_ptr<Disk> make_kernel_disk(BlockingPool& pool, CommitPriority& priority, DiskRank rank) {
+    return std::make_unique<KernelDisk>(pool, priority, rank);
+}
 
 }  // namespace millrace

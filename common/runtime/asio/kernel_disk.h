@@ -10,8 +10,12 @@
 namespace millrace {
 
 class BlockingPool;
+class CommitPriority;
 
-// The pool outlives the disk and its files. Use the disk from any executor.
-std::unique_ptr<Disk> make_kernel_disk(BlockingPool& pool);
+// The direct reads of a disk that gives way make room for the commits of one that goes first.
+enum class DiskRank : bool { kGoesFirst, kGivesWay };
+
+// The pool and `priority` outlive the disk and its files. Use the disk from any executor.
+std::unique_ptr<Disk> make_kernel_disk(BlockingPool& pool, CommitPriority& priority, DiskRank rank);
 
 }  // namespace millrace
