@@ -33,6 +33,33 @@ rocksdb::Status check_readable(DbHandle& handle, rocksdb::ReadOptions options, c
 rocksdb::Slice as_slice(const std::string& text) { return {text.data(), text.size()}; }
 std::string_view as_view(const rocksdb::Slice& slice) { return {slice.data(), slice.size()}; }
 
+// Answers a small lookup from write buffers, filters and cached blocks, which is faster than a switch to the pool and
+// back. Returns nothing if the lookup needs the disk or meets an error.
+std::optional<std::vector<std::optional<std::string>>> get_from_memory(rocksdb::DB& db,
+                                                                       const std::vector<std::string>& keys) {
+    constexpr std::size_t kKeysMax = 32;
+    constexpr std::size_t kBytesMax = 64 * 1024;
+    if (keys.size() > kKeysMax) return std::nullopt;
+    rocksdb::ReadOptions options;
+    options.read_tier = rocksdb::kBlockCacheTier;
+    const rocksdb::SequenceNumber began_at = db.GetLatestSequenceNumber();
+    std::vector<std::optional<std::string>> values(keys.size());
+    std::size_t bytes = 0;
+    for (std::size_t i = 0; i < keys.size(); ++i) {
+        if (bytes > kBytesMax) return std::nullopt;
+        std::string value;
+        const rocksdb::Status status = db.Get(options, stored_key(keys[i]), &value);
+        if (status.IsNotFound()) continue;
+        // RocksDB also reports success with an empty value if the key may be in a file that is not open.
+        if (!status.ok() || value.empty()) return std::nullopt;
+        bytes += value.size();
+        values[i] = std::move(value);
+    }
+    // All values must come from one point in time.
+    if (db.GetLatestSequenceNumber() != began_at) return std::nullopt;
+    return values;
+}
+
 // Undoes one DisableFileDeletions(). Before RocksDB 9, the call took a flag whose default, true, undid all of them.
 template <typename Database>
 void allow_file_deletions(Database& db) {
@@ -122,6 +149,11 @@ Task<Result<std::vector<std::optional<std::string>>>> Core::multi_get(std::vecto
     using Values = std::vector<std::optional<std::string>>;
     MR_CO_TRY_VOID(check_multi_get(keys));
     MR_CO_TRY(const rocksdb::Snapshot* snapshot, find_snapshot(at));
+    // A store with a log may hold its lock during a sync, and the executor must not wait for that.
+    if (!options_.log && snapshot == nullptr) {
+        MR_CO_TRY(const Gate::Pass pass, enter());
+        if (std::optional<Values> values = get_from_memory(*handle_->db, keys)) co_return std::move(*values);
+    }
     co_return co_await on_pool([keys = std::move(keys), snapshot](DbHandle& handle) -> Result<Values> {
         std::vector<std::string> stored;
         stored.reserve(keys.size());

@@ -5,6 +5,7 @@
 #include <rocksdb/env.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -370,6 +371,48 @@ TEST_F(RocksDbEngine, AQuotaThatIsUsedUpIsAFullDisk) {
     }
     harness.disk().lift_limit();
     EXPECT_TRUE(put("b", "1", Durability::kSynced).ok());
+}
+
+class CountingPool final : public BlockingPool {
+public:
+    explicit CountingPool(BlockingPool& real) : real_{real} {}
+    void submit(UniqueFunction<void()> work) override {
+        ++jobs;
+        real_.submit(std::move(work));
+    }
+
+    std::atomic<int> jobs = 0;
+
+private:
+    BlockingPool& real_;
+};
+
+TEST_F(RocksDbEngine, ASmallLookupUsesThePoolOnlyIfItNeedsTheDisk) {
+    using Values = std::vector<std::optional<std::string>>;
+    const Runtime real = runtime();
+    CountingPool pool{real.blocking};
+    const Runtime counted{real.executor, real.clock, real.disk, real.network, real.random, pool, real.remote_disk};
+    const auto jobs_for = [&](std::vector<std::string> keys, const Values& expected) {
+        const int before = pool.jobs;
+        EXPECT_EQ(run_in(harness, [&] { return store->multi_get(keys); }).value(), expected);
+        return pool.jobs - before;
+    };
+    open(options(false));
+    EXPECT_TRUE(put("a", "old", Durability::kBuffered).ok());
+    EXPECT_TRUE(put("z", "", Durability::kBuffered).ok());
+    close();
+    // A cache without room keeps neither filters nor indexes, and their absence must not look like a missing key.
+    for (const std::size_t cache_bytes : {std::size_t{1} << 20, std::size_t{1}}) {
+        const auto engine = make_rocksdb_engine({.cache_bytes = cache_bytes});
+        store = run_in(harness, [&] { return engine->open(counted, options(false)); }).value();
+        EXPECT_TRUE(run_in(harness, [&] { return store->compact(); }).ok());
+        EXPECT_EQ(jobs_for({"b", "a"}, {std::nullopt, "old"}), 1);
+        EXPECT_TRUE(put("c", "new", Durability::kBuffered).ok());
+        EXPECT_EQ(jobs_for({"a", "b", "c"}, {"old", std::nullopt, "new"}), cache_bytes > 1 ? 0 : 1);
+        jobs_for({"z"}, {""});
+        EXPECT_EQ(jobs_for(std::vector<std::string>(100, "b"), Values(100)), 1);
+        close();
+    }
 }
 
 TEST_F(RocksDbEngine, DamagedTablesAreNamed) {
