@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/segment/request_connection.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace millrace::client {
@@ -35,8 +36,16 @@ Task<void> RequestConnection::receive_loop() {
             end(std::move(messages).error());
             co_return;
         }
-        for (wire::Message& message : *messages)
+        // Callers often send a new request after each reply. The first of those requests leave while later replies
+        // wait for their turn, so the store works meanwhile. Each slice costs a send, which limits their number.
+        constexpr std::size_t kSliceMin = 8;
+        constexpr std::size_t kSlices = 8;
+        const std::size_t slice = std::max(kSliceMin, messages->size() / kSlices);
+        for (std::size_t i = 0; i < messages->size(); ++i) {
+            if (i > 0 && i % slice == 0) co_await yield();
+            wire::Message& message = (*messages)[i];
             requests_.answer(transport::request_id_of(message), std::move(message));
+        }
     }
 }
 

@@ -155,6 +155,27 @@ TEST_F(RequestConnectionTest, FindsTheRequestOfEachReply) {
     EXPECT_EQ(std::get<wire::SegmentIsSealed>(*answers.at(3)).segment, "three");
 }
 
+TEST_F(RequestConnectionTest, LetsCallersGoOnBeforeItHasHandedOutABurstOfReplies) {
+    constexpr std::size_t kCalls = 64;
+    std::optional<std::size_t> answered_then;
+    for (wire::RequestId id = 1; std::cmp_less_equal(id, kCalls); ++id) {
+        world.spawn([&, id]() -> Task<void> {
+            const wire::SealSegment request{id, "s/t/0.#epoch.0", ""};
+            answers.emplace(id, co_await connection->call(request, id, Deadline::never()));
+            co_await yield();
+            if (!answered_then) answered_then = answers.size();
+        });
+    }
+    ByteBuffer burst;
+    for (std::size_t i = 0; i < kCalls; ++i)
+        wire::encode(wire::SegmentSealed{std::get<wire::SealSegment>(receive()).request_id, "s"}, burst);
+    peer->send(std::move(burst));
+    world.run_for(1s);
+    ASSERT_EQ(answers.size(), kCalls);
+    for (const auto& [id, answer] : answers) EXPECT_EQ(std::get<wire::SegmentSealed>(*answer).request_id, id);
+    EXPECT_LT(answered_then.value(), kCalls / 2);
+}
+
 TEST_F(RequestConnectionTest, TimesOutOneRequestAndServesTheOthers) {
     ask(1, Deadline{world.now() + 1s});
     ask(2);
