@@ -23,6 +23,27 @@ TEST(DataCache, KeepsTheUntieredBytesOfMoreSegmentsThanItHasFullBlocksFor) {
     EXPECT_LE(cache.bytes(), cache.budget());
 }
 
+TEST(DataCache, ThrottlesWritersBeforeSmallBlocksCrowdOutUntieredBytes) {
+    for (const std::size_t count : {10u, 1000u, 1600u, 2000u}) {
+        for (const std::size_t size : {100u, 1000u}) {
+            DataCache cache{4 << 20};
+            const MonotonicTime now{1s};
+            const tiering::Pace::Move move{cache.pace(), now};
+            const Bytes event = Bytes::copy_of(std::string(size, 'x'));
+            std::deque<SegmentCache> segments;
+            for (std::size_t i = 0; i < count; ++i) segments.emplace_back(cache).append(0, Bytes::copy_of("x"));
+            std::size_t bytes = 0;
+            for (std::size_t i = 0; !cache.backlogged(now, 0); ++i, bytes += size) {
+                segments[i % count].append(static_cast<std::int64_t>(1 + i / count * size), event);
+                cache.pace().change_untiered(bytes, bytes + size);
+            }
+            EXPECT_GE(bytes, cache.budget() * 3 / 8) << count << " segments, events of " << size;
+            for (const SegmentCache& segment : segments)
+                ASSERT_FALSE(segment.find(0, 1).empty()) << count << " segments, events of " << size;
+        }
+    }
+}
+
 TEST(DataCache, EvictsTheTieredEndOfAQuietSegmentUntilItGrowsAgain) {
     DataCache cache{1 << 20};
     SegmentCache waits{cache}, quiet{cache}, grows{cache}, busy{cache};
@@ -241,6 +262,21 @@ TEST_F(LargeSnapshotTest, DoesNotWaitWhenTheLogNeedsRoom) {
     container->tier_now();
     world.run_for(1s);
     EXPECT_GT(disk.first, first);
+}
+
+TEST_F(LargeSnapshotTest, KeepsWritersThrottledDuringABacklog) {
+    add_windows(1);
+    DataCache& cache = *caches.back();
+    cache.pace().change_untiered(0, cache.budget());
+    EXPECT_FALSE(cache.backlogged(world.now(), 0));
+    storage.hold(true);
+    container->space_is_short(true);
+    ASSERT_TRUE(world.run_until([&] { return storage.held() > 0; }, 1s));
+    EXPECT_TRUE(cache.backlogged(world.now(), 0));
+    storage.hold(false);
+    ASSERT_TRUE(world.run_until([&] { return new_snapshots() == 1; }, 1s));
+    EXPECT_FALSE(cache.backlogged(world.now(), 0));
+    cache.pace().change_untiered(cache.budget(), 0);
 }
 
 TEST_F(LargeSnapshotTest, DoesNotWaitWhenSpaceIsShort) {

@@ -16,6 +16,13 @@ std::size_t charge_for(std::size_t capacity) {
     return capacity < SegmentCache::kMinBlock ? capacity + DataCache::kBlockOverheadBytes : capacity;
 }
 
+// Tiering lets untiered bytes fill three quarters of a cache, and leaves the rest for waste. Many small blocks waste
+// more, so tiering must then assume a smaller cache. Otherwise the cache evicts the very bytes that move next, and
+// tiering reads a whole log entry for each event.
+std::size_t bytes_for_tiering(std::size_t budget, std::size_t waste) {
+    return std::clamp((budget - std::min(budget, waste)) / 3 * 4, budget / 2, budget);
+}
+
 }  // namespace
 
 DataCache::DataCache(std::size_t budget_bytes) { set_budget(budget_bytes); }
@@ -85,6 +92,9 @@ DataCache::Blocks::iterator DataCache::new_block(SegmentCache& owner, std::int64
     blocks_.push_back(std::move(block));
     block_bytes_ += charge_for(capacity);
     owner.count_unmoved(true);
+    // The overhead counts twice, to leave room for the blocks of the appends that are not committed yet.
+    const std::size_t unused = growing_ * std::min(fair_block_bytes(), SegmentCache::kMaxBlock);
+    pace_.set_cache_bytes(bytes_for_tiering(budget_, unused + 2 * kBlockOverheadBytes * blocks_.size()));
     return std::prev(blocks_.end());
 }
 

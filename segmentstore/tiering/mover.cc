@@ -28,6 +28,13 @@ constexpr std::size_t kMaxRuns = (container::kMaxOperationBytes - 1024) / 33;
 // then wait for the next, so the two waits together must not exceed max_age.
 std::chrono::nanoseconds postponed_at_most(const TieringOptions& options) { return options.max_age / 2; }
 
+// A backlog throttles writers only during a move. With many segments, applying a window and taking a snapshot must
+// count as moves too: all containers may do so at once, and for long enough that the backlog outgrows the cache.
+bool has_long_passes(const container::SegmentTable& table, const TieringOptions& options) {
+    constexpr std::uint64_t kSnapshotRowBytes = 256;
+    return table.size() * kSnapshotRowBytes >= options.large_snapshot_bytes;
+}
+
 // An erasure may wait for a window, for half of its time, for the compactor's next look, for a snapshot and for the
 // grace. These limits leave a fifth of its time for the work itself.
 TieringOptions fit_into_erasure(TieringOptions options) {
@@ -251,7 +258,10 @@ bool Mover::snapshot_can_wait() const {
 Task<Result<void>> Mover::take_snapshot() {
     // The log gets no space from an urgent window until its snapshot is anchored.
     turns_.set_hurry(tier_now_ || urgent_window_ || space_short_);
+    std::optional<Pace::Move> move;
+    if (has_long_passes(parts_.table, options_)) move.emplace(parts_.pace, parts_.clock.now());
     MR_CO_TRY_VOID(co_await snapshots_.take(windows_.newest().position));
+    move.reset();
     snapshot_due_ = false;
     snapshot_cursor_bytes_ = windows_.cursor_bytes();
     proved_at_ = parts_.clock.now();
@@ -282,9 +292,11 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
     }
     MR_CO_TRY_VOID(committed);
     move.reset();  // the commit has taken these bytes out of the backlog, and they must not count twice
+    if (has_long_passes(parts_.table, options_)) move.emplace(parts_.pace, parts_.clock.now());
     for (turns_.begin(); parts_.table.continue_window(1);) {
         if (turns_.is_over()) co_await turns_.rest();
     }
+    move.reset();
     MR_CO_TRY_VOID(
         co_await steps_.reached(TieringStep::kWindowCommitted, MR_RARE("container.lingers_with_window_committed")));
     ++windows_moved_;
