@@ -5,15 +5,19 @@
 MILLRACE names the executable, and the servers keep their data below DIRECTORY. A stream has at most 10,000 segments, so
 larger counts use several streams.
 
-    curve   the same load over 10, 1,000, 10,000 and 100,000 segments: events of 1 KB with random keys, on a fixed
-            schedule. Each count has its own server for the whole run, so later rounds include tiering and snapshots.
-            The counts take turns. Five minutes and 6 GB of disk.
-    idle    the memory of 1,000,000 idle segments, and the time to open them. Two minutes.
+    curve     the same load over 10, 1,000, 10,000 and 100,000 segments: events of 1 KB with random keys, on a fixed
+              schedule. Each count has its own server for the whole run, so later rounds include tiering and snapshots.
+              The counts take turns. Five minutes and 6 GB of disk.
+    capacity  the highest rate of such events over the same counts, each time on a new server. The load is several times
+              the size of the cache, so tiering has to keep up. Five minutes and 3 GB of disk.
+    idle      the memory of 1,000,000 idle segments, and the time to open them. Two minutes.
 """
 
 import argparse
 import contextlib
+import json
 import statistics
+import subprocess
 import tempfile
 import time
 from pathlib import Path
@@ -21,15 +25,19 @@ from pathlib import Path
 import plots
 import process
 from bench_server import BenchServer, measured
-from figures import BenchParser, Figures
+from figures import BenchParser, Figures, rotated
 
-from lib.harness import wait_for
+from lib.harness import spawn, wait_for
 
 STREAM_SEGMENTS_MAX = 10_000
 # With this many random events for each segment, the writer has met 99 % of the segments before the measurement.
 WARM_UP_EVENTS_PER_SEGMENT = 5
 WARM_UP_EVENTS_MIN = 5_000
+# An empty event is only its header.
+EMPTY_EVENT_BYTES = 8
+EVENT_BYTES = 1000
 KEYS = 200_000
+COUNTS = (10, 1_000, 10_000, 100_000)
 # No metric shows when the snapshots that follow the last windows are done.
 SNAPSHOTS_S = 4
 
@@ -46,10 +54,17 @@ def metric_sum(server: BenchServer, name: str) -> float:
     )
 
 
+def warm_up_events(segments: int, arguments: argparse.Namespace) -> int:
+    return 0 if arguments.cold else max(WARM_UP_EVENTS_MIN, WARM_UP_EVENTS_PER_SEGMENT * segments)
+
+
+def load_options(events: int, rate: int, warm_up: int) -> list[str]:
+    load = {"size": EVENT_BYTES, "keys": KEYS, "rate": rate, "events": events, "warm-up": warm_up}
+    return [word for name, value in load.items() for word in (f"--{name}", str(value))]
+
+
 def write(server: BenchServer, streams: list[str], segments: int, rate: int, arguments: argparse.Namespace) -> dict:
-    warm_up = 0 if arguments.cold else max(WARM_UP_EVENTS_MIN, WARM_UP_EVENTS_PER_SEGMENT * segments)
-    load = {"size": 1000, "keys": KEYS, "rate": rate, "events": int(rate * arguments.seconds), "warm-up": warm_up}
-    options = [word for name, value in load.items() for word in (f"--{name}", str(value))]
+    options = load_options(int(rate * arguments.seconds), rate, warm_up_events(segments, arguments))
     report = measured("bench", "write", *streams, *options, controller=server.controller)
     latency_us = report["latency_us"]
     return {"e/s": report["events_per_second"], "p50, ms": latency_us["p50"] / 1e3, "p99, ms": latency_us["p99"] / 1e3}
@@ -60,7 +75,7 @@ def figure_name(what: str, rate: int, segments: int) -> str:
 
 
 def curve(directory: Path, arguments: argparse.Namespace, figures: Figures) -> None:
-    counts = sorted(set(arguments.segments or (10, 1_000, 10_000, 100_000)))
+    counts = sorted(set(arguments.segments or COUNTS))
     few, many = counts[0], counts[-1]
     with contextlib.ExitStack() as stack:
         servers = {n: stack.enter_context(contextlib.closing(BenchServer(str(directory / str(n))))) for n in counts}
@@ -87,6 +102,43 @@ def curve(directory: Path, arguments: argparse.Namespace, figures: Figures) -> N
 
         if not plots.plot_segments(arguments.plot, counts, arguments.rates, spread):
             print("no plot, because gnuplot is not installed")
+
+
+def highest_rate(directory: Path, segments: int, arguments: argparse.Namespace, figures: Figures) -> float:
+    events, warm_up = int(arguments.gigabytes * 1e9 / EVENT_BYTES), warm_up_events(segments, arguments)
+    with tempfile.TemporaryDirectory(dir=directory) as own, contextlib.closing(BenchServer(f"{own}/data")) as server:
+        streams = create_segments(server.start(), segments)
+        command = ["bench", "write", *streams, *load_options(events, 0, warm_up), "--output", "json"]
+        with spawn(*command, controller=server.controller, stdout=subprocess.PIPE) as writer:
+
+            def is_warm() -> bool:
+                return writer.poll() is not None or metric_sum(server, "appended_bytes") >= warm_up * EMPTY_EVENT_BYTES
+
+            try:
+                wait_for(is_warm, "the writer's warm-up", pause_s=0.05)
+                cpu_before = process.cpu_seconds(server.process.pid)
+                output = writer.communicate()[0]
+            finally:
+                writer.kill()
+        if writer.returncode != 0:
+            raise SystemExit(f"the writer over {segments:,} segments ended with {writer.returncode}")
+        server_cpu = process.cpu_seconds(server.process.pid) - cpu_before
+    report = json.loads(output)
+    rate: float = report["events_per_second"]
+    figures.add("B20", f"highest e/s of 1 KB over {segments:,} segments", rate)
+    for who, seconds in (("server", server_cpu), ("client", report["client_cpu_seconds"])):
+        figures.add("B20", f"us of {who} CPU per event, {segments:,} segments", seconds / events * 1e6)
+    return rate
+
+
+def capacity(directory: Path, arguments: argparse.Namespace, figures: Figures) -> None:
+    counts = sorted(set(arguments.segments or COUNTS))
+    few, many = counts[0], counts[-1]
+    for number in range(arguments.rounds):
+        print(f"round {number + 1}", flush=True)
+        rates = {n: highest_rate(directory, n, arguments, figures) for n in rotated(counts, number)}
+        name = f"highest e/s over {many:,} segments, times that over {few:,}"
+        figures.add("B20", name, rates[many] / rates[few], at_least=0.5)
 
 
 def idle(directory: Path, arguments: argparse.Namespace, figures: Figures) -> None:
@@ -120,12 +172,13 @@ def idle(directory: Path, arguments: argparse.Namespace, figures: Figures) -> No
 
 
 def main() -> None:
-    scenarios = {"curve": curve, "idle": idle}
+    scenarios = {"curve": curve, "capacity": capacity, "idle": idle}
     parser = BenchParser(__doc__)
     parser.add_argument("scenario", choices=scenarios)
     parser.add_argument("--segments", type=int, nargs="+", metavar="N", help="other numbers of segments")
     parser.add_argument("--rates", type=int, nargs="+", default=[10_000, 25_000], help="events a second, for curve")
     parser.add_argument("--seconds", type=float, default=5, help="of each load, for curve")
+    parser.add_argument("--gigabytes", type=float, default=1.5, help="of each load, for capacity")
     parser.add_argument("--cold", action="store_true", help="also measure the writer's set-up on each segment")
     parser.add_argument("--plot", metavar="FILE", help="draw the curve into this SVG file; needs gnuplot")
     arguments = parser.parse()
