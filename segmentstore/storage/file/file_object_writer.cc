@@ -52,9 +52,12 @@ ByteView FileObjectWriter::gather(std::size_t bytes, TransferBuffer& buffer) {
 Task<Result<void>> FileObjectWriter::flush(std::size_t bytes) {
     if (claim_ == Claim::kOrdinary) MR_CO_TRY_VOID(co_await storage_.admit(bytes));
     std::optional<WriteBuffers::Lease> lease;
-    if (align_up(bytes) >= TransferBuffer::kHugeFrom) {
+    // Paced writes use a huge page too. They then leave the disk sooner to the journal and to readers.
+    constexpr std::size_t kLeasedFrom = 128 * 1024;
+    if (bytes >= kLeasedFrom) {
         Permits::Permit permit = co_await storage_.write_buffers_.wait();
         lease.emplace(storage_.write_buffers_, std::move(permit));
+        lease->buffer().ensure(kWriteBytes);
     }
     const ByteView blocks = gather(bytes, lease ? lease->buffer() : small_buffer_);
     Result<void> wrote = co_await file_->write_at(written_, blocks);
