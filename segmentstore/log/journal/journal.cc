@@ -25,6 +25,9 @@ constexpr std::uint64_t kReserveMax = 1024 * 1024;
 constexpr std::uint64_t kReserveFraction = 8;
 // Record headers have their own limit, this fraction of batch_bytes_max, so entries can use all of batch_bytes_max.
 constexpr std::uint64_t kHeaderPart = 16;
+// After a long turn of the loop between two commits, the journal offers none for this many times as long.
+constexpr int kRestPerLongTurn = 20;
+constexpr std::chrono::nanoseconds kTurnRestMax = std::chrono::milliseconds{100};
 
 Result<void> check_options(const JournalOptions& options) {
     const std::uint64_t bytes = options.file_bytes;
@@ -221,6 +224,7 @@ Result<PendingPtr> JournalImpl::submit(LogSlot& slot, RecordType type, std::vect
 Task<void> JournalImpl::commit_loop() {
     bool was_idle = true;
     std::optional<MonotonicTime> next_sync;
+    MonotonicTime next_turn = MonotonicTime::min();
     while (!failure_) {
         if (must_leave_active_file()) {
             co_await leave_active_file();
@@ -232,6 +236,16 @@ Task<void> JournalImpl::commit_loop() {
                 next_sync = runtime_.clock.now() + options_.sync_interval;
             }
             if (const auto end = gathering_.begin(was_idle)) co_await gather_until(*end);
+            // The logs hold their newest operations back until the last commit has completed. Let them add those now,
+            // or they would miss this commit. A loop with many busy connections would leave the disk idle for too long.
+            if (variant_.may_sync_here && !was_idle && queue_bytes_ <= CommitPlace::kBytesMax &&
+                runtime_.clock.now() >= next_turn) {
+                const MonotonicTime began = runtime_.clock.now();
+                co_await yield();
+                const std::chrono::nanoseconds took = runtime_.clock.now() - began;
+                if (took > CommitPlace::kFastCommit)
+                    next_turn = began + std::min(kRestPerLongTurn * took, kTurnRestMax);
+            }
             bool may_block = false;
             if (variant_.may_sync_here)
                 may_block = co_await place_.may_commit_here(queue_.size(), queue_bytes_, was_idle);

@@ -208,6 +208,27 @@ TEST_F(JournalTest, SharesBatchesAmongTakeOversAndAppends) {
     EXPECT_EQ(journal->stats().entry_bytes, 5000u);
 }
 
+TEST_F(JournalTest, AnAppendThatFollowsACompletionJoinsTheNextBatch) {
+    ASSERT_TRUE(open_log().ok());
+    const std::uint64_t before = journal->stats().batches;
+    int done = 0;
+    const auto append_one = [&]() -> Task<void> {
+        std::vector<Bytes> body{Bytes{filled(100, 'a')}};
+        EXPECT_TRUE((co_await log->append(std::move(body))).ok());
+        ++done;
+    };
+    world.spawn([&]() -> Task<void> {
+        co_await append_one();
+        co_await append_one();
+    });
+    world.spawn([&]() -> Task<void> {
+        co_await sleep_for(node.runtime().clock, 1ns);  // until the first commit has begun
+        co_await append_one();
+    });
+    ASSERT_TRUE(world.run_until([&] { return done == 3; }, 1s));
+    EXPECT_EQ(journal->stats().batches - before, 2u);
+}
+
 TEST_F(JournalTest, WritesOneWitnessWhenIdle) {
     ASSERT_TRUE(open_log().ok());
     ASSERT_TRUE(append(10, 'a').ok());
