@@ -166,7 +166,7 @@ PARTS = [
         ["B20"],
         "many_segments_bench",
         ("capacity",),
-        ("capacity", "--seconds", "1", "--segments", "10", "1000"),
+        ("capacity", "--gigabytes", "0.1", "--segments", "10", "1000"),
     ),
     Part("segments-idle", ["B6"], "many_segments_bench", ("idle",), ("idle", "--segments", "1000")),
     store("connections", "B7", whole=("--seconds", "5")),
