@@ -30,5 +30,5 @@ endif()
 
 # These tests check how reports are made from figures. No test checks the figures themselves.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
-add_test(NAME bench.report COMMAND ${Python3_EXECUTABLE} -B report_test.py)
+add_test(NAME bench.report COMMAND ${Python3_EXECUTABLE} -B -m unittest report_test report_publish_test)
 set_tests_properties(bench.report PROPERTIES LABELS unit WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})

@@ -21,7 +21,6 @@ import soak
 import store_bench
 from figures import BenchParser, Figures, judge, read_samples, rotated, summed_up
 from peers_loads import LOADS, NULL, OURS, PEERS
-from report_publish_test import PagesTest, PublishTest  # noqa: F401
 
 
 class FiguresTest(unittest.TestCase):
