@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Answers the calls that show streams to people (docs/formats/overview.md).
+// Answers the calls that show streams to people (docs/protocol/overview.md).
 // Thread rule: the controller's executor. Lifetime: the arguments outlive the calls.
 #pragma once
 

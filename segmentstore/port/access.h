@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The permission that each data-port frame requires when security is on. Every change to a segment needs kReadUpdate;
-// docs/internals/decisions/0017-access.md explains this strict rule. Constants.
+// docs/internals/decisions/security.md explains this strict rule. Constants.
 #pragma once
 
 #include <cstdint>

@@ -8,6 +8,7 @@ import unittest
 
 from lib import ROOT
 
+ROOMS = ("common", "segmentstore", "controller", "client", "server", "cli")
 PAGES = ["README.md", *sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))]
 GENERATED = ("docs/cli-reference.md", "docs/settings.md", "docs/metrics.md")
 
@@ -20,7 +21,7 @@ def text_of(*path):
 def source_strings():
     """The source of the program, with adjacent string literals joined."""
     joined = []
-    for room in ("common", "segmentstore", "controller", "client", "server", "cli"):
+    for room in ROOMS:
         for at, _, names in os.walk(os.path.join(ROOT, room)):
             for name in names:
                 if name.endswith(".cc") and not name.endswith("_test.cc"):
@@ -60,7 +61,7 @@ class MessagesTest(unittest.TestCase):
 def tests_of_the_source():
     """Returns the names of all tests as the pages write them: Suite.Test."""
     names = set()
-    for room in ("common", "segmentstore", "controller", "client", "server", "cli", "proto", "tests"):
+    for room in (*ROOMS, "proto", "tests"):
         for at, _, files in os.walk(os.path.join(ROOT, room)):
             for name in files:
                 if name.endswith("_test.cc"):
@@ -152,6 +153,37 @@ class LinksTest(unittest.TestCase):
                         self.assertIn(anchor, anchors_of(other.read()), f"{page}: {target}")
                 checked += 1
         self.assertGreater(checked, 100)
+
+
+def dead_citations(source):
+    """Returns the citations that lead nowhere. They have the form PATH, PATH#ANCHOR or PATH, "Heading"."""
+    dead = []
+    for cited in re.finditer(r'\b(docs/[\w./-]+\.md)(?:#([\w-]+)|, "([^"\n]+)")?', source):
+        path, anchor = cited[1], cited[2] or (cited[3] and anchors_of(f"# {cited[3]}").pop())
+        if not os.path.isfile(os.path.join(ROOT, path)) or (anchor and anchor not in anchors_of(text_of(path))):
+            dead.append(cited[0])
+    return dead
+
+
+class CitationsTest(unittest.TestCase):
+    def test_comments_messages_scripts_and_alerts_cite_pages_that_exist(self):
+        citing = 0
+        for top in (*ROOMS, "proto", "tests", "connectors", "scripts", "docker", "cmake"):
+            for at, _, names in os.walk(ROOT / top):
+                # Released programs still print their paths, but the first release had another manual.
+                if at.endswith(("__pycache__", "06a9192")):
+                    continue
+                for name in set(names) - {"docs_test.py"}:
+                    if b"docs/" in (source := (ROOT / at / name).read_bytes()):
+                        citing += 1
+                        with self.subTest(f"{at}/{name}"):
+                            self.assertEqual(dead_citations(source.decode(errors="replace")), [])
+        self.assertGreater(citing, 100)
+
+    def test_a_missing_page_anchor_or_heading_is_noticed(self):
+        dead = ["docs/gone.md", "docs/README.md#gone", 'docs/README.md, "Long gone"']
+        fine = ["docs/README.md.", "docs/README.md#use", 'docs/README.md, "Look up"']
+        self.assertEqual(dead_citations(" and ".join(dead + fine)), dead)
 
 
 def unlisted(pages, read):
