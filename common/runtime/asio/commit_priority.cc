@@ -9,8 +9,11 @@ namespace millrace {
 
 void CommitPriority::note_commit(std::uint64_t device, std::size_t bytes, Time began, Time ended) {
     if (bytes > kPieceBytes) return;
-    if (ended - began < kFastCommit) device_ = device;
-    if (device == device_) until_ = ended + kAfterCommit;
+    if (ended - began < kFastCommit) {
+        device_ = device;
+        fast_until_ = ended + kFastFor;
+    }
+    if (device == device_ && ended < fast_until_.load()) until_ = ended + kAfterCommit;
 }
 
 Result<std::size_t> CommitPriority::read(std::uint64_t device, Time now, std::uint64_t offset, MutableByteView into,

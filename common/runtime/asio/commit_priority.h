@@ -30,6 +30,8 @@ public:
     static constexpr std::chrono::microseconds kFastCommit{400};
     // Reads give way for this long after a small commit.
     static constexpr std::chrono::milliseconds kAfterCommit{50};
+    // A device counts as fast for this long after a fast commit, which may have been a slow device's outlier.
+    static constexpr std::chrono::seconds kFastFor{5};
 
     void note_commit(std::uint64_t device, std::size_t bytes, Time began, Time ended);
     // Has the effect of read_at(offset, into).
@@ -38,6 +40,7 @@ public:
 
 private:
     std::atomic<std::uint64_t> device_{0};  // of the newest fast commit
+    std::atomic<Time> fast_until_{Time::min()};
     std::atomic<Time> until_{Time::min()};
     Mutex one_piece_;
 };

@@ -68,6 +68,9 @@ TEST_F(CommitPriorityTest, SlowCommitsCountOnlyOnADeviceThatHasBeenFast) {
     now_ += CommitPriority::kAfterCommit;
     commit(kSlow);
     EXPECT_EQ(read(0, 2 * kPiece), (Sizes{kPiece, kPiece}));
+    now_ += CommitPriority::kFastFor;
+    commit(kSlow);
+    EXPECT_EQ(read(0, 2 * kPiece), Sizes{2 * kPiece});
 }
 
 TEST_F(CommitPriorityTest, StopsAtTheEndOfTheFileAndAtAnError) {
