@@ -99,9 +99,12 @@ std::unique_ptr<rpc::Channel> NodeRpc::channel(Endpoint target) {
 Task<Result<std::unique_ptr<rpc::Server>>> NodeRpc::serve(Endpoint listen, std::map<std::string, rpc::Handler> handlers,
                                                           rpc::Handler otherwise) {
     rpc::Handler& create = handlers.at(proto::controller_method("createTransaction"));
-    create = [this, plain = create,
-              segments = handlers.at(proto::controller_method("getCurrentSegments"))](rpc::Request call) {
-        return hold_.concerns(call) ? answer_after_hold(plain, segments, std::move(call)) : plain(std::move(call));
+    rpc::Handler look_up = [segments = handlers.at(proto::controller_method("getCurrentSegments")),
+                            address = handlers.at(proto::controller_method("getURI"))](rpc::Request call) {
+        return call.method == proto::controller_method("getURI") ? address(std::move(call)) : segments(std::move(call));
+    };
+    create = [this, plain = create, look_up = std::move(look_up)](rpc::Request call) {
+        return hold_.concerns(call) ? answer_after_hold(plain, look_up, std::move(call)) : plain(std::move(call));
     };
     for (auto& [method, handler] : handlers) {
         if (method == proto::controller_method("getURI") ||
@@ -122,9 +125,9 @@ Task<Result<std::string>> NodeRpc::answer(const rpc::Handler& handler, rpc::Requ
     co_return Error{ErrorCode::kUnavailable, std::string{kRefusal} + name_};
 }
 
-Task<Result<std::string>> NodeRpc::answer_after_hold(const rpc::Handler& create, const rpc::Handler& current_segments,
+Task<Result<std::string>> NodeRpc::answer_after_hold(const rpc::Handler& create, const rpc::Handler& look_up,
                                                      rpc::Request request) const {
-    co_await hold_.wait(current_segments, request);
+    co_await hold_.wait(look_up, request);
     co_return co_await create(std::move(request));
 }
 

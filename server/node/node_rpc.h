@@ -31,7 +31,7 @@ public:
 private:
     Task<Result<std::string>> answer(const rpc::Handler& handler, rpc::Request request) const;
     Task<Result<std::string>> answer_inside(const rpc::Handler& handler, rpc::Request request) const;
-    Task<Result<std::string>> answer_after_hold(const rpc::Handler& create, const rpc::Handler& current_segments,
+    Task<Result<std::string>> answer_after_hold(const rpc::Handler& create, const rpc::Handler& look_up,
                                                 rpc::Request request) const;
     bool came_from_inside(const rpc::Request& request) const;
     Endpoint inside(const Endpoint& advertised) const;

@@ -38,26 +38,38 @@ void TransactionHold::release() {
 
 // Millrace's own Java client puts its name before that of the library.
 bool TransactionHold::concerns(const rpc::Request& create) const {
-    if (holds_.empty()) return false;
+    // Below level 3, a new transaction creates its segments and so waits for their stores by itself.
+    if (view_.state().settings.level < cluster::kThirdLevel) return false;
     const auto agent = create.metadata.find("user-agent");
     return agent != create.metadata.end() && agent->second.starts_with("grpc-java");
 }
 
-Task<void> TransactionHold::wait(const rpc::Handler& current_segments, rpc::Request create) {
+Task<void> TransactionHold::wait(const rpc::Handler& look_up, rpc::Request create) {
     namespace v1 = io::pravega::controller::stream::api::grpc::v1;
     // The real call reports any error.
     v1::CreateTxnRequest asked;
     if (!asked.ParseFromString(create.body)) co_return;
     create.method = proto::controller_method("getCurrentSegments");
     create.body = asked.streaminfo().SerializeAsString();
-    const Result<std::string> reply = co_await current_segments(std::move(create));
+    const Result<std::string> reply = co_await look_up(create);
     v1::SegmentRanges ranges;
     if (!reply || !ranges.ParseFromString(*reply)) co_return;
     const StreamName stream{asked.streaminfo().scope(), asked.streaminfo().stream()};
     std::set<ContainerId> used;
+    std::map<cluster::NodeId, std::string> segment_on;
     for (const v1::SegmentRange& range : ranges.segmentranges()) {
         const SegmentId segment{range.segmentid().segmentid()};
-        used.insert(container_of(segment_name(stream, segment), view_.state().containers()));
+        const ContainerId container = container_of(segment_name(stream, segment), view_.state().containers());
+        used.insert(container);
+        std::string& request = segment_on[view_.state().map.assigned[container.number()]];
+        if (request.empty()) request = range.segmentid().SerializeAsString();
+    }
+    // A busy writer begins its next transaction before the eviction. getURI probes the store, and waits for a
+    // successor.
+    create.method = proto::controller_method("getURI");
+    for (auto& [node, request] : segment_on) {
+        create.body = std::move(request);
+        (void)co_await look_up(create);
     }
     const auto is_in_the_way = [&used](const auto& one) {
         return std::ranges::any_of(one.second.containers, [&used](ContainerId held) { return used.contains(held); });

@@ -29,8 +29,9 @@ public:
 
     // Whether wait() may delay this call of createTransaction.
     bool concerns(const rpc::Request& create) const;
-    // Waits while a segment of the stream is held. `current_segments` answers getCurrentSegments.
-    Task<void> wait(const rpc::Handler& current_segments, rpc::Request create);
+    // Waits while a segment of the stream is held, or its store does not answer. `look_up` answers getCurrentSegments
+    // and getURI.
+    Task<void> wait(const rpc::Handler& look_up, rpc::Request create);
 
 private:
     struct Hold {

@@ -230,24 +230,31 @@ TEST_F(Eviction, PravegasJavaClientBeginsTransactionsAfterASessionOrWhenTheNodeI
         world_.spawn([&, segment, begun]() -> Task<void> {
             v1::SegmentRanges ranges;
             ranges.add_segmentranges()->mutable_segmentid()->set_segmentid(segment.value);
-            const rpc::Handler segments = [&](rpc::Request) -> Task<Result<std::string>> {
-                co_return ranges.SerializeAsString();
+            const rpc::Handler look_up = [&](rpc::Request call) -> Task<Result<std::string>> {
+                if (!call.method.ends_with("/getURI")) co_return ranges.SerializeAsString();
+                v1::SegmentId asked;
+                EXPECT_TRUE(asked.ParseFromString(call.body));
+                MR_CO_TRY_VOID(co_await client_->controller.segment_endpoint(stream_, SegmentId{asked.segmentid()}));
+                co_return std::string{};
             };
-            co_await hold.wait(segments, call_by("grpc-java-netty/1.47.0"));
+            co_await hold.wait(look_up, call_by("grpc-java-netty/1.47.0"));
             *begun = true;
         });
         return [&hold, begun] { return hold.follow(), *begun; };
     };
     hold.follow();
+    EXPECT_TRUE(hold.concerns(call_by("grpc-java-netty/1.47.0")));
+    EXPECT_FALSE(hold.concerns(call_by("millrace grpc-java-netty/1.47.0")));
     for (const cluster::NodeId victim : {3, 2}) {
         kill_with_resets(victim);
-        ASSERT_TRUE(within(2s, [&] { return hold.follow(), hold.concerns(call_by("grpc-java-netty/1.47.0")); }));
-        EXPECT_FALSE(hold.concerns(call_by("millrace grpc-java-netty/1.47.0")));
-        EXPECT_TRUE(within(1ms, begin_on(1)));
+        // A busy writer begins its next transaction before anybody suspects the node.
+        const auto early_has_begun = begin_on(victim);
+        ASSERT_TRUE(within(2s, [&] { return hold.follow(), is_evicted(victim); }));
+        EXPECT_TRUE(within(10ms, begin_on(1)));
         const auto has_begun = begin_on(victim);
-        EXPECT_FALSE(within(victim == 3 ? 9500ms : 2000ms, has_begun));
+        EXPECT_FALSE(within(victim == 3 ? 9500ms : 2000ms, [&] { return early_has_begun() || has_begun(); }));
         if (victim == 2) nodes_->start(2);
-        EXPECT_TRUE(within(1s, has_begun));
+        EXPECT_TRUE(within(1s, [&] { return early_has_begun() && has_begun(); }));
         nodes_->start(victim);
         ASSERT_TRUE(within(2s, [&] { return !is_evicted(victim); }));
     }
