@@ -147,7 +147,9 @@ Task<Result<void>> DiskGuard::claim(bookie::Bookie& bookie) {
     };
     MR_CO_TRY_VOID(co_await retry_until_answered<void>(runtime_, sessions_, attempt, &interrupted_));
     state_ = {.incarnation = incarnation, .sequence = stored_.record.sequence()};
-    MR_CO_TRY_VOID(co_await file_.save(state_));
+    // The file names this incarnation already, and watch_disk() repeats a failed save. A second claim would take the
+    // record of the first for that of a newer disk.
+    if (const Result<void> saved = co_await file_.save(state_); !saved) save_error_ = saved.error().detail();
     claimed_ = keeping_ = true;
     gate_.spawn(runtime_.executor, [this] { return keep_record(); });
     gate_.spawn(runtime_.executor, [this] { return watch_disk(); });

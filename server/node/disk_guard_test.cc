@@ -36,7 +36,7 @@ struct GuardedProcess {
         guard.emplace(runtime, sessions, std::move(options));
     }
 
-    Task<Result<void>> start() {
+    Task<Result<void>> open() {
         MR_CO_TRY_VOID(co_await sessions.start());
         MR_CO_TRY_VOID(co_await runtime.disk.create_directories("/data"));
         MR_CO_TRY_VOID(co_await guard->admit());
@@ -45,6 +45,11 @@ struct GuardedProcess {
                                                                   .password = "secret",
                                                                   .file_bytes = 1 << 20,
                                                                   .reserve_bytes = 4 << 20}));
+        co_return ok();
+    }
+
+    Task<Result<void>> start() {
+        MR_CO_TRY_VOID(co_await open());
         co_return co_await guard->claim(*bookie);
     }
 
@@ -172,6 +177,25 @@ protected:
     std::vector<std::unique_ptr<GuardedProcess>> processes_;
     std::int64_t entries_ = 0;
 };
+
+// A bookie that starts late repeats its claim in the same process.
+TEST_F(DiskGuardTest, NoFailedSaveLooksLikeARollback) {
+    run_once();
+    for (const std::uint64_t save : {1, 2}) {
+        GuardedProcess& process = make(a_);
+        ASSERT_TRUE(world_.run([&] { return process.open(); }).ok());
+        add(process);
+        world_.run_for(1s);
+        a_.disk().faults().fail_sync_in = save;
+        (void)world_.run([&] { return process.guard->claim(*process.bookie); });
+        ASSERT_EQ(a_.disk().faults().fail_sync_in, 0u);
+        ASSERT_TRUE(world_.run([&] { return process.guard->claim(*process.bookie); }).ok());
+        EXPECT_EQ(says(process, entries_), "no") << save;
+        world_.run_for(5s);
+        EXPECT_EQ(process.trouble("disk"), "") << save;
+        stop(process);
+    }
+}
 
 TEST_F(DiskGuardTest, NoCrashLooksLikeARollback) {
     run_once();
