@@ -156,6 +156,10 @@ public:
             }
             engine_.stop();
             tables_.stop();
+            if (calls_ended_) co_return;
+            // A call may wait for a failover that only this node's next controller can decide.
+            transactions_.stop();
+            co_await stores_.segments->close();
         });
         retention_.stop();
         scaler_.stop();

@@ -288,6 +288,24 @@ TEST_F(Failover, ANodeThatEndsWithoutItsControllerDoesNotLead) {
     EXPECT_TRUE(within(10s, [this] { return !nodes_->runs(1); }));
 }
 
+// The call waits for a failover, which needs the next controller, which starts only after the calls of the last.
+TEST_F(Failover, ACallThatWaitsForAStoreDoesNotKeepTheLeaderFromRestarting) {
+    start({.machines = {{}, {.controller = false}, {.controller = false}}});
+    const Position tail = world_.run([this] { return admin_->tail(stream_); }).value();
+    nodes_->machine(3).pause();
+    const auto has_ended = std::make_shared<bool>(false);
+    world_.spawn_on(client_host_, [this, tail, has_ended]() -> Task<void> {
+        (void)co_await client_->controller.truncate(stream_, tail.offsets);
+        *has_ended = true;
+    });
+    world_.run_for(100ms);
+    ASSERT_FALSE(*has_ended);
+    nodes_->expire_session(1);
+    EXPECT_TRUE(within(kFailoverTime, [this] { return std::ranges::count(assigned(), 3u) == 0; }));
+    nodes_->machine(3).resume();
+    EXPECT_TRUE(within(5min, [has_ended] { return *has_ended; }));
+}
+
 TEST_F(Failover, TheLeaderFinishesTheWorkflowOfADeadController) {
     start({.machines = {{.store = false}, {.store = false}, {.controller = false}}});
     // Node 2 leads from now on, and the client stays with node 1.
