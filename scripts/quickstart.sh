@@ -134,7 +134,7 @@ busiest_node() {
 crash_node() {
     announce "killing node $1, the busiest,${bookkeeper:+ and its bookie} with kill -9 in the middle of writing"
     cluster_do kill "$1" 2>&1 | indent
-    result "the other nodes take over when ZooKeeper has missed it for 10 seconds"
+    result "the other nodes find it gone, and take over its segments"
 }
 
 wait_fed() {
