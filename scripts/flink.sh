@@ -27,7 +27,7 @@ target=$root/build/connectors
 built=$target/$version
 jar=$built/millrace-flink-$version.jar
 sources() {
-    find "$root"/{connectors,client/java,proto/controller} \( -name target -o -name local \) -prune -o -type f -print0 |
+    find "$root"/{connectors,client/java,proto} \( -name target -o -name local \) -prune -o -type f -print0 |
         LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum
 }
 mkdir -p "$target" "$logs"
