@@ -19,6 +19,7 @@ The figures for tables and transactions are those of whole commands.
 import contextlib
 import json
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -185,6 +186,8 @@ def main() -> int:
         if set(PRAVEGA) & set(arguments.scenarios):
             os.environ["BENCH_CLASSPATH"] = maven.build(os.path.join(HERE, "java"), BUILD)
         return namespaces.run_isolated()
+    # The first process of a namespace ignores signals that it does not handle.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     figures = Figures(arguments.json)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
         bench = Bench(stack, directory)

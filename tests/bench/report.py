@@ -26,13 +26,14 @@ import datetime
 import json
 import os
 import shutil
-import subprocess
+import signal
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import contained
 import peers_bench
 import plots
 import report_data
@@ -56,6 +57,8 @@ IMPORTED_ROUNDS_MIN = 3
 # The machine is busy if other work takes this share of a core in each of some seconds.
 BUSY_CORES = 0.2
 BUSY_SECONDS = 10
+# A part that takes longer than this for each round hangs. The longest one needs less than half of it.
+ROUND_MINUTES_MAX = 10
 JAVA = ("java", "mvn")
 
 
@@ -309,22 +312,18 @@ def run_part(part, arguments, directory):
     samples_path = os.path.join(directory, "samples.jsonl")
     print(f"{part.name} ...", end="", flush=True)
     log_path = os.path.join(arguments.out, part.name + ".log")
+    minutes = ROUND_MINUTES_MAX * max(arguments.rounds, ROUNDS_MIN)
     with open(log_path, "wb") as log:
-        done = subprocess.run(
-            part.command(directory, samples_path, arguments),
-            stdout=log,
-            stderr=subprocess.STDOUT,
-            stdin=subprocess.DEVNULL,
-            check=False,
-        )
+        code = contained.run(part.command(directory, samples_path, arguments), log, 60 * minutes)
     print(f" {time.monotonic() - begin:.0f} s", flush=True)
     # The samples of an incomplete run would distort the medians. The log has them.
-    samples = read_samples(samples_path) if done.returncode == 0 else []
+    samples = read_samples(samples_path) if code == 0 and os.path.exists(samples_path) else []
     for name in os.listdir(directory):
         path = os.path.join(directory, name)
         shutil.rmtree(path) if os.path.isdir(path) else os.remove(path)
-    if done.returncode != 0:
-        return [], f"{part.name}: FAILED with exit code {done.returncode}, see {part.name}.log"
+    if not samples:
+        how = {None: f"to end in {minutes} minutes", 0: "to give any figure"}.get(code, f"with exit code {code}")
+        return [], f"{part.name}: FAILED {how}, see {part.name}.log"
     return chosen_samples(part, samples, arguments.scenarios), None
 
 
@@ -465,6 +464,7 @@ def main(arguments, root=ROOT):
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("report.sh: terminated."))
     try:
         sys.exit(main(parse()))
     except Refusal as refusal:

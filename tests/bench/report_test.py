@@ -6,12 +6,15 @@ import importlib
 import io
 import json
 import os
+import subprocess
+import sys
 import tempfile
 import unittest
 from types import SimpleNamespace
 from unittest import mock
 
 import compare_bench
+import contained
 import controller_bench
 import peers_page
 import plots
@@ -129,15 +132,39 @@ class PartsTest(unittest.TestCase):
         self.assertEqual(labels(["B2"]), ["B2"])
 
     def test_a_failed_part_gives_no_samples(self):
-        def run(code):
+        def run(ending):
             part = report.Part("part", ["B1"], "")
-            script = f"""echo '{{"scenario": "B1"}}' > "$0"; exit {code}"""
+            script = f"""echo '{{"scenario": "B1"}}' > "$0"; {ending}"""
             part.command = lambda _directory, samples, _arguments: ["sh", "-c", script, samples]
             with tempfile.TemporaryDirectory() as out, tempfile.TemporaryDirectory() as work:
-                return report.run_part(part, SimpleNamespace(out=out, scenarios=[]), work)
+                return report.run_part(part, SimpleNamespace(out=out, scenarios=[], rounds=5), work)
 
-        self.assertEqual(run(0), ([{"scenario": "B1"}], None))
-        self.assertEqual(run(3), ([], "part: FAILED with exit code 3, see part.log"))
+        self.assertEqual(run("exit 0"), ([{"scenario": "B1"}], None))
+        self.assertEqual(run("exit 3"), ([], "part: FAILED with exit code 3, see part.log"))
+        self.assertEqual(run('rm "$0"'), ([], "part: FAILED to give any figure, see part.log"))
+        with mock.patch("report.ROUND_MINUTES_MAX", 0):
+            self.assertEqual(run("exec sleep 600"), ([], "part: FAILED to end in 0 minutes, see part.log"))
+
+
+class ContainedTest(unittest.TestCase):
+    def test_a_daemon_and_its_child_end_with_their_part(self):
+        other = self.enterContext(subprocess.Popen(["cat"], stdin=subprocess.PIPE))
+        script = "setsid sh -c 'sleep 600 & echo $$ $!; wait' | head -n 1 & sleep 600 & echo $!"
+        with tempfile.TemporaryFile() as log:
+            command = ["sh", "-c", f'({script}) | head -n 2; exit 3']
+            self.assertEqual(contained.run(command, log, 120), 3)
+            log.seek(0)
+            pids = log.read().decode().split()
+        self.assertEqual([os.path.exists(f"/proc/{pid}") for pid in pids], [False] * 3)
+        self.assertIsNone(other.poll())
+
+    def test_a_part_ends_with_a_killed_report(self):
+        program = "import contained, sys; contained.run(['sh', '-c', 'echo; exec sleep 600'], sys.stdout, 600)"
+        with subprocess.Popen([sys.executable, "-Bc", program], cwd=report.HERE, stdout=subprocess.PIPE) as killed:
+            killed.stdout.readline()
+            killed.kill()
+            # The output ends only when the part has ended too.
+            self.assertEqual(killed.communicate(timeout=120)[0], b"")
 
 
 class ReportTest(unittest.TestCase):
