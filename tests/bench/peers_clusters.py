@@ -16,12 +16,19 @@ NATS_VERSION = "v2.15.3"
 NATS_SERVER = BUILD / f"nats-{NATS_VERSION}" / "nats-server"
 
 
+def obstacle() -> str | None:
+    """Returns why this machine cannot get NATS, or None."""
+    if NATS_SERVER.exists() or shutil.which("go"):
+        return None
+    return f"building NATS needs Go 1.26; or put nats-server {NATS_VERSION} at {NATS_SERVER}"
+
+
 def build_nats():
     """Runs outside the namespace, because it downloads."""
     if NATS_SERVER.exists():
         return
-    if not shutil.which("go"):
-        raise SystemExit(f"building NATS needs Go 1.26; or put nats-server {NATS_VERSION} at {NATS_SERVER}")
+    if reason := obstacle():
+        raise SystemExit(reason)
     variables = {**os.environ, "GOBIN": str(NATS_SERVER.parent), "CGO_ENABLED": "0"}
     subprocess.run(["go", "install", f"github.com/nats-io/nats-server/v2@{NATS_VERSION}"], env=variables, check=True)
 

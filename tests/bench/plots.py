@@ -58,8 +58,8 @@ def plot_targets(report, directory):
     rows = []
     for figure in report["figures"]:
         bound, value = next(iter(figure["target"].items()), (None, 0))
-        # A target of 0 has no multiples.
-        if not value or not figure["least"]:
+        # A target of 0 has no multiples, and the axis has no place for a figure of 0 or less.
+        if not value or figure["least"] <= 0:
             continue
         shares = [
             figure[name] / value if bound == "at_least" else value / figure[name]

@@ -17,6 +17,7 @@ below OUT_DIRECTORY or --work, and remove their data at the end. A whole run tak
 report.sh, which builds first, or set MILLRACE to an executable in a build directory.
 
 With --publish, each finished part also goes into docs/figures/data, and from there into the README and the manual.
+It does not start if the machine cannot run a chosen part, and fails if a part lacks a figure that the pages show.
 --resume may use the same OUT_DIRECTORY again, and replaces its files. --import and --pages measure nothing, and
 take no OUT_DIRECTORY.
 """
@@ -35,17 +36,19 @@ from pathlib import Path
 
 import contained
 import peers_bench
+import peers_clusters
 import plots
 import report_data
 import report_pages
 import soak
 import transaction_bench
-from bench_server import MILLRACE, STORE_BENCH, machine, version
+from bench_server import MILLRACE, STORE_BENCH, load_program, machine, version
 from figures import machine_text, number, read_samples, summed_up, target_text, verdict
 from process import machine_cpu_seconds
 from report_data import Refusal
 
 from lib import ROOT
+from lib.history import CHECK_HISTORY
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 GIGABYTE = 10**9
@@ -94,29 +97,35 @@ class Part:
         return {**sample, "scenario": f"{self.name}: {sample['scenario']}"}
 
 
-class Peers(Part):
-    """Also writes a page of its own."""
+class Isolated(Part):
+    """Runs Java programs in a network namespace."""
 
-    def obstacle(self, _directory):
-        return peers_bench.obstacle()
+    def obstacle(self, directory: str) -> str | None:
+        return super().obstacle(directory) or peers_bench.obstacle()
+
+
+class Peers(Isolated):
+    """Also writes a page of its own."""
 
     def command(self, directory, samples, arguments):
         return [*super().command(directory, samples, arguments), "--out", os.path.abspath(arguments.out)]
 
 
-class JavaClient(Part):
-    def obstacle(self, _directory):
-        return peers_bench.obstacle()
+class ClusterPeers(Isolated):
+    def obstacle(self, directory: str) -> str | None:
+        return super().obstacle(directory) or peers_clusters.obstacle()
 
 
 class Transactions(Part):
     def obstacle(self, directory):
+        if not shutil.which(transaction_bench.LOAD):
+            return f"this machine lacks {transaction_bench.LOAD}"
         return transaction_bench.obstacle(directory)
 
 
-class TransactionPeers(Part):
+class TransactionPeers(Transactions):
     def obstacle(self, directory: str) -> str | None:
-        return peers_bench.obstacle() or transaction_bench.obstacle(directory)
+        return peers_bench.obstacle() or super().obstacle(directory)
 
 
 class Soak(Part):
@@ -184,27 +193,37 @@ PARTS = [
     TransactionPeers(
         "transaction-peers", ["B11"], "transaction_peers_bench", (), ("--seconds", "1", "--warm-ups", "0", "postgresql")
     ),
-    Part("kills", ["B12"], "kills_bench", (), ("--client-kills", "1", "--raw-kills", "2"), rounds=0),
+    Part(
+        "kills",
+        ["B12"],
+        "kills_bench",
+        (),
+        ("--client-kills", "1", "--raw-kills", "2"),
+        rounds=0,
+        needs=[CHECK_HISTORY],
+    ),
     store("ready", "B12", whole=("--log-mib", "1024"), quick=("--log-mib", "64")),
     store("cost", "B13", whole=("--bulk-seconds", "30")),
     client("cost", "B13", quick=("--events", "500000", "--cost-seconds", "1")),
     store("loops", "B16", quick=("--shape", "500 writers")),
     Peers("peers", ["B17"], "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
-    JavaClient("cluster-peers", ["B18"], "cluster_peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "steady")),
-    JavaClient("java-client", [], "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "lone", "read")),
-    JavaClient("elastic", [], "flink_bench", ("follow",), ("follow",), rounds=0),
-    JavaClient("flink", [], "flink_bench", ("history", "copy", "failover"), ("--epochs", "50", "history")),
+    ClusterPeers(
+        "cluster-peers", ["B18"], "cluster_peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "steady")
+    ),
+    Isolated("java-client", [], "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "lone", "read")),
+    Isolated("elastic", [], "flink_bench", ("follow",), ("follow",), rounds=0),
+    Isolated("flink", [], "flink_bench", ("history", "copy", "failover"), ("--epochs", "50", "history")),
     Part("idle", [], "store_bench", ("idle",), ("idle",)),
     Part("client-read", [], "client_bench", ("read",), ("--events", "500000", "--old-events", "50000", "read")),
     Part("client-lines", [], "client_bench", ("lines",), ("--lines-mb", "20", "lines")),
-    Part("controller", [], "controller_bench", (), ("--streams", "200")),
+    Part("controller", [], "controller_bench", (), ("--streams", "200"), needs=[load_program("controller")]),
     Part(
         "tables",
         [],
         "table_bench",
         ("--keys", "0"),
         ("--keys", "0", "--seconds", "0.5"),
-        needs=("etcd", "redis-server", "redis-benchmark"),
+        needs=("etcd", "redis-server", "redis-benchmark", load_program("table_puts")),
     ),
     Part("table-keys", [], "table_bench", ("--rounds", "0"), ("--rounds", "0", "--keys", "10000"), rounds=0),
     Part("schemas", [], "decode_bench", (), ("--events", "50000")),
@@ -213,9 +232,17 @@ PARTS = [
     Part(
         "cluster", [], "cluster_bench", (), ("--events", "200000", "--untiered-mb", "8", "--seconds", "2"), needs=JAVA
     ),
-    Part("year", [], "year_bench", (), ("--days", "30", "--windows", "1", "--streams", "20"), rounds=0),
+    Part(
+        "year",
+        [],
+        "year_bench",
+        (),
+        ("--days", "30", "--windows", "1", "--streams", "20"),
+        rounds=0,
+        needs=[load_program("year")],
+    ),
     # The targets of failover hold for the median of ten faults.
-    JavaClient("failover", ["B19"], "failover_bench", rounds=2),
+    Isolated("failover", ["B19"], "failover_bench", rounds=2, needs=[CHECK_HISTORY]),
     Part("outage", [], "outage_bench", (), ("--outage-seconds", "15"), needs=JAVA),
     Soak("soak", [], "soak", (), ("--minutes", "0.2", "--calibration-seconds", "1"), rounds=0),
 ]
@@ -227,10 +254,13 @@ def chosen_parts(names):
     return [part for part in PARTS if not names or {part.name, *part.scenarios} & set(names)]
 
 
-def chosen_samples(part, samples, names):
+def is_whole(part: Part, names: list[str]) -> bool:
     """A part can measure several scenarios. If only a label chose it, the report has only that scenario's figures."""
-    is_whole = not names or part.name in names or set(part.scenarios) <= set(names)
-    return [part.labelled(sample) for sample in samples if is_whole or sample["scenario"] in names]
+    return not names or part.name in names or set(part.scenarios) <= set(names)
+
+
+def chosen_samples(part, samples, names):
+    return [part.labelled(sample) for sample in samples if is_whole(part, names) or sample["scenario"] in names]
 
 
 def parse(words=None):
@@ -307,7 +337,7 @@ def parse(words=None):
 def run_part(part, arguments, directory):
     """Runs the part. Returns its samples, and the reason why it has none, or None."""
     if reason := part.obstacle(directory):
-        return [], f"{part.name}: left out, because {reason}"
+        return [], f"{part.name}: {'FAILED' if arguments.publish else 'left out'}, because {reason}"
     begin = time.monotonic()
     samples_path = os.path.join(directory, "samples.jsonl")
     print(f"{part.name} ...", end="", flush=True)
@@ -362,6 +392,12 @@ def import_samples(root: Path, name: str, commit: str, *paths: str, is_busy: boo
     report_pages.publish(root, name, run, records)
 
 
+def check_parts(parts: list[Part], directory: str) -> None:
+    """A run takes hours, so it names all obstacles at its start."""
+    if lines := [f"  {part.name}: {reason}" for part in parts if (reason := part.obstacle(directory))]:
+        raise Refusal("\n".join(["some parts cannot run:", *lines, "Remove the causes, or name only other parts"]))
+
+
 def measure_parts(root: Path, arguments: argparse.Namespace, directory: str, report: dict) -> Iterator[dict]:
     """Yields the samples of the chosen parts, and adds to the report's notes."""
 
@@ -370,10 +406,15 @@ def measure_parts(root: Path, arguments: argparse.Namespace, directory: str, rep
         report["notes"].append(text)
 
     commit = report_data.code_commit(root) if arguments.publish else ""
+    parts = []
     for part in chosen_parts(arguments.scenarios):
         if arguments.resume and report_pages.lacking(root, part.name, commit) == []:
             note(f"{part.name}: skipped, because commit {commit} has measured it")
-            continue
+        else:
+            parts.append(part)
+    if arguments.publish:
+        check_parts(parts, directory)
+    for part in parts:
         if cores := 0 if arguments.quick else busy_cores():
             note(f"{part.name}: the machine is busy; other work takes {cores:.1f} cores")
         samples, failure = run_part(part, arguments, directory)
@@ -387,6 +428,8 @@ def measure_parts(root: Path, arguments: argparse.Namespace, directory: str, rep
             date = datetime.date.today().isoformat()
             run = {"commit": commit, "date": date, "machine": report["machine"], "busy": bool(cores)}
             report_pages.publish(root, part.name, run, report_data.records_of(part.name, samples))
+            if is_whole(part, arguments.scenarios) and (lacking := report_pages.lacking(root, part.name, commit)):
+                note(f"{part.name}: FAILED to give {'; '.join(f'{one.scenario} {one.name}' for one in lacking)}")
 
 
 def markdown(report):
@@ -460,6 +503,10 @@ def main(arguments, root=ROOT):
         f"{len(figures)} figures, {sum(1 for figure in figures if figure['met'])} targets met and {missed} "
         f"missed: {arguments.out}/figures.md"
     )
+    # These notes have scrolled out of sight during the run.
+    for note in notes:
+        if "FAILED" in note or "left out" in note:
+            print(note, file=sys.stderr)
     return 1 if any("FAILED" in note for note in notes) else 0
 
 

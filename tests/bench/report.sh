@@ -4,7 +4,7 @@
 # report.sh OUT_DIRECTORY [--rounds N] [--quick] [--work DIRECTORY] [--publish [--resume]] [SCENARIO...]: measures Millrace against what bounds
 # it and against its peers on this machine, and writes figures.json, figures.md and plots (report.py says how). Builds what is measured, unless
 # MILLRACE names an executable in a build directory. Installs gnuplot; leaves out the figures that need Redis, etcd, PostgreSQL or Java if these
-# are missing. --publish also writes the figures into the README and the manual.
+# are missing. --publish installs these too, and writes the figures into the README and the manual.
 # report.sh --import PART COMMIT FILE... [--busy]: publishes the samples that a benchmark wrote with --json.
 # report.sh --pages: writes the pages again from their data.
 set -euo pipefail
@@ -18,6 +18,11 @@ case " $* " in
 esac
 python3 -B "$bench/report.py" --check "$@"
 install_packages "report packages" install-report.log gnuplot-nox
+if [[ " $* " == *" --publish "* ]]; then
+    [[ -n ${MILLRACE:-} ]] || "$root/scripts/install-build.sh"
+    install_packages "packages of the peers" install-peers.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven \
+        zookeeper iproute2 nftables redis-server etcd-server postgresql
+fi
 if [[ -z ${MILLRACE:-} ]]; then
     "$root/scripts/build.sh" release millrace millrace_check_history millrace_{store,controller,transaction,table_puts,year}_bench
     export MILLRACE=$root/build/release/bin/millrace

@@ -19,8 +19,8 @@ from typing import Any, NamedTuple
 from figures import target_of
 
 DIRECTORY = "docs/figures/data"
-# Publishing changes these paths, so they may differ from the commit.
-OUTPUTS = ("README.md", "docs/performance.md", "docs/peers.md", "docs/figures/")
+# No figure depends on the manual, and publishing changes it. So it may differ from the commit.
+MANUAL = ("README.md", "docs/")
 
 Record = dict[str, Any]
 
@@ -127,7 +127,7 @@ def check_clean(root: Path, *own: str) -> None:
         is_own = any(
             (root / path).is_relative_to(directory) and not root.is_relative_to(directory) for directory in directories
         )
-        if not is_own and not path.startswith(OUTPUTS):
+        if not is_own and not path.startswith(MANUAL):
             raise Refusal(f"{path} is not committed. Commit or remove it, so that the figures belong to one commit")
 
 
@@ -136,7 +136,7 @@ def check_executable(root: Path, version: str) -> None:
     built = version.partition("(commit ")[2].removesuffix(")")
     commit = built.removesuffix("-dirty")
     # A resumed run builds beside its own uncommitted figures, which makes the build dirty.
-    is_committed = commit and (commit == built or any(path.startswith(OUTPUTS) for path in changed_paths(root)))
+    is_committed = commit and (commit == built or any(path.startswith(MANUAL) for path in changed_paths(root)))
     sources = (":!docs", ":!*.md", ":!*.py", ":!*.sh")
     if not is_committed or git(root, "diff", "--name-only", "--end-of-options", commit, "HEAD", "--", *sources):
         raise Refusal(f"{version} was not built from this commit. Build it again, or unset MILLRACE")

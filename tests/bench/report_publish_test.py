@@ -66,6 +66,8 @@ class PublishTest(unittest.TestCase):
         self.first = self.commit("server.cc")
         self.built, self.busy, self.ran, self.samples = self.first, 0, [], dict(SAMPLES)
         self.said = self.enterContext(contextlib.redirect_stdout(io.StringIO()))
+        self.complaints = self.enterContext(contextlib.redirect_stderr(io.StringIO()))
+        self.obstacle = self.enterContext(mock.patch("peers_bench.obstacle", return_value=None))
         self.enterContext(mock.patch("report.run_part", self.run_part))
         self.enterContext(mock.patch("report.busy_cores", lambda: self.busy))
         self.enterContext(mock.patch("report.version", lambda: f"millrace 0 (commit {self.built})"))
@@ -148,6 +150,31 @@ class PublishTest(unittest.TestCase):
         self.assertEqual(self.publish("idle"), 1)
         self.assertEqual(self.page(), before)
 
+    def test_a_missing_figure_fails_the_run_and_is_measured_on_resuming(self):
+        self.samples["idle"] = samples_of("idle", "resident GiB", 1)
+        self.assertEqual(self.publish("idle", "schemas"), 1)
+        self.assertEqual(self.complaints.getvalue().count("idle: FAILED to give idle resident MiB\n"), 1)
+        self.samples = SAMPLES
+        self.assertEqual(self.publish("--resume", "idle", "schemas"), 0)
+        self.assertEqual(self.ran, ["idle", "schemas", "idle"])
+
+    def test_a_part_that_cannot_run_stops_the_run_at_its_start(self):
+        self.obstacle.return_value = "no root"
+        self.assertRaisesRegex(Refusal, "elastic: no root\n  flink: no root", self.publish, "rate", "elastic", "flink")
+        self.assertEqual(self.ran, [])
+
+    def test_a_run_resumes_on_another_day_while_the_manual_changes(self):
+        with mock.patch("report.datetime") as clock:
+            clock.date.today().isoformat.side_effect = lambda: day
+            day = "2030-01-01"
+            self.publish("idle")
+            self.commit("docs/start.md")
+            (self.root / "docs/start.md").write_text("edited\n")
+            day = "2030-01-02"
+            self.assertEqual(self.publish("--resume", "idle", "schemas"), 0)
+        self.assertEqual(self.ran, ["idle", "schemas"])
+        self.assertIn(f"All figures come from commit {self.first}, 2030-01-01 to 2030-01-02,", self.page())
+
     def test_figures_must_belong_to_one_commit(self):
         (self.root / "new.cc").touch()
         self.assertRaisesRegex(Refusal, "new.cc is not committed", self.publish, "idle")
@@ -217,7 +244,7 @@ class PublishTest(unittest.TestCase):
             mock.patch("sys.argv", ["year_bench.py", str(self.directory), "--json", str(path)]),
             contextlib.redirect_stderr(io.StringIO()),
         ):
-            year_bench.main()
+            self.assertEqual(year_bench.main(), 0)
         self.report("--import", "year", "HEAD", path)
         self.assertEqual(report_pages.lacking(self.root, "year", self.first), [])
         self.assertIn("| znodes | 30 | 365 | 12.2 **missed** | at most 2 |", self.page())

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests how the report, the comparisons and the soak test evaluate their measurements."""
 
+import argparse
 import contextlib
 import importlib
 import io
+import itertools
 import json
 import os
 import subprocess
@@ -114,6 +116,30 @@ class PartsTest(unittest.TestCase):
         for part in report.PARTS:
             self.assertTrue(callable(importlib.import_module(part.program).main))
 
+    def test_every_benchmark_accepts_its_command_lines(self):
+        class Accepted(Exception):
+            pass
+
+        def stopping(parse):
+            def parse_and_stop(*words):
+                parse(*words)
+                raise Accepted
+
+            return parse_and_stop
+
+        plain = {"peers_bench": "parse_intermixed_args", "soak": "parse_args"}
+        for part, quick in itertools.product(report.PARTS, (False, True)):
+            command = part.command("directory", "samples", SimpleNamespace(quick=quick, rounds=5, out="out"))
+            parser = argparse.ArgumentParser if part.program in plain else BenchParser
+            method = plain.get(part.program, "parse")
+            with (
+                self.subTest(part.name, quick=quick),
+                mock.patch("sys.argv", command[2:]),
+                mock.patch.object(parser, method, stopping(getattr(parser, method))),
+                self.assertRaises(Accepted),
+            ):
+                importlib.import_module(part.program).main()
+
     def test_a_name_chooses_one_part_and_a_label_all_of_its_parts(self):
         for part in report.PARTS:
             self.assertEqual(report.chosen_parts([part.name]), [part])
@@ -137,7 +163,7 @@ class PartsTest(unittest.TestCase):
             script = f"""echo '{{"scenario": "B1"}}' > "$0"; {ending}"""
             part.command = lambda _directory, samples, _arguments: ["sh", "-c", script, samples]
             with tempfile.TemporaryDirectory() as out, tempfile.TemporaryDirectory() as work:
-                return report.run_part(part, SimpleNamespace(out=out, scenarios=[], rounds=5), work)
+                return report.run_part(part, SimpleNamespace(out=out, scenarios=[], rounds=5, publish=False), work)
 
         self.assertEqual(run("exit 0"), ([{"scenario": "B1"}], None))
         self.assertEqual(run("exit 3"), ([], "part: FAILED with exit code 3, see part.log"))
@@ -151,7 +177,7 @@ class ContainedTest(unittest.TestCase):
         other = self.enterContext(subprocess.Popen(["cat"], stdin=subprocess.PIPE))
         script = "setsid sh -c 'sleep 600 & echo $$ $!; wait' | head -n 1 & sleep 600 & echo $!"
         with tempfile.TemporaryFile() as log:
-            command = ["sh", "-c", f'({script}) | head -n 2; exit 3']
+            command = ["sh", "-c", f"({script}) | head -n 2; exit 3"]
             self.assertEqual(contained.run(command, log, 120), 3)
             log.seek(0)
             pids = log.read().decode().split()

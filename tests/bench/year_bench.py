@@ -3,7 +3,8 @@
 """year_bench.py DIRECTORY: a year of three nodes in simulated time, to see whether anything grows but the data.
 
 Prints each figure after a day, a month and a year, and draws DIRECTORY/year.svg. Exits with 1 if a figure that must
-not follow the data exceeds twice its value at a month. Needs the target millrace_year_bench.
+not follow the data exceeds twice its value at a month; with --json, the file shows such a miss instead. Needs the
+target millrace_year_bench.
 """
 
 import collections
@@ -106,7 +107,7 @@ def main() -> int:
     plots.plot_year(os.path.join(arguments.directory, "year.svg"), curves)
     if grown:
         print(f"more than doubled since day {MONTH}: {'; '.join(grown)}", file=sys.stderr)
-    return 1 if grown else 0
+    return 1 if grown and not arguments.json else 0
 
 
 if __name__ == "__main__":
