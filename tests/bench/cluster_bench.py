@@ -86,6 +86,7 @@ class ClusterBench:
         self.arguments = arguments
         self.directory = directory
         self.figures = figures
+        self.rounds = range(1, arguments.rounds + 1)
         self.ensembles = {log: start_ensemble(stack, log, os.path.join(directory, log)) for log in LOGS}
         standalone = stack.enter_context(contextlib.closing(BenchServer(os.path.join(directory, "standalone")))).start()
         self.contenders = {"standalone": Contender(standalone.controller, [standalone])}
@@ -105,16 +106,18 @@ class ClusterBench:
         for other in ("bookkeeper", "standalone"):
             self.figures.add(scenario, f"{figure}, built-in times {other}", values["built-in"] / values[other])
 
-    def rate(self, number):
-        done = self.in_turns(number, "write", self.arguments.events)
-        self.compare("rate", "million e/s", {name: report["events_per_second"] / 1e6 for name, report in done.items()})
-        self.compare("rate", "us of CPU per event", {name: report["cpu_us"] for name, report in done.items()})
+    def rate(self):
+        for number in self.rounds:
+            done = self.in_turns(number, "write", self.arguments.events).items()
+            self.compare("rate", "million e/s", {name: report["events_per_second"] / 1e6 for name, report in done})
+            self.compare("rate", "us of CPU per event", {name: report["cpu_us"] for name, report in done})
 
-    def lone(self, number):
-        done = self.in_turns(number, "latency", 3000)
-        for part in ("p50", "p99"):
-            self.compare("lone", f"{part} in us", {name: report["latency_us"][part] for name, report in done.items()})
-        self.compare("lone", "us of CPU per event", {name: report["cpu_us"] for name, report in done.items()})
+    def lone(self):
+        for number in self.rounds:
+            done = self.in_turns(number, "latency", 3000).items()
+            for part in ("p50", "p99"):
+                self.compare("lone", f"{part} in us", {name: report["latency_us"][part] for name, report in done})
+            self.compare("lone", "us of CPU per event", {name: report["cpu_us"] for name, report in done})
 
     @contextlib.contextmanager
     def own_cluster(self, *options):
@@ -122,33 +125,42 @@ class ClusterBench:
             nodes = start_cluster(stack, "built-in", self.ensembles["built-in"], directory, *options)
             yield Contender(nodes.controllers, list(nodes.nodes.values()))
 
-    def steady(self, number):
-        variants = [("default", ()), ("shared syncs", ("--bookie-gather-seconds", "2500us"))]
-        for name, options in rotated(variants, number):
-            with self.own_cluster(*options) as cluster:
-                events = STEADY_RATE * self.arguments.seconds
-                report = cluster.measure("write", events, "--rate", str(STEADY_RATE), segments=12)
-            add = self.figures.adder("steady", f", {name}")
-            add("us of CPU per event", report["cpu_us"])
-            for part in ("p50", "p99"):
-                add(f"{part} in us", report["latency_us"][part])
+    def steady(self):
+        variants = {"default": ()}
+        if not self.arguments.published:
+            variants["shared syncs"] = ("--bookie-gather-seconds", "2500us")
+        events = STEADY_RATE * self.arguments.seconds
+        with contextlib.ExitStack() as stack:
+            clusters = [(name, stack.enter_context(self.own_cluster(*options))) for name, options in variants.items()]
+            for number in self.rounds:
+                for name, cluster in rotated(clusters, number):
+                    report = cluster.measure("write", events, "--rate", str(STEADY_RATE), segments=12)
+                    add = self.figures.adder("steady", f", {name}")
+                    add("us of CPU per event", report["cpu_us"])
+                    for part in ("p50", "p99"):
+                        add(f"{part} in us", report["latency_us"][part])
 
-    def idle(self, _number):
-        for containers in (CONTAINERS, 1024):
-            with self.own_cluster("--containers", str(containers)) as cluster:
+    def idle(self):
+        with contextlib.ExitStack() as stack:
+            clusters = {n: stack.enter_context(self.own_cluster("--containers", str(n))) for n in (CONTAINERS, 1024)}
+            for cluster in clusters.values():
                 cluster.wait_until_idle()
-                before = cluster.cpu_seconds()
+            for _ in self.rounds:
+                before = {containers: cluster.cpu_seconds() for containers, cluster in clusters.items()}
                 time.sleep(self.arguments.seconds)
-                share = (cluster.cpu_seconds() - before) / self.arguments.seconds / len(NUMBERS)
-                resident = max(process_status(node.process.pid)["resident_bytes"] for node in cluster.processes)
-            add = self.figures.adder("idle", f", {containers} containers")
-            add("percent of a core for each node", 100 * share, at_most=1)
-            add("resident MiB", resident / 1024**2)
+                for containers, cluster in clusters.items():
+                    share = (cluster.cpu_seconds() - before[containers]) / self.arguments.seconds / len(NUMBERS)
+                    resident = max(process_status(node.process.pid)["resident_bytes"] for node in cluster.processes)
+                    add = self.figures.adder("idle", f", {containers} containers")
+                    add("percent of a core for each node", 100 * share, at_most=1)
+                    add("resident MiB", resident / 1024**2)
 
-    def takeover(self, number):
-        for log in sorted(LOGS, reverse=number % 2 == 0):
-            with tempfile.TemporaryDirectory(dir=self.directory) as directory, contextlib.ExitStack() as stack:
-                self.take_over(start_cluster(stack, log, self.ensembles[log], directory, *UNTIERED))
+    def takeover(self):
+        for number in self.rounds:
+            # Apache's bookies keep the ledgers of every killed cluster, which adds over 2 GB in each round.
+            for log in rotated(("built-in",) if self.arguments.published else LOGS, number):
+                with tempfile.TemporaryDirectory(dir=self.directory) as directory, contextlib.ExitStack() as stack:
+                    self.take_over(start_cluster(stack, log, self.ensembles[log], directory, *UNTIERED))
 
     def take_over(self, nodes):
         stream = new_stream(nodes.controllers, "untiered", 4 * CONTAINERS)
@@ -183,14 +195,13 @@ def main():
     parser.add_argument("--events", type=int, default=6_000_000, help="of rate")
     parser.add_argument("--seconds", type=int, default=15, help="of steady and idle")
     parser.add_argument("--untiered-mb", type=int, default=256, help="in the logs of each node at a takeover")
+    parser.add_argument("--published", action="store_true", help="leave out the variants that no page shows")
     arguments = parser.parse()
     figures = Figures(arguments.json)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
         bench = ClusterBench(stack, arguments, os.path.abspath(directory), figures)
-        for number in range(1, arguments.rounds + 1):
-            print(f"round {number}", flush=True)
-            for name in arguments.scenarios:
-                getattr(bench, name)(number)
+        for name in arguments.scenarios:
+            getattr(bench, name)()
     figures.summary()
 
 

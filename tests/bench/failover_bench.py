@@ -27,7 +27,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from figures import BenchParser, Figures
+from figures import BenchParser, Figures, positive
 from java_bench import BUILD, HERE
 
 from lib import maven, namespaces
@@ -177,7 +177,9 @@ def longest_wait(writer: subprocess.Popen, stop: str | None = None) -> float:
 
 
 def main() -> int:
-    arguments = BenchParser(__doc__, [*TARGETS_S, *PRAVEGA], rounds=10).parse()
+    parser = BenchParser(__doc__, [*TARGETS_S, *PRAVEGA], rounds=10)
+    parser.add_argument("--pravega-rounds", type=positive, help="of Pravega's client, which take over a minute each")
+    arguments = parser.parse()
     if not namespaces.is_isolated():
         if reason := namespaces.obstacle():
             print(f"failover_bench: skipped: {reason}")
@@ -192,7 +194,7 @@ def main() -> int:
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
         bench = Bench(stack, directory)
         for scenario in arguments.scenarios:
-            for _ in range(arguments.rounds):
+            for _ in range((scenario in PRAVEGA and arguments.pravega_rounds) or arguments.rounds):
                 seconds = bench.pravegas_clients(scenario) if scenario in PRAVEGA else bench.own_clients(scenario)
                 for name, value in seconds.items():
                     is_bounded = (scenario, name) == ("pravega-restart", "transactional writer")

@@ -64,8 +64,8 @@ def zookeeper(nodes, stack, figures, arguments):
         return (appended() - before) / (time.monotonic() - begin)
 
     wait_for(appended, "the first append")
+    after = rate(arguments.outage_seconds / 4)
     for _ in range(arguments.rounds):
-        before = rate(arguments.outage_seconds / 4)
         nodes.ensemble.zookeeper.stop()
         seconds = [rate(1) for _ in range(arguments.outage_seconds)]
         nodes.ensemble.start_zookeeper()
@@ -73,7 +73,8 @@ def zookeeper(nodes, stack, figures, arguments):
         wait_for(lambda: nodes.run("stream", "create", f"s/t{time.monotonic_ns()}").code == 0, "a new stream")
         figures.add("zookeeper", "s from its return until a stream is created", time.monotonic() - back, at_most=10)
         nodes.wait_until_shared_by(*NUMBERS)
-        usual = (before + rate(arguments.outage_seconds / 4)) / 2
+        before, after = after, rate(arguments.outage_seconds / 4)
+        usual = (before + after) / 2
         figures.add("zookeeper", "thousand e/s with ZooKeeper", usual / 1e3)
         figures.add("zookeeper", "e/s without it, of the usual", sum(seconds) / len(seconds) / usual, at_least=0.9)
         figures.add("zookeeper", "the slowest second without it, of the usual", min(seconds) / usual)

@@ -13,8 +13,8 @@ Runs the benchmarks one after the other, and writes these files into OUT_DIRECTO
 
 SCENARIO is a label such as B1, or the name of one part such as cluster; the default is all parts. --quick runs short
 versions that test the report itself, and their figures mean nothing. The benchmarks need 30 GB of disk (8 with --quick)
-below OUT_DIRECTORY or --work, and remove their data at the end. A whole run takes hours. Run it through
-report.sh, which builds first, or set MILLRACE to an executable in a build directory.
+below OUT_DIRECTORY or --work, and remove their data at the end. A whole run takes about three hours on two
+cores. Run it through report.sh, which builds first, or set MILLRACE to an executable in a build directory.
 
 With --publish, each finished part also goes into docs/figures/data, and from there into the README and the manual.
 It does not start if the machine cannot run a chosen part, and fails if a part lacks a figure that the pages show.
@@ -144,8 +144,8 @@ def store(name, scenario, whole=(), quick=()):
     )
 
 
-def client(name, scenario, quick=()):
-    return Part("client-" + name, [scenario], "client_bench", (name,), (*quick, name))
+def client(name, scenario, whole=(), quick=()):
+    return Part("client-" + name, [scenario], "client_bench", (*whole, name), (*quick, name))
 
 
 PARTS = [
@@ -162,7 +162,7 @@ PARTS = [
         needs=JAVA,
     ),
     store("closed", "B3"),
-    client("closed", "B3", quick=("--closed-events", "50000")),
+    client("closed", "B3", whole=("--closed-events", "150000"), quick=("--closed-events", "50000")),
     store("bulk", "B4", whole=("--bulk-seconds", "30")),
     client("bulk", "B4", quick=("--bulk-gb", "0.5")),
     Part("segments", ["B5"], "segments_bench", ("many",), ("--seconds", "2", "many")),
@@ -177,11 +177,11 @@ PARTS = [
         "segments-capacity",
         ["B20"],
         "many_segments_bench",
-        ("capacity",),
+        ("capacity", "--gigabytes", "1"),
         ("capacity", "--gigabytes", "0.1", "--segments", "10", "1000"),
     ),
     Part("segments-idle", ["B6"], "many_segments_bench", ("idle",), ("idle", "--segments", "1000")),
-    store("connections", "B7", whole=("--seconds", "5")),
+    store("connections", "B7", whole=("--seconds", "5", "--published")),
     client("tail", "B8"),
     store("fan_out", "B8"),
     Part("catch_up", ["B9"], "catch_up_bench", (), ("--gigabytes", "0.5", "--alone-seconds", "2")),
@@ -205,17 +205,27 @@ PARTS = [
     store("ready", "B12", whole=("--log-mib", "1024"), quick=("--log-mib", "64")),
     store("cost", "B13", whole=("--bulk-seconds", "30")),
     client("cost", "B13", quick=("--events", "500000", "--cost-seconds", "1")),
-    store("loops", "B16", quick=("--shape", "500 writers")),
+    store("loops", "B16", whole=("--published",), quick=("--shape", "500 writers")),
     Peers("peers", ["B17"], "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
     ClusterPeers(
-        "cluster-peers", ["B18"], "cluster_peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "steady")
+        "cluster-peers",
+        ["B18"],
+        "cluster_peers_bench",
+        ("--warm-ups", "2"),
+        ("--seconds", "0.2", "--warm-ups", "0", "steady"),
     ),
     Isolated("java-client", [], "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "lone", "read")),
     Isolated("elastic", [], "flink_bench", ("follow",), ("follow",), rounds=0),
-    Isolated("flink", [], "flink_bench", ("history", "copy", "failover"), ("--epochs", "50", "history")),
+    Isolated(
+        "flink",
+        [],
+        "flink_bench",
+        ("--events", "3000000", "history", "copy", "failover"),
+        ("--epochs", "50", "history"),
+    ),
     Part("idle", [], "store_bench", ("idle",), ("idle",)),
     Part("client-read", [], "client_bench", ("read",), ("--events", "500000", "--old-events", "50000", "read")),
-    Part("client-lines", [], "client_bench", ("lines",), ("--lines-mb", "20", "lines")),
+    Part("client-lines", [], "client_bench", ("--lines-mb", "400", "lines"), ("--lines-mb", "20", "lines")),
     Part("controller", [], "controller_bench", (), ("--streams", "200"), needs=[load_program("controller")]),
     Part(
         "tables",
@@ -228,9 +238,14 @@ PARTS = [
     Part("table-keys", [], "table_bench", ("--rounds", "0"), ("--rounds", "0", "--keys", "10000"), rounds=0),
     Part("schemas", [], "decode_bench", (), ("--events", "50000")),
     Part("http", [], "http_bench", (), ("--events", "400000")),
-    Part("security", [], "security_bench", (), ("--scale", "0.1")),
+    Part("security", [], "security_bench", ("--scale", "2"), ("--scale", "0.1")),
     Part(
-        "cluster", [], "cluster_bench", (), ("--events", "200000", "--untiered-mb", "8", "--seconds", "2"), needs=JAVA
+        "cluster",
+        [],
+        "cluster_bench",
+        ("--events", "3000000", "--seconds", "10", "--published"),
+        ("--events", "200000", "--untiered-mb", "8", "--seconds", "2"),
+        needs=JAVA,
     ),
     Part(
         "year",
@@ -242,9 +257,9 @@ PARTS = [
         needs=[load_program("year")],
     ),
     # The targets of failover hold for the median of ten faults.
-    Isolated("failover", ["B19"], "failover_bench", rounds=2, needs=[CHECK_HISTORY]),
+    Isolated("failover", ["B19"], "failover_bench", ("--pravega-rounds", "3"), rounds=2, needs=[CHECK_HISTORY]),
     Part("outage", [], "outage_bench", (), ("--outage-seconds", "15"), needs=JAVA),
-    Soak("soak", [], "soak", (), ("--minutes", "0.2", "--calibration-seconds", "1"), rounds=0),
+    Soak("soak", [], "soak", ("--minutes", "10"), ("--minutes", "0.2", "--calibration-seconds", "1"), rounds=0),
 ]
 SCENARIOS = sorted({scenario for part in PARTS for scenario in part.scenarios}, key=lambda name: int(name[1:]))
 NAMES = [*SCENARIOS, *(part.name for part in PARTS)]

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from peers_loads import KAFKA_DEFAULT, KAFKA_SYNCED, LOADS, OURS, PEERS, PRAVEGA, Load
 from report_data import Figure
-from store_bench import LOOPS_SHAPES, RATE_SHAPES
+from store_bench import LOOPS_SHAPES, PUBLISHED_LOOPS_SHAPES, RATE_SHAPES
 from year_bench import FIGURES as YEAR_FIGURES
 
 
@@ -121,7 +121,7 @@ def writes() -> dict[str, Table]:
                     None if "lone" in shape else of("loops", "B16")(f"{shape}, main loop's CPU per unit, 2 loops to 1"),
                 )
                 for shape, (unit, *_) in LOOPS_SHAPES.items()
-                if shape in ("fan-out", "500 writers", "lone event")
+                if shape in PUBLISHED_LOOPS_SHAPES
             ),
         ),
         "security": Table(

@@ -98,6 +98,7 @@ def lone_writer(server, _ms):
     return raw(server, "lone", events=3000).p50_us, 0
 
 
+PUBLISHED_LOOPS_SHAPES = ("fan-out", "500 writers", "lone event")
 # Each shape has a unit, a load, and the server's options.
 LOOPS_SHAPES = {
     "fan-out": ("MB/s", many_readers),
@@ -258,7 +259,7 @@ class StoreBench:
         add = self.figures.adder("B7")
         for number in self.rounds:
             at = {count: at_store(count) for count in rotated((1, 10, 100, 500), number)}
-            for count in (1, 500):
+            for count in () if self.arguments.published else (1, 500):
                 at_store(count, ", one sync per ms", "--journal-sync-interval-seconds", "1ms")
             self.clear()
             with self.server("null") as server:
@@ -338,7 +339,7 @@ class StoreBench:
         add = self.figures.adder("B16")
         several = self.arguments.loops
         for shape, (unit, load, *options) in LOOPS_SHAPES.items():
-            if self.arguments.shape not in shape:
+            if self.arguments.shape not in shape or (self.arguments.published and shape not in PUBLISHED_LOOPS_SHAPES):
                 continue
             for number in self.rounds:
                 done = {}
@@ -360,6 +361,7 @@ def parser():
     parser.add_argument("--journal-mib", type=positive, default=2048, help="the journal's limit in bulk and cost")
     parser.add_argument("--loops", type=positive, default=2, help="that loops compares with one")
     parser.add_argument("--shape", default="", help="only the variants of rate and loops whose name contains this")
+    parser.add_argument("--published", action="store_true", help="leave out the variants that no page shows")
     return parser
 
 

@@ -37,6 +37,7 @@ TARGETS = {
     "pravega": ("Pravega", (ON_MILLRACE,), {1: 5, 10: 5}),
     "postgresql": ("PostgreSQL", OURS, {10: 1}),
 }
+NOT_JAVA = (OURS[0], "PostgreSQL")
 ONE_BROKER = {"transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1}
 
 # Takes the events of each transaction and the seconds. Returns the commits per second.
@@ -98,8 +99,9 @@ def compare(contenders: dict[str, Contender], arguments: argparse.Namespace) -> 
         for events in (1, 10):
             rates = {}
             for name in rotated(list(contenders), number):
-                rates[name] = contenders[name](events, arguments.seconds)
-                settle(2)
+                if number >= 0 or name not in NOT_JAVA:
+                    rates[name] = contenders[name](events, arguments.seconds)
+                    settle(2)
             if number < 0:
                 continue
             for name in contenders:
@@ -126,7 +128,7 @@ def build(peers: list[str]) -> None:
 def main() -> int:
     parser = BenchParser(__doc__, TARGETS)
     parser.add_argument("--seconds", type=int, default=3, help="length of one measurement; default: 3")
-    parser.add_argument("--warm-ups", type=int, default=5, help="rounds that do not count; default: 5")
+    parser.add_argument("--warm-ups", type=int, default=5, help="of the Java programs; default: 5")
     arguments = parser.parse()
     if not namespaces.is_isolated():
         needs_postgres = "postgresql" in arguments.scenarios
