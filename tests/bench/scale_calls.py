@@ -9,7 +9,6 @@ import time
 from lib.raw_calls import DATA, END_HEADERS, END_STREAM, HEADERS, Http2, literal
 
 SERVICE = "/io.pravega.controller.stream.api.grpc.v1.ControllerService/"
-WINDOW_UPDATE = 8
 STATUS_TAG = b"\x08"  # a reply leaves out status 0, which is STARTED or IN_PROGRESS
 
 
@@ -32,7 +31,6 @@ class Scaler(Http2):
     def __init__(self, controller: str, stream: str) -> None:
         super().__init__(controller)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.send(WINDOW_UPDATE, payload=struct.pack(">I", 1 << 30))
         scope, name = stream.encode().split(b"/")
         self.info = field(1, field(1, scope) + field(2, name))
         self.calls = itertools.count(1, 2)
