@@ -343,9 +343,9 @@ class ConsoleTest(InBrowser, ShellTest):
         timed("next page", lambda: browser.click("Next"), "s/stream-0099")
         timed("search", lambda: browser.fill(search="WID"), "s/wide")
         self.write(100_000, "s/wide")
-        timed("10,000 segments", lambda: browser.click("s/wide"), "1 \u2013 50 of 10,000")
-        browser.see("10,000 segments", "#map-summary")
+        timed("map of 10,000 segments", lambda: browser.click("s/wide"), "10,000 segments from")
         browser.screenshot("console-wide")
+        timed("list of 10,000 segments", lambda: browser.click("Segments"), "1 \u2013 50 of 10,000")
         browser.click("Scale")
         browser.see("go from 1 segment to 2", "dialog")
 
