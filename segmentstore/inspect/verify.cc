@@ -99,7 +99,9 @@ private:
         }
         if (covered < segment.committed.length && segment.extents.begin() > covered)
             complain(covered, "bytes are nowhere");
-        if (segment.extents.end() < segment.committed.length) complain(segment.extents.end(), "bytes are nowhere");
+        // The log's extents end before the segment's start if a truncation dropped bytes that were never tiered.
+        covered = std::max(covered, segment.extents.end());
+        if (covered < segment.committed.length) complain(covered, "bytes are nowhere");
     }
 
     Task<void> check_objects(storage::ObjectStorage& storage, ContainerId id, const std::optional<Known>& known,

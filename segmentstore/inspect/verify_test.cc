@@ -79,7 +79,10 @@ protected:
             if (compacts) world.run_for(1s);
         }
         filled.release(setup.handle);
-        if (compacts) world.run_for(1h);
+        if (truncates) {
+            ASSERT_EQ(filled.truncate(name, 100'000).status, container::Status::kOk);
+        }
+        if (compacts || truncates) world.run_for(1h);
         if (storage != nullptr) {
             ASSERT_TRUE(world.run_until([&] { return filled.counts().snapshots >= 1; }, 60s));
         }
@@ -106,6 +109,7 @@ protected:
     }
 
     bool compacts = false;
+    bool truncates = false;
     sim::World world{1};
     sim::Node& node{world.add_node("store")};
 };
@@ -127,6 +131,23 @@ TEST_F(VerifyCompactedTest, EveryObjectIsKnownAndMissedAlsoThroughAnIndex) {
         EXPECT_THAT(report().damage, ElementsAre(HasSubstr(name)));
         ASSERT_TRUE(world.run([&] { return node.runtime().disk.rename("/data/aside", file); }).ok());
     }
+}
+
+class VerifyTruncatedTest : public VerifyTest {
+protected:
+    VerifyTruncatedTest() { truncates = true; }
+};
+
+TEST_F(VerifyTruncatedTest, BytesThatWereTruncatedBeforeTheyWereTieredAreNotMissed) {
+    auto view = world.run([&] { return StoreView::open(node.runtime(), kPlace); });
+    ASSERT_TRUE(view.ok()) << view.error().to_string();
+    for (const auto& segment : (*view)->container(ContainerId{0})->segments())
+        EXPECT_LT(segment->extents.end(), segment->committed.start_offset) << "neither storage nor log has the end";
+    world.run([&] { return (*view)->close(); });
+
+    const VerifyReport clean = report();
+    EXPECT_THAT(clean.damage, IsEmpty());
+    EXPECT_EQ(clean.segments, 2u);
 }
 
 TEST_F(VerifyTest, AWholeStoreIsClean) {
