@@ -401,6 +401,14 @@ TEST(Advice, FollowsOnlyDamageOnAServer) {
     EXPECT_FALSE(advises("read", "no event begins here"));
 }
 
+TEST(Advice, NamesTheUpgradeForANewerFormat) {
+    for (const char* command : {"standalone", "admin verify"}) {
+        EXPECT_EQ(advice_after(command, ErrorCode::kUnsupported, "its format is 9, this version reads up to 2"),
+                  "; upgrade Millrace to the version that wrote the data (docs/operate/upgrade.md)\n");
+    }
+    EXPECT_EQ(advice_after("read", ErrorCode::kUnsupported, "the store does not support it"), "\n");
+}
+
 TEST(Advice, PointsToTheStatusIfANodeStandsInTheWay) {
     EXPECT_EQ(advice_after("cluster move", ErrorCode::kInvalidArgument, "node 3 is leaving"),
               "\n'millrace cluster status' shows the nodes and their states.\n");

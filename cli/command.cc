@@ -10,6 +10,7 @@
 #include "cli/settings_options.h"
 #include "common/base/text.h"
 #include "common/runtime/network.h"
+#include "common/telemetry/log_format.h"
 #include "server/os/files.h"
 #include "server/os/output.h"
 
@@ -55,15 +56,15 @@ bool names_a_remedy(const std::string& detail) {
     return false;
 }
 
-// Empty unless a server's own data is damaged. A damaged input or event has other remedies.
+// Empty unless a server's own data is damaged or too new. A damaged input or event has other remedies.
 // The advice continues the error's line, because the last line of a server's log should name the cause.
-std::string damage_advice(const CommandLine& line, const Error& error) {
-    if (!error.is(ErrorCode::kCorrupt) || names_a_remedy(error.detail())) return "";
+std::string data_advice(const CommandLine& line, const Error& error) {
+    const std::string_view help = log_line::help_for(error.to_string());
+    if (help.empty() || names_a_remedy(error.detail())) return "";
     const bool is_server = line.command == "standalone" || line.command == "node" || line.command == "segmentstore" ||
                            line.command == "controller";
-    if (!is_server && error.detail().find("the record at /") == std::string::npos) return "";
-    return ". See docs/operate/faults.md (in a cluster: repair.md); "
-           "'millrace admin verify DATA-DIR' checks a standalone server";
+    const bool is_servers_data = is_server || error.detail().find("the record at /") != std::string::npos;
+    return is_servers_data || !error.is(ErrorCode::kCorrupt) ? "; " + std::string{help} : "";
 }
 
 // Empty unless the state of a node stands in the way of a change to the cluster.
@@ -101,7 +102,7 @@ void add_retry_option(CLI::App& command, CommandLine& line) {
 
 int fail(const CommandLine& line, const Error& error) {
     std::cerr << "millrace" << (line.command.empty() ? "" : " ") << line.command << ": " << error.detail()
-              << damage_advice(line, error) << std::endl;
+              << data_advice(line, error) << std::endl;
     const bool asked_controller = line.settings == &line.client && error.detail().starts_with("controller");
     if (asked_controller && error.is(ErrorCode::kUnavailable)) {
         std::cerr << controller_advice(line.client.controller) << std::endl;

@@ -40,15 +40,28 @@ void append_quoted(std::string& line, std::string_view value) {
     line += '"';
 }
 
-bool reports_damage(const Field& field) {
-    return field.value.starts_with(std::string{millrace::to_string(ErrorCode::kCorrupt)} + ": ");
+bool has_code(std::string_view error, ErrorCode code) {
+    return error.starts_with(std::string{millrace::to_string(code)} + ": ");
 }
 
-// A parser that finds damage knows neither the kind of server nor the remedy, so the log adds the help for all of them.
-constexpr const char* kDamageHelp =
-    "see docs/operate/faults.md (in a cluster: repair.md); 'millrace admin verify DATA-DIR' checks a standalone server";
+// Parsers refuse a format with "a newer version wrote it", or name the one that this version "knows" or "reads".
+bool reports_newer_format(std::string_view error) {
+    const auto says = [&](const char* words) { return error.find(words) != std::string_view::npos; };
+    return has_code(error, ErrorCode::kUnsupported) && !says("Upgrade") &&
+           (says("a newer version") || says(" knows ") || says(" reads version ") || says(" reads up to "));
+}
 
 }  // namespace
+
+std::string_view help_for(std::string_view error) {
+    if (has_code(error, ErrorCode::kCorrupt)) {
+        return "see docs/operate/faults.md (in a cluster: repair.md); "
+               "'millrace admin verify DATA-DIR' checks a standalone server";
+    }
+    if (reports_newer_format(error))
+        return "upgrade Millrace to the version that wrote the data (docs/operate/upgrade.md)";
+    return {};
+}
 
 std::string_view to_string(Level level) {
     switch (level) {
@@ -101,8 +114,10 @@ std::string format(Level level, std::string_view event, std::initializer_list<Fi
     line += event;
     line += context;
     append_fields(line, fields);
-    if (level >= Level::kWarn && std::ranges::any_of(fields, reports_damage))
-        append_fields(line, {{"help", kDamageHelp}});
+    if (level >= Level::kWarn) {
+        const auto helped = std::ranges::find_if(fields, [](const Field& one) { return !help_for(one.value).empty(); });
+        if (helped != fields.end()) append_fields(line, {{"help", std::string{help_for(helped->value)}}});
+    }
     if (line.size() > kLineBytesMax) {
         line.resize(kLineBytesMax - 3);
         line += "...";

@@ -24,5 +24,8 @@ std::string format(Level level, std::string_view event, std::initializer_list<Fi
 void append_fields(std::string& line, std::initializer_list<Field> fields);
 // Whether the key, such as "password" or "delegation_token", marks a secret. The log prints its value as ***.
 bool is_secret_key(std::string_view key);
+// The remedy for damaged data or for data of a newer version, and empty for other errors. `error` is the text of
+// Error::to_string(). A parser knows neither the kind of server nor the remedy, so the log and the commands add it.
+std::string_view help_for(std::string_view error);
 
 }  // namespace millrace::log_line

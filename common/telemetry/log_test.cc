@@ -41,6 +41,19 @@ TEST(LogLine, AddsHelpToAReportOfDamage) {
               "warn x error=\"closed: y\"");
 }
 
+TEST(LogLine, AddsHelpToAReportOfANewerFormat) {
+    const auto helps = [](const char* detail) {
+        const Error error{ErrorCode::kUnsupported, detail};
+        return log_line::format(Level::kError, "halted", {{"error", error}}).ends_with("upgrade.md)\"");
+    };
+    EXPECT_TRUE(helps("log entry 4: its format is 9, this version reads up to 2"));
+    EXPECT_TRUE(helps("the batch has version 9, this program reads version 1"));
+    EXPECT_TRUE(helps("the record at /x has version 9; this one knows 1"));
+    EXPECT_TRUE(helps("a newer version of Millrace wrote it"));
+    EXPECT_FALSE(helps("this version knows levels up to 3. Upgrade this node"));
+    EXPECT_FALSE(helps("the store does not support it"));
+}
+
 TEST(LogLine, GoesToStderrWithUtcTime) {
     testing::internal::CaptureStderr();
     MR_LOG_INFO("service started", {"port", 9090});
