@@ -292,6 +292,7 @@ TEST(Grammar, EveryCommandHasHelpWithExamples) {
     EXPECT_EQ(run_quietly({"--help"}).code, 0);
     EXPECT_EQ(run_quietly({"--version"}).code, 0);
     EXPECT_EQ(run_quietly({"version"}).code, 0);
+    EXPECT_EQ(run_quietly({"version", "-o", "json"}).code, 0);
 }
 
 TEST(Grammar, RefusesWrongUsageNamingTheCulpritAndHinting) {

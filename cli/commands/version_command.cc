@@ -40,7 +40,7 @@ void add_version_command(CLI::App& root, CommandLine& line) {
     CLI::App* version = root.add_subcommand("version", "Print the version of the program and of its protocols");
     // A plain option rather than the setting, so that the command works even with invalid settings.
     const auto output = std::make_shared<std::string>("table");
-    version->add_option("--output", *output, "Output format")
+    version->add_option("-o,--output", *output, "Output format")
         ->check(CLI::IsMember({"table", "json"}).description(""))
         ->type_name("table|json")
         ->capture_default_str();
