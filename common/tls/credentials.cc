@@ -49,7 +49,7 @@ std::string expiry_trouble(const std::optional<CertificateFacts>& facts, WallTim
     if (!facts) return {};
     if (const Result<void> valid = check_dates(*facts, now, what); !valid) return valid.error().detail();
     if (facts->not_after - now > std::min(kExpiryWarning, (facts->not_after - facts->not_before) / 3)) return {};
-    return what + " expires on " + date_text(facts->not_after);
+    return what + " expires on " + date_text(facts->not_after) + "; renew it (docs/operate/certificates.md)";
 }
 
 }  // namespace

@@ -102,6 +102,7 @@ TEST(CredentialFiles, ErrorsNameTheFileAndTheCause) {
     EXPECT_THAT(error({certificate, encrypted, ca}), HasSubstr("'/tls/a.key' is encrypted"));
     site.server.jump_wall_clock(25h);
     EXPECT_THAT(error({certificate, key, ca}), HasSubstr("'/tls/a.pem' expired on 2025-01-02"));
+    EXPECT_THAT(error({certificate, key, ca}), HasSubstr("; renew it, for example with 'millrace secrets issue'"));
 }
 
 TEST(CredentialFiles, OrdinaryVariantsWork) {

@@ -15,7 +15,8 @@ const char* meaning_of_alert(int alert) {
         case SSL_AD_UNKNOWN_CA:
             return "does not trust the authority that signed our certificate";
         case SSL_AD_CERTIFICATE_EXPIRED:
-            return "refused our certificate because it has expired by that machine's clock";
+            return "refused our certificate because it has expired by that machine's clock; renew it "
+                   "(docs/operate/certificates.md)";
         case SSL_AD_CERTIFICATE_REQUIRED:
             return "requires a client certificate, and we have none";
         case SSL_AD_UNSUPPORTED_CERTIFICATE:

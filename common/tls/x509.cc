@@ -145,7 +145,10 @@ CertificateFacts facts_of(X509* certificate) {
 
 Result<void> check_dates(const CertificateFacts& facts, WallTime now, const std::string& what) {
     if (now >= facts.not_after) {
-        return Error{ErrorCode::kInvalidArgument, what + " expired on " + date_text(facts.not_after)};
+        const char* const remedy =
+            facts.is_authority ? "replace the authority" : "renew it, for example with 'millrace secrets issue'";
+        return Error{ErrorCode::kInvalidArgument, what + " expired on " + date_text(facts.not_after) + "; " + remedy +
+                                                      " (docs/operate/certificates.md)"};
     }
     if (now < facts.not_before) {
         return Error{ErrorCode::kInvalidArgument, what + " is not valid before " + date_text(facts.not_before) +

@@ -10,6 +10,7 @@ import io.netty.handler.ssl.SslContextBuilder;
 import io.netty.handler.ssl.SslHandler;
 import java.nio.file.Path;
 import java.security.cert.CertificateException;
+import java.security.cert.CertificateExpiredException;
 import java.util.List;
 import java.util.Objects;
 import java.util.stream.Stream;
@@ -43,12 +44,20 @@ final class Tls {
             if (cause instanceof CertificateException
                     || cause instanceof SSLException && text.matches(".*fatal alert: .*(certificate|unknown_ca).*")) {
                 return new MillraceException(
-                        Code.UNAUTHENTICATED,
-                        "TLS with " + server + " failed: " + text
-                                + ". Check the certificates and the trusted authority");
+                        Code.UNAUTHENTICATED, "TLS with " + server + " failed: " + text + ". " + remedy(cause));
             }
         }
         return null;
+    }
+
+    private static String remedy(Throwable failure) {
+        for (Throwable cause = failure; cause != null; cause = cause.getCause()) {
+            if (cause instanceof CertificateExpiredException
+                    || String.valueOf(cause.getMessage()).contains("certificate_expired")) {
+                return "A certificate has expired; renew it (docs/operate/certificates.md)";
+            }
+        }
+        return "Check the certificates and the trusted authority";
     }
 
     SslContext forGrpc() {

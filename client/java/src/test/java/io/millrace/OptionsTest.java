@@ -9,6 +9,8 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
+import java.security.cert.CertificateException;
+import java.security.cert.CertificateExpiredException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -28,6 +30,15 @@ public class OptionsTest {
     private static void refused(String part, Runnable call) {
         String message = assertThrows(MillraceException.class, call::run).getMessage();
         assertTrue(message, message.contains(part) && !message.contains("secret"));
+    }
+
+    @Test
+    public void namesTheRenewalOnlyOfAnExpiredCertificate() {
+        Endpoint server = new Endpoint("a", 1);
+        Throwable expired = new CertificateException("no valid path", new CertificateExpiredException());
+        assertTrue(String.valueOf(Tls.refusal(expired, server)).contains("renew it"));
+        Throwable foreign = new CertificateException("no valid path");
+        assertTrue(String.valueOf(Tls.refusal(foreign, server)).endsWith("the trusted authority"));
     }
 
     @Test
