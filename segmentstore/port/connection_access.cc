@@ -32,7 +32,8 @@ bool SharedAccess::evict_one(MonotonicTime now) {
     for (const auto& [until, connection] : connections) {
         if (until > now) break;
         if (connection->over()) continue;  // its session ends in a moment
-        connection->shut({ErrorCode::kUnauthenticated, "the store is full, and the connection has no valid token"});
+        connection->shut({ErrorCode::kUnauthenticated,
+                          "the store has reached connections-max, and this connection has no valid token"});
         return true;
     }
     return false;

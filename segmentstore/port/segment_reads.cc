@@ -212,8 +212,9 @@ Task<bool> SegmentReads::wait_for_room() {
     while (!have_room() && !stopped_) {
         if (clock.now() >= limit) {
             // The session is not reading from the connection, so it would not notice a dead peer.
-            const Error reason{ErrorCode::kTimedOut, std::to_string(waiting_.size()) + " reads of " + outlet_.peer() +
-                                                         " wait, and too many on all connections for another"};
+            const Error reason{ErrorCode::kTimedOut, "the store is at its limit of reads that wait for events, and " +
+                                                         outlet_.peer() + " has " + std::to_string(waiting_.size()) +
+                                                         " of them; use fewer readers or segments, or more nodes"};
             outlet_.tell([reason](SessionCalls& session) { session.shut(reason); });
             co_return false;
         }

@@ -26,6 +26,17 @@ transport::ConnectionOptions connection_options(const SessionShared& shared) {
     return options;
 }
 
+// Adds the setting behind a time limit. The transport cannot name it, because clients use the transport too.
+Error with_limit_setting(const Error& error, transport::EndReason why) {
+    const char* setting = nullptr;
+    if (why == transport::EndReason::kNothingCame) setting = "first-frame-timeout-seconds";
+    if (why == transport::EndReason::kFrameStalled) setting = "incomplete-frame-timeout-seconds";
+    // A peer that reads too slowly while memory is short ends for the same reason, but no setting helps it.
+    if (why == transport::EndReason::kWriteStalled && !error.detail().ends_with("memory"))
+        setting = "write-stall-timeout-seconds";
+    return setting == nullptr ? error : Error{error.code(), error.detail() + "; " + setting + " sets the limit"};
+}
+
 }  // namespace
 
 Session::Session(SessionShared& shared, std::unique_ptr<ByteStream> stream)
@@ -55,7 +66,8 @@ Task<void> Session::serve_frames() {
         if (!run) {
             if (run.error().is(ErrorCode::kBadRequest) || run.error().is(ErrorCode::kTooLarge) ||
                 run.error().is(ErrorCode::kTimedOut)) {
-                shared_.options.report_bad_peer(connection_.peer(), run.error());
+                shared_.options.report_bad_peer(connection_.peer(),
+                                                with_limit_setting(run.error(), connection_.end_reason()));
             }
             co_return;
         }

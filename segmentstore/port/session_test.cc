@@ -231,7 +231,7 @@ TEST_F(SessionTest, WaitingReadsOfAllTogetherAreBounded) {
     world_.run_for(3s);
     EXPECT_TRUE(stuck.ended);
     ASSERT_EQ(bad_peers_.size(), 1u);
-    EXPECT_NE(bad_peers_[0].find("1000 reads"), std::string::npos) << bad_peers_[0];
+    EXPECT_NE(bad_peers_[0].find("has 1000 of them"), std::string::npos) << bad_peers_[0];
 }
 
 TEST_F(SessionTest, BadFramesEndOnlyTheirConnection) {
@@ -603,7 +603,8 @@ TEST_F(SessionTest, WhatStaysIncompleteForTooLongEndsItsConnection) {
     EXPECT_EQ(bad_peers_.size(), 4u);
     EXPECT_EQ(reported("inside a frame"), 2);
     EXPECT_EQ(reported("left an append block incomplete for 60 s"), 1);
-    EXPECT_EQ(reported("did not start a frame within 60 s of connecting"), 1);
+    EXPECT_EQ(reported("did not start a frame within 60 s of connecting; first-frame-timeout-seconds"), 1);
+    EXPECT_EQ(reported("incomplete-frame-timeout-seconds sets the limit"), 3);
 }
 
 TEST_F(SessionTest, AFailedLogEndsItsWritersWithoutAnotherAck) {

@@ -27,6 +27,7 @@ TEST_F(SessionTest, APeerThatNeverReadsIsBoundedAndCutOff) {
     EXPECT_EQ(shared_->waiting_reads, 0u);
     ASSERT_EQ(bad_peers_.size(), 1u);
     EXPECT_NE(bad_peers_[0].find("read nothing for 60 s"), std::string::npos) << bad_peers_[0];
+    EXPECT_NE(bad_peers_[0].find("write-stall-timeout-seconds"), std::string::npos) << bad_peers_[0];
     // A slow peer that reads a little now and then is still served.
     Connected& slow = connect();
     slow.peer->take_until(0);

@@ -25,8 +25,9 @@ Task<void> SegmentStoreImpl::accept_loop() {
         if (!co_await make_room_for_connection()) {
             commons_.metrics.connections_refused.add();
             if (const auto dropped = refused_.line(runtime_.clock.now())) {
-                MR_LOG_WARN("connection refused: too many", {"peer", stream.value()->peer()},
-                            {"connections", placement_.total()}, {"lines_dropped", *dropped});
+                MR_LOG_WARN("connection refused: too many; raise connections-max and the limit on open files",
+                            {"peer", stream.value()->peer()}, {"connections", placement_.total()},
+                            {"lines_dropped", *dropped});
             }
             continue;  // closes the connection
         }
