@@ -21,7 +21,7 @@ std::optional<std::string_view> transaction_parent(std::string_view segment) {
     return segment.substr(0, segment.size() - kSuffixBytes);
 }
 
-Error too_many_first_uses() { return {ErrorCode::kTooLarge, "the store is busy with too many transactions"}; }
+Error too_many_first_uses() { return {ErrorCode::kTooLarge, kTooManyFirstUsesMessage}; }
 
 }  // namespace
 

@@ -19,6 +19,7 @@
 namespace millrace::segmentstore {
 
 inline constexpr const char* kNoCoordinatorMessage = "no controller has confirmed that the transaction is open";
+inline constexpr const char* kTooManyFirstUsesMessage = "the store is busy with too many transactions";
 
 class FirstUses {
 public:

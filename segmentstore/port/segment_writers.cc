@@ -116,7 +116,7 @@ Task<void> SegmentWriters::create_and_set_up(std::shared_ptr<SessionWriter> writ
         const char* why = kNoCoordinatorMessage;
         if (created.error().is(ErrorCode::kNoSpace)) why = kFullMessage;
         if (created.error().is(ErrorCode::kClosed)) why = kStoppedMessage;
-        if (created.error().is(ErrorCode::kTooLarge)) why = "the store is busy with too many transactions";
+        if (created.error().is(ErrorCode::kTooLarge)) why = kTooManyFirstUsesMessage;
         co_return replies_.turn_away(*writer, message.request_id, why);
     }
     answer_set_up(writer, message, was_missing, *created ? FirstUse::kCreated : FirstUse::kRefused);
