@@ -46,7 +46,10 @@ bool ClusterShare::holds(const StreamName& stream) const {
 
 Task<Result<records::AgeClockRecord>> ClusterShare::leaders_age_clock() {
     const cluster::Member* const leader = view_.state().member(view_.state().leader());
-    if (leader == nullptr) co_return Error{ErrorCode::kUnavailable, "the cluster has no leader"};
+    if (leader == nullptr)
+        co_return Error{ErrorCode::kUnavailable,
+                        "the cluster has no leader now: an election is under way, or ZooKeeper is unreachable; "
+                        "see 'millrace cluster status'"};
     const std::unique_ptr<rpc::Channel> channel = rpc_.channel(cluster::controller_inside(*leader));
     const Result<std::string> reply =
         co_await channel->call(std::string{kAgeClockMethod}, "", Deadline::after(clock_, kLeaderTimeout));

@@ -123,7 +123,8 @@ Task<Result<Bytes>> LedgerLog::read(log::Index index, std::size_t offset, std::s
     Result<Bytes> body = co_await reader_.read(index);
     if (!body) {
         // It may have been truncated meanwhile.
-        if (index < first()) co_return Error{ErrorCode::kNotFound, "log entry " + to_string(index)};
+        if (index < first())
+            co_return Error{ErrorCode::kNotFound, "log entry " + to_string(index) + " has been truncated away"};
         co_return std::move(body).error().while_doing("log entry " + to_string(index));
     }
     if (index > inherited_read_ && index < inherited_end_) {

@@ -87,7 +87,9 @@ Task<Result<Bytes>> LedgerReader::read(log::Index index) {
     // Also drop entries that were prefetched for a reader further ahead.
     fetches_.erase(fetches_.upper_bound(log::Index{index.number() + kAheadEntries}), fetches_.end());
     const FetchPtr wanted = fetch(index);
-    if (!wanted) co_return Error{ErrorCode::kNotFound, "log entry " + to_string(index)};
+    if (!wanted)
+        co_return Error{ErrorCode::kNotFound, "the log has no entry " + to_string(index) +
+                                                  ": it has been truncated away, or is not written yet"};
     if (in_order_ > 0) read_ahead(index);
     awaited_.push_back(wanted);
     while (!wanted->body && !closed_) co_await wanted->done.wait();
