@@ -33,6 +33,7 @@ Error refusal(const std::string& what, const wire::Message& reply) {
                 // This reply need not mean another owner: long-term storage may be away, for example.
                 std::string why = m.server_stack_trace.substr(0, m.server_stack_trace.find('\n'));
                 if (why.empty()) why = "its container is moving, opening or halted; see the store's /health";
+                if (!m.correct_host.empty()) why += "; it names " + m.correct_host + " as the owner";
                 return {ErrorCode::kWrongHost, what + ": the store does not serve it now: " + why};
             } else if constexpr (std::is_same_v<Kind, wire::NoSuchSegment>) {
                 return {ErrorCode::kNotFound, what + ": the store does not have the segment"};

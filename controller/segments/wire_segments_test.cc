@@ -167,6 +167,8 @@ TEST_F(WireSegmentsTest, WrongHostCarriesTheStoresReason) {
     EXPECT_TRUE(create(name).error().detail().ends_with(" now: long-term storage does not answer"));
     store_.reply_with = wire::WrongHost{0, name, "", ""};
     EXPECT_TRUE(create(name).error().detail().ends_with("/health"));
+    store_.reply_with = wire::WrongHost{0, name, "other:1", "it has moved"};
+    EXPECT_TRUE(create(name).error().detail().ends_with(" now: it has moved; it names other:1 as the owner"));
 }
 
 TEST_F(WireSegmentsTest, ClosingEndsWhatIsOutstanding) {
