@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The work that only one controller of a cluster does: it places containers, finishes the workflows of dead
-// controllers, runs retention and writes watermarks. Each write of the map checks the leader's registration, so
-// ZooKeeper refuses those of a deposed leader. Its term ends with that registration.
+// The work that only one controller of a cluster does: it places containers and finishes the workflows of dead
+// controllers. Each write of the map checks the leader's registration, so ZooKeeper refuses those of a deposed leader.
+// Its term ends with that registration. ClusterShare decides which controller runs retention and writes watermarks.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction; the arguments outlive it.
 #pragma once
 
