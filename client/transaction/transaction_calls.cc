@@ -80,8 +80,8 @@ Task<Result<TransactionStatus>> TransactionCalls::ping(TransactionId id, std::ch
         case pb::PingTxnStatus::UNKNOWN:
             co_return unknown(id);
         case pb::PingTxnStatus::LEASE_TOO_LARGE:
-            co_return Error{ErrorCode::kInvalidArgument,
-                            "a lease of " + std::to_string(lease.count()) + " ms exceeds the server's limit"};
+            co_return Error{ErrorCode::kInvalidArgument, "a lease of " + std::to_string(lease.count()) +
+                                                             " ms exceeds the server's transaction-lease-max-seconds"};
         default:
             co_return Error{ErrorCode::kUnavailable, "the controller cannot renew leases now"};
     }

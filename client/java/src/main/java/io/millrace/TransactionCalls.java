@@ -65,7 +65,8 @@ final class TransactionCalls {
                     case ABORTED -> Transaction.Status.ABORTING;
                     case UNKNOWN -> throw unknown(id);
                     case LEASE_TOO_LARGE ->
-                        throw MillraceException.invalid("a lease of " + lease + " exceeds the server's limit");
+                        throw MillraceException.invalid(
+                                "a lease of " + lease + " exceeds the server's transaction-lease-max-seconds");
                     default -> throw new MillraceException(Code.UNAVAILABLE, "the controller cannot renew leases now");
                 });
     }

@@ -34,7 +34,9 @@ final class Settings implements Serializable {
         configure(ClientOptions.of("127.0.0.1:9090"));
         Duration lease = get(MillraceOptions.LEASE);
         if (lease.compareTo(Duration.ofSeconds(10)) < 0 || lease.compareTo(Duration.ofDays(1)) > 0) {
-            throw invalid(MillraceOptions.LEASE, "it can be 10 s up to the server's transaction-lease-max-seconds");
+            throw invalid(
+                    MillraceOptions.LEASE,
+                    "it can be 10 s to 1 day, and at most the server's transaction-lease-max-seconds");
         }
     }
 
