@@ -61,7 +61,10 @@ final class SegmentFetcher {
         if (cutter.isDamaged() || (ended || atEnd) && cutter.pendingBytes() > 0) {
             return CompletableFuture.failedFuture(new MillraceException(
                     Code.CORRUPT,
-                    "segment " + name + " has no whole event at offset " + (offset - cutter.pendingBytes())));
+                    "segment " + name + (cutter.isDamaged() ? " has no event" : " has only part of an event")
+                            + " at offset " + (offset - cutter.pendingBytes())
+                            + ": this is a byte stream, or the position does not fit the stream, as after a restore. "
+                            + "Read a byte stream as bytes; otherwise start again at the head"));
         }
         if (atEnd) {
             return CompletableFuture.completedFuture(Optional.of(new SegmentReader.End(span.segment(), List.of())));
