@@ -8,6 +8,7 @@
 #include <map>
 #include <utility>
 
+#include "common/telemetry/log_format.h"
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/store/store_format.h"
 #include "segmentstore/tiering/history.h"
@@ -191,6 +192,8 @@ void VerifyReport::add(const Error& error, std::string_view where) {
                         error.is(ErrorCode::kUnavailable);
     std::vector<std::string>& list = unread ? unchecked : damage;
     std::string text = std::string{where} + error.detail();
+    if (const auto help = log_line::help_for(error.to_string()); error.is(ErrorCode::kUnsupported) && !help.empty())
+        text += "; " + std::string{help};
     // Skip duplicates: an error that stops the overall check recurs in the checks of the parts.
     if (std::ranges::find(list, text) == list.end()) list.push_back(std::move(text));
 }

@@ -218,6 +218,7 @@ class DamagedDirectoryTest(FaultTest):
                 path = os.path.join(store.directory, name)
                 change(path, 8, lambda version: version + 100)
                 self.assert_refuses_to_start(store, path, "newer version")
+                self.assertIn(b"upgrade Millrace", run("admin", "verify", store.directory).out)
                 self.make_whole(store)
         store.start()
         self.assert_has(store, 1)
