@@ -135,7 +135,7 @@ Result<Reply> parsed(const std::string& body, const std::string& controller, std
 
 Error refused(std::string_view what, int status) {
     return Error{ErrorCode::kInternal, "the controller failed to " + std::string{what} + " (status " +
-                                           std::to_string(status) + "); try again"};
+                                           std::to_string(status) + "); try again. Its log has the cause"};
 }
 
 }  // namespace

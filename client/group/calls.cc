@@ -14,7 +14,9 @@ namespace api = io::pravega::controller::stream::api::grpc::v1;
 
 Error failed_to(const std::string& verb, const GroupName& group) {
     return {ErrorCode::kInternal,
-            "the controller failed to " + verb + " reader group " + group.to_string() + "; try again", Fate::kUnknown};
+            "the controller failed to " + verb + " reader group " + group.to_string() +
+                "; try again. Its log has the cause",
+            Fate::kUnknown};
 }
 
 std::string uuid_text(const Config& config) {

@@ -12,6 +12,8 @@ namespace millrace::client {
 
 namespace {
 
+constexpr const char* kNoEventAdvice =
+    ". This is a byte stream, or the position does not fit the stream, as after a restore";
 constexpr std::size_t kReaderMemoryMin = 1024 * 1024;
 constexpr std::size_t kReaderMemoryMax = 1024 * 1024 * 1024;
 // The size of one read: large enough to be fast, small enough to bound the memory that a reply holds.
@@ -189,9 +191,10 @@ SegmentFetcher::Fetched SegmentFetcher::take_data(Bytes data, bool ended) {
     offset_ += static_cast<std::int64_t>(data.size());
     Fetched fetched;
     if (auto cut = cutter_.feed(std::move(data), fetched.runs); !cut) {
-        damage_ = std::move(cut).error().while_doing("segment " + name_ + " before offset " + std::to_string(offset_));
+        damage_ = Error{cut.error().code(), cut.error().detail() + kNoEventAdvice}.while_doing(
+            "segment " + name_ + " before offset " + std::to_string(offset_));
     } else if (ended && cutter_.pending_bytes() != 0) {
-        damage_.emplace(ErrorCode::kCorrupt, "segment " + name_ + " ends inside an event");
+        damage_.emplace(ErrorCode::kCorrupt, "segment " + name_ + " ends inside an event" + kNoEventAdvice);
     }
     fetched.ended = ended && !damage_;
     return fetched;

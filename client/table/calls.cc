@@ -25,7 +25,8 @@ Result<Request> request_about(const TableName& name) {
 Error missing(const std::string& what) { return {ErrorCode::kNotFound, what + " does not exist"}; }
 
 Error controller_failed(const std::string& action) {
-    return {ErrorCode::kInternal, "the controller failed to " + action + "; try again", Fate::kUnknown};
+    return {ErrorCode::kInternal, "the controller failed to " + action + "; try again. Its log has the cause",
+            Fate::kUnknown};
 }
 
 }  // namespace

@@ -71,7 +71,8 @@ Task<Result<bool>> ScopeDeletion::is_marked(std::string scope) {
 Task<Result<void>> ScopeDeletion::confirm_mark(std::string scope) {
     MR_CO_TRY(const bool marked, co_await is_marked(scope));
     if (marked && !jobs_.stopped()) co_return ok();
-    co_return Error{ErrorCode::kCancelled, "this controller no longer deletes scope '" + scope + "'"};
+    co_return Error{ErrorCode::kCancelled, "this controller no longer deletes scope '" + scope +
+                                               "': it is stopping, or another one has finished the deletion"};
 }
 
 Task<Result<void>> ScopeDeletion::empty_and_remove(std::string scope) {

@@ -55,7 +55,8 @@ Result<Id> Book::create(std::chrono::milliseconds lease, Creation creation) {
                                                          "abort some, or wait until their leases expire"};
     }
     if (record_.next_number() >> (state_.split ? Id::kNumberBits : Id::kPlainNumberBits) != 0)
-        return Error{ErrorCode::kFailedPrecondition, "the stream has used up its transaction ids"};
+        return Error{ErrorCode::kFailedPrecondition,
+                     "the stream has used up its transaction ids; go on in a new stream"};
     TransactionRecord& one = *record_.add_open();
     one.set_number(record_.next_number());
     // During a roll, use the stream's regular key ranges. With the roll's temporary ranges, each roll would cause

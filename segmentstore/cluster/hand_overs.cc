@@ -125,8 +125,8 @@ Task<bool> HandOvers::pause_and_release(Move move) {
     view_.wake();
     while (is_in_progress(move) && !deadline.passed(clock)) co_await view_.wait();
     if (is_in_progress(move)) {
-        MR_LOG_WARN("the next owner of a container is late", {"container", move.container.number()},
-                    {"to_node", move.successor});
+        MR_LOG_WARN("the next owner of a container is late: it has not opened the log in time; see that node's log",
+                    {"container", move.container.number()}, {"to_node", move.successor});
     }
     const bool redirected = co_await redirect_if_moved(move.container);
     store_.set_paused(move.container, false);

@@ -524,8 +524,10 @@ void Container::on_failed(Error error) {
 Task<Result<void>> Container::commit(OperationType type, Operation::What what) {
     const Error closed{ErrorCode::kClosed, "the container stopped"};
     if (const auto refused = refusal()) {
-        co_return *refused == Status::kFull ? Error{ErrorCode::kNoSpace, "the log does not accept appends now"}
-                                            : closed;
+        co_return *refused == Status::kFull
+            ? Error{ErrorCode::kNoSpace,
+                    "the log has no room for appends: a disk is full, or long-term storage lags behind"}
+            : closed;
     }
     const Lsn lsn = admit(type, nullptr, std::move(what), {}, 0);
     if (!co_await settlement_.wait_settled(lsn)) co_return closed;

@@ -182,8 +182,10 @@ LedgerStore::LedgerPtr LedgerStore::find(LedgerId id) const {
 Result<LedgerStore::LedgerPtr> LedgerStore::find_or_create(LedgerId id, bool by_its_writer) {
     if (LedgerPtr known = find(id)) return known;
     if (ledgers_.size() >= ledgers_max_) {
-        return Error{ErrorCode::kNoSpace,
-                     "the bookie holds " + std::to_string(ledgers_.size()) + " ledgers, its limit"};
+        return Error{
+            ErrorCode::kNoSpace,
+            "the bookie holds " + std::to_string(ledgers_.size()) +
+                " ledgers, its limit; old ones go once long-term storage has their events, and more nodes share them"};
     }
     const std::uint32_t lane = free_lanes_.empty() ? next_lane_++ : free_lanes_.extract(free_lanes_.begin()).value();
     auto ledger = std::make_shared<Ledger>();
