@@ -8,6 +8,7 @@ import json
 import os
 import shutil
 import unittest
+import urllib.error
 import urllib.request
 from xml.etree import ElementTree
 
@@ -219,8 +220,17 @@ class S3Test(ErasureCase):
             with urllib.request.urlopen(urllib.request.Request(url, headers=headers), timeout=PATIENCE_S) as reply:
                 return reply.read()
 
-        keys = [key.text for key in ElementTree.fromstring(get("?list-type=2")).findall("{*}Contents/{*}Key")]
-        objects = {key: get(f"/{key}") for key in keys}
+        def read_all():
+            keys = [key.text for key in ElementTree.fromstring(get("?list-type=2")).findall("{*}Contents/{*}Key")]
+            try:
+                return {key: get(f"/{key}") for key in keys}
+            except urllib.error.HTTPError as error:
+                # The server has replaced an object since the listing, and only a new listing has its successor.
+                if error.code != 404:
+                    raise
+                return None
+
+        objects = wait_for(read_all, "a listing whose objects all exist")
         return [key for key, contents in objects.items() if any(secret in contents for secret in self.data.secrets)]
 
     def test_the_command_erases_the_objects_of_a_bucket(self):
