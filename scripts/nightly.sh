@@ -30,7 +30,7 @@
 #   upgrade     a rolling upgrade of a cluster from the last release, which it builds from git; its streams of 7,000 epochs
 #   compose     the Docker image from source, and the clusters of the Compose files (skipped where no engine runs)
 #   kubernetes  the pods of the Kubernetes manifests as local processes (needs root)
-#   machines    the README on a bare Debian 12 and 13, and the Debian packages (needs root)
+#   machines    the README on a bare Debian 12 and 13, the Debian packages, and the cluster page on three machines (needs root)
 # Without PART, all of them, after scripts/test.sh and the test that embeds the client library. A failed part does not stop the others; the last line names it.
 # build/logs/nightly-passed lists each part that passed in a clean tree, with its commit. --resume skips those of this commit.
 set -euo pipefail
@@ -221,6 +221,7 @@ night_machines() {
     "$system/packaging/fresh_machine.sh" bookworm
     "$system/packaging/fresh_machine.sh" trixie
     "$system/packaging/debian_packages.sh"
+    python3 -B "$system/packaging/cluster_page.py" build/release/packages
 }
 
 # Prints nothing if the tree differs from its commit, because a result then says nothing about the commit.

@@ -4,6 +4,7 @@
 import os
 import re
 import subprocess
+import textwrap
 
 from lib import ROOT
 from lib.harness import MILLRACE, PATIENCE_S
@@ -11,11 +12,20 @@ from lib.harness import MILLRACE, PATIENCE_S
 PAGES = os.path.join(ROOT, "docs", "operate")
 
 
+def section_of(page, heading):
+    with open(os.path.join(PAGES, page), encoding="utf-8") as file:
+        return file.read().split(f"\n## {heading}\n", 1)[1].split("\n## ", 1)[0]
+
+
 def commands_of(page, heading):
     """The ```sh block of a section."""
-    with open(os.path.join(PAGES, page), encoding="utf-8") as file:
-        section = file.read().split(f"\n## {heading}\n", 1)[1].split("\n## ", 1)[0]
-    return re.search(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL).group(1)
+    return re.search(r"^```sh\n(.*?)^```$", section_of(page, heading), re.MULTILINE | re.DOTALL).group(1)
+
+
+def blocks_of(page, heading):
+    """All fenced blocks of a section, also those inside lists."""
+    blocks = re.findall(r"^ *```\w+\n(.*?)^ *```$", section_of(page, heading), re.MULTILINE | re.DOTALL)
+    return [textwrap.dedent(block) for block in blocks]
 
 
 def run_commands(commands, places, variables=None):
