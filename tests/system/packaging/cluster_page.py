@@ -3,7 +3,7 @@
 """cluster_page.py PACKAGES: types docs/operate/cluster.md on three bare Debians, with the packages of that directory.
 
 systemd-nspawn boots the machines on a bridge that has no link to this machine's network, so apt downloads beforehand.
-One directory stands in for NFS. Needs root, debootstrap, systemd-container, 4 GB of disk, and some minutes.
+One directory stands in for NFS. Needs root, debootstrap, systemd-container, 5 GB of disk, and some minutes.
 """
 
 import os
