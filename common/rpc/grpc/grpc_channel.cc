@@ -24,6 +24,7 @@ namespace millrace::rpc {
 namespace {
 
 constexpr std::string_view kDeadlinePassed = "Deadline Exceeded";
+constexpr std::string_view kOtherProtocol = "Trying to connect an http1.x server";
 
 // The state of one call. The completion tag shares it until gRPC has finished.
 struct OutgoingCall {
@@ -190,7 +191,9 @@ private:
                 if (status.error_message() != kDeadlinePassed) break;
                 return Error{code, name_ + " did not answer in time", fate_of_call(call)};
             default:
-                break;
+                // Behind TLS the connection is open when the other protocol answers, so gRPC gives another code.
+                if (status.error_message() != kOtherProtocol) break;
+                return Error{code, connect_failure(name_, kOtherProtocol), fate_of_call(call)};
         }
         return Error{code, status.error_message(), fate_of_call(call)};
     }
