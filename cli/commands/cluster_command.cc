@@ -275,9 +275,9 @@ void add_cluster_commands(CLI::App& root, CommandLine& line) {
     add_cluster_command(
         *commands, line, "status", "Show the nodes, their containers and the leader",
         "Any controller can answer. A node is starting, serving, leaving or gone; one that crashed counts "
-        "as gone once its\n"
-        "session with ZooKeeper has ended. A container is under-replicated while too few bookies hold "
-        "its newest events.\n"
+        "as gone once the\n"
+        "others have evicted it or its session with ZooKeeper has ended. A container is under-replicated while too few\n"
+        "bookies hold its newest events.\n"
         "Examples:\n"
         "  millrace cluster status\n"
         "  millrace cluster status --controller node1:9090,node2:9090,node3:9090 --output json",

@@ -71,7 +71,7 @@ struct NodeSettings : ServerSettings {
     Time bookie_gather = time_setting(
         "bookie-gather-seconds", bookie::BookieOptions::kGatherMax,
         "Longest time that a steady trickle of events waits to share a sync of the built-in bookie; 2500us saves most "
-        "disk operations and some CPU time, but adds about 1.5 ms to the median latency");
+        "disk operations and some CPU time, but adds up to that time to the latency");
     Text ledgers{*this,
                  "ledgers",
                  metadata::ZooKeeperOptions{}.ledgers,
