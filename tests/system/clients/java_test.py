@@ -166,6 +166,7 @@ class JavaTest(JavaCases):
         with windows.stdin:
             self.assert_says(windows, "crash")
             self.crash()
+            print(file=windows.stdin)
         self.assert_done(windows, "time_windows")
         self.assert_history_is_right("times", "time_windows")
         self.assert_nothing_went_wrong_here()

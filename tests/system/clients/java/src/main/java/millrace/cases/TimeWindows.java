@@ -12,7 +12,6 @@ import java.util.TreeSet;
 
 /**
  * A reader's time window follows the slower of two writers through a split, a server crash and a merge.
- * The case prints "crash" when the script must restart the server, and continues when its input ends.
  */
 final class TimeWindows implements Case {
     private static final int KEYS = 20;
@@ -47,8 +46,7 @@ final class TimeWindows implements Case {
             advance(slow, fast);
             cluster.rescale(stream, 5);
             advance(slow, fast);
-            System.out.println("crash");
-            System.in.readAllBytes();
+            Crash.now();
             // The restarted controller must remember the slow writer. If it did not, the fast one would now move the watermark.
             fast.noteTime(LEAD + round);
             awaitPeriods(cluster);
