@@ -276,7 +276,8 @@ void add_cluster_commands(CLI::App& root, CommandLine& line) {
         *commands, line, "status", "Show the nodes, their containers and the leader",
         "Any controller can answer. A node is starting, serving, leaving or gone; one that crashed counts "
         "as gone once the\n"
-        "others have evicted it or its session with ZooKeeper has ended. A container is under-replicated while too few\n"
+        "others have evicted it or its session with ZooKeeper has ended. A container is under-replicated "
+        "while too few\n"
         "bookies hold its newest events.\n"
         "Examples:\n"
         "  millrace cluster status\n"
