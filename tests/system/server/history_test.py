@@ -10,6 +10,7 @@ import json
 import os
 import socket
 import subprocess
+import time
 import unittest
 
 from lib.harness import PATIENCE_S, Server, SystemTest, run, spawn, wait_for
@@ -137,7 +138,8 @@ class HistoryTest(HistoryCase):
 
 class LongHistoryTest(HistoryCase):
     def cpu_seconds(self):
-        return self.at.metrics()["process_cpu_seconds_total"]
+        """Reads Linux's clock of the process, because the server samples its metric too rarely for a short read."""
+        return time.clock_gettime(~self.at.process.pid << 3 | 2)
 
     def test_a_stream_keeps_all_its_epochs_and_then_drops_them(self):
         # A read or a truncation of the whole stream visits every segment.
