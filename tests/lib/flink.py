@@ -218,3 +218,12 @@ class Lines:
         if late := [row for row in rows if counted and in_time and int(row[3]) >= int(row[1])]:
             raise AssertionError(f"{len(late)} lines came after their watermark, first {late[0]}")
         return rows
+
+    def watermark(self, job):
+        """Returns the highest watermark that a line has met."""
+        return max(int(row[3]) for row in self.check(job))
+
+    def wait_for_watermark(self, job, keys=KEYS):
+        """Writes more lines until the watermark has passed those that are there now."""
+        newest = len(self.written)
+        wait_for(lambda: self.write(len(keys), keys) and self.watermark(job) >= newest, "the watermark")

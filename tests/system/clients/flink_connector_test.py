@@ -99,18 +99,38 @@ class SourceTest(FlinkCase):
     def test_the_watermark_waits_for_successors_but_not_for_idle_subtasks(self):
         lines = self.lines()
         job = self.start(lines, {"parallelism.default": 3, INTERVAL: "1s"})
-
-        def watermark_passes(number):
-            lines.write(len(KEYS))
-            return int(lines.check(job)[-1][3]) >= number
-
         for segments in (1, 3, 1):
             if segments != len(lines.segments()):
                 lines.scale(segments)
             # The successor that stays runs far ahead of those that wait for a checkpoint.
             lines.write(1000)
-            newest = len(lines.written)
-            wait_for(lambda: watermark_passes(newest), "the watermark")
+            lines.wait_for_watermark(job)
+
+    def split_off_a_quiet_segment(self, options=None):
+        """The quiet half of the keys moves to an idle subtask. Returns the lines, the job and the other half."""
+        lines = self.lines()
+        job = self.start(lines, options)
+        lines.write(len(KEYS))
+        lines.check(job)
+        # The output has the key ranges that the input is about to get.
+        events = map(json.loads, lines.cli("read", lines.output, "--output", "json").splitlines())
+        staying = [event["payload"].split()[0] for event in events if int(event["segment"]) == 0]
+        self.assertTrue(0 < len(staying) < len(KEYS), staying)
+        lines.scale(2)
+        return lines, job, staying
+
+    def test_a_quiet_successor_holds_the_watermark_until_it_has_events(self):
+        lines, job, staying = self.split_off_a_quiet_segment()
+        # A hold that ends too soon lasts a second and three checkpoints.
+        enough = job.checkpoints()["counts"]["completed"] + 15
+        while job.checkpoints()["counts"]["completed"] < enough:
+            lines.write(len(staying), staying)
+            self.assertLess(lines.watermark(job), len(KEYS))
+        lines.wait_for_watermark(job)
+
+    def test_idleness_applies_to_a_quiet_successor(self):
+        lines, job, staying = self.split_off_a_quiet_segment({"idle-ms": 2000})
+        lines.wait_for_watermark(job, staying)
 
     @only_long
     def test_watermark_alignment_does_not_stall_a_scale(self):

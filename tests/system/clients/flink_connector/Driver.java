@@ -119,6 +119,9 @@ public final class Driver {
         });
         WatermarkStrategy<String> watermarks =
                 WatermarkStrategy.<String>forMonotonousTimestamps().withTimestampAssigner((line, none) -> timeOf(line));
+        if (options.containsKey("idle-ms")) {
+            watermarks = watermarks.withIdleness(Duration.ofMillis(Long.parseLong(options.get("idle-ms"))));
+        }
         if (options.containsKey("drift")) {
             Duration drift = Duration.ofMillis(Long.parseLong(options.get("drift")));
             watermarks = watermarks.withWatermarkAlignment("all", drift, Duration.ofMillis(100));

@@ -9,6 +9,7 @@ import java.util.ArrayDeque;
 import java.util.Comparator;
 import java.util.Deque;
 import java.util.List;
+import java.util.Set;
 import org.apache.flink.api.connector.source.SourceEvent;
 import org.apache.flink.api.connector.source.SplitEnumerator;
 import org.apache.flink.api.connector.source.SplitEnumeratorContext;
@@ -50,10 +51,10 @@ final class BatchEnumerator implements SplitEnumerator<Split, Planner.State> {
     @Override
     public void handleSourceEvent(int subtask, SourceEvent event) {
         if (event instanceof Messages.Hello) {
-            context.sendEventToSourceReader(subtask, new Messages.Orders(true, List.of(), List.of()));
+            context.sendEventToSourceReader(subtask, new Messages.Orders(true, List.of(), Set.of(), List.of()));
         } else if (event instanceof Messages.Finished finished) {
             List<Long> ids = finished.splits().stream().map(Split::id).toList();
-            context.sendEventToSourceReader(subtask, new Messages.Orders(false, ids, ids));
+            context.sendEventToSourceReader(subtask, new Messages.Orders(false, ids, Set.of(), ids));
         } else {
             return;
         }

@@ -3,6 +3,7 @@ package io.millrace.flink;
 
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import org.apache.flink.api.connector.source.SourceEvent;
 
 /**
@@ -26,9 +27,11 @@ final class Messages {
     /** Tells how far a split has come, in ascending order. */
     enum Milestone {
         NONE,
+        /** The split is at the stream's tail and has had no event, so it has no watermark. */
+        QUIET,
         /** The reader has had time to emit a watermark for the split's first events. */
         FLOWING,
-        /** The reader has reached an offset that was the stream's tail after it got the split. */
+        /** The reader has also reached an offset that was the stream's tail after it got the split. */
         CAUGHT_UP
     }
 
@@ -43,9 +46,10 @@ final class Messages {
      *
      * @param welcome the enumerator has taken over the restored splits
      * @param release the finished segments that need no longer hold the watermark back
+     * @param quiet all finished segments that hold the watermark back only for quiet successors
      * @param forget the finished segments whose end is in a completed checkpoint
      */
-    record Orders(boolean welcome, List<Long> release, List<Long> forget) implements SourceEvent {}
+    record Orders(boolean welcome, List<Long> release, Set<Long> quiet, List<Long> forget) implements SourceEvent {}
 
     /** The bytes of the segments that no reader has yet. The first subtask adds them to its metrics. */
     record Unassigned(long bytes, double meanEventBytes) implements SourceEvent {}

@@ -65,6 +65,7 @@ final class Planner {
         /** Other subtasks hold the watermark back until the split has come this far. */
         Messages.Milestone awaited = Messages.Milestone.NONE;
 
+        boolean isQuiet;
         boolean reached;
         long reachedIn = NEVER;
 
@@ -81,7 +82,7 @@ final class Planner {
             stage = next;
             finishedIn = reachedIn = NEVER;
             awaited = Messages.Milestone.NONE;
-            reached = false;
+            isQuiet = reached = false;
         }
     }
 
@@ -95,6 +96,7 @@ final class Planner {
         /** Its watermark is older than this epoch, unless it is reading. */
         int readUntilEpoch = -1;
 
+        Set<Long> quiet = Set.of();
         final List<Long> forget = new ArrayList<>();
     }
 
@@ -128,7 +130,9 @@ final class Planner {
         } else if (event instanceof Messages.Progress progress) {
             progress.reached().forEach((id, milestone) -> {
                 Entry entry = entries.get(id);
-                if (entry != null && milestone.compareTo(entry.awaited) >= 0) entry.reached = true;
+                if (entry == null) return;
+                entry.isQuiet = milestone == Messages.Milestone.QUIET;
+                if (!entry.isQuiet && milestone.compareTo(entry.awaited) >= 0) entry.reached = true;
             });
         } else if (event instanceof Messages.Paused) {
             // A paused reader reaches no milestone while a hold keeps it paused.
@@ -175,17 +179,23 @@ final class Planner {
         if (!Arrays.stream(subtasks).allMatch(subtask -> subtask.present)) return;
         Set<Long> delayed = new HashSet<>();
         place(delayed).forEach(readers::assign);
-        Map<Integer, List<Long>> released = release(delayed);
+        Map<Integer, Set<Long>> quiet = new HashMap<>();
+        Map<Integer, List<Long>> released = release(delayed, quiet);
         boolean atEnd = hasCheckpoints
                 ? entries.isEmpty()
                 : entries.values().stream().allMatch(entry -> entry.stage == Stage.FINISHED);
         for (int index = 0; index < subtasks.length; ++index) {
             Subtask subtask = subtasks[index];
             if (subtask.ended) continue;
-            if (!subtask.welcomed || released.containsKey(index) || !subtask.forget.isEmpty()) {
-                List<Long> release = released.getOrDefault(index, List.of());
-                readers.order(index, new Messages.Orders(!subtask.welcomed, release, List.copyOf(subtask.forget)));
+            Messages.Orders orders = new Messages.Orders(
+                    !subtask.welcomed,
+                    released.getOrDefault(index, List.of()),
+                    quiet.getOrDefault(index, Set.of()),
+                    List.copyOf(subtask.forget));
+            if (!orders.equals(new Messages.Orders(false, List.of(), subtask.quiet, List.of()))) {
+                readers.order(index, orders);
             }
+            subtask.quiet = orders.quiet();
             subtask.welcomed = true;
             subtask.forget.clear();
             subtask.ended = atEnd;
@@ -344,20 +354,29 @@ final class Planner {
         return !alignsWatermarks && next.kind() == Split.Kind.SMALL && entry != null && entry.stage == Stage.WAITING;
     }
 
-    /** Any other successor that waits for an unfinished segment needs no hold: that segment has older events. */
-    private Map<Integer, List<Long>> release(Set<Long> delayed) {
+    /**
+     * Returns the holds that end now, and adds to {@code quiet} those that wait only for quiet successors. Any other
+     * successor that waits for an unfinished segment needs no hold: that segment has older events.
+     */
+    private Map<Integer, List<Long>> release(Set<Long> delayed, Map<Integer, Set<Long>> quiet) {
         List<Entry> moved = entries.values().stream()
                 .filter(entry -> entry.awaited != Messages.Milestone.NONE)
                 .toList();
         Map<Integer, List<Long>> released = new HashMap<>();
         for (Iterator<Hold> all = holds.values().iterator(); all.hasNext(); ) {
             Hold hold = all.next();
-            if (hold.split.successors().stream().anyMatch(next -> delayed.contains(next.id()) || needsHome(next))
-                    || moved.stream().anyMatch(next -> next.owner != hold.owner && hold.split.precedes(next.split))) {
+            if (hold.split.successors().stream().anyMatch(next -> delayed.contains(next.id()) || needsHome(next))) {
                 continue;
             }
-            released.computeIfAbsent(hold.owner, none -> new ArrayList<>()).add(hold.split.id());
-            all.remove();
+            List<Entry> awaited = moved.stream()
+                    .filter(next -> next.owner != hold.owner && hold.split.precedes(next.split))
+                    .toList();
+            if (awaited.isEmpty()) {
+                released.computeIfAbsent(hold.owner, none -> new ArrayList<>()).add(hold.split.id());
+                all.remove();
+            } else if (awaited.stream().allMatch(next -> next.isQuiet)) {
+                quiet.computeIfAbsent(hold.owner, none -> new HashSet<>()).add(hold.split.id());
+            }
         }
         return released;
     }

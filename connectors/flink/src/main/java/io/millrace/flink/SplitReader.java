@@ -76,9 +76,10 @@ final class SplitReader<T> implements SourceReader<T, Split> {
         }
 
         Messages.Milestone milestone() {
-            if (tail >= 0 && offset >= Math.min(tail, split.end())) return Messages.Milestone.CAUGHT_UP;
-            boolean flows = output != null && System.nanoTime() - firstEventsAt > FLOWING_AFTER_NANOS;
-            return flows ? Messages.Milestone.FLOWING : Messages.Milestone.NONE;
+            boolean atTail = tail >= 0 && offset >= Math.min(tail, split.end());
+            if (output == null) return atTail ? Messages.Milestone.QUIET : Messages.Milestone.NONE;
+            if (System.nanoTime() - firstEventsAt <= FLOWING_AFTER_NANOS) return Messages.Milestone.NONE;
+            return atTail ? Messages.Milestone.CAUGHT_UP : Messages.Milestone.FLOWING;
         }
 
         @Override
@@ -266,6 +267,7 @@ final class SplitReader<T> implements SourceReader<T, Split> {
             restored.clear();
         }
         orders.release().forEach(watermarks::release);
+        watermarks.letIdle(orders.quiet());
         orders.forget().forEach(finished::remove);
         wake();
     }

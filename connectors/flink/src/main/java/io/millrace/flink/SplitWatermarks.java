@@ -12,6 +12,7 @@ final class SplitWatermarks {
     private final Set<Long> open = new HashSet<>();
     private final Set<Long> held = new HashSet<>();
     private final Set<Long> released = new HashSet<>();
+    private Set<Long> mayIdle = Set.of();
     private boolean idle;
 
     void open(long segment) {
@@ -28,6 +29,11 @@ final class SplitWatermarks {
     void release(long segment) {
         held.remove(segment);
         if (open.contains(segment)) released.add(segment);
+    }
+
+    /** These holds stand in for quiet segments, so the job's strategy decides whether they become idle. */
+    void letIdle(Set<Long> segments) {
+        mayIdle = segments;
     }
 
     boolean hasHolds() {
@@ -52,6 +58,7 @@ final class SplitWatermarks {
     /** A held split has no events, so a strategy with idleness would soon ignore it. A new output starts afresh. */
     void renewHolds(ReaderOutput<?> output) {
         for (long segment : held) {
+            if (mayIdle.contains(segment)) continue;
             output.releaseOutputForSplit(name(segment));
             output.createOutputForSplit(name(segment));
         }

@@ -51,6 +51,7 @@ public class PlannerTest {
     private static final class Placement implements Planner.Readers {
         final Map<String, Integer> owners = new TreeMap<>();
         final Set<Long> released = new HashSet<>();
+        final Map<Integer, Set<Long>> quiet = new TreeMap<>();
         final Planner planner;
 
         Placement(int parallelism, Split... first) {
@@ -80,6 +81,7 @@ public class PlannerTest {
         @Override
         public void order(int subtask, Messages.Orders orders) {
             released.addAll(orders.release());
+            quiet.put(subtask, orders.quiet());
         }
 
         @Override
@@ -135,6 +137,26 @@ public class PlannerTest {
             job.checkpoint(3);
             assertEquals(Set.of(moved.id(), whole.id()), job.released);
         }
+    }
+
+    @Test
+    public void aHoldStandsInForAQuietSuccessorAndItsHeir() {
+        Split whole = split(0, 0, 0, 1, Split.Kind.TAIL);
+        Split moved = split(1, 2, 0.5, 1, Split.Kind.TAIL);
+        Split heir = split(2, 3, 0.5, 1, Split.Kind.TAIL);
+        Placement job = new Placement(2, whole);
+        job.finish(whole, split(1, 1, 0, 0.5, Split.Kind.TAIL), moved);
+        job.checkpoint(1);
+        job.report(1, new Messages.Progress(Map.of(moved.id(), Messages.Milestone.QUIET), 0));
+        job.checkpoint(2);
+        assertEquals(Set.of(whole.id()), job.quiet.get(0));
+        job.finish(moved, heir);
+        job.checkpoint(3);
+        assertEquals(Set.of(), job.quiet.get(0));
+        assertEquals(Set.of(moved.id()), job.released);
+        job.report(1, new Messages.Progress(Map.of(heir.id(), Messages.Milestone.CAUGHT_UP), 0));
+        job.checkpoint(4);
+        assertEquals(Set.of(moved.id(), whole.id()), job.released);
     }
 
     @Test
