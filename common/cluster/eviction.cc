@@ -12,16 +12,24 @@ namespace millrace::cluster {
 
 WatchRing::WatchRing(const ClusterState& state) {
     if (state.settings.level < kThirdLevel && !MR_MUTANT("cluster.evicts_below_level_3")) return;
-    std::map<std::string_view, std::vector<NodeId>> zones;
+    std::map<std::string_view, std::set<NodeId>> zones;
     for (const auto& [id, member] : state.members) {
-        zones[MR_MUTANT("cluster.watchers_ignore_zones") ? std::string_view{} : member.report.zone].push_back(id);
+        zones[MR_MUTANT("cluster.watchers_ignore_zones") ? std::string_view{} : member.report.zone].insert(id);
+    }
+    // An evicted node leaves a gap. If its zone closed up, the zone's other dead nodes would get new watchers after
+    // each eviction, and those would have to time out again.
+    for (const auto& [id, registration] : state.map.evicted) {
+        if (state.member(id) == nullptr && !MR_MUTANT("cluster.ring_closes_up")) zones[state.zone_of(id)].insert(id);
     }
     // A zone of N nodes divides the ring into N equal arcs, and puts a node in the middle of each.
     constexpr std::uint64_t kRingLength = 1ull << 32;
     std::set<std::tuple<std::uint64_t, std::string_view, NodeId>> places;
     for (const auto& [zone, nodes] : zones) {
-        for (std::size_t rank = 0; rank < nodes.size(); ++rank) {
-            places.emplace(kRingLength * (2 * rank + 1) / (2 * nodes.size()), zone, nodes[rank]);
+        std::size_t rank = 0;
+        for (const NodeId node : nodes) {
+            if (state.member(node) != nullptr)
+                places.emplace(kRingLength * (2 * rank + 1) / (2 * nodes.size()), zone, node);
+            ++rank;
         }
     }
     for (const auto& [place, zone, node] : places) nodes_.push_back(node);

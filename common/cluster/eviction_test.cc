@@ -29,7 +29,7 @@ void add_suspicion(ClusterState& state, NodeId watcher, NodeId node) {
     state.members.at(watcher).suspects.insert(state.members.at(node).stat.created);
 }
 
-// Whether the other zones condemn every node of zone "a".
+// Whether the first suspicions of the other zones are enough to evict every node of zone "a", one after the other.
 bool notices_loss_of_zone(const std::string& zones) {
     ClusterState state = cluster_in_zones(zones);
     const WatchRing ring{state};
@@ -37,15 +37,20 @@ bool notices_loss_of_zone(const std::string& zones) {
     for (const auto& [id, member] : state.members) {
         if (member.report.zone == "a") lost.insert(id);
     }
-    std::set<NodeId> noticed;
     for (const NodeId node : lost) {
         for (const NodeId watcher : ring.watchers_of(node)) {
-            if (lost.contains(watcher)) continue;
-            add_suspicion(state, watcher, node);
-            noticed.merge(condemned(state, ring, watcher));
+            if (!lost.contains(watcher)) add_suspicion(state, watcher, node);
         }
     }
-    return noticed == lost;
+    for (const NodeId node : lost) {
+        const WatchRing rest{state};
+        const auto condemns_it = [&](NodeId watcher) { return condemned(state, rest, watcher).contains(node); };
+        if (std::ranges::none_of(rest.watchers_of(node), condemns_it)) return false;
+        state.map.evicted[node] = state.members.at(node).stat.created;
+        state.map.zones[node] = "a";
+        state.members.erase(node);
+    }
+    return true;
 }
 
 TEST(Eviction, EachNodeWatchesFewPeersAndHasAsManyWatchers) {
@@ -73,6 +78,9 @@ TEST(Eviction, TheOtherZonesNoticeTheLossOfAWholeZone) {
     Mutant mistake{"cluster.watchers_ignore_zones"};
     planted_mutant = &mistake;
     EXPECT_FALSE(notices_loss_of_zone("aaaabbbbcccc"));
+    Mutant other_mistake{"cluster.ring_closes_up"};
+    planted_mutant = &other_mistake;
+    EXPECT_FALSE(notices_loss_of_zone(std::string(33, 'a') + std::string(33, 'b') + std::string(33, 'c')));
     planted_mutant = nullptr;
 }
 

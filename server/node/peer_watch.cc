@@ -111,8 +111,10 @@ std::set<metadata::ChangeId> PeerWatch::follow() {
 void PeerWatch::choose_peers() {
     const cluster::ClusterState& state = view_.state();
     const auto created = [](const auto& one) { return one.second.stat.created; };
-    if (level_ == state.settings.level && std::ranges::equal(registrations_, state.members, {}, {}, created)) return;
+    const bool has_same_members = std::ranges::equal(registrations_, state.members, {}, {}, created);
+    if (has_same_members && level_ == state.settings.level && evicted_ == state.map.evicted) return;
     level_ = state.settings.level;
+    evicted_ = state.map.evicted;
     registrations_.clear();
     for (const auto& one : state.members) registrations_.push_back(created(one));
     ring_ = cluster::WatchRing{state};
