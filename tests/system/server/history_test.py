@@ -163,7 +163,13 @@ class LongHistoryTest(HistoryCase):
             return sorted(lines, key=lambda line: line.split()[0])
 
         self.assertEqual(by_key(self.events(timeout=patience)), by_key(written))
-        self.done(self.cli("stream", "truncate", "s/old", "--at", "tail", timeout=patience))
+
+        def is_truncated():
+            # The command waits for two minutes, and the controller then goes on without it.
+            outcome = self.cli("stream", "truncate", "s/old", "--at", "tail", timeout=patience)
+            return "is still in progress" not in outcome.err and self.done(outcome)
+
+        wait_for(is_truncated, "the truncation", patience)
         self.assert_history_is_short()
         self.age(1)
         self.done(self.cli("write", "s/old", "--key-field", "1", stdin=b"\n".join(LATE)))
