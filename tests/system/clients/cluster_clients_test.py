@@ -4,6 +4,7 @@
 This takes minutes, so only scripts/nightly.sh runs it.
 """
 
+import contextlib
 import tempfile
 import unittest
 
@@ -11,6 +12,7 @@ from lib.bookies import CAN_RUN
 from lib.java_cases import JavaCases
 from lib.nodes import NUMBERS, Nodes
 from lib.python_client import SERVER_OPTIONS, needs_python_client, run_python_case
+from lib.raw_calls import Http2, field, fields
 
 
 @unittest.skipUnless(CAN_RUN, "needs Java and Maven")
@@ -32,6 +34,12 @@ class ClusterClientsTest(JavaCases):
         self.addCleanup(self.nodes.restart, number)
         self.nodes.wait_until_shared_by(*set(NUMBERS) - {number})
 
+    def store_of(self, scope, stream):
+        """Returns the address of the node that serves the stream's first segment."""
+        with contextlib.closing(Http2(self.nodes[1].controller)) as calls:
+            found = fields(calls.call("getURI", field(1, field(1, scope) + field(2, stream))).message)
+        return f"{bytes(found[1][0]).decode()}:{found[2][0]}"
+
     def python_case(self, name, victim):
         # The Python client takes one controller address, so node 1 must survive.
         run_python_case(self, name, self.nodes[1].controller, lambda: self.kill(victim))
@@ -50,7 +58,12 @@ class ClusterClientsTest(JavaCases):
 
     @needs_python_client
     def test_python_positions(self):
-        self.python_case("positions", victim=2)
+        # A reader never looks for the table of its group again (docs/guarantees.md), so that node must survive too.
+        def kill_another_node():
+            holder = self.store_of("python-positions", "group_kvtable")
+            self.kill(next(number for number in (2, 3) if self.nodes[number].segmentstore != holder))
+
+        run_python_case(self, "positions", self.nodes[1].controller, kill_another_node)
 
     @needs_python_client
     def test_python_transactions(self):
