@@ -106,6 +106,9 @@ final class Planner {
     private final Subtask[] subtasks;
     private final TreeMap<Long, Entry> entries = new TreeMap<>();
     private final Map<Long, Hold> holds = new TreeMap<>();
+    /** The finished splits that readers have restored since the last plan. They arrive in any order. */
+    private final Map<Long, Split> restoredEnds = new HashMap<>();
+
     private boolean alignsWatermarks;
 
     /** Without checkpoints, nothing can move between subtasks in order, so the first subtask reads everything. */
@@ -177,6 +180,7 @@ final class Planner {
     /** Acts on all reports so far. Does nothing while a reader is missing, because it may have a newer offset. */
     void plan(Readers readers) {
         if (!Arrays.stream(subtasks).allMatch(subtask -> subtask.present)) return;
+        restoredEnds.clear();
         Set<Long> delayed = new HashSet<>();
         place(delayed).forEach(readers::assign);
         Map<Integer, Set<Long>> quiet = new HashMap<>();
@@ -210,11 +214,16 @@ final class Planner {
 
     /** A restored split comes from a completed checkpoint, so its end is not tentative, and any subtask may read on. */
     private void adopt(int subtask, Split split) {
+        if (split.successors() != null) restoredEnds.put(split.id(), split);
         Entry entry = entries.get(split.id());
         if (entry == null) return;
         if (split.successors() != null) {
             entries.remove(split.id());
-            split.successors().forEach(this::discover);
+            for (Split successor : split.successors()) {
+                discover(successor);
+                Split finished = restoredEnds.get(successor.id());
+                if (finished != null) adopt(subtask, finished);
+            }
         } else if (entry.owner == NOBODY || entry.owner == subtask) {
             takeBack(entry, split.offset());
         }

@@ -31,6 +31,11 @@ public class PlannerTest {
     }
 
     @Test
+    public void aSuccessorThatIsRestoredBeforeItsPredecessorStaysFinished() throws IOException {
+        new PlannerSimulation(1800, PlannerSimulation.Mistake.NONE).run();
+    }
+
+    @Test
     public void theSimulationNoticesEachPlantedMistake() {
         for (PlannerSimulation.Mistake mistake : PlannerSimulation.Mistake.values()) {
             if (mistake == PlannerSimulation.Mistake.NONE) continue;
