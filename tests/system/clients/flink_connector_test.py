@@ -99,12 +99,18 @@ class SourceTest(FlinkCase):
     def test_the_watermark_waits_for_successors_but_not_for_idle_subtasks(self):
         lines = self.lines()
         job = self.start(lines, {"parallelism.default": 3, INTERVAL: "1s"})
+
+        def watermark_passes(number):
+            lines.write(len(KEYS))
+            return int(lines.check(job)[-1][3]) >= number
+
         for segments in (1, 3, 1):
             if segments != len(lines.segments()):
                 lines.scale(segments)
             # The successor that stays runs far ahead of those that wait for a checkpoint.
             lines.write(1000)
-            lines.wait_for_watermark(job)
+            newest = len(lines.written)
+            wait_for(lambda: watermark_passes(newest), "the watermark")
 
     def split_off_a_quiet_segment(self, options=None):
         """The quiet half of the keys moves to an idle subtask. Returns the lines, the job and the other half."""
