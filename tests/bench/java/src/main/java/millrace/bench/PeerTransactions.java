@@ -7,6 +7,7 @@ import io.pravega.client.stream.EventWriterConfig;
 import io.pravega.client.stream.Transaction;
 import io.pravega.client.stream.TransactionalEventStreamWriter;
 import io.pravega.client.stream.impl.ByteArraySerializer;
+import io.pravega.common.ObjectClosedException;
 import java.net.URI;
 import java.util.List;
 import java.util.Map;
@@ -73,6 +74,8 @@ public final class PeerTransactions {
     }
 
     private static final class Pravega implements TransactionLoops.Session {
+        private static final int ATTEMPTS = 3;
+
         private final TransactionalEventStreamWriter<byte[]> writer;
         private Transaction<byte[]> last;
 
@@ -82,9 +85,17 @@ public final class PeerTransactions {
 
         @Override
         public void transact(String[] keys) throws Exception {
-            last = writer.beginTxn();
-            for (String key : keys) last.writeEvent(key, TransactionLoops.EVENT);
-            last.commit();
+            for (int attempt = 1; ; ++attempt) {
+                try {
+                    last = writer.beginTxn();
+                    for (String key : keys) last.writeEvent(key, TransactionLoops.EVENT);
+                    last.commit();
+                    return;
+                } catch (ObjectClosedException closed) {
+                    // The client closes a pooled connection after 2,000 set-ups, even while another thread sends on it.
+                    if (attempt == ATTEMPTS) throw closed;
+                }
+            }
         }
 
         @Override
