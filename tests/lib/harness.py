@@ -151,6 +151,14 @@ class Server:
         """Returns the console's address, as the server has logged it."""
         return self.logged(r"the console is ready +url=(\S+)\s")[1]
 
+    def freeze(self):
+        """Stops the process until thaw(). Its threads may run on for a moment after SIGSTOP, so this waits for all."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+
+    def thaw(self):
+        self.process.send_signal(signal.SIGCONT)
+
     def kill(self):
         self.process.kill()
         self.process.wait()

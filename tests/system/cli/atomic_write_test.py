@@ -110,8 +110,7 @@ class AtomicWriteTest(SystemTest):
 
     def test_unanswered_commit_is_reported_as_unknown(self):
         writer, transaction = self.begin(b"", "--timeout", "5s", "--retry-timeout", "1s")
-        self.store.process.send_signal(signal.SIGSTOP)
-        os.waitpid(self.store.process.pid, os.WUNTRACED)
+        self.store.freeze()
         self.finish(writer, b"", 1, f"'millrace transaction abort s/t {transaction}'")
 
     def test_refusals(self):

@@ -274,7 +274,7 @@ class DataTest(SystemTest):
         try:
             wait_for(lambda: feed() >= 0 and fed[0] > 1 << 20, "the writer to take what it gets")
             wait_for(lambda: self.read("--count", "1"), "the first event to be there")
-            self.standalone.process.send_signal(signal.SIGSTOP)
+            self.standalone.freeze()
             # The server accepts nothing now, so the writer fills its memory and then blocks.
             wait_for(lambda: feed() > 200, "the writer to stop reading")
             peak = peak_bytes()
@@ -282,11 +282,11 @@ class DataTest(SystemTest):
             self.assertLess(fed[0], 72 << 20)
             # Allow for the program itself and for the block that is being filled, in addition to the events.
             self.assertLess(peak, (64 << 20) + (64 << 20))
-            self.standalone.process.send_signal(signal.SIGCONT)
+            self.standalone.thaw()
             stalled_at = fed[0]
             wait_for(lambda: feed() >= 0 and fed[0] > stalled_at, "the writer to read on")
         finally:
-            self.standalone.process.send_signal(signal.SIGCONT)
+            self.standalone.thaw()
             os.set_blocking(write_end, True)
             os.write(write_end, lines[fed[0] % len(lines) :])
             os.close(write_end)

@@ -111,8 +111,8 @@ class WriteFailureTest(SystemTest):
     def test_a_server_that_hangs(self):
         server = self.server()
         self.stream_on(server)
-        said = self.write_and_break(server, lambda: server.process.send_signal(signal.SIGSTOP))
-        server.process.send_signal(signal.SIGCONT)
+        said = self.write_and_break(server, server.freeze)
+        server.thaw()
         self.go_on(server, said)
 
     def test_an_interruption_while_the_server_hangs(self):
@@ -133,7 +133,7 @@ class WriteFailureTest(SystemTest):
         writer.stdin.write(b"first\n")
         writer.stdin.flush()
         wait_for(lambda: self.stored(server) > 0, "the first line")
-        server.process.send_signal(signal.SIGSTOP)
+        server.freeze()
         writer.stdin.write(b"second\n")
         writer.stdin.close()
         said = writer.stderr.readline()
@@ -146,7 +146,7 @@ class WriteFailureTest(SystemTest):
             "lines 1 to 1 are stored: resume with --skip 1. Of the 1 lines after that, some may also be stored", said
         )
         self.assertTrue(said.endswith("acknowledged 1 events\n"), said)
-        server.process.send_signal(signal.SIGCONT)
+        server.thaw()
 
     @unittest.skipUnless(os.geteuid() == 0 and shutil.which("mount"), "needs root to mount a small file system")
     def test_a_disk_that_is_full(self):

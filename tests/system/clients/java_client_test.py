@@ -11,7 +11,6 @@ import random
 import re
 import select
 import shutil
-import signal
 import socket
 import struct
 import subprocess
@@ -171,15 +170,9 @@ class StandaloneTest(SecureCase):
     def run_cases(self, *names):
         server = self.secure_server()
         self.connect(server.controller, *self.admin)
-        signals = {"freeze": signal.SIGSTOP, "thaw": signal.SIGCONT}
-
-        def fault(name):
-            server.process.send_signal(signals[name])
-            if name == "freeze":
-                os.waitpid(server.process.pid, os.WUNTRACED)
-
+        faults = {"freeze": server.freeze, "thaw": server.thaw}
         for name in names:
-            self.java.do("case", name, fault=fault)
+            self.java.do("case", name, fault=lambda fault: faults[fault]())
 
     def test_cases(self):
         transactions = ("transactions", "concurrentTransactions")
@@ -242,7 +235,7 @@ class ClusterTest(SecureCase):
             nodes.wait_until_shared_by(*NUMBERS)
 
         def freeze(number):
-            nodes[number].process.send_signal(signal.SIGSTOP)
+            nodes[number].freeze()
             self.java.do("scale")
             self.java.do("progress")
             nodes[number].kill()

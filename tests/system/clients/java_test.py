@@ -11,7 +11,6 @@ import json
 import os
 import re
 import shutil
-import signal
 import subprocess
 import tarfile
 import time
@@ -228,9 +227,9 @@ class JavaTest(JavaCases):
         self.store.start()
 
         def harm(alive):
-            self.store.process.send_signal(signal.SIGSTOP)
+            self.store.freeze()
             time.sleep(STOP_S)  # the fault itself
-            self.store.process.send_signal(signal.SIGCONT)
+            self.store.thaw()
             self.acknowledged_later(alive)
 
         self.survive(harm)

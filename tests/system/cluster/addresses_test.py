@@ -6,7 +6,6 @@ The cases that wait for a bookie's probation or for a session to end run only wi
 
 import ipaddress
 import os
-import signal
 import unittest
 from pathlib import Path
 
@@ -81,7 +80,7 @@ class AddressesTest(ClusterCase):
         nodes = self.cluster("--containers", "1", count=2, log="built-in").start()
         zookeeper, path = nodes.zookeeper.split("/")
         nodes.kill(2)
-        nodes[1].process.send_signal(signal.SIGSTOP)
+        nodes[1].freeze()
         wait_for(
             lambda: raw_zookeeper.ask(zookeeper, raw_zookeeper.GET_DATA, f"/{path}/cluster/nodes/1", b"\0")[0],
             "the session to end",
@@ -90,7 +89,7 @@ class AddressesTest(ClusterCase):
         # The last value of a protobuf field counts, and field 2 is the cluster's id.
         settings = raw_zookeeper.read(zookeeper, f"/{path}/cluster")
         raw_zookeeper.write(zookeeper, f"/{path}/cluster", settings + b"\x12\x10" + b"\xab" * 16)
-        nodes[1].process.send_signal(signal.SIGCONT)
+        nodes[1].thaw()
         self.assertEqual(nodes[1].wait(), 1)
         self.assertIn("now holds cluster abab", nodes[1].log_tail())
 

@@ -9,7 +9,6 @@ import json
 import os
 import pathlib
 import re
-import signal
 import socket
 import subprocess
 import unittest
@@ -145,10 +144,10 @@ class ClusterTest(ClusterCase):
     def test_a_frozen_node_and_a_rolling_restart(self):
         nodes = self.cluster().start()
         load = self.load(nodes.controllers)
-        nodes[1].process.send_signal(signal.SIGSTOP)
+        nodes[1].freeze()
         nodes.wait_until_shared_by(2, 3)
         load.wait_for_every_key()
-        nodes[1].process.send_signal(signal.SIGCONT)
+        nodes[1].thaw()
         for number in NUMBERS:
             nodes.wait_until_shared_by(*NUMBERS)
             self.assertEqual(nodes[number].terminate(), 0)
@@ -186,14 +185,14 @@ class ClusterTest(ClusterCase):
         self.write(node, 0, 100)
         logs = [pathlib.Path(nodes[number].log_path) for number in (1, 2)]
         for number in (1, 2):
-            nodes[number].process.send_signal(signal.SIGSTOP)
+            nodes[number].freeze()
         expiries = [
             f"Expiring session {re.findall(r'session began .*session=(0x[0-9a-f]+)', log.read_text())[-1]}"
             for log in logs
         ]
         wait_for(lambda: all(line in nodes.ensemble.zookeeper.log() for line in expiries), "the sessions to expire")
         for number in (1, 2):
-            nodes[number].process.send_signal(signal.SIGCONT)
+            nodes[number].thaw()
         wait_for(lambda: all("session expired" in log.read_text() for log in logs), "the nodes to notice")
         wait_for(
             lambda: run("stream", "create", "s/later", controller=node.controller).code == 0,

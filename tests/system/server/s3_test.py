@@ -121,9 +121,9 @@ class StandaloneTest(OneServer):
 
     def test_a_prefix_has_one_server(self):
         server = self.start()
-        server.process.send_signal(signal.SIGSTOP)
+        server.freeze()
         shutil.copytree(server.directory, self.path("copy"))
-        server.process.send_signal(signal.SIGCONT)
+        server.thaw()
         for name in ("new", "copy"):
             self.assertIn(f"the server with '{server.directory}' on ", self.refusal(name))
         self.place += "-mistyped"

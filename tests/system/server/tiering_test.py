@@ -5,7 +5,6 @@ import json
 import os
 import re
 import shutil
-import signal
 import unittest
 
 from lib.harness import PATIENCE_S, SystemTest, bytes_below, run, spawn, wait_for
@@ -63,9 +62,9 @@ class TieringTest(SystemTest):
     def test_a_copy_of_a_server_does_not_take_its_storage(self):
         storage = self.path("lts")
         server = self.server("--storage-dir", storage, *OPTIONS)
-        server.process.send_signal(signal.SIGSTOP)
+        server.freeze()
         shutil.copytree(server.directory, self.path("copy"))
-        server.process.send_signal(signal.SIGCONT)
+        server.thaw()
         with self.assertRaises(AssertionError) as refused:
             self.server("--storage-dir", storage, *OPTIONS, name="copy")
         self.assertIn(
