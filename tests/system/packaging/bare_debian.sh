@@ -34,7 +34,7 @@ bare_debian() {
     # Reach the mirror with this machine's network configuration.
     cp /etc/resolv.conf "$machine/etc/resolv.conf" 2>/dev/null || true
     # An installed machine knows its own name; debootstrap leaves that to the installer.
-    [[ -e $machine/etc/hosts ]] || echo "127.0.0.1 localhost" >"$machine/etc/hosts"
+    [[ -e $machine/etc/hosts ]] || echo "127.0.0.1 localhost $HOSTNAME" >"$machine/etc/hosts"
     for file in /etc/apt/apt.conf.d/*proxy*; do
         [[ ! -f $file ]] || cp "$file" "$machine/etc/apt/apt.conf.d/"
     done
@@ -45,9 +45,11 @@ bare_debian() {
 }
 
 # Each command gets its own mount namespace, so its mounts vanish when it ends.
+# The root is a mount point, as on an installed machine: Apache's bookies do not start without finding their disk's.
 inside() {
     # shellcheck disable=SC2016  # the inner shell expands these
     unshare --mount --propagation private bash -c '
+        mount --bind "$0" "$0"
         for place in proc sys dev; do mount --rbind "/$place" "$0/$place"; done
         exec env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin LANG=C.UTF-8 TERM="${TERM:-dumb}" chroot "$0" bash -c "$1"' "$machine" "$1"
 }
