@@ -102,7 +102,8 @@ void add_flink_commands(CLI::App& root, CommandLine& line) {
     add_client_options(*command, line);
     command->footer(
         "The job needs 'jobmanager.scheduler: adaptive' and checkpoints. The command prints each decision with its\n"
-        "reason, and runs until the job ends. It keeps no state, so you can stop and start it at any time.\n"
+        "reason, and runs until the job ends, or until the stream is sealed and Flink has been away for 30 s.\n"
+        "It keeps no state, so you can stop and start it at any time.\n"
         "Examples:\n"
         "  millrace flink follow shop/orders --max 16\n"
         "  millrace flink follow shop/orders --flink http://flink:8081 --job 5e20cb6b0f357591171dfcca2eea09de");

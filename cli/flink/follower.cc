@@ -40,6 +40,11 @@ Result<bool> Follower::step(Time now, const Result<std::size_t>& segments) {
     const bool passes = error.is(ErrorCode::kUnavailable) || error.is(ErrorCode::kTimedOut) ||
                         (has_seen_job_ && error.is(ErrorCode::kCorrupt));
     if (!passes) return error;
+    // A cluster that runs only this job shuts down with it, often before the follower sees that the job has finished.
+    if (has_seen_job_ && segments && *segments == 0 && now - answered_at_ >= kRecoveryTime) {
+        tell("the stream is sealed and Flink has not answered for 30 s; nothing is left to follow");
+        return false;
+    }
     const std::string trouble =
         std::string{segments ? "cannot use Flink: " : "cannot see the stream: "} + error.detail();
     if (!has_seen_job_ && now - answered_at_ >= options_.timeout) return Error{error.code(), trouble};

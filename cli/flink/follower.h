@@ -31,8 +31,8 @@ public:
 
     Follower(FollowOptions options, Send send, std::function<void(const std::string&)> say, Time now);
 
-    // Takes the number of the stream's current segments. Returns false when the job has finished, and an error when
-    // following cannot go on. Says nothing if it would repeat itself.
+    // Takes the number of the stream's current segments. Returns false when nothing is left to follow, and an error
+    // when following cannot go on. Says nothing if it would repeat itself.
     Result<bool> step(Time now, const Result<std::size_t>& segments);
 
 private:

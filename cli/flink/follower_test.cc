@@ -188,6 +188,15 @@ TEST_F(FlinkFollower, EndsWithTheJobOrTheStream) {
     EXPECT_TRUE(going && !*going);
 }
 
+TEST_F(FlinkFollower, EndsWhenFlinkLeavesAfterASeal) {
+    run(5, 0);
+    away = true;
+    run(29, 0);
+    const Result<bool> going = watch(1, std::size_t{0});
+    EXPECT_TRUE(going && !*going);
+    EXPECT_EQ(said.back(), "the stream is sealed and Flink has not answered for 30 s; nothing is left to follow");
+}
+
 TEST_F(FlinkFollower, RefusesWhatItCannotFollow) {
     away = true;
     EXPECT_TRUE(failure(11).starts_with("cannot use Flink: refused"));
