@@ -94,7 +94,9 @@ class Authority:
         self.pem, self.key = str(self.directory / "ca.pem"), str(self.directory / "ca.key")
         if not os.path.exists(self.pem):
             self.directory.mkdir(parents=True, exist_ok=True)
-            openssl("req", "-x509", *self.NEW_KEY, "-subj", "/CN=another", "-keyout", self.key, "-out", self.pem)
+            # Python 3.13 refuses an authority that does not state its key usage.
+            subject = ("-subj", "/CN=another", "-addext", "keyUsage=critical,keyCertSign,cRLSign")
+            openssl("req", "-x509", *self.NEW_KEY, *subject, "-keyout", self.key, "-out", self.pem)
 
     def issue(self, common_name, names="DNS:localhost,IP:127.0.0.1", days=2):
         """Returns the paths (certificate, key), for a server or a client. With days=-1, it has expired."""
