@@ -210,7 +210,11 @@ night_upgrade() {
     OLDER_MILLRACE=$older/build/release/bin/millrace HISTORY_EPOCHS=7000 python3 -B "$system/server/history_test.py" HistoryTest ClusterHistoryTest
     OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/cluster/idle_test.py" RollTest
 }
-night_compose() { IMAGE_FROM_SOURCE=1 python3 -B "$system/packaging/compose_test.py" -v; }
+night_compose() {
+    # The test compares the image's stripped executable with this one.
+    scripts/build.sh release millrace
+    IMAGE_FROM_SOURCE=1 python3 -B "$system/packaging/compose_test.py" -v
+}
 night_kubernetes() {
     install_packages "packages that isolate pods" install-kubernetes.log bubblewrap
     scripts/build.sh release millrace millrace_check_history
