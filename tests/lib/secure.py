@@ -99,13 +99,17 @@ class Authority:
             openssl("req", "-x509", *self.NEW_KEY, *subject, "-keyout", self.key, "-out", self.pem)
 
     def issue(self, common_name, names="DNS:localhost,IP:127.0.0.1", days=2):
-        """Returns the paths (certificate, key), for a server or a client. With days=-1, it has expired."""
+        """Returns the paths (certificate, key), for a server or a client. With days=0, it has expired."""
         stem = self.directory / f"issued-{os.urandom(4).hex()}"
         pem, key, extensions = f"{stem}.pem", f"{stem}.key", Path(f"{stem}.cnf")
         extensions.write_text(f"subjectAltName={names}\nextendedKeyUsage=serverAuth,clientAuth\n")
         request = openssl("req", *self.NEW_KEY, "-subj", f"/CN={common_name}", "-keyout", key)
         signer = ("-CA", self.pem, "-CAkey", self.key)
         openssl("x509", "-req", *signer, "-days", days, "-extfile", extensions, "-out", pem, stdin=request)
+        if days == 0:
+            # Newer versions of OpenSSL refuse an end in the past, so the certificate ends in this second.
+            issued = int(time.time())
+            wait_for(lambda: time.time() > issued + 1, "the certificate to expire")
         return pem, key
 
     def tls(self, certificate=None, protocol=None):

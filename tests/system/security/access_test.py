@@ -440,7 +440,7 @@ class PortsTest(AccessCase):
                 self.assertRaisesRegex(ssl.SSLCertVerificationError, "mismatch", speak, secrets.tls(), "other.example")
 
         # The server may refuse a bad certificate in the handshake, or treat its holder as a stranger.
-        for certificate in (foreign.issue("admin"), secrets.issue("admin", days=-1)):
+        for certificate in (foreign.issue("admin"), secrets.issue("admin", days=0)):
             with contextlib.suppress(ConnectionError, ssl.SSLError):
                 reply = self.closing(secrets.calls(self.server.controller, certificate)).call("listScopes")
                 self.assertEqual(reply.status, UNAUTHENTICATED)
@@ -470,7 +470,7 @@ class PortsTest(AccessCase):
             (self.secrets.issue("server"), True),
             (Authority(self.path("foreign")).issue("server"), False),
             (self.secrets.issue("server", names="DNS:other.example"), False),
-            (self.secrets.issue("server", days=-1), False),
+            (self.secrets.issue("server", days=0), False),
         ):
             tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             tls.load_cert_chain(*certificate)
@@ -514,7 +514,7 @@ class LedgerPortTest(SecureTest):
             "no certificate": secrets.tls(),
             "the administrator's certificate": secrets.tls(secrets.issue("admin")),
             "a node of another authority": secrets.tls(foreign.issue("millrace-node")),
-            "an expired certificate": secrets.tls(secrets.issue("millrace-node", days=-1)),
+            "an expired certificate": secrets.tls(secrets.issue("millrace-node", days=0)),
         }.items():
             self.assertFalse(is_answered(tls), name)
 

@@ -142,7 +142,7 @@ class StandaloneTest(OneServer):
         for certificate, bundle, cause in (
             (ours.issue("s3"), other.pem, "SSL certificate problem"),
             (ours.issue("s3", names="DNS:s3.example.org"), ours.pem, "subject name"),
-            (ours.issue("s3", days=-1), ours.pem, "expired"),
+            (ours.issue("s3", days=0), ours.pem, "expired"),
             (ours.issue("s3"), self.path("missing.pem"), "missing.pem"),
         ):
             with self.subTest(cause):
