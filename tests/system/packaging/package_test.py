@@ -209,6 +209,15 @@ class PackageTest(ExamplesTest):
             self.assertRegex(name, r"^millrace::[A-Za-z_]+(::|\(|\[)")
             self.assertNotRegex(name, r"^millrace::(client|wire|rpc|transport)::")
 
+    def test_a_build_of_the_client_alone_defines_all_its_libraries(self):
+        # EmbeddingTest would notice a missing one too, but it runs only at night.
+        options = ("-DMILLRACE_CLIENT_ONLY=ON", "-DCMAKE_CXX_COMPILER=clang++-19")
+        with tempfile.TemporaryDirectory() as build:
+            command("cmake", "-G", "Ninja", "-S", str(ROOT), "-B", build, *options)
+            link = command("ninja", "-C", build, "-t", "commands", "millrace_client_shared")
+        self.assertIn("libmillrace_base.a", link)
+        self.assertEqual(re.findall(r"-lmillrace_\w+", link), [])
+
     def test_the_examples_write_and_read_and_resume(self):
         for compiler in COMPILERS:
             with self.subTest(compiler=compiler):
