@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package millrace.cases;
 
+import io.pravega.client.segment.impl.ServerTimeoutException;
 import io.pravega.client.stream.ReaderGroupConfig;
 import io.pravega.client.stream.Stream;
 
@@ -34,7 +35,7 @@ final class Survivors implements Case {
                 ReaderGroupConfig.builder().stream(stream).groupRefreshTimeMillis(1000).build());
              Group.Reader reader = group.new Reader("reader")) {
             Thread reading = start(() -> {
-                while (!stop) reader.next();
+                while (!stop) readNext(reader);
             });
             while (group.read() < 100 && failed == null) Thread.sleep(10);
             System.out.println("running");
@@ -53,6 +54,15 @@ final class Survivors implements Case {
             history.readToEnd("group", group.name, Cluster.nameOf(stream));
             history.floor("acked", total);
             System.out.println("events " + total);
+        }
+    }
+
+    /** The client gives up a call for its group's state after 30 s. Only a server that stands still may cause that. */
+    private static void readNext(Group.Reader reader) {
+        try {
+            reader.next();
+        } catch (ServerTimeoutException timeout) {
+            if (System.getenv("SERVER_STANDS_STILL") == null) throw timeout;
         }
     }
 
