@@ -232,7 +232,9 @@ class JavaTest(JavaCases):
             self.store.thaw()
             self.acknowledged_later(alive)
 
-        self.variables = {"SERVER_STANDS_STILL": "1"}
+        # Only a standstill beyond the client's own time-out excuses an exception of the reader.
+        if STOP_S >= 30:
+            self.variables = {"SERVER_STANDS_STILL": "1"}
         self.survive(harm)
 
     def test_connections_that_are_cut_in_the_middle_of_a_frame(self):
