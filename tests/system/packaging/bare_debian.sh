@@ -45,7 +45,7 @@ bare_debian() {
 }
 
 # Each command gets its own mount namespace, so its mounts vanish when it ends.
-# The root is a mount point, as on an installed machine: Apache's bookies do not start without finding their disk's.
+# The root must be a mount point, because Apache's bookies look up the mount point of their directories.
 inside() {
     # shellcheck disable=SC2016  # the inner shell expands these
     unshare --mount --propagation private bash -c '
