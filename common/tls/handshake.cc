@@ -5,6 +5,7 @@
 #include "common/tls/handshake.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/tls/context.h"
 #include "common/tls/network.h"
@@ -140,25 +141,18 @@ private:
     }
 
     Task<std::optional<Failure>> exchange() {
-        for (std::size_t record = 0;;) {
-            if (record > 0 || !serves()) {
+        for (;;) {
+            if (ready_ > 0 || !serves()) {
                 if (session_.ssl() == nullptr) {
                     if (Result<void> begun = begin(); !begun) co_return Failure{reason::kProtocol, begun.error()};
                 }
-                const int verdict = session_.shake(record);
+                const int verdict = session_.shake(std::exchange(ready_, 0));
                 if (verdict != SSL_ERROR_NONE && verdict != SSL_ERROR_WANT_READ) co_return refused();
                 if (const Result<void> sent = co_await session_.flush(); !sent) co_return broken(sent.error());
                 if (verdict == SSL_ERROR_NONE) break;
+                if (keeps_unproved_chain()) co_return interrupted();
             }
-            const Result<ByteView> header = co_await session_.peek(kHeaderBytes);
-            if (!header) co_return broken(header.error());
-            if (received_ == 0 && !looks_like_tls(*header)) co_return plain_text();
-            record = kHeaderBytes + (number_at(*header, 3) << 8 | number_at(*header, 4));
-            received_ += record;
-            if (serves() && received_ > kClientHandshakeBytesMax) co_return too_large();
-            const Result<ByteView> whole = co_await session_.peek(record);
-            if (!whole) co_return broken(whole.error());
-            if (serves() && !allow(whole->first(record))) co_return too_large();
+            if (std::optional<Failure> failure = co_await receive()) co_return failure;
         }
         // OpenSSL has enforced this already; a mistake in its settings must not open the door.
         if (!verified_ && !(serves() && names().empty())) {
@@ -166,6 +160,39 @@ private:
                               Error{ErrorCode::kUnauthenticated, session_.peer() + " showed no certificate"}};
         }
         co_return std::nullopt;
+    }
+
+    // Waits for the whole records that OpenSSL gets next, and counts their bytes in `ready_`.
+    Task<std::optional<Failure>> receive() {
+        for (;;) {
+            const Result<ByteView> begun = co_await session_.peek(ready_ + kHeaderBytes);
+            if (!begun) co_return broken(begun.error());
+            const ByteView header = begun->subspan(ready_);
+            if (received_ == 0 && !looks_like_tls(header)) co_return plain_text();
+            const std::size_t size = kHeaderBytes + (number_at(header, 3) << 8 | number_at(header, 4));
+            received_ += size;
+            if (serves() && received_ > kClientHandshakeBytesMax) co_return too_large();
+            const Result<ByteView> whole = co_await session_.peek(ready_ + size);
+            if (!whole) co_return broken(whole.error());
+            const ByteView record = whole->subspan(ready_, size);
+            if (serves() && !allow(record)) co_return too_large();
+            ready_ += size;
+            if (!holds_back(record)) co_return std::nullopt;
+        }
+    }
+
+    // In TLS 1.2, OpenSSL keeps a client's chain several times until the client has proved its key. The client sends
+    // both before its ChangeCipherSpec and waits for no answer, so OpenSSL can get them together.
+    bool holds_back(ByteView record) const {
+        return number_at(record, 0) == SSL3_RT_HANDSHAKE && session_.ssl() != nullptr &&
+               SSL_get_state(session_.ssl()) == TLS_ST_SW_SRVR_DONE;
+    }
+
+    // Only a client that evades `holds_back` gets here, for example with a warning behind its chain.
+    bool keeps_unproved_chain() const {
+        const OSSL_HANDSHAKE_STATE state = SSL_get_state(session_.ssl());
+        return verified_ && SSL_version(session_.ssl()) == TLS1_2_VERSION &&
+               (state == TLS_ST_SR_CERT || state == TLS_ST_SR_KEY_EXCH || state == TLS_ST_SR_CERT_VRFY);
     }
 
     bool allow(ByteView record) {
@@ -274,6 +301,11 @@ private:
                 Error{ErrorCode::kUnauthenticated, session_.peer() + " speaks plain text, not TLS"}};
     }
 
+    Failure interrupted() const {
+        return {reason::kProtocol, Error{ErrorCode::kUnavailable,
+                                         session_.peer() + " interrupted its TLS handshake behind its certificate"}};
+    }
+
     Failure too_large() const {
         return {reason::kTooLarge, Error{ErrorCode::kUnavailable,
                                          session_.peer() + " announced too large a TLS handshake; the limits are " +
@@ -287,6 +319,7 @@ private:
     const std::string host_;
     bool has_authorities_ = false;
     std::size_t received_ = 0;
+    std::size_t ready_ = 0;
     MessageLengths lengths_;
     bool encrypted_ = false;
     bool oversized_ = false;

@@ -114,6 +114,7 @@ void offer_signatures(RawClient& client, std::size_t count) {
 void pad_hello(RawClient& client) {
     offer_protocols(client, 2);
     offer_signatures(client, 120);
+    SSL_set1_groups_list(client.ssl(), "X25519:P-256");  // OpenSSL 3.5 would add a key share of 1,216 bytes
     client.padding.resize(kClientHelloBytesMax - 800);
 }
 
@@ -184,6 +185,13 @@ TEST(TlsHandshake, AStalledConnectionHoldsAtMost64KiBAndEnds) {
              const std::string flight = c.next_flight();
              return first_records(flight, flight[0] == 20 ? 2 : 1);
          })},
+        {"all but the last byte", "timed_out",
+         [](RawClient& c) {
+             pad_hello(c);
+             c.send(c.next_flight());
+             const std::string flight = c.next_flight();
+             c.send(flight.substr(0, flight.size() - 1));
+         }},
     };
     Site site;
     site.serve(site.showing(site.server_pair()));
@@ -220,6 +228,19 @@ TEST(TlsHandshake, AStalledConnectionHoldsAtMost64KiBAndEnds) {
     }
     EXPECT_GT(most, 16 * 1024) << "the measurement does not see OpenSSL's memory";
     EXPECT_EQ(site.accepted.size(), 2U);
+}
+
+TEST(TlsHandshake, Version12RefusesAChainThatComesWithoutItsProof) {
+    Site site;
+    site.serve(site.showing(site.server_pair()));
+    // OpenSSL ignores both a warning and an empty record.
+    for (const std::string& ignored : {record(21, "\x01\x29"), record(20, "")}) {
+        const std::uint64_t failed = failures("protocol");
+        RawClient client{site, TLS1_2_VERSION, site.user_pair("ann")};
+        client.send(client.next_flight());
+        client.send(first_records(client.next_flight(), 1) + ignored);
+        EXPECT_EQ(failures("protocol") - failed, 1U);
+    }
 }
 
 TEST(TlsHandshake, AHelloAfterARetryRequestIsLimitedToo) {
