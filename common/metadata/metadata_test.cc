@@ -352,6 +352,41 @@ TEST(SimulatedEnsemble, DoesTheSameAgainForTheSameSeed) {
 
 // ---- The suite itself ----
 
+TEST(HistoryChecker, AWatchMayMissANodeThatCameAndWentWhileItsSessionWasAway) {
+    const SessionId watcher{1};
+    History history;
+    const auto write = [&](Operation operation) {
+        History::Write& done = history.writes.emplace_back();
+        done.session = SessionId{2};
+        done.operations = {std::move(operation)};
+        done.began = ++history.at;
+        done.ended = ++history.at;
+        done.id = ChangeId{static_cast<std::uint32_t>(history.writes.size())};
+    };
+    const auto read = [&](History::ReadKind kind, std::string path, bool found) -> History::Read& {
+        History::Read& done = history.reads.emplace_back();
+        done.session = watcher;
+        done.kind = kind;
+        done.path = std::move(path);
+        done.found = found;
+        done.began = ++history.at;
+        done.ended = ++history.at;
+        return done;
+    };
+    read(History::ReadKind::kStat, "/x", false).watch = 0;
+    history.watches.emplace_back();
+    history.suspended = {watcher};
+    write(Create{"/x", ""});
+    write(Create{"/y", ""});
+    write(Remove{"/x"});
+    // This read also fits the state in which /x existed.
+    read(History::ReadKind::kChildren, "/y", true);
+    EXPECT_EQ(check_history(history), std::vector<std::string>{});
+
+    history.writes.pop_back();
+    EXPECT_EQ(check_history(history).size(), 1U) << "the watch must report a node that stays";
+}
+
 // Goal: the suite's random histories detect each planted defect.
 class PlantedDefect : public testing::TestWithParam<Defect> {};
 

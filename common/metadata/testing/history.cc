@@ -310,9 +310,16 @@ private:
             violation("never told of ", std::string{to_string(trigger->second)}, " by change ",
                       std::to_string(trigger->first), ": the watch of ", describe(read));
         }
+        // A read does not tell in which of its matching states it ran.
+        const auto may_be_missed_by = [&](const Place& later) {
+            for (std::size_t state = later.lowest; state <= later.highest; ++state) {
+                if (states_[state].fits(*later.read) && may_be_missed(state)) return true;
+            }
+            return false;
+        };
         for (const Place& later : places_) {
             if (later.read->session != read.session || later.read->began < read.ended) continue;
-            if (later.lowest < trigger->first || may_be_missed(later.lowest)) continue;
+            if (later.lowest < trigger->first || may_be_missed_by(later)) continue;
             if (watch.told_at > later.read->ended) {
                 violation("not yet told of ", std::string{to_string(trigger->second)},
                           " when it was seen: the watch of ", describe(read), " by ", describe(*later.read));
