@@ -115,7 +115,14 @@ function(millrace_test name)
   # ctest runs each case in a process of its own, so that a failure names the case. Starting a process takes long with a
   # sanitizer; there ctest runs the whole program, and the label "checked" marks those that millrace_tests makes.
   set(options "ignore_noninstrumented_modules=1 suppressions=${PROJECT_SOURCE_DIR}/cmake/tsan.supp")
-  if(MILLRACE_SANITIZER)
+  if(MILLRACE_SANITIZER STREQUAL "address" AND TEST_SANITIZER STREQUAL "none")
+    # A simulation runs 40 times slower there, and in one process the longest would take over half an hour.
+    foreach(shard RANGE 3)
+      add_test(NAME program.${name}.${shard} COMMAND ${target} --gtest_brief=1)
+      set_tests_properties(program.${name}.${shard} PROPERTIES LABELS "${TEST_LABELS}" TIMEOUT 1800
+        ENVIRONMENT "GTEST_TOTAL_SHARDS=4;GTEST_SHARD_INDEX=${shard}")
+    endforeach()
+  elseif(MILLRACE_SANITIZER)
     add_test(NAME program.${name} COMMAND ${target} --gtest_brief=1)
     set_tests_properties(program.${name} PROPERTIES LABELS "${TEST_LABELS}${built_here}" TIMEOUT 1800
       ENVIRONMENT "TSAN_OPTIONS=${options}")
