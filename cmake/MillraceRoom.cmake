@@ -116,7 +116,7 @@ function(millrace_test name)
   # sanitizer; there ctest runs the whole program, and the label "checked" marks those that millrace_tests makes.
   set(options "ignore_noninstrumented_modules=1 suppressions=${PROJECT_SOURCE_DIR}/cmake/tsan.supp")
   if(MILLRACE_SANITIZER STREQUAL "address" AND TEST_SANITIZER STREQUAL "none")
-    # A simulation runs 40 times slower there, and in one process the longest would take over half an hour.
+    # The slow programs run in four shards instead, because the longest takes over half an hour in one process.
     foreach(shard RANGE 3)
       add_test(NAME program.${name}.${shard} COMMAND ${target} --gtest_brief=1)
       set_tests_properties(program.${name}.${shard} PROPERTIES LABELS "${TEST_LABELS}" TIMEOUT 1800

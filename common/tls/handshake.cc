@@ -188,7 +188,7 @@ private:
                SSL_get_state(session_.ssl()) == TLS_ST_SW_SRVR_DONE;
     }
 
-    // Only a client that evades `holds_back` gets here, for example with a warning behind its chain.
+    // Only a client that evades `holds_back` gets here, for example with a warning after its chain.
     bool keeps_unproved_chain() const {
         const OSSL_HANDSHAKE_STATE state = SSL_get_state(session_.ssl());
         return verified_ && SSL_version(session_.ssl()) == TLS1_2_VERSION &&
@@ -303,7 +303,7 @@ private:
 
     Failure interrupted() const {
         return {reason::kProtocol, Error{ErrorCode::kUnavailable,
-                                         session_.peer() + " interrupted its TLS handshake behind its certificate"}};
+                                         session_.peer() + " interrupted its TLS handshake after its certificate"}};
     }
 
     Failure too_large() const {

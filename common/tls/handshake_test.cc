@@ -233,7 +233,7 @@ TEST(TlsHandshake, AStalledConnectionHoldsAtMost64KiBAndEnds) {
 TEST(TlsHandshake, Version12RefusesAChainThatComesWithoutItsProof) {
     Site site;
     site.serve(site.showing(site.server_pair()));
-    // OpenSSL ignores both a warning and an empty record.
+    // A warning or an empty record must not get the chain to OpenSSL and leave the connection open.
     for (const std::string& ignored : {record(21, "\x01\x29"), record(20, "")}) {
         const std::uint64_t failed = failures("protocol");
         RawClient client{site, TLS1_2_VERSION, site.user_pair("ann")};
