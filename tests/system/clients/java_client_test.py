@@ -220,6 +220,17 @@ class StandaloneTest(SecureCase):
         self.connect(controller, *reader)
         self.assertEqual(self.java.do("read", STREAM, 2), "one two")
 
+    def test_a_certificate_with_tls_1_2(self):
+        """In TLS 1.2, the server holds back a client's chain until the proof of its key has arrived."""
+        controller = self.secure_server().controller
+        self.create_stream(controller)
+        certificate, key = self.secrets.issue("admin")
+        self.java = self.driver("older", "-Djdk.tls.client.protocols=TLSv1.2", "-Djavax.net.debug=ssl:handshake")
+        self.connect(controller, self.trust, f"tls-cert = {certificate}", f"tls-key = {key}")
+        self.java.do("write", STREAM, "key", "one")
+        self.assertEqual(self.java.do("read", STREAM, 1), "one")
+        self.assertEqual(set(re.findall(r"Negotiated protocol version: (\S+)", self.java.log.read_text())), {"TLSv1.2"})
+
 
 @only_long
 @needs_zookeeper
