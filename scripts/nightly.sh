@@ -80,7 +80,7 @@ night_model() {
 }
 night_seeds() {
     scripts/seeds.sh 2000
-    scripts/seeds.sh 20000 cluster
+    MILLRACE_FIRST_SEED=$((${MILLRACE_FIRST_SEED:-1} + 2000)) scripts/seeds.sh 18000 cluster
     scripts/build.sh release millrace_container_compaction_test
     build/release/segmentstore/container/millrace_container_compaction_test --gtest_also_run_disabled_tests --gtest_filter='*AYearOfSensors'
     scripts/build.sh release millrace
