@@ -12,6 +12,7 @@ import subprocess
 import tarfile
 import tempfile
 import unittest
+from unittest import mock
 
 from lib import ROOT
 from lib.bookies import HAS_ZOOKEEPER
@@ -90,6 +91,9 @@ def edges_of(values):
 
 class InterfaceTest(SystemTest):
     def test_commands_options_and_settings(self):
+        # `settings` shows the values in force, so a variable would look like a changed default.
+        others = {name: value for name, value in os.environ.items() if not name.startswith("MILLRACE_")}
+        self.enterContext(mock.patch.dict(os.environ, others, clear=True))
         commands = commands_of(self.done(run("help", "--markdown")).out.decode())
         settings = {
             part: {row["name"]: row["value"] for row in rows}
