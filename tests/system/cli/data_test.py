@@ -69,7 +69,7 @@ class DataTest(SystemTest):
             position = file.read().strip()
         rest = self.read("--from", position)
         self.assertEqual(sorted(first.splitlines() + rest.splitlines()), sorted(lines))
-        self.assertEqual(self.read("--from", "@" + place), rest)
+        self.assertCountEqual(self.read("--from", "@" + place).splitlines(), rest.splitlines())
         self.assertEqual(sorted(self.read("--until", "@" + place).splitlines()), sorted(first.splitlines()))
         self.assertEqual(self.read("--from", "tail", "--save-position", place), b"")
         self.assertEqual(self.read("--from", "@" + place), b"")
