@@ -80,6 +80,8 @@ night_model() {
 }
 night_seeds() {
     scripts/seeds.sh 2000
+    # The next run overwrites these counts, and only this one has covered every workload.
+    cp "$logs/probes.txt" "$logs/probes-of-all-workloads.txt"
     MILLRACE_FIRST_SEED=$((${MILLRACE_FIRST_SEED:-1} + 2000)) scripts/seeds.sh 18000 cluster
     scripts/build.sh release millrace_container_compaction_test
     build/release/segmentstore/container/millrace_container_compaction_test --gtest_also_run_disabled_tests --gtest_filter='*AYearOfSensors'
