@@ -13,6 +13,17 @@ FIRST_RELEASE = os.path.join(ROOT, "tests", "released", "06a9192", "")
 assert FIRST_RELEASE in RELEASES
 
 
+def text_of(release, name):
+    with open(os.path.join(release, name), encoding="utf-8") as file:
+        return file.read()
+
+
+def files_of_releases(pattern):
+    found = [path for release in RELEASES for path in sorted(glob.glob(release + pattern))]
+    assert found, pattern
+    return found
+
+
 def is_part_of(expected, value):
     """Whether `value` contains everything in `expected`. The current version may add more."""
     if isinstance(expected, dict):
