@@ -39,6 +39,14 @@ if(NOT MILLRACE_CLIENT_ONLY)
   target_link_libraries(millrace_pch_tests PRIVATE GTest::gmock GTest::gtest)
 endif()
 
+# Without optimisation, a ByteBuffer makes several calls for each byte that it gains or loses. The linker keeps this copy of
+# its code, because CMake puts objects before libraries.
+if(MILLRACE_SANITIZER STREQUAL "address")
+  add_library(millrace_byte_buffer OBJECT EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/byte_buffer.cc)
+  millrace_compile(millrace_byte_buffer speed NO_PCH)
+  target_compile_options(millrace_byte_buffer PRIVATE -O2)
+endif()
+
 # scripts/sanitize.py finds the tests of a changed file in this list. Each line is a JSON object.
 set(MILLRACE_ROOMS_FILE ${PROJECT_BINARY_DIR}/rooms.jsonl)
 file(WRITE ${MILLRACE_ROOMS_FILE} "")
@@ -108,6 +116,9 @@ function(millrace_test name)
   endif()
   list(TRANSFORM TEST_USES PREPEND millrace_)
   target_link_libraries(${target} PRIVATE GTest::gmock GTest::gtest GTest::gtest_main ${TEST_USES} ${TEST_LIBRARIES})
+  if(TARGET millrace_byte_buffer)
+    target_link_libraries(${target} PRIVATE $<TARGET_OBJECTS:millrace_byte_buffer>)
+  endif()
   if(NOT MILLRACE_SANITIZER OR MILLRACE_SANITIZER STREQUAL TEST_SANITIZER)
     add_dependencies(millrace_tests ${target})
     set(built_here ";checked")
