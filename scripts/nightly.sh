@@ -28,10 +28,11 @@
 #   http        events over HTTP under kill -9: one server, a cluster, 9,900 segments; a million fuzzed inputs
 #   schemas     4,000 Avro schemas against Apache's library, a registry under kill -9, and a full one
 #   upgrade     a rolling upgrade of a cluster from the last release, which it builds from git; its streams of 7,000 epochs
-#   compose     the Docker image from source, and the clusters of the Compose files (skipped where no engine runs)
-#   kubernetes  the pods of the Kubernetes manifests as local processes (needs root)
+#   compose     the Docker image from source, and the clusters of the Compose files (needs a Docker engine)
+#   kubernetes  the pods of the Kubernetes manifests as local processes (needs root, and micromamba or kubectl)
 #   machines    the README on a bare Debian 12 and 13, the Debian packages, and the cluster page on three machines (needs root)
 # Without PART, all of them, after scripts/test.sh and the test that embeds the client library. A failed part does not stop the others; the last line names it.
+# A part that this machine cannot run is named there too, as skipped.
 # build/logs/nightly-passed lists each part that passed in a clean tree, with its commit. --resume skips those of this commit.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
@@ -47,6 +48,13 @@ done
 cd "$root"
 system=$root/tests/system
 export MILLRACE=$root/build/release/bin/millrace
+
+skip_status=77
+# may_skip COMMAND...: these tests succeed on a machine that cannot run them, but their part must not count as passed.
+may_skip() {
+    "$@" 2>&1 | tee "$logs/nightly-$part.log"
+    ! grep -qE ': skipped: |^OK \(skipped=' "$logs/nightly-$part.log" || exit "$skip_status"
+}
 
 night_tests() {
     scripts/test.sh
@@ -110,7 +118,7 @@ night_cluster() {
 }
 night_partitions() {
     scripts/build.sh release millrace millrace_check_history millrace_shifted_clock
-    python3 -B "$system/cluster/cluster_partitions.py" --rounds 2
+    may_skip python3 -uB "$system/cluster/cluster_partitions.py" --rounds 2
     python3 -B "$system/cluster/cluster_partitions.py" --session 4 --hurry
 }
 night_zones() {
@@ -120,7 +128,7 @@ night_zones() {
 }
 night_failover() {
     scripts/build.sh release millrace millrace_check_history
-    python3 -B tests/bench/failover_bench.py build kill kill-leader silent silent-quorum
+    may_skip python3 -uB tests/bench/failover_bench.py build kill kill-leader silent silent-quorum
     python3 -B tests/bench/failover_bench.py build pravega-restart --rounds 3
 }
 night_calm() {
@@ -215,12 +223,12 @@ night_upgrade() {
 night_compose() {
     # The test compares the image's stripped executable with this one.
     scripts/build.sh release millrace
-    IMAGE_FROM_SOURCE=1 python3 -B "$system/packaging/compose_test.py" -v
+    IMAGE_FROM_SOURCE=1 may_skip python3 -uB "$system/packaging/compose_test.py" -v
 }
 night_kubernetes() {
     install_packages "packages that isolate pods" install-kubernetes.log bubblewrap
     scripts/build.sh release millrace millrace_check_history
-    /usr/bin/python3 -B "$system/packaging/kubernetes_pods_test.py" -v
+    may_skip /usr/bin/python3 -uB "$system/packaging/kubernetes_pods_test.py" -v
 }
 night_machines() {
     install_packages "packages that make machines" install-machines.log debootstrap systemd-container
@@ -236,6 +244,7 @@ clean_commit() { [[ -n $(git status --porcelain 2>&1) ]] || git rev-parse HEAD; 
 passed=$logs/nightly-passed
 mkdir -p "$logs"
 failed=()
+skipped=()
 for part in "${all[@]}"; do
     [[ " ${parts[*]} " == *" $part "* ]] || continue
     tested=$(clean_commit)
@@ -252,6 +261,9 @@ for part in "${all[@]}"; do
     if ((status == 0)); then
         say "== nightly: $part passed in $(((SECONDS - begin) / 60)) minutes"
         [[ -z $tested || $tested != "$(clean_commit)" ]] || say "$tested $part $((SECONDS - begin)) s" >>"$passed"
+    elif ((status == skip_status)); then
+        skipped+=("$part")
+        say "== nightly: $part was SKIPPED"
     else
         failed+=("$part")
         # A part that fails by chance must not count as passed.
@@ -259,5 +271,5 @@ for part in "${all[@]}"; do
         say "== nightly: $part FAILED after $(((SECONDS - begin) / 60)) minutes"
     fi
 done
-((${#failed[@]} == 0)) || die "== nightly: failed: ${failed[*]}"
-say "== nightly: all passed"
+((${#failed[@]} == 0)) || die "== nightly: failed: ${failed[*]}${skipped[*]:+; skipped: ${skipped[*]}}"
+say "== nightly: all passed${skipped[*]:+, except the skipped: ${skipped[*]}}"

@@ -1,0 +1,66 @@
+# SPDX-License-Identifier: Apache-2.0
+"""scripts/nightly.sh remembers a part only if it really passed. Stand-ins replace the build and the parts' tests."""
+
+import shutil
+import subprocess
+import unittest
+from pathlib import Path
+
+from lib import ROOT
+from lib.harness import SystemTest
+
+SKIPPING_CASE = """
+import unittest
+class Case(unittest.TestCase):
+    def test_pods(self):
+        self.skipTest("needs a tool")
+unittest.main()
+"""
+
+
+class NightlyTest(SystemTest):
+    def setUp(self):
+        super().setUp()
+        self.root = Path(self.path("clone"))
+        (self.root / "scripts").mkdir(parents=True)
+        for name in ("nightly.sh", "packages.sh"):
+            shutil.copy(ROOT / "scripts" / name, self.root / "scripts")
+        (self.root / "scripts/build.sh").symlink_to(shutil.which("true"))
+        (self.root / ".gitignore").write_text("build\ntests\n")
+        self.git("init")
+        self.git("add", ".")
+        self.git("-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "--message", "first")
+
+    def git(self, *arguments):
+        subprocess.run(["git", *arguments], cwd=self.root, check=True, capture_output=True)
+
+    def stand_in(self, test, code):
+        path = self.root / "tests/system" / test
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(code)
+
+    def nightly(self, *arguments):
+        """Returns the exit code and the last line."""
+        done = subprocess.run([self.root / "scripts/nightly.sh", *arguments], capture_output=True, text=True)
+        return done.returncode, (done.stdout + done.stderr).splitlines()[-1]
+
+    def test_a_pass_counts_until_the_part_fails(self):
+        self.stand_in("cluster/cluster_partitions.py", "")
+        self.assertEqual(self.nightly("partitions"), (0, "== nightly: all passed"))
+        self.stand_in("cluster/cluster_partitions.py", "raise SystemExit(1)")
+        self.assertEqual(self.nightly("--resume", "partitions"), (0, "== nightly: all passed"))
+        self.assertEqual(self.nightly("partitions"), (1, "== nightly: failed: partitions"))
+        self.assertEqual(self.nightly("--resume", "partitions"), (1, "== nightly: failed: partitions"))
+
+    def test_a_skipped_part_has_not_passed(self):
+        self.stand_in("cluster/cluster_partitions.py", "print('cluster_partitions: skipped: it needs root')")
+        self.stand_in("packaging/compose_test.py", SKIPPING_CASE)
+        for _ in range(2):
+            self.assertEqual(
+                self.nightly("--resume", "partitions", "compose"),
+                (0, "== nightly: all passed, except the skipped: partitions compose"),
+            )
+
+
+if __name__ == "__main__":
+    unittest.main()
