@@ -135,7 +135,9 @@ public:
             position_ = std::move(position).value();
         else
             w_.problems_.insert("reader " + name + " stands at '" + saved + "', which is no position");
-        co_await core_->stop();
+        // The workload's destructor may close the reader at the same time.
+        const auto core = core_;
+        co_await core->stop();
         consumer_.reset();
         core_.reset();
     }
@@ -233,7 +235,8 @@ StreamWorkload::~StreamWorkload() {
             auto done = std::make_shared<bool>(false);
             world_.spawn([this, done]() -> Task<void> {
                 for (const auto& writer : writers_) {
-                    if (writer->core) co_await writer->core->stop();
+                    // After a violation, the writer's own task still runs, and may drop its reference meanwhile.
+                    if (const auto core = writer->core) co_await core->stop();
                 }
                 for (const auto& reader : readers_) co_await reader->close();
                 co_await client_->close();
