@@ -8,7 +8,10 @@ import io.pravega.client.admin.StreamManager;
 import io.pravega.client.control.impl.Controller;
 import io.pravega.client.control.impl.ControllerImpl;
 import io.pravega.client.control.impl.ControllerImplConfig;
+import io.pravega.client.stream.EventStreamWriter;
+import io.pravega.client.stream.EventWriterConfig;
 import io.pravega.client.stream.ScalingPolicy;
+import io.pravega.client.stream.Serializer;
 import io.pravega.client.stream.Stream;
 import io.pravega.client.stream.StreamConfiguration;
 import io.pravega.client.stream.StreamCut;
@@ -17,6 +20,7 @@ import java.net.URI;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.stream.Collectors;
@@ -52,6 +56,17 @@ final class Cluster implements AutoCloseable {
     Stream create(String name, StreamConfiguration.StreamConfigurationBuilder configuration) {
         Check.that(controller().createStream(scope, name, configuration.build()).join(), "stream %s is new", name);
         return Stream.of(scope, name);
+    }
+
+    /** Use this for a stream that scales; {@link SealRace} gives the reason. */
+    <T> EventStreamWriter<T> writer(String id, String stream, Serializer<T> serializer, EventWriterConfig settings) {
+        EventStreamWriter<T> writer = factory.createEventWriter(id, stream, serializer, settings);
+        SealRace.watch(writer, executor);
+        return writer;
+    }
+
+    <T> EventStreamWriter<T> writer(String stream, Serializer<T> serializer, EventWriterConfig settings) {
+        return writer(UUID.randomUUID().toString(), stream, serializer, settings);
     }
 
     StreamCut head(Stream stream) {

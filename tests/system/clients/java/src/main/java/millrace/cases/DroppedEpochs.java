@@ -31,7 +31,7 @@ final class DroppedEpochs implements Case {
         scale(cluster, stream, 1, Map.of(0.2, 0.5, 0.5, 1.0));
         try (Marks marks = new Marks(cluster, stream);
              EventStreamWriter<String> writer =
-                     cluster.factory.createEventWriter("old", new UTF8StringSerializer(), EventWriterConfig.builder().build())) {
+                     cluster.writer("old", new UTF8StringSerializer(), EventWriterConfig.builder().build())) {
             for (long time = 1; time <= 2; ++time) {
                 write(writer, "early");
                 WriterPosition tail = new WriterPosition(cluster.tail(stream).asImpl().getPositions());

@@ -21,7 +21,7 @@ final class LargeEvents implements Case {
     public void run(Cluster cluster, History history, int events) throws Exception {
         Stream stream = cluster.create("large", 1);
         int atRisk;
-        try (EventStreamWriter<ByteBuffer> writer = cluster.factory.createEventWriter(
+        try (EventStreamWriter<ByteBuffer> writer = cluster.writer(
                 "large", new ByteBufferSerializer(), Crash.quickRetries().enableLargeEvents(true).build())) {
             write(writer, 100, 8 * MIB, 8 * MIB + 1, 100);
             cluster.rescale(stream, 2);

@@ -16,7 +16,7 @@ final class Lines implements AutoCloseable {
     private int number = 0;
 
     Lines(Cluster cluster, Stream stream) {
-        writer = cluster.factory.createEventWriter(stream.getStreamName(), new UTF8StringSerializer(), EventWriterConfig.builder().build());
+        writer = cluster.writer(stream.getStreamName(), new UTF8StringSerializer(), EventWriterConfig.builder().build());
     }
 
     /** Writes to enough keys to reach every segment, and returns the events. */

@@ -32,7 +32,7 @@ final class ShortHistory implements Case {
         for (int i = 0; i < 64; ++i) DroppedEpochs.scale(cluster, stream, 1, Map.of(0.2, 1.0));
         group(cluster, "overtaken", stream, cluster.tail(stream));
         try (EventStreamWriter<String> writer =
-                     cluster.factory.createEventWriter("short", new UTF8StringSerializer(), EventWriterConfig.builder().build())) {
+                     cluster.writer("short", new UTF8StringSerializer(), EventWriterConfig.builder().build())) {
             DroppedEpochs.write(writer, "truncated");
             DroppedEpochs.scale(cluster, stream, 1, Map.of(0.2, 0.6, 0.6, 1.0));
             StreamCut head = cluster.tail(stream);

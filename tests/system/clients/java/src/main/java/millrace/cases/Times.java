@@ -43,7 +43,7 @@ final class Times implements Case {
     private static void automaticTimes(Cluster cluster, History history) throws Exception {
         Stream stream = cluster.create("wide", WIDE);
         long begin = System.currentTimeMillis();
-        try (var writer = cluster.factory.createEventWriter(
+        try (var writer = cluster.writer(
                      "wide", new ByteBufferSerializer(), EventWriterConfig.builder().automaticallyNoteTime(true).build());
              Group group = new Group(cluster, history, "wide", Group.quick(stream).build());
              Group.Reader reader = group.new Reader("wide");

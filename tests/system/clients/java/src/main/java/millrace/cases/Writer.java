@@ -28,7 +28,7 @@ final class Writer implements AutoCloseable {
         this.history = history;
         this.stream = stream;
         this.name = name;
-        writer = cluster.factory.createEventWriter(
+        writer = cluster.writer(
                 name, stream.getStreamName(), new ByteBufferSerializer(), EventWriterConfig.builder().build());
     }
 
