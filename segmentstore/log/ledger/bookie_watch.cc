@@ -167,10 +167,17 @@ bool BookieWatch::can_spread_better(const std::vector<BookieId>& members) {
     return least->second && *least->second < present;
 }
 
+std::size_t BookieWatch::count_writable() const {
+    return static_cast<std::size_t>(std::ranges::count_if(known_, [](const auto& one) { return one.second.writable; }));
+}
+
 bool BookieWatch::can_leave(const BookieId& bookie, std::size_t at_least) const {
-    if (!bookies_.is_retiring(bookie)) return false;
-    const auto others = std::ranges::count_if(known_, [](const auto& one) { return one.second.writable; });
-    return static_cast<std::size_t>(others) >= at_least;
+    return bookies_.is_retiring(bookie) && count_writable() >= at_least;
+}
+
+bool BookieWatch::can_replace(const BookieId& bookie, std::size_t at_least) const {
+    const auto known = known_.find(bookie);
+    return (known == known_.end() || !known->second.writable) && count_writable() >= at_least;
 }
 
 std::string BookieWatch::missing() const {

@@ -72,6 +72,8 @@ public:
     bool can_spread_better(const std::vector<BookieId>& members);
     // Whether the bookie retires, and `at_least` others can take a new ledger.
     bool can_leave(const BookieId& bookie, std::size_t at_least) const;
+    // Whether the bookie is not registered as writable, and `at_least` others are.
+    bool can_replace(const BookieId& bookie, std::size_t at_least) const;
     bool is_pinning(LedgerId ledger) const { return bookies_.is_pinning(ledger); }
 
     // The bookies that are not registered as writable, or in trouble, with the reasons; empty: none.
@@ -106,6 +108,7 @@ private:
     class Call;
 
     std::vector<BookieId> sound_bookies() const;
+    std::size_t count_writable() const;
     void begin_probation(Known& known, bool is_brief, std::string reason);
     Task<void> tick_loop();
     void tick();

@@ -219,8 +219,14 @@ std::string LedgerLog::reason_to_roll() const {
 
 std::string LedgerLog::request_to_roll() const {
     if (!current_) return "";
-    for (const BookieId& bookie : current_->run().members)
+    // A ledger that began while a bookie was away may have no member to spare. Its appends would otherwise wait for
+    // two timeouts: one ends the silent connection, and the other declares the member gone.
+    const bool is_stalled = stalled_ && !MR_MUTANT("ledger.stall_waits_for_timeouts");
+    for (const BookieId& bookie : current_->run().members) {
         if (context_.watch.can_leave(bookie, context_.options.ack_quorum)) return "bookie " + bookie + " retires";
+        if (is_stalled && context_.watch.can_replace(bookie, context_.options.ack_quorum))
+            return "appends wait, and bookie " + bookie + " is not registered as writable";
+    }
     if (context_.watch.can_spread_better(current_->run().members) && !MR_MUTANT("ledger.crowded_stays_current"))
         return "its copies can lie in more zones";
     const bool is_young = context_.runtime.clock.now() - current_since_ < kPinningAge;

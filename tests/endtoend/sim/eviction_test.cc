@@ -89,6 +89,17 @@ protected:
         return evictions();
     }
 
+    // The ledgers still lack the bookie of node 3, so they need that of node 1.
+    void silence_a_node_after_another_has_returned() {
+        start_built_in();
+        kill_with_resets(3);
+        world_.run_for(12s);
+        nodes_->start(3);
+        world_.run_for(3s);
+        EXPECT_TRUE(writes_within(100ms));
+        nodes_->machine(1).pause();
+    }
+
     // The leader has read the map after its eviction, but has not seen its registration go.
     Result<metadata::ChangeId> write_as_evicted_leader() {
         start();
@@ -127,6 +138,16 @@ TEST_F(Eviction, ASilentLeaderCostsLessThanFourSecondsAndReturnsAsAFollower) {
     EXPECT_TRUE(nodes_->state().member(1)->containers.serving.empty());
     EXPECT_TRUE(writes_within(100ms));
     EXPECT_EQ(evictions(), 1u);
+}
+
+TEST_F(Eviction, ASilentNodeCostsLessThanFourSecondsAlsoWhileLedgersLackACopy) {
+    silence_a_node_after_another_has_returned();
+    EXPECT_TRUE(writes_within(4s));
+}
+TEST_F(Eviction, NoticesALogThatWaitsForAnEvictedBookie) {
+    const sim::ScopedMutant mutant{"ledger.stall_waits_for_timeouts"};
+    silence_a_node_after_another_has_returned();
+    EXPECT_FALSE(writes_within(8s));
 }
 
 TEST_F(Eviction, ANodeThatRestartsSoonGetsItsOwnContainersBackUnlessItKeepsCrashing) {
