@@ -38,6 +38,8 @@ RETENTION = ("--retention", "size", "--keep-at-least", str(LEAST_KEPT_BYTES), "-
 NODE_OPTIONS = (
     *("--cache-bytes", "32MiB", "--tiering-window-bytes", "2MiB", "--tiering-age-max-seconds", "20"),
     *("--retention-period-seconds", "10", "--rebalance-after-seconds", "1"),
+    # With the default of 15 minutes, replaced objects would still pile up in the second quarter, which is the baseline.
+    *("--compaction-grace-seconds", "60"),
 )
 # How much a figure may grow in addition to 10%. Journals grow and shrink by whole files.
 ALLOWANCES = {
