@@ -146,9 +146,9 @@ TEST_F(ClusterChangeTest, ChoresNeedTheThirdLevelWhichFollowsEitherOlderOne) {
         state_.members[2].report.level = kSecondLevel;
         EXPECT_THAT(apply({kErase}), HasSubstr("needs feature level 3"));
         EXPECT_THAT(apply({kFinishUpgrade}), HasSubstr("node 2 runs an older version"));
-        state_.members[2].report.level = kThirdLevel;
+        state_.members[2].report.level = kNewestLevel;
         EXPECT_EQ(apply({kFinishUpgrade}), "done");
-        EXPECT_EQ(state_.settings.level, kThirdLevel);
+        EXPECT_EQ(state_.settings.level, kNewestLevel);
         EXPECT_EQ(apply({kErase}), "done");
     }
     EXPECT_THAT(state_.settings.chores.all, ElementsAre(0, 2, 0));

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/base/feature_level.h"
 #include "common/base/result.h"
 #include "common/cluster/chore.h"
 
@@ -15,14 +16,11 @@ namespace millrace::cluster {
 
 inline constexpr std::string_view kSettingsPath = "/cluster";
 
-// A cluster uses only the features of its level, so that nodes of two versions can serve together. A new cluster has
-// the newest level; `millrace cluster finish-upgrade` raises that of an older one.
-inline constexpr std::uint32_t kFirstLevel = 1;
-// Built-in bookies, drained nodes and pinned containers.
-inline constexpr std::uint32_t kSecondLevel = 2;
-// Compaction of long-term storage, and metadata that does not grow with a stream's age.
-inline constexpr std::uint32_t kThirdLevel = 3;
-inline constexpr std::uint32_t kNewestLevel = kThirdLevel;
+using millrace::kFirstLevel;
+using millrace::kFourthLevel;
+using millrace::kNewestLevel;
+using millrace::kSecondLevel;
+using millrace::kThirdLevel;
 
 // The levels at which a process can work.
 struct Levels {

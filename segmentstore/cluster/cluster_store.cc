@@ -24,7 +24,7 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
         ledger::make_ledger_logs(runtime_, *records_, bookies_, std::move(options.logs));
     logs_ = logs.get();
     options.store.knows_its_containers = false;
-    ask_new_formats_ = std::exchange(options.store.new_formats, [this] { return new_formats_.load(); });
+    ask_level_ = std::exchange(options.store.level, [this] { return level_.load(); });
     ask_lack_of_room_ = std::exchange(options.store.logs_lack_room, [this] { return lacks_room_.load(); });
     options.store.container_changed = [this] { view_.wake(); };
     MR_CO_TRY(store_, co_await SegmentStore::start(runtime_, std::move(options.store), data_port, std::move(logs),
@@ -39,7 +39,7 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
 
 cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool is_urgent) {
     hand_overs_->follow(is_urgent);
-    new_formats_ = ask_new_formats_();
+    level_ = ask_level_();
     lacks_room_ = ask_lack_of_room_ && ask_lack_of_room_();
     const MonotonicTime now = runtime_.clock.now();
     const auto storage_missing_for = now - storage_missing_since_.value_or(now);

@@ -22,7 +22,7 @@
 namespace millrace::segmentstore {
 
 struct ClusterStoreOptions {
-    // The store calls `new_formats` and `logs_lack_room` only in follow_map(), and all loops read their last results.
+    // The store calls `level` and `logs_lack_room` only in follow_map(), and all loops read their last results.
     SegmentStoreOptions store;
     ledger::LogRecordsOptions records;
     ledger::LedgerLogsOptions logs;
@@ -81,9 +81,9 @@ private:
     std::optional<MonotonicTime> storage_missing_since_;
     std::string storage_error_;
     bool knows_its_containers_ = false;
-    std::function<bool()> ask_new_formats_;
+    FeatureLevel ask_level_;
     std::function<bool()> ask_lack_of_room_;
-    std::atomic<bool> new_formats_{false};
+    std::atomic<std::uint32_t> level_{kFirstLevel};
     std::atomic<bool> lacks_room_{false};
     Signal closing_;
     Gate gate_;

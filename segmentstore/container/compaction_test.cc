@@ -52,7 +52,7 @@ class CompactionTest : public ContainerTest {
 protected:
     void SetUp() override {
         options.storage = &storage;
-        options.tiering.new_formats = [this] { return allowed; };
+        options.tiering.level = [this] { return allowed ? kNewestLevel : kSecondLevel; };
         ASSERT_TRUE(open().ok());
     }
     void TearDown() override {

@@ -34,7 +34,7 @@ protected:
         options.tiering.window_bytes = std::uint64_t{2048} << random.between(0, 8);
         options.tiering.turn = {};
         draw_compaction(random, options.tiering);
-        if (!random.one_in(5)) options.tiering.new_formats = [] { return true; };
+        if (!random.one_in(5)) options.tiering.level = [] { return kNewestLevel; };
         ASSERT_TRUE(open().ok());
     }
     void TearDown() override {
@@ -172,7 +172,7 @@ TEST_P(MergeWorkload, KeepsEveryByteInPlaceAndLeavesNothingBehind) {
         }
     }
     storage.hold(false);
-    if (options.tiering.new_formats) {
+    if (options.tiering.level) {
         ASSERT_TRUE(commits(container->admitted()));
         if (random.one_in(2)) {
             world.run_for(options.tiering.erase_within);

@@ -58,7 +58,7 @@ protected:
         options.storage = storage;
         options.tiering.window_bytes = 64 * 1024;
         if (compacts) {
-            options.tiering.new_formats = [] { return true; };
+            options.tiering.level = [] { return kNewestLevel; };
             options.tiering.window_bytes = 4096;
             options.tiering.fan_in = 2;
             options.tiering.large_run_bytes = 1;

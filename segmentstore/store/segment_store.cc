@@ -202,7 +202,7 @@ void SegmentStoreImpl::make_hosts() {
     ContainerHost::Options options;
     options.tiering.window_bytes = journal_ != nullptr ? window_bytes(options_) : options_.tiering_window_bytes;
     options.tiering.max_age = options_.tiering_age_max;
-    options.tiering.new_formats = options_.new_formats;
+    options.tiering.level = options_.level;
     options.tiering.erase_within = options_.erase_after / 2;
     options.tiering.grace = options_.compaction_grace;
     options.tiering.compaction_bytes_per_second = options_.compaction_rate;

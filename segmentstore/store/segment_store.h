@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/feature_level.h"
 #include "common/base/result.h"
 #include "common/base/tunable.h"
 #include "common/cluster/chore_runner.h"
@@ -82,9 +83,8 @@ struct SegmentStoreOptions {
     // age. A small journal.total_bytes_max lowers the size.
     std::uint64_t tiering_window_bytes = kTieringWindowBytes.initial;
     std::chrono::nanoseconds tiering_age_max = kTieringAgeMax.initial;
-    // Whether the containers may compact long-term storage, which older versions cannot read afterwards. It may turn
-    // true at any time. Any thread that runs containers.
-    std::function<bool()> new_formats = [] { return true; };
+    // Decides which formats the containers may write. Any thread that runs containers.
+    FeatureLevel level = [] { return kNewestLevel; };
     std::uint64_t compaction_rate = kCompactionRate.initial;  // in bytes per second, for each loop
     std::chrono::nanoseconds compaction_grace = kCompactionGrace.initial;
     // Deleted data leaves all files within this time. It passes through up to three parts in turn: the tables, the log

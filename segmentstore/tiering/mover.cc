@@ -38,7 +38,7 @@ bool has_long_passes(const container::SegmentTable& table, const TieringOptions&
 // An erasure may wait for a window, for half of its time, for the compactor's next look, for a snapshot and for the
 // grace. These limits leave a fifth of its time for the work itself.
 TieringOptions fit_into_erasure(TieringOptions options) {
-    if (!options.new_formats) return options;
+    if (!options.level) return options;
     options.max_age = std::min(options.max_age, options.erase_within / 16);
     options.grace = std::min(options.grace, options.erase_within / 8);
     return options;

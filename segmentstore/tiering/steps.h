@@ -11,6 +11,7 @@
 #include <optional>
 
 #include "common/base/bytes.h"
+#include "common/base/feature_level.h"
 #include "common/base/result.h"
 #include "common/runtime/clock.h"
 #include "common/runtime/task.h"
@@ -52,9 +53,8 @@ struct TieringOptions {
     // A storage that has not answered for this long is reported as trouble.
     std::chrono::nanoseconds stuck_after = std::chrono::seconds{30};
 
-    // Whether the container may compact, which needs formats that older versions cannot read. Empty means never. The
-    // answer may turn to yes at any time.
-    std::function<bool()> new_formats{};
+    // Decides which formats the container may write. It compacts from kThirdLevel on. Empty means kSecondLevel for good.
+    FeatureLevel level{};
     // Deleted and truncated bytes leave long-term storage within this time. It also limits max_age and grace.
     std::chrono::nanoseconds erase_within = std::chrono::hours{24};
     // An object that compaction has replaced stays this long, for backups and tools that follow an older snapshot.

@@ -167,7 +167,7 @@ TEST_F(StorageTest, ACompactedContainerIsSalvagedWithItsOldExtentsAndPastWriters
     container::AdmissionCredits credits{1 << 20};
     container::DataCache cache{1 << 20};
     container::ContainerOptions options{kId, storage_.get()};
-    options.tiering.new_formats = [] { return true; };
+    options.tiering.level = [] { return kNewestLevel; };
     options.tiering.fan_in = 2;
     options.tiering.large_run_bytes = 1;
     options.tiering.past_bytes = 2;

@@ -50,7 +50,7 @@ Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions op
     bookie.collector.cluster = options.logs.cluster;
     bookie.collector.logs = options_.containers;
     bookie_.emplace(runtime_, sessions_, view_, options_.id, options_.advertise_inside, std::move(bookie));
-    options.store.new_formats = [this] { return view_.state().settings.level >= cluster::kThirdLevel; };
+    options.store.level = [this] { return view_.state().settings.level; };
     options.store.ask_coordinator = std::bind_front(&ClusterNode::ask_coordinator, this);
     options.store.logs_lack_room = [this] { return bookie_->lacks_room(); };
     if (options.store.limits != nullptr) {

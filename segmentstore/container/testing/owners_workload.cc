@@ -92,7 +92,7 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed) : world_{seed} {
     draw_compaction(random, tiering_);
     // Some seeds never compact. In others the feature level rises while an owner runs.
     const MonotonicTime from = world_.clock().now() + (random.one_in(2) ? 0us : some_time(300'000));
-    if (!random.one_in(5)) tiering_.new_formats = [this, from] { return world_.clock().now() >= from; };
+    if (!random.one_in(5)) tiering_.level = [this, from] { return world_.clock().now() >= from ? kNewestLevel : kSecondLevel; };
 }
 
 OwnersWorkload::~OwnersWorkload() = default;
@@ -323,7 +323,7 @@ std::string OwnersWorkload::garbage(const Owner& owner) const {
 void OwnersWorkload::must_erase(const OwnerPtr& owner) {
     Container& container = *owner->container;
     // Requests that waited for a recall may still be admitted.
-    const auto is_idle = [&] { return tiering_.new_formats() && container.committed(container.admitted()); };
+    const auto is_idle = [&] { return tiering_.level() >= kThirdLevel && container.committed(container.admitted()); };
     world_.run_for(100ms);
     world_.run_until(is_idle, 1s);
     if (world_.random().one_in(2)) {
@@ -384,7 +384,7 @@ void OwnersWorkload::finish(OwnerPtr owner) {
     if (owner->container->stopped()) owner->violation("it stopped though nothing was wrong");
     if (const std::string left = garbage(*owner); !left.empty())
         violation("object " + left + " is of no use and stays");
-    if (tiering_.new_formats) must_erase(owner);
+    if (tiering_.level) must_erase(owner);
     end(owner);
     // Recover once more from the final state.
     if (const OwnerPtr last = open_on(other(owner->node), false)) end(last);
