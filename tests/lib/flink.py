@@ -20,7 +20,8 @@ KEYS = [f"key{number}" for number in range(64)]
 
 
 def build():
-    subprocess.run([SCRIPT, "jar"], check=True, stdout=subprocess.DEVNULL)
+    """Returns the connector's jar."""
+    return Path(subprocess.check_output([SCRIPT, "jar"], text=True).strip())
 
 
 class Refused(AssertionError):
@@ -169,13 +170,15 @@ class Lines:
     """A scope with the streams `in` and `out`. Each line of `in` is a key and a number, which is also its time."""
 
     def __init__(self, controller, scope, segments=1):
+        """Creates the scope and the streams, unless `segments` is None."""
         self.controller, self.scope = controller, scope
         self.input, self.output = f"{scope}/in", f"{scope}/out"
         self.options = {"controller": controller, "from": self.input, "to": self.output}
         self.written = []
-        self.cli("scope", "create", scope)
-        self.cli("stream", "create", self.input, "--segments", str(segments))
-        self.cli("stream", "create", self.output, "--segments", "2")
+        if segments:
+            self.cli("scope", "create", scope)
+            self.cli("stream", "create", self.input, "--segments", str(segments))
+            self.cli("stream", "create", self.output, "--segments", "2")
 
     def cli(self, *command):
         return succeed(*command, controller=self.controller).decode()

@@ -4,6 +4,7 @@
 import math
 
 from lib.rest_client import Rest, operations
+from lib.schemas import use_every_route
 
 
 def types_of(schema):
@@ -82,12 +83,12 @@ def breaks_between(released, current):
 def call_every_route(released, address):
     """Checks each reply against the released file, and returns the operations that it did not call.
 
-    The server must hold the release's stream old/keyed and its reader group old/indexer.
+    The server must hold the release's stream old/keyed, its reader group old/indexer, and the table old/prices.
     """
     rest = Rest(address, described=operations(released, strict=False))
-    names = {"scope": "old", "stream": "keyed", "group": "indexer"}
+    names = {"scope": "old", "stream": "keyed", "group": "indexer", "table": "prices"}
     for name, (method, path, _) in rest.described.items():
-        if method == "GET":
+        if method == "GET" and name != "followStream" and not path.startswith("/registry/"):
             query = {"from": 0, "to": 2**42} if name == "getScalingEvents" else {}
             rest(name, status=200, **{key: value for key, value in names.items() if f"{{{key}}}" in path}, **query)
     rest("deleteReaderGroup", status=204, scope="old", group="indexer")
@@ -99,7 +100,15 @@ def call_every_route(released, address):
     rest("updateStream", {"streamTags": ["tag"]} | policy, 200, **stream)
     rest("scaleStream", {"seal": [0], "ranges": [[0, 0.5], [0.5, 1]]}, 204, **stream)
     rest("truncateStream", {"at": "tail"}, 200, **stream)
+    if "appendEvents" in rest.described:
+        writer = rest("createWriter", b"", 201, **stream)["writer"]
+        rest("appendEvents", b"the only event", 200, writer=writer, sequence=1, **stream)
     rest("updateStreamState", {"streamState": "SEALED"}, 200, **stream)
+    if "followStream" in rest.described:
+        # The response ends only for a sealed stream.
+        assert "the only event" in rest("followStream", status=200, **stream, **{"from": "head"})
+    if "registerSchema" in rest.described:
+        use_every_route(rest, "new")
     rest("deleteStream", status=204, **stream)
     rest("deleteScope", status=204, scope="new")
     return set(rest.described) - rest.succeeded

@@ -3,7 +3,11 @@
 
 import glob
 import os
+import re
 import struct
+import subprocess
+import tarfile
+import tempfile
 
 from lib import ROOT
 
@@ -11,6 +15,8 @@ RELEASES = sorted(glob.glob(os.path.join(ROOT, "tests", "released", "*", "")))
 # Names of commits do not sort by age, so a test that needs this release's data names it.
 FIRST_RELEASE = os.path.join(ROOT, "tests", "released", "06a9192", "")
 assert FIRST_RELEASE in RELEASES
+# A class in the output of javap: its declaration, its name and its members.
+JAVA_CLASS = re.compile(r"^(.*?(?:class|interface) ([\w.$]+).*) {\n((?:  .*\n)*)}\n", re.MULTILINE)
 
 
 def text_of(release, name):
@@ -22,6 +28,50 @@ def files_of_releases(pattern):
     found = [path for release in RELEASES for path in sorted(glob.glob(release + pattern))]
     assert found, pattern
     return found
+
+
+def unpack(archive, parent):
+    """Returns the archive's only directory. Two releases may have archives of the same name."""
+    directory = tempfile.mkdtemp(dir=parent)
+    with tarfile.open(archive) as packed:
+        packed.extractall(directory)
+    (name,) = os.listdir(directory)
+    return os.path.join(directory, name)
+
+
+def java_surface(package):
+    """Returns what javap prints for the public classes in a package's directory, without the common prefixes."""
+    files = sorted(glob.glob(f"{package}/*.class"))
+    listing = subprocess.check_output(
+        ["javap", "-J-XX:TieredStopAtLevel=1", "-protected", "-constants", *files], text=True
+    )
+    public = {found[2]: found[0] for found in JAVA_CLASS.finditer(listing) if found[1].startswith("public ")}
+    # A member of an interface is public even if the interface is not.
+    visible = "".join(text for name, text in public.items() if name.split("$")[0] in public)
+    return re.sub(r"\b(io\.millrace(\.flink)?|java\.lang)\.", "", visible)
+
+
+def java_classes(surface):
+    """By each class's name: the words of its declaration, and its members."""
+    found = JAVA_CLASS.findall(surface)
+    assert found, surface
+    return {name: (set(re.split("[ ,]+", head)), set(body.splitlines())) for head, name, body in found}
+
+
+def java_breaks(released, current):
+    """Lists the changes between two results of java_surface() that could break a program built for the first."""
+    now = java_classes(current)
+    breaks = []
+    for name, (words, members) in java_classes(released).items():
+        if name not in now:
+            breaks.append(f"{name}: gone")
+            continue
+        new_words, new_members = now[name]
+        if words - new_words - {"final"} or (new_words - words) & {"final", "abstract"}:
+            breaks.append(f"{name}: another declaration")
+        breaks += [f"{name}: gone:{member}" for member in members - new_members]
+        breaks += [f"{name}: subclasses lack:{member}" for member in new_members - members if " abstract " in member]
+    return breaks
 
 
 def is_part_of(expected, value):

@@ -23,6 +23,7 @@ from lib import ROOT, flink
 from lib.flink import KEYS, Flink, Lines, Refused
 from lib.harness import MILLRACE, PATIENCE_S, Server, SystemTest, reserve_port, run, spawn, succeed, wait_for
 from lib.nodes import NUMBERS, needs_zookeeper
+from lib.releases import files_of_releases, java_breaks, java_surface, unpack
 from lib.secure import Secrets, SecureTest, secure_server, write_private
 
 only_long = unittest.skipUnless(os.environ.get("FLINK_LONG"), "takes long, so only scripts/nightly.sh runs it")
@@ -38,7 +39,7 @@ shared = {}
 
 def setUpModule():
     """A virtual machine and a cluster take long to start, so the cases share them."""
-    flink.build()
+    shared["jar"] = flink.build()
     directory = tempfile.mkdtemp(prefix="millrace-test-")
     unittest.addModuleCleanup(shutil.rmtree, directory, ignore_errors=True)
     shared["flink"] = Flink(f"{directory}/flink")
@@ -72,6 +73,9 @@ class FlinkCase(SystemTest):
             lines.write(200)
             lines.scale(count)
         lines.write(200)
+
+    def transactions(self, lines, status):
+        return re.findall(rf"^(\S{{36}})\s+{status}\b", lines.cli("transaction", "list", lines.output), re.MULTILINE)
 
 
 class SourceTest(FlinkCase):
@@ -218,9 +222,6 @@ class SinkTest(FlinkCase):
         job.wait_for(lambda: job.metric("in.numRecordsIn") == 100, "the events")
         return job, {RESTORE: job.savepoint()} | options
 
-    def transactions(self, lines, status):
-        return re.findall(rf"^(\S{{36}})\s+{status}\b", lines.cli("transaction", "list", lines.output), re.MULTILINE)
-
     def test_a_restore_commits_and_a_cancellation_aborts(self):
         lines = self.lines()
         job, restore = self.prepare(lines, {"parallelism.default": 1, "no-shuffle": True})
@@ -254,6 +255,40 @@ class SinkTest(FlinkCase):
             self.assertRegex(failure, "cannot commit 100 events.* its lease expired.* The lease is 10 s")
         lines.write(1)
         self.start(lines, restore | {"sink.lost-transaction": "skip"}).wait_for(lines.read, "the next line")
+
+
+@unittest.skipIf(os.environ.get("FLINK_VERSION") == "1.20", "the released files are those of Flink 2.3")
+class ReleasedTest(FlinkCase):
+    """tests/released/README.md describes the files."""
+
+    def test_the_options_stay(self):
+        now = set(shared["flink"].ask("options", {}))
+        for path in files_of_releases("flink-options.txt"):
+            released = set(Path(path).read_text().splitlines())
+            # An option may become optional, but not required.
+            self.assertEqual({fact for fact in released - now if not fact.endswith(" is required")}, set(), path)
+            self.assertEqual({fact for fact in now - released if fact.endswith(" is required")}, set(), path)
+
+    def test_the_public_classes_stay(self):
+        now = java_surface(shared["jar"].parent / "classes/io/millrace/flink")
+        for path in files_of_releases("flink-classes.txt"):
+            self.assertEqual(java_breaks(Path(path).read_text(), now), [], path)
+
+    def test_a_savepoint_commits_its_transactions_and_goes_on(self):
+        for savepoint in map(Path, files_of_releases("savepoint")):
+            data = unpack(savepoint.with_name("clients.tar.xz"), self.directory)
+            server = Server(data, "--config", savepoint.with_name("clients.conf"))
+            self.addCleanup(server.close)
+            lines = Lines(server.start().controller, "flink", segments=None)
+            lines.written = lines.cli("read", lines.input).splitlines()
+            self.assertEqual(lines.read(), [])
+            # Flink claims no savepoint by default, so it leaves these files alone.
+            job = self.start(lines, {RESTORE: savepoint.as_uri(), "parallelism.default": 3})
+            lines.write(100)
+            lines.check(job)
+            job.cancel()
+            state = (savepoint / "_metadata").read_bytes().hex()
+            self.assertEqual(sum(one.replace("-", "") in state for one in self.transactions(lines, "committed")), 2)
 
 
 class SqlTest(FlinkCase):

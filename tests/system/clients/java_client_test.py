@@ -25,6 +25,7 @@ from lib.harness import PATIENCE_S, SystemTest, run, succeed, wait_for
 from lib.history import HistoryFile, judge
 from lib.loads import STREAM, Feeder, Reader, add_event
 from lib.nodes import NUMBERS, needs_zookeeper
+from lib.releases import files_of_releases, java_breaks, java_surface
 from lib.secure import Authority, SecureTest, write_private
 
 BUILD = os.environ.get("JAVA_CLIENT_BUILD", os.path.join(ROOT, "build", "java-client"))
@@ -117,6 +118,13 @@ class JavaTest(SystemTest):
         afterwards.start()
         afterwards.finish()
         judge("--cut-off-ok", *glob.glob(self.path("*.history")))
+
+
+class ReleasedTest(unittest.TestCase):
+    def test_the_public_classes_stay(self):
+        now = java_surface(f"{BUILD}/classes/io/millrace")
+        for path in files_of_releases("java-client.txt"):
+            self.assertEqual(java_breaks(Path(path).read_text(), now), [], path)
 
 
 class LostObjectTest(JavaTest):

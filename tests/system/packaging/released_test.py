@@ -1,14 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """The data of released versions still opens, and their REST routes still serve it. See tests/released/README.md."""
 
+import contextlib
 import hashlib
 import json
 import os
 import re
 import struct
 import subprocess
-import tarfile
-import tempfile
 import unittest
 
 from lib import ROOT
@@ -20,11 +19,15 @@ from lib.releases import (
     before_retention,
     files_of_releases,
     is_as_described,
+    java_breaks,
     split_events,
     text_of,
+    unpack,
 )
 
 CLUSTER_ARCHIVE = "cluster.tar.xz"
+# The feature level of each release's cluster.
+LEVELS = {"a318d55": 2, "74d68e0": 3}
 NEW_EVENTS = [b"written by today's version %d" % number for number in range(100)]
 
 
@@ -77,12 +80,7 @@ class DataCase(SystemTest):
         self.assertEqual(printed, (expected["lines"], expected["sha256_of_sorted"]), command)
 
     def unpack(self, archive):
-        """Returns the archive's only directory. Two releases may have archives of the same name."""
-        directory = tempfile.mkdtemp(dir=self.directory)
-        with tarfile.open(archive) as packed:
-            packed.extractall(directory)
-        (name,) = os.listdir(directory)
-        return os.path.join(directory, name)
+        return unpack(archive, self.directory)
 
     def check_opens_whole_and_goes_on(self, archive, restart):
         expected = expectations_of(archive)
@@ -181,6 +179,64 @@ class DataTest(DataCase):
         extended = released.replace("head: {type: string}", "head: {type: string}, more: {type: string}")
         self.assertEqual(breaks_between(released, extended.replace("maximum: 500,", "maximum: 501,")), [])
 
+    def clients_samples(self, name):
+        """For each release, serves clients.tar.xz, and yields a REST client and what the JSON file `name` holds."""
+        from lib.rest_client import Rest
+
+        for path in files_of_releases(name):
+            archive = os.path.join(os.path.dirname(path), "clients.tar.xz")
+            self.serve_as_released(archive, self.unpack(archive))
+            yield Rest(self.server_.http), json.loads(text_of(*os.path.split(path)))
+
+    def test_schemas_keep_their_ids_and_their_events_decode(self):
+        for rest, released in self.clients_samples("schemas.json"):
+            # This scope has no stored ids, so the server must compute the same ones.
+            rest("createScope", {"scopeName": "new"})
+            for one in released["subjects"]:
+                body, subject = one["body"], one["subject"]
+                self.assertEqual(rest("getSchema", scope="typed", id=one["id"])["schemaType"], body["schemaType"])
+                self.assertEqual(rest("lookUpSchema", body, scope="typed", subject=subject)["id"], one["id"])
+                for scope in ("typed", "new"):
+                    self.assertEqual(rest("registerSchema", body, scope=scope, subject=subject)["id"], one["id"])
+                    self.assertEqual(rest("listVersions", scope=scope, subject=subject), [1])
+            values = released["values"]
+            for stream in ("typed/avro", "typed/protobuf", "typed/json"):
+                events = self.events_of(stream)
+                self.cli("write", stream, "--schema", stdin="\n".join(map(json.dumps, values)).encode())
+                self.assertEqual(self.events_of(stream), events * 2, "today's encoding is the released one")
+                self.assertEqual(list(map(json.loads, self.lines_of(f"read {stream} --decode"))), values * 2)
+
+    def test_an_http_writer_and_an_http_reader_go_on(self):
+        from lib.http_events import Stream
+
+        for rest, released in self.clients_samples("http.json"):
+            stream = Stream(rest, "events", scope="web")
+            stored, position, unread = stream.texts(), released["position"], released["after_the_position"]
+            self.assertCountEqual(stream.texts(position), unread)
+            for request in released["requests"]:
+                self.assertTrue(stream.append(request["body"].encode(), **request["query"])["duplicate"], request)
+            last = released["requests"][-1]["query"]
+            writer, sequence = last["writer"], last["sequence"]
+            stream.append(b"other events", 409, writer=writer, sequence=sequence)
+            stream.append(b"a gap", 409, writer=writer, sequence=sequence + 2)
+            self.assertFalse(stream.append(b"next", writer=writer, sequence=sequence + 1)["duplicate"])
+            self.assertCountEqual(stream.texts(), [*stored, "next"])
+            with contextlib.closing(stream.follow({"Last-Event-ID": position})) as follower:
+                self.assertCountEqual([follower.event()["text"] for _ in range(len(unread) + 1)], [*unread, "next"])
+
+    def test_the_comparison_of_java_classes_finds_breaks(self):
+        released = "public class A implements B {\n  public void f(int);\n}\n"
+        for old, new in (
+            ("class A", "class Z"),
+            ("public class", "public final class"),
+            (" implements B", ""),
+            ("f(int)", "f(long)"),
+            ("f(int)", "f(int) throws Exception"),
+            ("}", "  public abstract void g();\n}"),
+        ):
+            self.assertTrue(java_breaks(released, released.replace(old, new)), new)
+        self.assertEqual(java_breaks(released, released.replace("B {", "B,C {\n  public void g();")), [])
+
     def test_released_scopes_take_transactions_and_tables_and_can_be_deleted(self):
         data = self.unpack(FIRST_RELEASE + "changes.tar.xz")
         self.serve(data)
@@ -260,6 +316,19 @@ class ClusterDataTest(ClusterCase):
         self.refused(refused, 1, "feature level 3", "finish-upgrade")
         self.cli("scope", "delete", "with-schemas")
 
+    def levels(self):
+        """Returns the cluster's feature level, and the one that its nodes know."""
+        status = json.loads(self.cli("cluster", "status", "--output", "json"))
+        (known,) = {node["level"] for node in status["nodes"]}
+        return status["level"], known
+
+    def check_reaches_the_newest_level(self, archive):
+        before = {stream: count_and_digest(self.events_of(stream)) for stream in expectations_of(archive)["streams"]}
+        self.cli("cluster", "finish-upgrade")
+        self.assertEqual(*self.levels())
+        self.cli("storage", "flush")
+        self.assertEqual({stream: count_and_digest(self.events_of(stream)) for stream in before}, before)
+
     def test_cluster_directories_open_whole_and_go_on(self):
         for archive in files_of_releases(CLUSTER_ARCHIVE):
             with self.subTest(archive=archive):
@@ -271,8 +340,12 @@ class ClusterDataTest(ClusterCase):
 
                 try:
                     self.start(directory)
-                    self.check_schemas_wait_for_the_upgrade()
+                    level = LEVELS[os.path.basename(os.path.dirname(archive))]
+                    if level < 3:
+                        self.check_schemas_wait_for_the_upgrade()
                     self.check_opens_whole_and_goes_on(archive, restart)
+                    self.assertEqual(self.levels()[0], level, "only an operator raises the level")
+                    self.check_reaches_the_newest_level(archive)
                 finally:
                     self.script("stop", directory)
 

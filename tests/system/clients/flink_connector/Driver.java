@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.millrace.flink.MillraceCatalogFactory;
 import io.millrace.flink.MillraceSink;
 import io.millrace.flink.MillraceSource;
+import io.millrace.flink.MillraceTableFactory;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
@@ -35,6 +37,7 @@ import org.apache.flink.streaming.api.datastream.DataStream;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 import org.apache.flink.streaming.api.functions.KeyedProcessFunction;
 import org.apache.flink.table.api.TableEnvironment;
+import org.apache.flink.table.factories.Factory;
 import org.apache.flink.types.Row;
 import org.apache.flink.util.CloseableIterator;
 import org.apache.flink.util.Collector;
@@ -89,10 +92,31 @@ public final class Driver {
             case "sql" -> {
                 return query(request.get("sql"), Long.parseLong(request.get("rows")));
             }
+            case "options" -> {
+                List<String> facts = describe("table", new MillraceTableFactory());
+                facts.addAll(describe("catalog", new MillraceCatalogFactory()));
+                return facts;
+            }
             default -> {
                 return start(request);
             }
         }
+    }
+
+    /** Returns a line for each option that the factory takes or requires, for each default, and for each choice. */
+    private static List<String> describe(String kind, Factory factory) {
+        List<String> facts = new ArrayList<>(List.of(kind + " is " + factory.factoryIdentifier()));
+        List<ConfigOption<?>> options = new ArrayList<>(factory.requiredOptions());
+        options.forEach(option -> facts.add(kind + " " + option.key() + " is required"));
+        options.addAll(factory.optionalOptions());
+        for (ConfigOption<?> option : options) {
+            String name = kind + " " + option.key();
+            facts.add(name + (option.hasDefaultValue() ? " defaults to " + option.defaultValue() : " has no default"));
+            if (option.defaultValue() instanceof Enum<?> value) {
+                for (Object choice : value.getDeclaringClass().getEnumConstants()) facts.add(name + " takes " + choice);
+            }
+        }
+        return facts;
     }
 
     private List<List<String>> query(String sql, long rowsMax) throws Exception {
