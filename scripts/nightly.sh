@@ -27,7 +27,7 @@
 #   console     the web console with 10,000 streams and 10,000 segments, a node that is down, and the screenshot of the docs
 #   http        events over HTTP under kill -9: one server, a cluster, 9,900 segments; a million fuzzed inputs
 #   schemas     4,000 Avro schemas against Apache's library, a registry under kill -9, and a full one
-#   upgrade     a rolling upgrade of a cluster from the last release, which it builds from git; its streams of 7,000 epochs
+#   upgrade     a rolling upgrade of a cluster from each release that had one, which it builds from git; old streams of 7,000 epochs
 #   compose     the Docker image from source, and the clusters of the Compose files (needs a Docker engine)
 #   kubernetes  the pods of the Kubernetes manifests as local processes (needs root, and micromamba or kubectl)
 #   machines    the README on a bare Debian 12 and 13, the Debian packages, and the cluster page on three machines (needs root)
@@ -207,18 +207,24 @@ night_schemas() {
     for test in registry apache_avro tools; do build/schemas/bin/python -B "$system/schemas/${test}_test.py"; done
 }
 night_upgrade() {
-    local commit=a318d55
-    # The name has the commit, so that the build of an earlier release is never reused.
-    local older=$root/build/older-$commit
+    local sample commit older
     scripts/build.sh release millrace millrace_check_history
-    if [[ ! -x $older/build/release/bin/millrace ]]; then
-        mkdir -p "$older"
-        git archive "$commit" | tar -x -C "$older"
-        "$older/scripts/build.sh" release millrace
-    fi
-    OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/cluster/moves_test.py" RollingUpgradeTest
-    OLDER_MILLRACE=$older/build/release/bin/millrace HISTORY_EPOCHS=7000 python3 -B "$system/server/history_test.py" HistoryTest ClusterHistoryTest
-    OLDER_MILLRACE=$older/build/release/bin/millrace python3 -B "$system/cluster/idle_test.py" RollTest
+    for sample in tests/released/*/cluster.tar.xz; do
+        commit=$(basename "$(dirname "$sample")")
+        say "== nightly: upgrade from $commit"
+        older=$root/build/older-$commit
+        export OLDER_MILLRACE=$older/build/release/bin/millrace
+        if [[ ! -x $OLDER_MILLRACE ]]; then
+            mkdir -p "$older"
+            git archive "$commit" | tar -x -C "$older"
+            "$older/scripts/build.sh" release millrace
+        fi
+        python3 -B "$system/cluster/moves_test.py" RollingUpgradeTest
+        python3 -B "$system/cluster/idle_test.py" RollTest
+    done
+    # This is the last release that kept every epoch.
+    OLDER_MILLRACE=$root/build/older-a318d55/build/release/bin/millrace HISTORY_EPOCHS=7000 \
+        python3 -B "$system/server/history_test.py" HistoryTest ClusterHistoryTest
 }
 night_compose() {
     # The test compares the image's stripped executable with this one.

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Planned changes of a cluster of real nodes under load: moves, drains, joins, restarts and upgrades.
 
-The tests print how long clients waited, and assert no times. OLDER_MILLRACE names the executable of the last release
+The tests print how long clients waited, and assert no times. OLDER_MILLRACE names the executable of a release
 for the upgrade tests, which are skipped without it.
 """
 
@@ -200,6 +200,7 @@ class RollingUpgradeTest(MovesCase):
         # An older controller knows no higher level, so it has nothing to raise.
         if new_level > old_level:
             self.refused(ask(2, "finish-upgrade"), 1, "a node runs an older version")
+        if old_level < 3:
             self.refused(run("storage", "erase", controller=nodes[1].controller), 1, "needs feature level 3")
         self.assertEqual(nodes.status()["level"], old_level)
         self.assertIn(b"3 ", subprocess.check_output([OLDER, "cluster", "status", "--controller", nodes[1].controller]))

@@ -61,6 +61,21 @@ class NightlyTest(SystemTest):
                 (0, "== nightly: all passed, except the skipped: partitions compose"),
             )
 
+    def test_the_upgrade_starts_from_each_release_that_had_a_cluster(self):
+        (self.root / "tests").mkdir()
+        (self.root / "tests/released").symlink_to(ROOT / "tests/released")
+        programs = [self.root / f"build/older-{commit}/build/release/bin/millrace" for commit in ("74d68e0", "a318d55")]
+        for program in programs:
+            program.parent.mkdir(parents=True)
+            program.symlink_to(shutil.which("true"))
+        for test in ("cluster/idle_test.py", "server/history_test.py"):
+            self.stand_in(test, "")
+        self.stand_in("cluster/moves_test.py", "import os; print(os.environ['OLDER_MILLRACE'], file=open('ran', 'a'))")
+        self.assertEqual(self.nightly("upgrade"), (0, "== nightly: all passed"))
+        self.assertCountEqual(map(Path, (self.root / "ran").read_text().splitlines()), programs)
+        self.stand_in("cluster/moves_test.py", "import os; assert '74d68e0' not in os.environ['OLDER_MILLRACE']")
+        self.assertEqual(self.nightly("upgrade"), (1, "== nightly: failed: upgrade"))
+
 
 if __name__ == "__main__":
     unittest.main()
