@@ -137,17 +137,22 @@ class InterfaceTest(SystemTest):
                     for name, (_, values) in released.items()
                     if (edges := edges_of(values)) and not name.endswith("-port")
                 }
-                for edge in range(max(map(len, accepted.values()))):
-                    chosen = {name: edges[min(edge, len(edges) - 1)] for name, edges in accepted.items()}
-                    variables = {"MILLRACE_" + name.upper().replace("-", "_"): value for name, value in chosen.items()}
-                    self.done(run(*command, environment=variables))
-                    with open(self.path("settings.conf"), "w", encoding="utf-8") as file:
-                        file.writelines(f"{name} = {value}\n" for name, value in chosen.items())
-                    self.done(run(*command, "--config", self.path("settings.conf")))
-                    if part != "client":
-                        self.done(
-                            run(*command, *(word for name, value in chosen.items() for word in ("--" + name, value)))
-                        )
+                # This setting needs others, which rule out `security = off`.
+                if edges := accepted.pop("jwt-keys-refresh-seconds", None):
+                    provider = ["--jwt-keys-url", "https://127.0.0.1:1", "--jwt-issuer", "i", "--jwt-audience", "a"]
+                    self.assert_takes([*command, "--security", "on", *provider], {"jwt-keys-refresh-seconds": edges})
+                self.assert_takes(command, accepted, has_flags=part != "client")
+
+    def assert_takes(self, command, accepted, has_flags=True):
+        for edge in range(max(map(len, accepted.values()))):
+            chosen = {name: edges[min(edge, len(edges) - 1)] for name, edges in accepted.items()}
+            variables = {"MILLRACE_" + name.upper().replace("-", "_"): value for name, value in chosen.items()}
+            self.done(run(*command, environment=variables))
+            with open(self.path("settings.conf"), "w", encoding="utf-8") as file:
+                file.writelines(f"{name} = {value}\n" for name, value in chosen.items())
+            self.done(run(*command, "--config", self.path("settings.conf")))
+            if has_flags:
+                self.done(run(*command, *(word for name, value in chosen.items() for word in ("--" + name, value))))
 
     def test_each_role_of_a_cluster_keeps_its_flags(self):
         """The reference page does not list which settings each role takes."""
