@@ -31,7 +31,7 @@
 #   compose     the Docker image from source, and the clusters of the Compose files (needs a Docker engine)
 #   kubernetes  the pods of the Kubernetes manifests as local processes (needs root, and micromamba or kubectl)
 #   machines    the README on a bare Debian 12 and 13, the Debian packages, and the cluster page on three machines (needs root)
-# Without PART, all of them, after scripts/test.sh and the test that embeds the client library. A failed part does not stop the others; the last line names it.
+# Without PART, all of them, after scripts/test.sh --all and the test that embeds the client library. A failed part does not stop the others; the last line names it.
 # A part that this machine cannot run is named there too, as skipped.
 # build/logs/nightly-passed lists each part that passed in a clean tree, with its commit. --resume skips those of this commit.
 set -euo pipefail
@@ -57,7 +57,7 @@ may_skip() {
 }
 
 night_tests() {
-    scripts/test.sh
+    scripts/test.sh --all
     ctest --test-dir build/release --output-on-failure --no-tests=error -R '^system\.embedding$'
 }
 night_sanitizers() {

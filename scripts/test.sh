@@ -1,20 +1,21 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# test.sh [PART...]: installs what the tests need, builds the product once, and runs every functional test in that build.
-# The parts, in this order:
+# test.sh [--all] [PART...]: installs what the tests need, builds the product once, and runs the first tier of tests,
+# which touches every feature and client. The parts, in this order:
 #   install  packages
 #   quick    the executable, and a first verdict: a server takes and returns events, also through the command line's errors
 #   lint     format, types and common mistakes (scripts/lint.sh)
 #   system   real servers, the command line, the console and the packages
 #   java     our Java client and Pravega's, unmodified, against a server
-#   cluster  the long tests of real clusters: kills, moves and partitions
+#   cluster  the long tests of real clusters: kills, and the data of released versions
 #   unit     unit tests, simulations and conformance tests
 # Without PART, all of these. The following parts run only if you name them:
+#   second   the second tier: Apache's bookies, Compose, partitions, moves and more kills. --all adds this part
 #   tidy     clang-tidy on recent changes (scripts/tidy.py)
 #   asan     most unit tests and simulations with the address and undefined-behaviour sanitizers
 #   tsan     the tests of code that meets threads, with the thread sanitizer
-# The last lines give the time of each part, and name the tests that cannot run on this machine.
+# The last lines give the longest tests and the time of each part, and name the tests that cannot run on this machine.
 # Exits with 0 only when every part has passed.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
@@ -26,9 +27,14 @@ if [[ ${1:-} == --begin-within ]]; then
     shift 2
 fi
 usual=(install quick lint system java cluster unit)
-all=("${usual[@]}" tidy asan tsan)
-parts=("${@/#release/unit}")
+all=("${usual[@]}" second tidy asan tsan)
+parts=()
+added=()
+for word in "${@/#release/unit}"; do
+    if [[ $word == --all ]]; then added=(second); else parts+=("$word"); fi
+done
 ((${#parts[@]} > 0)) || parts=("${usual[@]}")
+parts+=("${added[@]}")
 for part in "${parts[@]}"; do
     [[ " ${all[*]} " == *" $part "* ]] || die "test.sh: '$part' is not a part; the parts are ${all[*]}."
 done
@@ -41,18 +47,26 @@ ctest_log=$logs/ctest.log
 mkdir -p "$logs"
 : >"$ctest_log"
 
+# Sets cpu to the processor seconds of all commands that have ended. A subshell would count from zero.
+read_cpu() {
+    times >"$logs/times"
+    cpu=$(awk -F '[ms ]+' 'NR == 2 { printf "%d", ($1 + $3) * 60 + $2 + $4 }' "$logs/times")
+}
 # part NAME: runs the function test_NAME if the part is wanted, remembers its time and a failure, and goes on.
 part() {
     local name=$1 begin=$SECONDS verdict=passed
     wanted "$name" || return 0
     say "== $name"
+    read_cpu
+    local cpu_before=$cpu
     # Not as a condition: bash would ignore failures inside of the function.
     set +e
     (set -e; "test_$name")
     local status=$?
     set -e
     ((status == 0)) || verdict=FAILED failed+=("$name")
-    verdicts+=("$(printf '== %-8s %s, %d s' "$name:" "$verdict" $((SECONDS - begin)))")
+    read_cpu
+    verdicts+=("$(printf '== %-8s %s, %d s, %d s of CPU' "$name:" "$verdict" $((SECONDS - begin)) $((cpu - cpu_before)))")
     say "${verdicts[-1]}"
 }
 run_ctest() {
@@ -66,6 +80,10 @@ run_ctest() {
 # A failure would otherwise be lost among the lines of a thousand tests that passed.
 repeat_failures() {
     awk '/Test +#[0-9]+: / { failed = /\*\*\*/ && !/Skipped/ } /^ +Start +[0-9]+: |tests passed, / { failed = 0 } failed' "$ctest_log" | tail -n 150
+}
+name_longest() {
+    sed -nE 's/^ *[0-9]+\/[0-9]+ Test +#[0-9]+: (\S+) .* ([0-9]+)\.[0-9]+ sec$/\2 \1/p' "$ctest_log" | sort -rn |
+        awk 'NR <= 10 { printf "== long test: %4d s %s\n", $1, $2 }'
 }
 name_skipped() {
     sed -nE 's/^\s+[0-9]+ - (system\..*) \(Skipped\)$/== cannot run on this machine: \1/p' "$ctest_log"
@@ -91,7 +109,7 @@ trap stop_compiling EXIT
 
 quick='^system\.(usage|no_server|standalone|stream|data)$'
 java='^system\.(java(_client)?|flink)$'
-cluster='^system\.(cluster.*|moves)$'
+cluster='^system\.cluster.*$'
 # This test compiles the whole client library again, so only scripts/nightly.sh runs it.
 nightly='^system\.embedding$'
 
@@ -104,12 +122,23 @@ sanitized() {
     "$root/scripts/build.sh" "$1" millrace_tests
     run_ctest "$1" -L '^checked$'
 }
-test_install() { "$root/scripts/install-tests.sh"; }
-test_quick() { real_servers -R "$quick"; }
+first_tier() { real_servers -LE '^second$' "$@"; }
+# The executable needs none of the tests' packages, so it compiles while they download. The part "quick" reports its errors.
+test_install() {
+    if wanted quick; then
+        "$root/scripts/install-build.sh"
+        "$root/scripts/build.sh" release millrace >/dev/null 2>&1 &
+        trap wait EXIT
+    fi
+    "$root/scripts/install-tests.sh"
+    if wanted quick; then say "waiting for the build of the executable (log: $logs/build-release.log)"; fi
+}
+test_quick() { first_tier -R "$quick"; }
 test_lint() { "$root/scripts/lint.sh"; }
-test_system() { real_servers -R '^system\.' -E "$quick|$java|$cluster|$nightly"; }
-test_java() { real_servers -R "$java"; }
-test_cluster() { real_servers -R "$cluster"; }
+test_system() { first_tier -R '^system\.' -E "$quick|$java|$cluster|$nightly"; }
+test_java() { first_tier -R "$java"; }
+test_cluster() { first_tier -R "$cluster"; }
+test_second() { real_servers -L '^second$'; }
 test_unit() {
     "$root/scripts/build.sh" release millrace_tests
     run_ctest release -E '^system\.' -LE '^nightly$'
@@ -126,10 +155,12 @@ part quick
 if wanted quick && wanted unit && ((${#failed[@]} == 0)); then compile_in_gaps; fi
 for name in lint system java cluster; do part "$name"; done
 stop_compiling
-for name in unit tidy asan tsan; do part "$name"; done
+for name in unit second tidy asan tsan; do part "$name"; done
 
 repeat_failures
+name_longest
 printf '%s\n' "${verdicts[@]}"
 name_skipped
 ((${#failed[@]} == 0)) || die "== failed: ${failed[*]}"
-say "== all parts have passed in $(((SECONDS + 30) / 60)) minutes"
+read_cpu
+say "== all parts have passed in $(((SECONDS + 30) / 60)) minutes, with $(((cpu + 30) / 60)) minutes of CPU"

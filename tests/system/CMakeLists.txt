@@ -168,3 +168,8 @@ millrace_system_test(secure_python security/secure_clients_test.py PythonTest)
 millrace_system_test(secure_java security/secure_clients_test.py JavaTest)
 set_property(TEST system.secure_java APPEND PROPERTY ENVIRONMENT "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
 set_tests_properties(system.secure_java PROPERTIES PROCESSORS 2)
+
+# The second tier, which scripts/test.sh runs only with --all. The first has a shorter test of each of these features.
+set_property(TEST system.bookies system.cluster_log system.compose system.compose_local system.cluster_script
+  system.cluster_partitions system.controllers system.secure_java system.raw_kill_loop system.controller_kills system.moves
+  APPEND PROPERTY LABELS second)
