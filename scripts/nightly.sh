@@ -12,6 +12,7 @@
 #   kills       real servers under kill -9: 30, 200 and 200 times
 #   cluster     a cluster under kill -9: 50 times with built-in bookies, 20 with Apache's; the cluster tests on Apache's
 #   partitions  each fault of a cluster in network namespaces, three times (needs root)
+#   remedies    faults on real servers and clusters, each followed by the manual's remedy and a count of the events (needs root)
 #   zones       nine real nodes lose a zone; a simulated cluster of 100 nodes
 #   failover    three machines with a ZooKeeper server each: ten kills and ten silent machines of each kind (needs root)
 #   calm        saturated cores, slow disks and pauses for 30 minutes: no container may move
@@ -37,7 +38,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions zones failover calm soak large java java_client flink s3 erasure epochs security console http schemas upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions remedies zones failover calm soak large java java_client flink s3 erasure epochs security console http schemas upgrade compose kubernetes machines)
 resumes=false
 [[ ${1:-} != --resume ]] || { resumes=true && shift; }
 parts=("$@")
@@ -120,6 +121,15 @@ night_partitions() {
     scripts/build.sh release millrace millrace_check_history millrace_shifted_clock
     may_skip python3 -uB "$system/cluster/cluster_partitions.py" --rounds 2
     python3 -B "$system/cluster/cluster_partitions.py" --session 4 --hurry
+}
+night_remedies() {
+    install_packages "packages that take snapshots" install-remedies.log btrfs-progs
+    scripts/build.sh release millrace millrace_slow_disk
+    export REMEDIES_ALL=1 SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so
+    may_skip python3 -uB "$system/remedies/recovery_test.py" -v
+    may_skip python3 -uB "$system/remedies/nodes_test.py" -v
+    may_skip python3 -uB "$system/remedies/damage_test.py" -v
+    may_skip python3 -uB "$system/remedies/restore_test.py" -v
 }
 night_zones() {
     scripts/build.sh release millrace millrace_check_history millrace_sim_moves_test

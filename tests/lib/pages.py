@@ -3,6 +3,7 @@
 
 import os
 import re
+import shlex
 import subprocess
 import textwrap
 
@@ -26,6 +27,22 @@ def blocks_of(page, heading):
     """All fenced blocks of a section, also those inside lists."""
     blocks = re.findall(r"^ *```\w+\n(.*?)^ *```$", section_of(page, heading), re.MULTILINE | re.DOTALL)
     return [textwrap.dedent(block) for block in blocks]
+
+
+def words_of(page, heading, start, replacements=None):
+    """Returns the words of a section's first code span or line of code that begins with `start`.
+
+    `replacements` maps words of the page's example to those of the test. Each must occur.
+    """
+    begin = re.escape(start)
+    found = re.search(rf"`({begin}[^`]*)`|^ *({begin}.*)$", section_of(page, heading), re.MULTILINE)
+    if not found:
+        raise AssertionError(f"'{heading}' in {page} no longer shows '{start}'")
+    words = shlex.split(found[1] or found[2], comments=True)
+    replacements = replacements or {}
+    if absent := set(replacements) - set(words):
+        raise AssertionError(f"{words} in {page} lacks {absent}")
+    return [str(replacements.get(word, word)) for word in words]
 
 
 def run_commands(commands, places, variables=None):
