@@ -56,6 +56,7 @@ struct Tool {
     ToolSettings settings;
     std::string data_directory;
     std::string source_storage;
+    std::vector<std::string> node_directories;
     bool dry_run = false;
     bool verify = false;
 };
@@ -143,6 +144,11 @@ Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* sess
         return Error{ErrorCode::kIo, "stopped, because the report of losses cannot be printed. Run the command again"};
     };
     migrate::RecoverRequest request{tool.settings.cluster_request(), tool.settings.log.given(), tool.verify, print};
+    request.node_directories = tool.node_directories;
+    for (const std::string& directory : tool.node_directories) {
+        if (!co_await run_blocking(runtime.blocking, [&directory] { return is_served(directory); })) continue;
+        co_return Error{ErrorCode::kInUse, "a server is running on '" + directory + "'. Stop all nodes first"};
+    }
     MR_CO_TRY_VOID(co_await migrate::recover_cluster(runtime, session, std::move(request)));
     remark(line, tool.dry_run ? "this was a dry run; nothing has changed"
                               : "the cluster at " + *tool.settings.zookeeper +
@@ -184,14 +190,20 @@ void add_recover_command(CLI::App& admin, CommandLine& line) {
                                  "Create a new cluster from the long-term storage of a lost one", recover_action);
     command->add_flag("--dry-run", tool->dry_run, "Only print the report; needs no ZooKeeper and changes nothing");
     command->add_flag("--verify", tool->verify, "Read all events, and skip damaged objects");
+    command
+        ->add_option("--node-dir", tool->node_directories,
+                     "The data directory of a stopped old node, whose events to recover too; repeat it for each node")
+        ->transform(with_home)
+        ->allow_extra_args(false)
+        ->type_name("DIR");
     add_output_option(*command, line);
     command->footer(
         "Use it only when ZooKeeper or the nodes' disks are permanently lost. The storage then belongs to the new "
         "cluster:\n"
-        "the old nodes can never use it again, and events that only they had are lost. The report says up to when "
-        "each\n"
-        "stream is complete. --log, --copies and --acks default to those of the lost cluster. If the command fails or\n"
-        "is killed, run it again. docs/operate/backup.md has the steps.\n"
+        "the old nodes can never use it again, and events that only they had are lost unless --node-dir names\n"
+        "their directories. The report says up to when each stream is complete. --log, --copies and --acks default to\n"
+        "those of the lost cluster. If the command fails or is killed, run it again.\n"
+        "docs/operate/backup.md has the steps.\n"
         "Examples:\n"
         "  millrace admin recover --storage file:/mnt/millrace --dry-run\n"
         "  millrace admin recover --storage file:/mnt/millrace --zookeeper zk1:2181/millrace-2");

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/render/recovery_report.h"
 
+#include <algorithm>
+
 #include <nlohmann/json.hpp>
 
 #include "cli/command.h"
@@ -13,6 +15,7 @@ namespace {
 
 std::string complete_text(std::int64_t complete_ms) {
     if (complete_ms == controller::backup::kCompleteForGood) return "sealed";
+    if (complete_ms == controller::backup::kCompleteToTheEnd) return "the end";
     return complete_ms <= 0 ? "unknown" : time_text(static_cast<std::uint64_t>(complete_ms));
 }
 
@@ -26,14 +29,33 @@ std::string end_position(const controller::backup::RecoveredStream& stream) {
     return text;
 }
 
+std::string closing_text(const migrate::RecoveryReport& report) {
+    const std::string metadata =
+        "Unfinished transactions are lost, and so are new streams and other changes after the saved metadata that no "
+        "line above names.";
+    if (!report.has_read_logs) {
+        return "Events and table changes after the times above were never tiered, and are lost; the storage cannot "
+               "tell "
+               "how many there were.\nThe old nodes' disks could bring back more: name their data directories with "
+               "--node-dir.\n" +
+               metadata;
+    }
+    const auto is_whole = [](const auto& one) { return one.complete_ms == controller::backup::kCompleteToTheEnd; };
+    return (std::ranges::all_of(report.containers, is_whole)
+                ? "The logs are read to their ends.\n"
+                : "Events and table changes after the times above are lost, if there were any.\n") +
+           metadata;
+}
+
 }  // namespace
 
 std::string report_as_text(const migrate::RecoveryReport& report) {
     std::vector<std::vector<std::string>> containers{{"CONTAINER", "COMPLETE UNTIL", "SEGMENTS", "KNOWN LOST BYTES"}};
     for (const migrate::RecoveryReport::Container& one : report.containers) {
-        containers.push_back({std::to_string(containers.size() - 1),
-                              one.snapshot.empty() ? "never tiered" : complete_text(one.complete_ms),
-                              std::to_string(one.segments), std::to_string(one.lost_bytes)});
+        containers.push_back(
+            {std::to_string(containers.size() - 1),
+             one.snapshot.empty() && one.complete_ms == 0 ? "never tiered" : complete_text(one.complete_ms),
+             std::to_string(one.segments), std::to_string(one.lost_bytes)});
     }
     std::vector<std::vector<std::string>> streams{{"STREAM", "COMPLETE UNTIL", "BYTES", "END"}};
     for (const controller::backup::RecoveredStream& one : report.streams) {
@@ -44,11 +66,7 @@ std::string report_as_text(const migrate::RecoveryReport& report) {
                        format_table(containers) + "\n\n" + format_table(streams) + "\n\n";
     for (const controller::backup::Finding& finding : report.findings)
         text += finding.subject + ": " + finding.text + "\n";
-    text +=
-        "Events and table changes after the times above were never tiered, and are lost; the storage cannot tell how "
-        "many there were.\nUnfinished transactions are lost, and so are new streams and other changes after the saved "
-        "metadata "
-        "that no line above names.";
+    text += closing_text(report);
     return report.stored_as.empty() ? text : text + "\nThe storage keeps this report as " + report.stored_as + ".";
 }
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/runtime/mutant.h"
 #include "controller/backup/stream_history.h"
 #include "controller/schemas/nodes.h"
 #include "controller/store/paths.h"
@@ -44,13 +45,19 @@ std::string partition_name(const StreamName& table, std::int32_t number) {
 
 class Reconciliation {
 public:
-    Reconciliation(const Tree& copy, SegmentStates& segments, Random& random, std::int64_t now_ms)
-        : copy_{copy}, segments_{segments}, random_{random}, now_ms_{now_ms} {}
+    Reconciliation(const Tree& copy, SegmentStates& segments, Random& random, std::int64_t now_ms,
+                   std::span<const LogCoverage> logs)
+        : copy_{copy}, segments_{segments}, random_{random}, now_ms_{now_ms}, logs_{logs} {}
 
     Result<Reconciled> run() {
         sort_segments();
         sort_nodes();
         for (const auto& [name, found] : streams_) MR_TRY_VOID(recover_stream(name, found));
+        if (!is_whole() || has_new_epochs_) {
+            for (const StreamName& group : groups_) {
+                note("group", group, "its position may lie beyond the recovered events. Reset it before writers start");
+            }
+        }
         MR_TRY_VOID(recover_tables());
         return std::move(result_);
     }
@@ -58,6 +65,14 @@ public:
 private:
     void note(const char* kind, const StreamName& name, std::string text) {
         result_.findings.push_back({kind + (" " + name.to_string()), std::move(text)});
+    }
+
+    LogCoverage least_coverage() const { return logs_.empty() ? LogCoverage::kNone : std::ranges::min(logs_); }
+    bool is_whole() const { return least_coverage() == LogCoverage::kWhole; }
+    // Whether the segment's container is as new as the disks, and so most likely newer than the copy.
+    bool is_replayed(const std::string& segment) const {
+        if (logs_.empty()) return false;
+        return logs_[container_of(segment, static_cast<std::uint32_t>(logs_.size())).number()] != LogCoverage::kNone;
     }
 
     // Empty: the copy lacks the record, or it cannot be read.
@@ -158,6 +173,14 @@ private:
             } else if (const auto first = first_number_of_successor(*read, found)) {
                 why_rebuilt = "it was deleted and created again after the copy of the metadata";
                 alive_from = *first;
+            } else if (was_deleted(name, *record, *read, found)) {
+                alive_from = read->record().next_number();
+                for (const SegmentId id : found) {
+                    alive_from = std::max(alive_from, static_cast<std::uint32_t>(id.number()) + 1);
+                }
+                const auto group = stream::group_of(name);
+                if (group) note("group", {group->scope, group->group}, deleted_text());
+                if (!group && !stream::marked_by(name)) note("stream", name, deleted_text());
             } else {
                 history = std::move(*read);
                 alive_from = static_cast<std::uint32_t>(history->first_number());
@@ -177,14 +200,16 @@ private:
             unknown.clear();
         } else if (history && !unknown.empty()) {
             note("stream", name,
-                 "it was scaled after the copy of the metadata. Its later epochs may lack segments, and have new "
-                 "numbers and key ranges");
+                 std::string{"it was scaled after the copy of the metadata. Its later epochs "} +
+                     (is_whole() ? "" : "may lack segments, and ") + "have new numbers and key ranges");
         } else if (!unknown.empty()) {
             history = StreamHistory::blank(guess_config(name, unknown), now_ms_);
-            note("stream", name,
-                 why_rebuilt + ". It is rebuilt from the " + counted(unknown.size(), "segment") +
-                     " in the storage, and may have had more. Its retention policy and tags are lost; check its "
-                     "scaling policy");
+            if (!stream::group_of(name)) {
+                note("stream", name,
+                     why_rebuilt + ". It is rebuilt from the " + counted(unknown.size(), "segment") +
+                         (is_whole() ? " that it had" : " in the storage, and may have had more") +
+                         ". Its retention policy and tags are lost; check its scaling policy");
+            }
         } else if (!history && record && alive_from < record->next_number()) {
             note("stream", name, "it is lost: " + why_rebuilt + ", and the storage has none of its segments");
         }
@@ -197,13 +222,64 @@ private:
             used.set_next_number(std::max(used.next_number(), static_cast<std::uint32_t>(id.number()) + 1));
             if (!readable.contains(id) && !unknown.contains(id)) segments_.erase(segment_name(name, id));
         }
+        // A scale creates its successors before it seals anything, so only a seal leaves no segment open.
+        const bool was_sealed = is_whole() && are_sealed(name, found);
+        // Only a stream's first epoch has known key ranges.
+        const bool has_new_epochs = std::ranges::any_of(unknown, [](SegmentId id) { return id.epoch().number() > 0; });
+        has_new_epochs_ = has_new_epochs_ || has_new_epochs;
         if (!unknown.empty()) MR_TRY_VOID(adopt_segments(name, *history, unknown));
         if (history) {
+            if (was_sealed) history->seal();
             keep_stream(name, *history, copied_epoch);
+            judge_writers(name, *history, is_whole() && !has_new_epochs);
         } else {
             result_.nodes[store::retired_path(name).node].value = store::stored(used);
         }
         return ok();
+    }
+
+    std::string deleted_text() const {
+        return std::string{"it was deleted after the copy of the metadata"} +
+               (is_whole() ? "" : ", unless the directories lack its creation");
+    }
+
+    // False if none of the segments exists.
+    bool are_sealed(const StreamName& name, const std::set<SegmentId>& ids) const {
+        bool any = false;
+        for (const SegmentId id : ids) {
+            const auto segment = segments_.find(segment_name(name, id));
+            if (segment == segments_.end()) continue;
+            if (!segment->second.sealed) return false;
+            any = true;
+        }
+        return any;
+    }
+
+    // Only a deletion removes a current segment that has no successor. Without whole logs, a missing segment may also
+    // mean that its log ends early, and then the stream's other segments must stay.
+    bool was_deleted(const StreamName& name, const records::StreamRecord& copied, const StreamHistory& history,
+                     const std::set<SegmentId>& found) const {
+        if (copied.state() == records::StreamRecord::CREATING || MR_MUTANT("recover.deleted_stream_returns"))
+            return false;
+        const auto is_gone = [&](const auto& segment) {
+            const SegmentId id = store::to_segment(segment).id;
+            return !found.contains(id) && is_replayed(segment_name(name, id));
+        };
+        if (std::ranges::none_of(copied.current().segments(), is_gone)) return false;
+        const auto is_own = [&history](SegmentId id) { return id.number() >= history.first_number(); };
+        const auto is_later = [&history](SegmentId id) { return id.epoch() > history.epoch(); };
+        return std::ranges::none_of(found, is_own) ||
+               (is_whole() && !copied.has_scale() && are_sealed(name, found) && std::ranges::none_of(found, is_later));
+    }
+
+    // The mark in a writer's home segment vouches for the parts of its requests in all other segments. That stays true
+    // only if no segment has lost more than the home, and the keys keep their segments.
+    void judge_writers(const StreamName& name, const StreamHistory& history, bool is_exact) {
+        std::vector<SegmentState*> own;
+        for (const auto& [id, start] : history.readable()) own.push_back(&segments_.at(segment_name(name, id)));
+        const bool is_one_moment = is_exact || own.size() == 1 || MR_MUTANT("recover.homes_vouch_for_lost_parts");
+        if (is_one_moment && std::ranges::none_of(own, &SegmentState::is_cut)) return;
+        for (SegmentState* const segment : own) segment->voids_writers = true;
     }
 
     // A segment's epoch does not decide its container, so a new name needs no move.
@@ -268,6 +344,18 @@ private:
         if (!group) return true;
         const StreamName group_name{group->scope, group->group};
         MR_TRY(const auto record, record_at<records::ReaderGroupRecord>(store::reader_group_path(*group).node));
+        const auto has_state = [&](SegmentId id) {
+            const std::string segment = segment_name(name, id);
+            return is_replayed(segment) && segments_.at(segment).length > segments_.at(segment).start;
+        };
+        // A controller adopts the state when a client creates the group.
+        if (!history && std::ranges::any_of(unknown, has_state)) {
+            note("group", group_name,
+                 "it was created after the copy of the metadata. Create it again with the same settings, and it "
+                 "continues at its position");
+            groups_.push_back(group_name);
+            return true;
+        }
         if (!has_bytes) {
             if (history || !unknown.empty()) {
                 note("group", group_name,
@@ -277,7 +365,7 @@ private:
             }
             return false;
         }
-        note("group", group_name, "its position may lie beyond the recovered events. Reset it before writers start");
+        groups_.push_back(group_name);
         if (!record) return true;
         result_.nodes[store::reader_group_path(*group).node].value = store::stored(*record);
         if (store::is_subscriber(*record)) result_.nodes.try_emplace(store::subscriber_path(*group).node);
@@ -339,7 +427,7 @@ private:
             recovered.complete_ms = std::min(recovered.complete_ms, segment.complete_ms);
             recovered.bytes += segment.length - segment.start;
         }
-        if (missing > 0) {
+        if (missing > 0 && !is_whole()) {
             note("stream", name,
                  "the storage lacks " + counted(missing, "segment") +
                      " (never tiered, or deleted after the copy of the metadata); empty ones take their place");
@@ -350,6 +438,7 @@ private:
             note("stream", name,
                  "a seal or scale after the copy of the metadata is undone, in " + counted(unsealed, "segment"));
         }
+        if (is_whole()) recovered.complete_ms = std::max(recovered.complete_ms, kCompleteToTheEnd);
         follow_truncations(name, history);
         keep_scope(name.scope);
         result_.nodes.erase(store::retired_path(name).node);
@@ -367,27 +456,35 @@ private:
         std::int32_t last = last_copied;
         for (const auto& [name, found] : tables_) {
             MR_TRY(auto record, record_at<records::KeyValueTableRecord>(store::table_path(name).node));
-            const bool stays = record && !record->deleting() && !deleted_scopes_.contains(name.scope) &&
-                               tables::check_config(*record) && record->first_number() <= kSegmentNumberMax;
+            bool stays = record && !record->deleting() && !deleted_scopes_.contains(name.scope) &&
+                         tables::check_config(*record) && record->first_number() <= kSegmentNumberMax;
+            if (stays && was_deleted(name, *record, found)) {
+                note("table", name, deleted_text());
+                last = std::max(last, record->first_number() + record->partitions() - 1);
+                for (std::int32_t i = 0; i < record->partitions(); ++i) {
+                    segments_.erase(partition_name(name, record->first_number() + i));
+                }
+                stays = false;
+            }
             const std::int32_t first = stays ? record->first_number() : 0;
             const std::int32_t end = stays ? first + record->partitions() : 0;
             // The record may be newer than the counter.
             last = std::max(last, end - 1);
-            std::size_t newer = 0;
+            std::vector<std::int32_t> newer;
             for (const SegmentId id : found) {
                 last = std::max(last, id.number());
                 // Number 0 belongs to a client that keeps a table without a controller.
                 if (id.number() == 0 || (id.number() >= first && id.number() < end)) continue;
-                if (id.number() > last_copied) {
-                    ++newer;
+                if (id.number() > last_copied && segments_.contains(partition_name(name, id.number()))) {
+                    newer.push_back(id.number());
                 } else {
                     segments_.erase(partition_name(name, id.number()));
                 }
             }
-            if (newer > 0) {
+            if (!newer.empty() && (stays || !rebuild_table(name, newer))) {
                 note("table", name,
                      "a table of this name was created after the copy of the metadata, and is lost. Its " +
-                         counted(newer, "partition") + " will stay in the storage, unused");
+                         counted(newer.size(), "partition") + " will stay in the storage, unused");
             }
             if (stays) keep_table(name, std::move(*record));
         }
@@ -395,6 +492,40 @@ private:
         numbers.set_last_number(last);
         result_.nodes[counter].value = store::stored(numbers);
         return ok();
+    }
+
+    // As with a stream, the partitions that remain count unless the logs are whole.
+    bool was_deleted(const StreamName& name, const records::KeyValueTableRecord& record,
+                     const std::set<SegmentId>& found) const {
+        std::int32_t present = 0;
+        bool is_gone = false;
+        for (std::int32_t number = record.first_number(); number < record.first_number() + record.partitions();
+             ++number) {
+            const bool is_found = found.contains(SegmentId::of(number, StreamEpoch{0}));
+            present += is_found ? 1 : 0;
+            is_gone = is_gone || (!is_found && is_replayed(partition_name(name, number)));
+        }
+        return is_gone && !record.creating() && (present == 0 || is_whole());
+    }
+
+    // A key's partition depends on their number, so the recovery must have seen all containers.
+    bool rebuild_table(const StreamName& name, const std::vector<std::int32_t>& numbers) {
+        records::KeyValueTableRecord record;
+        record.set_first_number(numbers.front());
+        record.set_partitions(numbers.back() - numbers.front() + 1);
+        record.set_primary_key_bytes(segments_.at(partition_name(name, numbers.front())).table_key_bytes);
+        if (least_coverage() == LogCoverage::kNone || record.partitions() != std::ssize(numbers) ||
+            !tables::check_config(record)) {
+            return false;
+        }
+        note(
+            "table", name,
+            "it was created after the copy of the metadata. It is rebuilt with " +
+                counted(numbers.size(), "partition") + " and primary keys of " +
+                counted(static_cast<std::size_t>(record.primary_key_bytes()), "byte") +
+                ". If it had secondary keys or more partitions, a lookup misses keys: copy its entries to a new table");
+        keep_table(name, std::move(record));
+        return true;
     }
 
     void keep_table(const StreamName& name, records::KeyValueTableRecord record) {
@@ -422,17 +553,21 @@ private:
     SegmentStates& segments_;
     Random& random_;
     const std::int64_t now_ms_;
+    const std::span<const LogCoverage> logs_;
     // Every name that the copy or a segment has, with the segments that the storage has for it.
     std::map<StreamName, std::set<SegmentId>> streams_;
     std::map<StreamName, std::set<SegmentId>> tables_;
     std::set<std::string> deleted_scopes_;
+    std::vector<StreamName> groups_;  // those that stay
+    bool has_new_epochs_ = false;     // in any stream
     Reconciled result_;
 };
 
 }  // namespace
 
-Result<Reconciled> reconcile(const Tree& copy, SegmentStates& segments, Random& random, std::int64_t now_ms) {
-    return Reconciliation{copy, segments, random, now_ms}.run();
+Result<Reconciled> reconcile(const Tree& copy, SegmentStates& segments, Random& random, std::int64_t now_ms,
+                             std::span<const LogCoverage> logs) {
+    return Reconciliation{copy, segments, random, now_ms, logs}.run();
 }
 
 }  // namespace millrace::controller::backup

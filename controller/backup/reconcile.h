@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <limits>
 #include <map>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,15 @@ namespace millrace::controller::backup {
 
 // The value of `complete_ms` for a segment that is sealed and has all its bytes.
 inline constexpr std::int64_t kCompleteForGood = std::numeric_limits<std::int64_t>::max();
+// The value of `complete_ms` if the recovery has read the whole log.
+inline constexpr std::int64_t kCompleteToTheEnd = kCompleteForGood - 1;
+
+// How much of a container's log the recovery has applied to its snapshot.
+enum class LogCoverage : std::uint8_t {
+    kNone,     // nothing, or only the part before a gap
+    kPartial,  // all that the disks have, but other disks may have had more
+    kWhole,    // all committed operations, and the container has lost nothing
+};
 
 struct SegmentState {
     std::int64_t start = 0;
@@ -28,6 +38,8 @@ struct SegmentState {
     std::int64_t complete_ms = 0;       // all bytes stored before this wall time are present; 0: unknown
     bool is_new = false;                // the storage does not have it
     std::string stored_as{};            // its name in the storage, if reconcile() has adopted it under a new one
+    bool is_cut = false;                // it has lost bytes that its writers' numbers cover
+    bool voids_writers = false;         // set by reconcile(): its stream may lack parts of requests that it confirms
 };
 // By name.
 using SegmentStates = std::map<std::string, SegmentState>;
@@ -51,7 +63,9 @@ struct Reconciled {
     std::vector<Finding> findings;
 };
 
-// Removes, adds and changes `segments` until they fit the result. kUnsupported: a newer version wrote a record.
-Result<Reconciled> reconcile(const Tree& copy, SegmentStates& segments, Random& random, std::int64_t now_ms);
+// Removes, adds and changes `segments` until they fit the result. `logs` has an entry for each container, or none.
+// kUnsupported: a newer version wrote a record.
+Result<Reconciled> reconcile(const Tree& copy, SegmentStates& segments, Random& random, std::int64_t now_ms,
+                             std::span<const LogCoverage> logs = {});
 
 }  // namespace millrace::controller::backup

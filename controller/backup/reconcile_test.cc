@@ -13,6 +13,7 @@
 #include "controller/testing/audit.h"
 #include "controller/testing/history_model.h"
 #include "proto/records/tables.pb.h"
+#include "tests/sim/scoped_mutant.h"
 
 namespace millrace::controller::backup {
 namespace {
@@ -72,8 +73,9 @@ void delete_stream(Cluster& cluster, const StreamName& name) {
 
 // A controller on the reconciled state.
 struct Recovered {
-    Recovered(const Tree& copy, SegmentStates tiered) : states{std::move(tiered)} {
-        result = reconcile(copy, states, cluster.node().runtime().random, 1'000).value();
+    Recovered(const Tree& copy, SegmentStates tiered, LogCoverage logs = LogCoverage::kNone)
+        : states{std::move(tiered)} {
+        result = reconcile(copy, states, cluster.node().runtime().random, 1'000, {&logs, 1}).value();
         cluster.world().run([this]() -> Task<void> {
             metadata::SettledStore store{cluster.metadata, cluster.world().clock()};
             const metadata::Check anything{"/"};
@@ -295,6 +297,55 @@ TEST_F(ReconcileTest, ATableThatIsNewerThanTheCopiedCounterKeepsItsNumbers) {
     records::TableNumbersRecord numbers;
     ASSERT_TRUE(numbers.ParseFromString(recovered.result.nodes.at(std::string{store::kTables}).value));
     EXPECT_EQ(numbers.last_number(), 4);
+}
+
+TEST_F(ReconcileTest, WithTheLogsALaterSealOrDeletionStays) {
+    const Tree copy = nodes_of(old_);
+    EXPECT_EQ(old_.seal(kName), pb::UpdateStreamStatus::SUCCESS);
+    SegmentStates states = states_of(old_);
+    Recovered sealed{copy, states, LogCoverage::kWhole};
+    EXPECT_EQ(sealed.cluster.record(kName)->state(), records::StreamRecord::SEALED);
+    EXPECT_THAT(audit(sealed.cluster), IsEmpty());
+
+    states.erase(states.begin());
+    EXPECT_THAT(Recovered(copy, states, LogCoverage::kWhole).states, IsEmpty());
+    EXPECT_EQ(Recovered(copy, states, LogCoverage::kPartial).result.streams.at(0).bytes, 100) << "a log may end early";
+    Recovered deleted{copy, {}, LogCoverage::kPartial};
+    EXPECT_THAT(deleted.findings(), HasSubstr("stream s/t: it was deleted after"));
+    EXPECT_EQ(deleted.cluster.create(kName, 1), pb::CreateStreamStatus::SUCCESS);
+    EXPECT_THAT(deleted.cluster.current(kName), ElementsAre(2));
+    const sim::ScopedMutant mutant{"recover.deleted_stream_returns"};
+    EXPECT_EQ(Recovered(copy, {}, LogCoverage::kWhole).result.streams.size(), 1u);
+}
+
+TEST_F(ReconcileTest, WithTheLogsALaterTableOrGroupStays) {
+    SegmentStates states{{"s/_RGlate/0.#epoch.0", {.length = 50}}};
+    for (const char* name : {"s/new_kvtable/1.#epoch.0", "s/new_kvtable/2.#epoch.0"}) states[name].table_key_bytes = 8;
+    Recovered recovered{before_stream_, states, LogCoverage::kPartial};
+    EXPECT_THAT(recovered.findings(), HasSubstr("rebuilt with 2 partitions and primary keys of 8 bytes"));
+    EXPECT_THAT(recovered.findings(), HasSubstr("group s/late: it was created after"));
+    EXPECT_EQ(recovered.states.at("s/_RGlate/0.#epoch.0").length, 50);
+
+    const Recovered again{recovered.result.nodes, {}, LogCoverage::kPartial};
+    EXPECT_THAT(again.findings(), HasSubstr("table s/new: it was deleted after"));
+    EXPECT_THAT(again.states, IsEmpty());
+}
+
+TEST_F(ReconcileTest, WritersGoOnOnlyIfAllSegmentsOfTheirStreamAreOfOneMoment) {
+    const Tree copy = nodes_of(old_);
+    const auto voids = [](const Recovered& recovered) { return recovered.states.begin()->second.voids_writers; };
+    SegmentStates states = states_of(old_);
+    EXPECT_FALSE(voids({copy, states, LogCoverage::kWhole}));
+    EXPECT_FALSE(voids({before_stream_, states, LogCoverage::kWhole}));
+    EXPECT_TRUE(voids({copy, states, LogCoverage::kPartial}));
+    SegmentStates single{{"s/one/0.#epoch.0", {.length = 7}}};
+    EXPECT_FALSE(voids({before_stream_, single}));
+    single.begin()->second.is_cut = true;
+    EXPECT_TRUE(voids({before_stream_, single}));
+    scale(old_, kName, 0, false);
+    EXPECT_TRUE(voids({copy, states_of(old_), LogCoverage::kWhole})) << "the keys have new segments";
+    const sim::ScopedMutant mutant{"recover.homes_vouch_for_lost_parts"};
+    EXPECT_FALSE(voids({copy, states}));
 }
 
 // Readers must finish a segment before a later one that shared keys with it, or that takes some of its keys now.

@@ -151,6 +151,11 @@ Result<std::map<SegmentId, SegmentId>> StreamHistory::extend(const std::set<Segm
     return renamed;
 }
 
+void StreamHistory::seal() {
+    record_.set_state(StreamRecord::SEALED);
+    record_.clear_intent();
+}
+
 std::vector<std::int32_t> StreamHistory::new_numbers(int count) {
     std::vector<std::int32_t> numbers(static_cast<std::size_t>(count));
     std::iota(numbers.begin(), numbers.end(), static_cast<std::int32_t>(record_.next_number()));

@@ -32,6 +32,8 @@ public:
     // kTooLarge: they exceed the limits of a stream.
     Result<std::map<SegmentId, SegmentId>> extend(const std::set<SegmentId>& later, std::int64_t now_ms);
 
+    void seal();
+
     const records::StreamRecord& record() const { return record_; }
     StreamEpoch epoch() const { return StreamEpoch{static_cast<std::int32_t>(record_.current().epoch())}; }
     // The number of the stream's first segment. Lower ones belong to earlier streams of the same name.

@@ -6,6 +6,7 @@
 
 #include "client/streams/segment_questions.h"
 #include "client/transaction/transaction_calls.h"
+#include "common/model/void_number.h"
 #include "common/runtime/at_once.h"
 #include "common/wire/event.h"
 #include "server/events/numbered_flow.h"
@@ -28,6 +29,7 @@ constexpr int kDigestShift = 16;
 constexpr std::int64_t kDigestMask = 0xFFF;
 constexpr std::int32_t kEpochsMax = 0xFFFF;
 constexpr std::size_t kPartsAtOnce = 256;
+static_assert(kHttpMarkMin == std::int64_t{1} << kSequenceShift);
 
 std::int64_t sequence_in(std::int64_t mark) { return mark == kNoEventNumber ? 0 : mark >> kSequenceShift; }
 
@@ -77,6 +79,7 @@ private:
                                                     " is stored already: " + why + ". Continue with a new writer id"};
     }
     Error truncated() const { return undecidable("a truncation has removed a segment that had this writer's numbers"); }
+    Error recovered() const { return undecidable("a recovery of the cluster may have lost events of this writer"); }
     Error foreign() const {
         if (!again_) return {ErrorCode::kUnavailable, "the cached segments are older than the writer id"};
         return undecidable("the writer id belongs to a deleted stream, or the server was restored from an older copy");
@@ -133,6 +136,7 @@ private:
             homes_.push_back(earlier);
             MR_CO_TRY(mark, co_await attribute(earlier, kMark));
         }
+        if (mark == kVoidEventNumber) co_return recovered();
         if (mark != kNoEventNumber) {
             const std::int64_t epoch = homes_.back().epoch().number() + (mark & kEpochsMax);
             since_ = StreamEpoch{static_cast<std::int32_t>(std::min<std::int64_t>(epoch, INT32_MAX))};
@@ -150,6 +154,7 @@ private:
                 MR_CO_TRY(const std::int64_t mark, co_await attribute(segment, kMark));
                 marks_[segment] = mark;
             }
+            if (marks_.at(segment) == kVoidEventNumber) co_return recovered();
             if (has_part(marks_.at(segment))) co_return true;
             if (segment.epoch() <= since_) co_return false;
             MR_CO_TRY(segment, co_await predecessor(segment, key));
@@ -182,6 +187,7 @@ private:
         const auto store = [this](SegmentId segment) -> Task<Result<void>> {
             NumberedFlow flow = flow_to(segment);
             MR_CO_TRY(const std::int64_t mark, co_await flow.set_up(again_));
+            if (mark == kVoidEventNumber) co_return recovered();
             if (has_part(mark) || reused_) co_return ok();
             co_return co_await append(flow, segment, parts_.at(segment));
         };
@@ -209,6 +215,7 @@ private:
         while (claim == wire::kNoAttributeValue && at + 1 < homes_.size()) {
             MR_CO_TRY(claim, co_await attribute(homes_[++at], kClaim));
         }
+        if (claim == kVoidEventNumber) co_return recovered();
         if (sequence_in(claim) > request_.sequence) co_return overtaken();
         if (sequence_in(claim) == request_.sequence) {
             MR_CO_TRY(const bool committed, co_await finish_claimed(homes_[at], claim));

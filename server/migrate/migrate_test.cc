@@ -11,6 +11,7 @@
 #include "segmentstore/state/time_marks.h"
 #include "segmentstore/tables/changelog_names.h"
 #include "segmentstore/tiering/object_writer.h"
+#include "server/migrate/leftovers.h"
 #include "server/migrate/metadata_copies.h"
 #include "server/migrate/salvage.h"
 #include "server/node/join.h"
@@ -128,7 +129,9 @@ protected:
 
     SalvagedContainer salvaged(Generation generation) {
         const auto listed = world_.run([&] { return storage_->list(kId); }).value();
-        return world_.run([&] { return salvage(*storage_, kId, listed, {generation}); }).value();
+        SalvagedContainer result = world_.run([&] { return salvage(*storage_, kId, listed, {generation}); }).value();
+        EXPECT_TRUE(world_.run([&] { return sort_leftovers(*storage_, listed, result); }).ok());
+        return result;
     }
 
     void damage(const std::string& name) { node_.disk().overwrite("/storage/" + name, 70, as_bytes("damage")); }

@@ -8,10 +8,13 @@
 #include <iterator>
 #include <utility>
 
+#include "common/base/text.h"
 #include "common/cluster/settings.h"
 #include "controller/backup/metadata_copy.h"
+#include "server/migrate/leftovers.h"
 #include "server/migrate/metadata_copies.h"
 #include "server/migrate/new_cluster.h"
+#include "server/migrate/old_disks.h"
 #include "server/migrate/salvage.h"
 
 namespace millrace::migrate {
@@ -36,26 +39,24 @@ public:
         if (!copies_.empty()) base_ = copies_.back().generation;
         if (cluster_) MR_CO_TRY_VOID(co_await check_target_path());
         MR_CO_TRY_VOID(co_await read_copy());
+        report_.has_read_logs = !request_.node_directories.empty();
+        MR_CO_TRY(disks_, co_await OldDisks::open(runtime_, request_.node_directories, old_, report_.findings));
         // Fence the old cluster before reading its objects, in case some of its nodes still run.
         if (cluster_) MR_CO_TRY_VOID(co_await take_storage());
 
         MR_CO_TRY(Listing listing, co_await list_objects(*storage_, old_.containers()));
-        controller::backup::SegmentStates states;
         for (std::uint32_t number = 0; number < old_.containers(); ++number) {
-            MR_CO_TRY_VOID(co_await salvage_container(ContainerId{number}, listing[number], states));
+            MR_CO_TRY_VOID(co_await salvage_container(ContainerId{number}, listing[number]));
         }
-        const std::int64_t now_ms = runtime_.clock.wall_now().time_since_epoch().count();
-        MR_CO_TRY(controller::backup::Reconciled reconciled, reconcile(copy_.nodes, states, runtime_.random, now_ms));
-        report_.streams = std::move(reconciled.streams);
-        std::ranges::move(reconciled.findings, std::back_inserter(report_.findings));
+        MR_CO_TRY(controller::backup::Tree nodes, co_await make_images(listing));
         if (!cluster_) {
             MR_CO_TRY_VOID(request_.report(report_));
             co_return ok();
         }
 
         const Generation generation = std::max(newest_generation(listing), copies_.back().generation) + 1;
-        MR_CO_TRY(const std::vector<Bytes> anchors, co_await store_images(std::move(states), generation, now_ms));
-        MR_CO_TRY_VOID(co_await cluster_->fill(std::move(reconciled.nodes), anchors, generation));
+        MR_CO_TRY(const std::vector<Bytes> anchors, co_await store_images(generation));
+        MR_CO_TRY_VOID(co_await cluster_->fill(std::move(nodes), anchors, generation));
         const std::string document = "recoveries/" + std::to_string(generation);
         report_.stored_as = "meta/" + document;
         MR_CO_TRY(const std::string text, request_.report(report_));
@@ -122,9 +123,9 @@ private:
         co_return co_await hand_storage_to(settings, *storage_);
     }
 
-    Task<Result<void>> salvage_container(ContainerId id, std::vector<storage::ObjectName>& listed,
-                                         controller::backup::SegmentStates& states) {
-        const SalvageOptions options{base_, request_.verify};
+    Task<Result<void>> salvage_container(ContainerId id, std::vector<storage::ObjectName>& listed) {
+        OldLog& log = logs_.emplace_back(disks_.stretches_of(id));
+        const SalvageOptions options{base_, request_.verify, report_.has_read_logs ? &log : nullptr};
         Result<SalvagedContainer> salvaged = co_await salvage(*storage_, id, listed, options);
         for (int attempt = 1; !salvaged && salvaged.error().is(ErrorCode::kNotFound) && attempt < kSalvageAttempts;
              ++attempt) {
@@ -132,27 +133,59 @@ private:
             salvaged = co_await salvage(*storage_, id, listed, options);
         }
         if (!salvaged) co_return std::move(salvaged).error().while_doing("container " + to_string(id));
-        report_.containers.push_back({salvaged->snapshot ? salvaged->snapshot->to_string() : "", salvaged->complete_ms,
-                                      salvaged->states.size(), salvaged->lost_bytes});
-        std::ranges::move(salvaged->findings, std::back_inserter(report_.findings));
-        states.merge(salvaged->states);
-        images_.push_back(std::move(salvaged->image));
+        commits_.merge(salvaged->commits);
+        containers_.push_back(std::move(*salvaged));
         co_return ok();
     }
 
-    Task<Result<std::vector<Bytes>>> store_images(controller::backup::SegmentStates states, Generation generation,
-                                                  std::int64_t now_ms) {
-        std::vector<controller::backup::SegmentStates> by_container(images_.size());
+    // Completes the containers' images and the report, and returns the metadata that fits them.
+    Task<Result<controller::backup::Tree>> make_images(const Listing& listing) {
+        controller::backup::SegmentStates states;
+        std::vector<controller::backup::LogCoverage> coverage;
+        for (std::size_t number = 0; number < containers_.size(); ++number) {
+            SalvagedContainer& one = containers_[number];
+            finish_commits(commits_, one);
+            MR_CO_TRY_VOID(co_await sort_leftovers(*storage_, listing[number], one));
+            report_.containers.push_back(
+                {one.snapshot ? one.snapshot->to_string() : "", one.complete_ms, one.states.size(), one.lost_bytes});
+            std::ranges::move(one.findings, std::back_inserter(report_.findings));
+            states.merge(one.states);
+            coverage.push_back(one.coverage);
+        }
+        const std::int64_t now_ms = runtime_.clock.wall_now().time_since_epoch().count();
+        MR_CO_TRY(controller::backup::Reconciled reconciled,
+                  reconcile(copy_.nodes, states, runtime_.random, now_ms, coverage));
+        report_.streams = std::move(reconciled.streams);
+        std::ranges::move(reconciled.findings, std::back_inserter(report_.findings));
+        std::vector<controller::backup::SegmentStates> by_container(containers_.size());
         while (!states.empty()) {
             auto state = states.extract(states.begin());
             const ContainerId id = container_of(state.key(), old_.containers());
             by_container[id.number()].insert(std::move(state));
         }
-        std::vector<Bytes> anchors(images_.size());
-        for (std::uint32_t number = 0; number < images_.size(); ++number) {
-            apply_states(by_container[number], now_ms, images_[number]);
-            const storage::ObjectName name{ContainerId{number}, first_epoch_of(generation), 1};
-            MR_CO_TRY(anchors[number], co_await store_image(*storage_, name, images_[number]));
+        for (std::size_t number = 0; number < containers_.size(); ++number) {
+            apply_states(by_container[number], now_ms, containers_[number].image);
+            report_leftovers(number, kept_leftovers(listing[number], containers_[number].image));
+        }
+        co_return std::move(reconciled.nodes);
+    }
+
+    void report_leftovers(std::size_t container, const std::vector<storage::ObjectName>& kept) {
+        if (kept.empty()) return;
+        std::string names;
+        for (const storage::ObjectName& name : kept) names += (names.empty() ? "" : ", ") + name.to_string();
+        report_.findings.push_back({"container " + std::to_string(container),
+                                    "the new cluster neither uses nor removes " + counted(kept.size(), "object") +
+                                        " that may hold lost or deleted events: " + names});
+    }
+
+    Task<Result<std::vector<Bytes>>> store_images(Generation generation) {
+        std::vector<Bytes> anchors(containers_.size());
+        for (std::uint32_t number = 0; number < containers_.size(); ++number) {
+            ContainerImage& image = containers_[number].image;
+            storage::ObjectName name{ContainerId{number}, first_epoch_of(generation), 1};
+            MR_CO_TRY_VOID(co_await logs_[number].store_bytes(*storage_, name, image));
+            MR_CO_TRY(anchors[number], co_await store_image(*storage_, name, image));
         }
         co_return anchors;
     }
@@ -166,7 +199,10 @@ private:
     std::vector<CopyName> copies_;
     controller::backup::MetadataCopy copy_;
     records::ClusterSettings old_;
-    std::vector<ContainerImage> images_;
+    OldDisks disks_;
+    std::vector<OldLog> logs_;
+    std::vector<SalvagedContainer> containers_;
+    Commits commits_;
     RecoveryReport report_;
 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Makes a new cluster from the long-term storage of a lost one (docs/operate/backup.md).
+// Makes a new cluster from the long-term storage and the disks of a lost one (docs/operate/backup.md).
 // Thread rule: one executor. Lifetime: the session outlives the call.
 #pragma once
 
@@ -26,6 +26,7 @@ struct RecoveryReport {
     std::vector<Container> containers;
     std::vector<controller::backup::RecoveredStream> streams;
     std::vector<controller::backup::Finding> findings;
+    bool has_read_logs = false;
     std::string stored_as;  // the document that keeps this report; empty in a dry run
 };
 
@@ -36,6 +37,8 @@ struct RecoverRequest {
     bool verify = false;
     // Gets the report before the cluster opens, and returns the text to keep in the storage. An error ends the call.
     std::function<Result<std::string>(const RecoveryReport&)> report;
+    // Data directories of the lost cluster's nodes, which the call only reads. REQUIRES: no node runs on them.
+    std::vector<std::string> node_directories{};
 };
 
 // Without a session it only reports, and changes nothing. A call that fails or is killed can be repeated.

@@ -3,15 +3,16 @@
 
 #include <algorithm>
 #include <map>
-#include <span>
 #include <utility>
 
+#include "common/model/void_number.h"
+#include "common/runtime/mutant.h"
 #include "segmentstore/container/transient.h"
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/state/time_marks.h"
 #include "segmentstore/tables/changelog_names.h"
 #include "segmentstore/tiering/history.h"
-#include "segmentstore/tiering/object_writer.h"
+#include "server/migrate/intact_run.h"
 
 namespace millrace::migrate {
 
@@ -20,6 +21,7 @@ namespace {
 using container::ObjectId;
 using container::SnapshotSegment;
 using container::TieredExtent;
+using controller::backup::LogCoverage;
 using controller::backup::SegmentState;
 
 bool is_table_archive(const std::string& name) {
@@ -36,32 +38,43 @@ std::int64_t cut_times(container::TimeIndex& times, std::int64_t length) {
     return complete_ms;
 }
 
-// The objects of a segment end at the ends of appends, so a cut between two of them splits no event.
-std::span<const TieredExtent> longest_intact_run(std::span<const TieredExtent> extents,
-                                                 const std::set<ObjectId>& missing) {
-    const auto bytes_of = [](std::span<const TieredExtent> run) {
-        return run.empty() ? 0 : run.back().end() - run.front().offset;
-    };
-    std::span<const TieredExtent> longest;
-    for (auto begin = extents.begin(); begin != extents.end();) {
-        const auto end =
-            std::find_if(begin, extents.end(), [&](const TieredExtent& one) { return missing.contains(one.object); });
-        if (bytes_of({begin, end}) > bytes_of(longest)) longest = {begin, end};
-        begin = end == extents.end() ? end : end + 1;
+// The other objects have events that a person may still want to extract.
+void spare_objects(const SnapshotSegment& segment, SalvagedContainer& into) {
+    for (const TieredExtent& extent : segment.extents) {
+        into.image.garbage.erase(extent.object);
+        into.spared.insert(extent.object);
     }
-    return longest;
 }
 
 // Returns whether the segment has lost bytes that were tiered.
-bool drop_missing(SnapshotSegment& segment, const std::set<ObjectId>& missing, std::set<ObjectId>& garbage) {
-    const std::span<const TieredExtent> run = longest_intact_run(segment.extents, missing);
-    if (run.size() == segment.extents.size()) return false;
-    // The other objects have events that a person may still want to extract.
-    for (const TieredExtent& extent : segment.extents) garbage.erase(extent.object);
-    segment.start_offset = std::max(segment.start_offset, run.empty() ? segment.tiered_end : run.front().offset);
-    if (!run.empty()) segment.tiered_end = run.back().end();
-    segment.extents = std::vector<TieredExtent>(run.begin(), run.end());
+bool drop_missing(SnapshotSegment& segment, const std::set<ObjectId>& missing, const EventEnds& event_ends,
+                  SalvagedContainer& into) {
+    const auto is_missing = [&missing](const TieredExtent& one) { return missing.contains(one.object); };
+    if (std::ranges::none_of(segment.extents, is_missing)) return false;
+    spare_objects(segment, into);
+    const auto ends = event_ends.find(segment.key);
+    keep_longest_run(segment, missing, ends == event_ends.end() ? std::vector<std::int64_t>{} : ends->second);
     return true;
+}
+
+// A writer's id is random. The other attributes have a tag, or are the mark of a state synchronizer.
+bool is_writer(const container::AttributeId& id) {
+    return !as_text(id.bytes).starts_with("mr-") && id.bytes != mark_attribute().bytes;
+}
+
+// A set-up that returns a number acknowledges the events up to it, and nothing tells which of them remain.
+void forget_writers(SnapshotSegment& segment) {
+    if (MR_MUTANT("recover.writers_keep_their_numbers")) return;
+    std::erase_if(segment.attributes, [](const auto& one) {
+        return is_writer(one.first) && one.second < kHttpMarkMin && one.second != kVoidEventNumber;
+    });
+}
+
+// Without its marks, an HTTP writer would store its requests again.
+void void_marks(SnapshotSegment& segment) {
+    for (auto& [id, value] : segment.attributes) {
+        if (is_writer(id) && value >= kHttpMarkMin) value = kVoidEventNumber;
+    }
 }
 
 // The log orders a checkpoint's files before its manifest. So if the manifest is tiered, they are too.
@@ -90,14 +103,6 @@ bool keep_tables(std::vector<SnapshotSegment>& segments, const std::set<std::str
     return changelog->start_offset == 0;
 }
 
-// Whether the snapshot has all these bytes of the segment elsewhere, as after a compaction that it does not yet know.
-bool is_only_copied(std::uint64_t key, const tiering::ObjectFooter& footer, const container::Snapshot& snapshot) {
-    const auto row = std::ranges::lower_bound(snapshot.segments, container::SegmentKey{key}, {}, &SnapshotSegment::key);
-    if (row == snapshot.segments.end() || row->key.number() != key) return false;
-    const auto extents = std::ranges::equal_range(footer.extents, key, {}, &tiering::StoredExtent::segment);
-    return !extents.empty() && extents.back().offset + extents.back().length <= row->tiered_end;
-}
-
 // Makes the snapshot list all extents, attributes and objects itself. Returns the objects that this needed in vain.
 Task<Result<std::map<ObjectId, Error>>> expand_snapshot(storage::ObjectStorage& storage, ContainerId id,
                                                         container::Snapshot& snapshot) {
@@ -115,16 +120,31 @@ std::string range_text(std::int64_t begin, std::int64_t end) {
     return "offsets " + std::to_string(begin) + " to " + std::to_string(end);
 }
 
+// Identifies a segment of a stream without its epoch. A commit after a scale merges into a later epoch.
+std::string without_epoch(const std::string& segment) { return segment.substr(0, segment.find('#')); }
+
+Task<Result<void>> replay_log(OldLog& log, ContainerId id, container::Snapshot& snapshot, SalvagedContainer& into) {
+    OldLog::Replayed replayed{LogCoverage::kNone, "its log is not used, because the snapshot that it follows is lost"};
+    if ((into.snapshot ? generation_of(into.snapshot->epoch) : 0) == into.generation) {
+        MR_CO_TRY(replayed, co_await log.replay(snapshot, into.snapshot, into.commits));
+    }
+    into.coverage = replayed.coverage;
+    if (replayed.coverage == LogCoverage::kWhole) into.known_through = snapshot.head.lsn;
+    if (!replayed.loss.empty()) into.findings.push_back({"container " + to_string(id), replayed.loss});
+    co_return ok();
+}
+
 }  // namespace
 
 void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set<ObjectId>& missing,
-                    SalvagedContainer& into) {
+                    SalvagedContainer& into, const EventEnds& event_ends) {
     ContainerImage& image = into.image;
-    image.lsn = snapshot.head.lsn;
+    image.lsn = std::max(image.lsn, snapshot.head.lsn);
     image.wall_ms = into.complete_ms = snapshot.head.wall_ms;
-    // An object that is only planned may hold the next window. It stays, although nothing refers to it.
+    // An object that is only planned may hold the next window.
     for (const container::ObjectTable::Object& object : snapshot.objects) {
-        if (object.written || object.snapshot || object.dead_since != container::Lsn{}) image.garbage.insert(object.id);
+        const bool is_known = object.written || object.snapshot || object.dead_since != container::Lsn{};
+        (is_known ? image.garbage : into.planned).insert(object.id);
     }
     std::set<std::string> incomplete;
     bool tables_damaged = false;
@@ -134,7 +154,7 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
         const bool is_internal = is_table_archive(segment.name);
         const std::int64_t start = segment.start_offset;
         const std::int64_t length = segment.length;
-        const bool damaged = drop_missing(segment, missing, image.garbage);
+        const bool damaged = drop_missing(segment, missing, event_ends, into);
         segment.length = segment.tiered_end = std::max(segment.tiered_end, segment.start_offset);
         const std::int64_t lost = (length - start) - (segment.length - segment.start_offset);
         into.lost_bytes += lost;
@@ -144,6 +164,7 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
         if (lost > 0) {
             complete_ms = cut_times(segment.times, segment.length);
             incomplete.insert(segment.name);
+            if (!is_internal) forget_writers(segment);
             // A state synchronizer would begin to read at its mark.
             std::erase_if(segment.attributes, [&segment](const auto& one) {
                 return one.first.bytes == mark_attribute().bytes && one.second >= segment.length;
@@ -167,13 +188,14 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
                                          {policy.scale_type, policy.target_rate, policy.rollover_size_bytes},
                                          policy.is_table() ? static_cast<std::int32_t>(policy.table_key_bytes()) : -1,
                                          complete_ms};
+            into.states[segment.name].is_cut = lost > 0;
         }
         image.segments.push_back(std::move(segment));
     }
     if (!tables_damaged && keep_tables(image.segments, incomplete)) return;
     std::erase_if(image.segments, [&](const SnapshotSegment& segment) {
         if (into.states.contains(segment.name)) return false;
-        for (const TieredExtent& extent : segment.extents) image.garbage.erase(extent.object);
+        spare_objects(segment, into);
         return true;
     });
     for (const auto& [name, state] : into.states) {
@@ -190,35 +212,26 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
 Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, ContainerId id,
                                         const std::vector<storage::ObjectName>& listed, SalvageOptions options) {
     SalvagedContainer result;
+    result.generation = options.generation;
     const auto note = [&](std::string text) {
         result.findings.push_back({"container " + to_string(id), std::move(text)});
     };
     std::optional<container::Snapshot> snapshot;
-    std::vector<storage::ObjectName> newer;
     for (auto name = listed.rbegin(); name != listed.rend() && !snapshot; ++name) {
         if (generation_of(name->epoch) > options.generation) continue;
         Result<std::optional<container::Snapshot>> read = co_await inspect::read_snapshot(storage, *name);
         if (!read && !read.error().is(ErrorCode::kCorrupt)) co_return read.error();
         if (!read) {
             note(read.error().detail());
+            result.is_damaged = true;
         } else if (*read) {
             snapshot = std::move(*read);
             result.snapshot = *name;
-        } else {
-            newer.push_back(*name);
         }
     }
-    for (const storage::ObjectName& name : newer) {
-        MR_CO_TRY(const inspect::CheckedObject object, co_await inspect::inspect_object(storage, name));
-        for (const tiering::StoredSegment& segment : object.footer.segments) {
-            if (snapshot && is_only_copied(segment.segment, object.footer, *snapshot)) continue;
-            result.findings.push_back(
-                {"segment " + segment.name,
-                 "its events in object " + name.to_string() +
-                     " are not recovered, because no intact snapshot covers that object. It stays in the storage"});
-        }
-    }
-    if (!snapshot) co_return result;
+    // A container that has never stored a snapshot has everything in its log.
+    if (!snapshot) snapshot.emplace();
+    result.known_through = snapshot->head.lsn;
 
     std::set<ObjectId> missing;
     MR_CO_TRY(const auto lost, co_await expand_snapshot(storage, id, *snapshot));
@@ -226,9 +239,12 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
         note(error.detail() + "; it listed old events, or past writers, whose repeated events are no longer detected");
         missing.insert(object);
     }
+    if (options.log != nullptr) MR_CO_TRY_VOID(co_await replay_log(*options.log, id, *snapshot, result));
     std::set<ObjectId> needed;
     for (const SnapshotSegment& segment : snapshot->segments) {
-        for (const TieredExtent& extent : segment.extents) needed.insert(extent.object);
+        for (const TieredExtent& extent : segment.extents) {
+            if (!is_logged(extent)) needed.insert(extent.object);
+        }
     }
     for (const ObjectId object : needed) {
         if (missing.contains(object)) continue;
@@ -242,8 +258,43 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
         note(error.is(ErrorCode::kNotFound) ? "object " + name.to_string() + " is missing" : error.detail());
         missing.insert(object);
     }
-    cut_to_storage(id, std::move(*snapshot), missing, result);
+    EventEnds event_ends;
+    for (auto segment = snapshot->segments.begin(); segment != snapshot->segments.end() && !missing.empty();
+         ++segment) {
+        MR_CO_TRY(event_ends[segment->key], co_await find_event_ends(storage, id, *segment, missing));
+    }
+    result.is_damaged = result.is_damaged || !missing.empty();
+    cut_to_storage(id, std::move(*snapshot), missing, result, event_ends);
+    if (result.lost_bytes > 0) result.coverage = std::min(result.coverage, LogCoverage::kPartial);
+    if (result.coverage == LogCoverage::kWhole) result.complete_ms = controller::backup::kCompleteToTheEnd;
     co_return result;
+}
+
+void finish_commits(const Commits& commits, SalvagedContainer& salvaged) {
+    if (MR_MUTANT("recover.commit_stays_half_done")) return;
+    std::map<std::string, SnapshotSegment*> parents;
+    std::multimap<std::int64_t, SnapshotSegment*> sources;  // by the time of their commits
+    for (SnapshotSegment& segment : salvaged.image.segments) {
+        const auto state = salvaged.states.find(segment.name);
+        if (state == salvaged.states.end() || state->second.is_cut) continue;
+        const std::string transaction = transaction_of(segment.name);
+        if (transaction.empty() && !segment.sealed) parents[without_epoch(segment.name)] = &segment;
+        if (const auto commit = commits.find(transaction); commit != commits.end())
+            sources.emplace(commit->second, &segment);
+    }
+    for (const auto& [time_ms, source] : sources) {
+        const auto found = parents.find(without_epoch(source->name));
+        if (found == parents.end()) continue;
+        SnapshotSegment& parent = *found->second;
+        for (TieredExtent extent : source->extents) {
+            extent.offset += parent.length;
+            parent.extents.push_back(extent);
+        }
+        parent.length = parent.tiered_end = salvaged.states.at(parent.name).length = parent.length + source->length;
+        parent.last_modified_ms = std::max(parent.last_modified_ms, time_ms);
+        parent.times.note(parent.last_modified_ms, parent.length);
+        salvaged.states.erase(source->name);
+    }
 }
 
 void apply_states(const controller::backup::SegmentStates& states, std::int64_t now_ms, ContainerImage& image) {
@@ -275,6 +326,7 @@ void apply_states(const controller::backup::SegmentStates& states, std::int64_t 
                              ? container::ScalePolicy::of_table(state.table_key_bytes)
                              : container::ScalePolicy{state.policy.target_rate, state.policy.scale_type,
                                                       state.policy.rollover_bytes};
+        if (state.voids_writers) void_marks(segment);
         segment.sealed = state.sealed;
         segment.start_offset = state.start;
         segment.length = segment.tiered_end = state.length;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Rebuilds a container from long-term storage alone (docs/internals/decisions/recovery.md). Thread rule: one executor.
-// Lifetime: all references outlive the call.
+// Rebuilds a container from long-term storage and its old log (docs/internals/decisions/recovery.md). Thread rule: one
+// executor. Lifetime: all references outlive the call.
 #pragma once
 
 #include <optional>
@@ -10,6 +10,7 @@
 
 #include "controller/backup/reconcile.h"
 #include "server/migrate/container_image.h"
+#include "server/migrate/old_log.h"
 
 namespace millrace::migrate {
 
@@ -20,21 +21,38 @@ struct SalvagedContainer {
     std::int64_t lost_bytes = 0;                  // bytes that the snapshot lists but the storage lacks
     controller::backup::SegmentStates states;     // the states of the image's segments
     std::vector<controller::backup::Finding> findings;
+    controller::backup::LogCoverage coverage = controller::backup::LogCoverage::kNone;
+    Commits commits;
+
+    // These fields are for sort_leftovers().
+    Generation generation = 0;
+    bool is_damaged = false;                // a needed object is missing or damaged
+    container::Lsn known_through;           // the recovery has seen the creation of all segments up to this key
+    std::set<container::ObjectId> planned;  // objects that the snapshot has planned, but does not use
+    std::set<container::ObjectId> spared;   // objects that the snapshot uses for bytes that the image has dropped
 };
 
 struct SalvageOptions {
     Generation generation = 0;  // later generations come from unfinished recoveries
     bool verify = false;        // read all objects, and treat a damaged one as missing
+    OldLog* log = nullptr;      // null: use the storage alone
 };
 
-// Starts from the newest intact snapshot, and cuts each segment down to the bytes that the storage has.
+// Starts from the newest intact snapshot, replays the log, and cuts each segment down to the bytes that exist.
+// OldLog::store_bytes() must complete the image before it is stored.
 // Errors: kUnsupported, those of the storage.
 Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, ContainerId id,
                                         const std::vector<storage::ObjectName>& listed, SalvageOptions options);
 
+// The results of find_event_ends().
+using EventEnds = std::map<container::SegmentKey, std::vector<std::int64_t>>;
+
 // Pure. The second half of salvage(). `missing`: objects that the snapshot refers to, and that cannot be read.
 void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set<container::ObjectId>& missing,
-                    SalvagedContainer& into);
+                    SalvagedContainer& into, const EventEnds& event_ends = {});
+
+// Pure. Merges the segments that remain of transactions whose commit had begun in any container.
+void finish_commits(const Commits& commits, SalvagedContainer& salvaged);
 
 // Pure. Makes the image have exactly the segments `states`, which are those of its container after reconcile().
 void apply_states(const controller::backup::SegmentStates& states, std::int64_t now_ms, ContainerImage& image);

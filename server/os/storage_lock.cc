@@ -56,7 +56,8 @@ bool is_same_file(const std::string& a, const std::string& b) {
            one.st_ino == other.st_ino;
 }
 
-// Whether a server holds the lock of a data directory.
+}  // namespace
+
 bool is_served(const std::string& data_directory) {
     const Descriptor lock{::open((data_directory + "/LOCK").c_str(), O_RDONLY | O_CLOEXEC)};
     if (lock.number() < 0) return false;
@@ -65,8 +66,6 @@ bool is_served(const std::string& data_directory) {
     held.l_whence = SEEK_SET;
     return ::fcntl(lock.number(), F_OFD_GETLK, &held) == 0 && held.l_type != F_UNLCK;
 }
-
-}  // namespace
 
 Result<void> claim_storage(const std::string& storage, const std::string& data_directory) {
     const std::string mark = "/STORAGE";

@@ -15,4 +15,7 @@ namespace millrace {
 // file system can be unmounted. Ignores a missing or inaccessible storage, but blocks while the file system hangs.
 Result<void> claim_storage(const std::string& storage, const std::string& data_directory);
 
+// Whether a server holds the lock of a data directory. It changes nothing there.
+bool is_served(const std::string& data_directory);
+
 }  // namespace millrace

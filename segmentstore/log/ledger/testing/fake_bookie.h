@@ -78,6 +78,12 @@ public:
     // For a test's own checks.
     // The entry as it would be read now; empty: there is none.
     Bytes entry(LedgerId ledger, EntryId entry) const;
+    // Calls `visit(ledger, entry id, block)` for each entry, in order.
+    template <class Visit>
+    void for_each_entry(Visit visit) const {
+        for (const auto& [id, ledger] : memory_)
+            for (const auto& [entry, block] : ledger.entries) visit(id, entry, block);
+    }
     bool has_ledger(LedgerId ledger) const { return memory_.contains(ledger); }
     bool is_fenced(LedgerId ledger) const;
     // Counts adds that changed the bytes of an existing entry. Each is a client bug.

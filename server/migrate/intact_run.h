@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Chooses the part that a segment keeps if some of its objects are missing. An extent may end inside an event, so the
+// part begins and ends where an event is known to end: at a time mark, or at an event that a walk from a mark finds.
+// Thread rule: one executor. Lifetime: all references outlive the call.
+#pragma once
+
+#include <cstdint>
+#include <set>
+#include <vector>
+
+#include "segmentstore/state/snapshot.h"
+#include "segmentstore/storage/object_storage.h"
+
+namespace millrace::migrate {
+
+// Reads the events before each missing object, and returns the offsets at which the last whole ones end.
+Task<Result<std::vector<std::int64_t>>> find_event_ends(storage::ObjectStorage& storage, ContainerId id,
+                                                        const container::SnapshotSegment& segment,
+                                                        const std::set<container::ObjectId>& missing);
+
+// Pure. Cuts the segment's extents, start offset and tiered end down to its longest run of whole events. The last
+// extent may then reach beyond that end. `event_ends` is the result of find_event_ends().
+void keep_longest_run(container::SnapshotSegment& segment, const std::set<container::ObjectId>& missing,
+                      const std::vector<std::int64_t>& event_ends);
+
+}  // namespace millrace::migrate

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/migrate/ledger_chain.h"
+
+#include <algorithm>
+#include <functional>
+#include <optional>
+#include <string_view>
+
+#include "common/runtime/mutant.h"
+#include "segmentstore/log/ledger/ledger_header.h"
+#include "segmentstore/state/entry.h"
+
+namespace millrace::migrate {
+
+namespace {
+
+// A takeover copies from one window below the highest entry that it sees, and a disk that it did not see may have one
+// more window.
+constexpr std::size_t kOverlapMax = 2 * ledger::kWindow;
+
+// The stretch replaces the chain's entries from this position on. Empty: it only repeats some, and changes nothing.
+using Way = std::optional<std::size_t>;
+
+class Joint {
+public:
+    Joint(std::span<const Stretch> stretches, const std::vector<Link>& links, const Stretch& next)
+        : stretches_{stretches}, links_{links}, next_{next} {}
+
+    std::vector<Way> ways() {
+        if (links_.empty()) return {Way{0}};
+        if (next_.follows_hole) return {};
+        add_overlaps();
+        if (ways_.empty() && is_abandoned_roll()) ways_.emplace_back();
+        add_ends();
+        return ways_;
+    }
+
+private:
+    const Stretch& stretch_at(std::size_t at) const { return stretches_[links_[at].stretch]; }
+
+    // Counts the stretch's first entries that equal those of the chain from `at` on.
+    std::size_t common_from(std::size_t at) const {
+        std::size_t same = 0;
+        for (; same < next_.entries.size() && at + same < links_.size(); ++same) {
+            const OldEntry& ours = stretch_at(at + same).entries[links_[at + same].entry];
+            if (ours.place.summary != next_.entries[same].place.summary) break;
+        }
+        return same;
+    }
+
+    // A ledger begins with copies of the entries that were unconfirmed in the one before.
+    void add_overlaps() {
+        for (std::size_t at = links_.size() - std::min(links_.size(), kOverlapMax); at < links_.size(); ++at) {
+            const std::size_t same = common_from(at);
+            if (same == next_.entries.size()) {
+                // Its takeover may have failed, so the end of the copies proves nothing.
+                if (std::ranges::count(ways_, Way{}) > 0) continue;
+                ways_.push_back(MR_MUTANT("recover.copies_end_the_log") ? Way{at} : Way{});
+            } else if (same > 0 && (at + same == links_.size() || next_.epoch > stretch_at(at + same).epoch)) {
+                // Only a successor contradicts an entry, and only after its takeover has succeeded.
+                ways_.emplace_back(at);
+            }
+        }
+        if (MR_MUTANT("recover.deposed_tail_wins")) {
+            std::erase_if(ways_, [this](Way way) { return way && *way + common_from(*way) < links_.size(); });
+        }
+    }
+
+    // After a failed switch, the owner went on in the old ledger.
+    bool is_abandoned_roll() const {
+        if (next_.entries.size() > kOverlapMax || MR_MUTANT("recover.abandoned_ledger_counts")) return false;
+        for (std::size_t at = links_.size(); at-- > 0 && stretch_at(at).epoch == next_.epoch;) {
+            if (common_from(at) == next_.entries.size()) return true;
+        }
+        return false;
+    }
+
+    // Without copies, the ledger follows the last committed entry.
+    void add_ends() {
+        const Stretch& last = stretch_at(links_.size() - 1);
+        const auto head = std::span{next_.entries}.first(std::min(next_.entries.size(), kOverlapMax + 1));
+        // Otherwise the new owner's first ledger is missing.
+        if (next_.epoch > last.epoch && std::ranges::none_of(head, begins_epoch)) return;
+        ways_.emplace_back(links_.size());
+        if (next_.epoch == last.epoch || !begins_epoch(head.front())) return;
+        for (std::size_t at = links_.size(); at-- > 0 && links_.size() - at <= ledger::kWindow;) {
+            if (links_[at].entry < stretch_at(at).committed) return;
+            ways_.emplace_back(at);
+        }
+    }
+
+    const std::span<const Stretch> stretches_;
+    const std::vector<Link>& links_;
+    const Stretch& next_;
+    std::vector<Way> ways_;
+};
+
+}  // namespace
+
+std::uint64_t fingerprint_of(ByteView entry) {
+    const Result<container::EntryHeader> header = container::decode_entry_header(entry);
+    return std::hash<std::string_view>{}(as_text(entry)) << 1 | (header && header->first_of_epoch ? 1 : 0);
+}
+
+Chain join_stretches(std::span<const Stretch> stretches, std::uint32_t first, const Choices& choices) {
+    Chain chain;
+    for (chain.end = first; chain.end < stretches.size(); ++chain.end) {
+        const Stretch& next = stretches[chain.end];
+        if (next.entries.empty()) continue;
+        const std::vector<Way> ways = Joint{stretches, chain.links, next}.ways();
+        if (ways.empty()) break;
+        if (ways.size() > 1) chain.ambiguous[chain.end] = ways.size();
+        const auto chosen = choices.find(chain.end);
+        const Way way = ways[chosen != choices.end() && chosen->second < ways.size() ? chosen->second : 0];
+        if (!way) continue;
+        chain.links.resize(*way);
+        for (std::uint32_t entry = 0; entry < next.entries.size(); ++entry) chain.links.push_back({chain.end, entry});
+    }
+    return chain;
+}
+
+}  // namespace millrace::migrate

@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/migrate/old_log.h"
+
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <utility>
+
+#include "common/base/text.h"
+#include "common/runtime/mutant.h"
+#include "server/migrate/image_writer.h"
+
+namespace millrace::migrate {
+
+namespace {
+
+using container::ReplayedOperation;
+using controller::backup::LogCoverage;
+using Phase = RowReplay::Phase;
+
+// Each other way to join a ledger costs a replay, and a wrong join shows soon or does no harm.
+constexpr std::size_t kJointsTried = 4;
+
+// Assembles operations from entries that may begin inside one.
+class OperationFeed {
+public:
+    // Returns the operations that end in this entry.
+    Result<std::vector<ReplayedOperation>> feed(Bytes entry) {
+        std::vector<ReplayedOperation> operations;
+        MR_TRY(const container::EntryHeader header, container::decode_entry_header(entry.view()));
+        if (entries_.empty() && header.continuing_bytes > 0) return operations;
+        entries_.erase(entries_.begin(), entries_.lower_bound(needed_));
+        index_ = next(index_);
+        MR_TRY_VOID(assembler_.feed(index_, entry.view(), operations));
+        entries_[index_] = std::move(entry);
+        if (!operations.empty()) needed_ = index_;
+        return operations;
+    }
+
+    // REQUIRES: the last feed() has returned this append.
+    ByteBuffer data_of(const ReplayedOperation& append) const {
+        ByteBuffer data;
+        std::size_t head = append.decoded.data_begin;
+        for (const container::OperationPart& part : append.parts) {
+            const std::size_t skipped = std::min<std::size_t>(head, part.length);
+            data.append(entries_.at(part.entry).view().subspan(part.position + skipped, part.length - skipped));
+            head -= skipped;
+        }
+        return data;
+    }
+
+private:
+    container::OperationAssembler assembler_{true};
+    std::map<log::Index, Bytes> entries_;
+    log::Index index_;
+    log::Index needed_;
+};
+
+}  // namespace
+
+struct OldLog::Trial {
+    RowReplay rows;
+    Choices choices;
+    Chain chain{};
+    Link stop{};                 // the first entry that does not fit; one past the last stretch if all do
+    std::uint32_t decisive = 0;  // the stretches before this one have only operations that the snapshot includes
+};
+
+Task<Result<Bytes>> OldLog::read(Link link) const {
+    const OldEntry& entry = stretches_[link.stretch].entries[link.entry];
+    return entry.disk->read(entry.place);
+}
+
+Task<Result<std::unique_ptr<OldLog::Trial>>> OldLog::attempt(const RowReplay& start, std::uint32_t first,
+                                                             Choices choices) const {
+    auto trial = std::make_unique<Trial>(Trial{start, std::move(choices)});
+    trial->chain = join_stretches(stretches_, first, trial->choices);
+    trial->stop = {trial->chain.end, 0};
+    trial->decisive = first;
+    OperationFeed feed;
+    for (const Link link : trial->chain.links) {
+        MR_CO_TRY(Bytes entry, co_await read(link));
+        if (trial->rows.phase() == Phase::kBefore) trial->decisive = link.stretch;
+        const auto operations = feed.feed(std::move(entry));
+        if (!operations && operations.error().is(ErrorCode::kUnsupported)) co_return operations.error();
+        if (!operations || !std::ranges::all_of(*operations, [&](const auto& one) { return trial->rows.apply(one); })) {
+            trial->stop = link;
+            break;
+        }
+    }
+    co_return std::move(trial);
+}
+
+// An entry that does not fit shows a gap, or a wrong join before it.
+Task<Result<std::unique_ptr<OldLog::Trial>>> OldLog::best_attempt(const RowReplay& start, std::uint32_t first) const {
+    MR_CO_TRY(std::unique_ptr<Trial> best, co_await attempt(start, first, {}));
+    for (bool improved = !MR_MUTANT("recover.first_join_is_final"); improved;) {
+        improved = false;
+        const Link stop = best->stop;
+        if (stop.stretch == stretches_.size()) break;
+        const std::map<std::uint32_t, std::size_t> joints = best->chain.ambiguous;
+        auto joint = joints.upper_bound(stop.stretch);
+        for (std::size_t tried = 0; tried < kJointsTried && joint != joints.begin() && !improved; ++tried) {
+            const auto [stretch, ways] = *--joint;
+            Choices choices = best->choices;
+            const std::size_t taken = choices[stretch];
+            for (std::size_t way = 0; way < ways && !improved; ++way) {
+                if (way == taken) continue;
+                choices[stretch] = way;
+                MR_CO_TRY(std::unique_ptr<Trial> other, co_await attempt(start, first, choices));
+                improved = other->stop > stop;
+                if (improved) best = std::move(other);
+            }
+        }
+    }
+    co_return std::move(best);
+}
+
+Task<Result<OldLog::Replayed>> OldLog::replay(container::Snapshot& snapshot, std::optional<storage::ObjectName> name,
+                                              Commits& commits) {
+    if (stretches_.empty()) co_return Replayed{LogCoverage::kNone, "the directories have no ledger of its log"};
+    const container::ObjectId id = name ? id_of(*name) : container::ObjectId{};
+    // An owner logs the plan of each snapshot. The snapshot of an import or a recovery precedes the whole log.
+    const bool has_plan = id.epoch != first_epoch_of(generation_of(id.epoch));
+    std::unique_ptr<Trial> trial;
+    bool is_connected = false;
+    if (has_plan) {
+        const RowReplay start{snapshot, id, Phase::kBefore};
+        // Bookies remove old ledgers in any order, so the ledgers before the plan may have gaps.
+        for (std::uint32_t first = 0; first < stretches_.size() && !is_connected;) {
+            MR_CO_TRY(trial, co_await best_attempt(start, first));
+            is_connected = trial->rows.phase() != Phase::kBefore;
+            first = std::max(first + 1, trial->stop.stretch);
+        }
+    }
+    if (!is_connected) {
+        // The tail of an earlier owner may contradict the snapshot.
+        const auto is_earlier = [&id](const Stretch& one) { return one.epoch < id.epoch; };
+        const auto first = static_cast<std::uint32_t>(std::ranges::count_if(stretches_, is_earlier));
+        const RowReplay start{snapshot, id, has_plan ? Phase::kAround : Phase::kAfter};
+        MR_CO_TRY(trial, co_await best_attempt(start, first));
+        const std::vector<Link>& links = trial->chain.links;
+        is_connected = !has_plan && (links.empty() || begins_epoch(stretches_[links.front().stretch].entries.front()));
+    }
+    const Replayed replayed = judge(*trial, is_connected);
+    snapshot = std::move(trial->rows).finish(replayed.coverage == LogCoverage::kWhole, commits);
+    links_ = std::move(trial->chain.links);
+    co_return replayed;
+}
+
+OldLog::Replayed OldLog::judge(const Trial& trial, bool is_connected) const {
+    const std::span<const Stretch> all{stretches_};
+    if (trial.stop.stretch < all.size()) {
+        std::size_t behind = 0;
+        for (const Stretch& stretch : all.subspan(trial.stop.stretch)) behind += stretch.entries.size();
+        return {LogCoverage::kNone, "its log has a gap in these directories, so the last " +
+                                        counted(behind - trial.stop.entry, "entry", "entries") +
+                                        " cannot be used. Another node's directory may close the gap"};
+    }
+    if (!is_connected) {
+        return {LogCoverage::kNone,
+                "the directories lack the part of its log that follows the snapshot, so changes may be missing"};
+    }
+    if (std::ranges::all_of(all.subspan(trial.decisive), &Stretch::is_witnessed)) return {LogCoverage::kWhole, ""};
+    return {LogCoverage::kPartial,
+            "too few sound disks have its log to prove where it ends. Another node's directory may have later events"};
+}
+
+Task<Result<void>> OldLog::store_bytes(storage::ObjectStorage& storage, storage::ObjectName& next,
+                                       ContainerImage& image) {
+    // A range of the segment to which the bytes were appended, and its place in the image.
+    struct Wanted {
+        container::SnapshotSegment* row;
+        std::int64_t begin;
+        std::int64_t end;
+        std::int64_t shift;
+    };
+    std::map<std::uint64_t, std::deque<Wanted>> wanted;
+    ImageWriter writer{storage, next};
+    for (container::SnapshotSegment& row : image.segments) {
+        for (const container::TieredExtent& extent : row.extents) {
+            if (!is_logged(extent)) continue;
+            const std::int64_t shift = extent.offset - static_cast<std::int64_t>(extent.position);
+            wanted[extent.object.sequence].push_back({&row, std::max(extent.offset, row.start_offset) - shift,
+                                                      std::min(extent.end(), row.length) - shift, shift});
+        }
+        std::erase_if(row.extents, is_logged);
+        MR_CO_TRY_VOID(co_await writer.shorten_last_extent(row));
+    }
+    OperationFeed feed;
+    for (auto link = links_.begin(); link != links_.end() && !wanted.empty(); ++link) {
+        MR_CO_TRY(Bytes entry, co_await read(*link));
+        MR_CO_TRY(const std::vector<ReplayedOperation> operations, feed.feed(std::move(entry)));
+        for (const ReplayedOperation& operation : operations) {
+            const auto* const append = std::get_if<container::Append>(&operation.decoded.operation.what);
+            const auto ranges = append != nullptr ? wanted.find(append->segment.number()) : wanted.end();
+            if (ranges == wanted.end()) continue;
+            Wanted& range = ranges->second.front();
+            const std::int64_t end =
+                std::min(range.end, append->offset + static_cast<std::int64_t>(operation.data_bytes));
+            if (append->offset > range.begin || end <= range.begin) continue;
+            const ByteBuffer data = feed.data_of(operation);
+            writer.add(*range.row, range.begin + range.shift,
+                       data.view().subspan(static_cast<std::size_t>(range.begin - append->offset),
+                                           static_cast<std::size_t>(end - range.begin)));
+            range.begin = end;
+            if (end == range.end) ranges->second.pop_front();
+            if (ranges->second.empty()) wanted.erase(ranges);
+        }
+        if (writer.is_full()) MR_CO_TRY_VOID(co_await writer.flush());
+    }
+    if (!wanted.empty()) {
+        co_return Error{ErrorCode::kCorrupt, "the log no longer has the bytes of segment '" +
+                                                 wanted.begin()->second.front().row->name + "'. Run the command again"};
+    }
+    MR_CO_TRY_VOID(co_await writer.flush());
+    for (container::SnapshotSegment& row : image.segments) {
+        std::ranges::sort(row.extents, {}, &container::TieredExtent::offset);
+    }
+    co_return ok();
+}
+
+}  // namespace millrace::migrate

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// One container's log, as far as the old disks have it (docs/internals/decisions/recovery.md, "Logs without
+// ZooKeeper"). Thread rule: one executor. Lifetime: the disks outlive the log, and references outlive the call.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "controller/backup/reconcile.h"
+#include "server/migrate/container_image.h"
+#include "server/migrate/ledger_chain.h"
+#include "server/migrate/row_replay.h"
+
+namespace millrace::migrate {
+
+class OldLog {
+public:
+    struct Replayed {
+        controller::backup::LogCoverage coverage = controller::backup::LogCoverage::kNone;
+        std::string loss;  // explains what may be missing; empty if the log is whole
+    };
+
+    OldLog() = default;
+    explicit OldLog(std::vector<Stretch> stretches) : stretches_{std::move(stretches)} {}
+
+    // Brings the snapshot up to the log's end or its first gap; see RowReplay::finish(). `name` is empty for a blank
+    // snapshot. Errors: kUnsupported, those of the disks.
+    Task<Result<Replayed>> replay(container::Snapshot& snapshot, std::optional<storage::ObjectName> name,
+                                  Commits& commits);
+
+    // Writes the image's logged bytes into objects, and likewise the kept part of each extent that reaches beyond its
+    // segment's end. The objects get the names from `next` on. Reads each log entry once.
+    Task<Result<void>> store_bytes(storage::ObjectStorage& storage, storage::ObjectName& next, ContainerImage& image);
+
+private:
+    struct Trial;
+
+    Task<Result<Bytes>> read(Link link) const;
+    Task<Result<std::unique_ptr<Trial>>> attempt(const RowReplay& start, std::uint32_t first, Choices choices) const;
+    Task<Result<std::unique_ptr<Trial>>> best_attempt(const RowReplay& start, std::uint32_t first) const;
+    Replayed judge(const Trial& trial, bool is_connected) const;
+
+    std::vector<Stretch> stretches_;
+    std::vector<Link> links_;  // the entries that replay() has chosen
+};
+
+}  // namespace millrace::migrate

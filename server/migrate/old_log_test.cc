@@ -1,0 +1,305 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// One scenario for each rule of a recovery, with and without its planted mistake. A real container writes the log, and
+// the tests lay its entries out in ledgers.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "segmentstore/log/ledger/ledger_header.h"
+#include "segmentstore/tiering/object_writer.h"
+#include "server/migrate/testing/lost_cluster.h"
+#include "tests/sim/scoped_mutant.h"
+
+namespace millrace::migrate::testing {
+namespace {
+
+using namespace std::chrono_literals;
+using controller::backup::LogCoverage;
+using ::testing::Contains;
+using ::testing::ElementsAre;
+using ::testing::Field;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+const std::string kFirst = "s/t/0.#epoch.0";
+const std::string kSecond = "s/t/1.#epoch.0";
+
+class OldLogTest : public ::testing::Test, protected LostCluster {
+protected:
+    OldLogTest() : LostCluster{1} {
+        take_over();
+        create(kFirst);
+    }
+    ~OldLogTest() override { stop(); }
+
+    void stop() {
+        if (owner_) world.run([&] { return owner_->container.close(); });
+        owner_.reset();
+    }
+    // The new owner does not find the last `dropped` entries.
+    void take_over(std::size_t dropped = 0) {
+        stop();
+        disk_.entries.resize(disk_.entries.size() - dropped);
+        written_.resize(disk_.entries.size());
+        log_.emplace(disk_);
+        owner_.emplace(node.runtime(), *log_, container::ContainerOptions{kContainer, storage.get()});
+        ASSERT_TRUE(world.run([&] { return owner_->container.recover(); }).ok());
+    }
+    // Each step has log entries of its own.
+    void settle() {
+        world.run_for(1ms);
+        written_.insert(written_.end(), disk_.entries.begin() + std::ssize(written_), disk_.entries.end());
+    }
+    void create(const std::string& name) {
+        ASSERT_EQ(owner_->container.create(name, {}).status, container::Status::kOk);
+        settle();
+    }
+    void append(const std::string& payloads, const std::string& name = kFirst) {
+        for (const char payload : payloads) append_bytes(framed({payload}), name);
+    }
+    void append_bytes(const std::string& bytes, const std::string& name = kFirst) {
+        ASSERT_EQ(owner_->append(name, bytes, ++number_).status, container::Status::kOk);
+        settle();
+    }
+    void merge(const std::string& target, const std::string& source) {
+        ASSERT_EQ(owner_->container.merge(target, source).status, container::Status::kOk);
+        settle();
+    }
+    // Returns once a snapshot is stored, and before the log is truncated.
+    void tier() {
+        log_->set_unavailable(true);
+        const std::size_t before = log_->truncations();
+        owner_->container.tier_now();
+        ASSERT_TRUE(world.run_until([&] { return log_->truncations() > before; }, 1min));
+        settle();
+        log_->set_unavailable(false);
+        world.run_for(5s);
+    }
+
+    // Adds a ledger of the present owner with the log's entries from `begin` to `end`, counted from 0.
+    void add_ledger(std::size_t begin, std::size_t end = SIZE_MAX, std::vector<std::uint32_t> nodes = {1, 2}) {
+        const ledger::LedgerId id{++ledgers_};
+        for (const std::uint32_t number : nodes) {
+            std::vector<Bytes> payloads{
+                ledger::encode_header(
+                    {.cluster = cluster(), .log = kContainer, .epoch = disk_.epoch, .member = member(number)}),
+                ledger::encode_mark()};
+            for (std::size_t at = begin; at < std::min(end, written_.size()); ++at) payloads.push_back(written_[at]);
+            for (std::int64_t at = 0; at < std::ssize(payloads); ++at) {
+                const ledger::EntryId confirmed{std::max<std::int64_t>(-1, at - ledger::kWindow)};
+                const Bytes& payload = payloads[static_cast<std::size_t>(at)];
+                directories_[number].push_back(
+                    {id, ledger::EntryId{at},
+                     ledger::encode_entry({id, ledger::EntryId{at}, confirmed, 0, {payload}})});
+            }
+        }
+    }
+    Recovered recovered(const std::vector<std::uint32_t>& nodes = {1, 2}) {
+        stop();
+        for (const auto& [number, entries] : std::exchange(directories_, {})) write_directory(number, entries);
+        return recover(nodes);
+    }
+    // The payloads of the events of one byte, and a question mark for each other event.
+    static std::string events_of(const Recovered& result, const std::string& name = kFirst) {
+        wire::EventSplitter splitter;
+        std::vector<Bytes> events;
+        const bool whole = splitter.feed(Bytes::copy_of(result.segments.at(name).bytes), events).ok();
+        std::string text;
+        for (const Bytes& event : events) text += event.size() == 1 ? as_text(event.view()) : "?";
+        return whole && splitter.pending_bytes() == 0 ? text : text + " and a part";
+    }
+    void expect_events(const std::string& expected, const std::string& mistake) {
+        EXPECT_EQ(events_of(recovered()), expected);
+        const sim::ScopedMutant mutant{mistake};
+        const Result<Recovered> wrong = try_recover({1, 2});
+        EXPECT_TRUE(!wrong || events_of(*wrong) != expected);
+    }
+
+    // Stores an object with these bytes of the first segment.
+    container::TieredExtent store_object(storage::ObjectName name, std::int64_t offset, const std::string& bytes) {
+        return world.run([&]() -> Task<container::TieredExtent> {
+            const auto writer = (co_await tiering::DataObjectWriter::create(*storage, name)).value();
+            writer->collect(1, kFirst, offset, Bytes::copy_of(bytes));
+            EXPECT_TRUE((co_await writer->flush()).ok());
+            const tiering::StoredExtent extent = (co_await writer->finish()).value().extents.at(0);
+            co_return container::TieredExtent{id_of(name), offset, extent.position, extent.length, extent.crc};
+        });
+    }
+    static storage::ObjectName name_of(std::uint64_t sequence) { return {kContainer, OwnerEpoch{1}, sequence}; }
+    // Stores snapshot 50, whose segment has an object for each `step` bytes, and a time mark at each of `marks`.
+    void store_segment(const std::string& bytes, std::size_t step, const std::vector<std::int64_t>& marks) {
+        ContainerImage image;
+        container::SnapshotSegment& row = image.segments.emplace_back();
+        row.key = container::SegmentKey{1};
+        row.name = kFirst;
+        row.length = row.tiered_end = std::ssize(bytes);
+        row.attributes = {{WriterId{{std::byte{7}}}, 9}};
+        for (std::size_t at = 0; at < bytes.size(); at += step) {
+            row.extents.push_back(
+                store_object(name_of(at / step + 1), static_cast<std::int64_t>(at), bytes.substr(at, step)));
+        }
+        for (const std::int64_t mark : marks) row.times.note(mark * 1000, mark);
+        ASSERT_TRUE(world.run([&] { return store_image(*storage, name_of(50), image); }).ok());
+    }
+    void lose(std::uint64_t sequence) {
+        ASSERT_TRUE(world.run([&] { return storage->remove(name_of(sequence)); }).ok());
+    }
+    static std::string events(const std::string& payloads) {
+        std::string bytes;
+        for (const char payload : payloads) bytes += framed({payload});
+        return bytes;
+    }
+
+    log::FakeLogDisk disk_;
+    std::optional<log::FakeLog> log_;
+    std::optional<Owner> owner_;
+    std::vector<Bytes> written_;  // also the truncated entries
+    std::map<std::uint32_t, std::vector<Entry>> directories_;
+    std::int64_t ledgers_ = 0;
+    std::int64_t number_ = 0;
+};
+
+TEST_F(OldLogTest, ASuccessorWinsOverTheTailOfADeposedOwner) {
+    append("abcXY");
+    add_ledger(0);
+    take_over(2);
+    append("de");
+    add_ledger(2);
+    EXPECT_EQ(recovered().salvaged.coverage, LogCoverage::kWhole);
+    EXPECT_EQ(recovered().segments.at(kFirst).last_event_number, 7);
+    expect_events("abcde", "recover.deposed_tail_wins");
+}
+
+TEST_F(OldLogTest, ASuccessorWithoutCopiesWinsToo) {
+    append("abcXY");
+    add_ledger(0);
+    take_over(2);
+    append("de");
+    add_ledger(4);
+    expect_events("abcde", "recover.first_join_is_final");
+}
+
+TEST_F(OldLogTest, AnUnfinishedTakeoverEndsNothing) {
+    append("abcde");
+    add_ledger(0);
+    take_over();
+    add_ledger(2, 4);
+    expect_events("abcde", "recover.copies_end_the_log");
+}
+
+TEST_F(OldLogTest, TheLedgerOfAFailedRollIsSkipped) {
+    append("abcdefghijklmn");
+    add_ledger(0);
+    add_ledger(2, 4);
+    append("o");
+    add_ledger(15);
+    expect_events("abcdefghijklmno", "recover.abandoned_ledger_counts");
+}
+
+TEST_F(OldLogTest, ALogEndsAtItsFirstGapUnlessAnotherDiskClosesIt) {
+    append("abcdef");
+    add_ledger(0, 3);
+    add_ledger(3, 5, {3});
+    add_ledger(5);
+    EXPECT_THAT(recovered().salvaged.findings,
+                Contains(Field(&controller::backup::Finding::text, HasSubstr("the last 2 entries cannot be used"))));
+    EXPECT_EQ(events_of(recovered({1, 3})), "abcdef");
+    expect_events("ab", "recover.replay_past_a_gap");
+}
+
+TEST_F(OldLogTest, OneDiskHasTheEventsButCannotProveTheEnd) {
+    append("ab");
+    tier();
+    append("cd");
+    add_ledger(0);
+    EXPECT_EQ(events_of(recovered({2})), "abcd");
+    EXPECT_EQ(recovered({2}).salvaged.coverage, LogCoverage::kPartial);
+    EXPECT_EQ(recovered().salvaged.coverage, LogCoverage::kWhole);
+    EXPECT_THAT(recovered().leftovers, IsEmpty());
+    const sim::ScopedMutant mutant{"recover.one_disk_is_proof"};
+    EXPECT_EQ(recovered({2}).salvaged.coverage, LogCoverage::kWhole);
+}
+
+TEST_F(OldLogTest, ACommitThatHadBegunIsFinishedAndAnOpenTransactionIsNot) {
+    create(kSecond);
+    for (const std::string& source :
+         {kFirst + "#transaction.1", kSecond + "#transaction.1", kFirst + "#transaction.2"}) {
+        create(source);
+        append(source.substr(source.size() - 1), source);
+    }
+    append("a");
+    merge(kSecond, kSecond + "#transaction.1");
+    add_ledger(0);
+    EXPECT_EQ(events_of(recovered(), kSecond), "1");
+    expect_events("a1", "recover.commit_stays_half_done");
+}
+
+TEST_F(OldLogTest, ALargeEventWhoseEndIsLostDoesNotReturnInPart) {
+    stop();
+    ContainerImage image;
+    image.lsn = container::Lsn{9};
+    image.segments.resize(2);
+    const std::string event = framed("large");
+    for (std::uint64_t key = 1; key <= 2; ++key) {
+        container::SnapshotSegment& row = image.segments[key - 1];
+        row.key = container::SegmentKey{key};
+        row.name = key == 1 ? kFirst : "source";
+        row.length = std::ssize(event);
+    }
+    image.segments[1].extents = {store_object(name_of(1), 0, event.substr(0, 10))};
+    image.segments[1].tiered_end = 10;
+    image.segments[1].merged = container::MergedInto{container::SegmentKey{1}, 0, image.lsn};
+    ASSERT_TRUE(world.run([&] { return store_image(*storage, name_of(50), image); }).ok());
+    add_ledger(0, 0);
+    expect_events("", "recover.half_a_merge");
+}
+
+// An event has 9 bytes, and an object 20.
+TEST_F(OldLogTest, ADamagedSegmentEndsAtItsLastWholeEvent) {
+    store_segment(events("abcdefghi"), 20, {18, 81});
+    lose(4);
+    EXPECT_EQ(events_of(recover({})), "abcdef");
+    EXPECT_THAT(recover({}).leftovers, ElementsAre(name_of(3), name_of(5)));
+    const sim::ScopedMutant mutant{"recover.extents_end_at_events"};
+    EXPECT_EQ(events_of(recover({})), "abcdef and a part");
+}
+
+TEST_F(OldLogTest, ADamagedSegmentBeginsAtATimeMark) {
+    store_segment(events("abcdefghi"), 20, {18, 36, 81});
+    lose(1);
+    EXPECT_EQ(events_of(recover({})), "efghi");
+}
+
+TEST_F(OldLogTest, ADamagedByteStreamKeepsAllBytesBeforeTheDamage) {
+    store_segment(std::string(81, 'x'), 20, {18, 81});
+    lose(4);
+    EXPECT_EQ(recover({}).segments.at(kFirst).bytes.size(), 60u);
+}
+
+TEST_F(OldLogTest, AWriterKeepsItsNumberOnlyIfItsSegmentHasLostNothing) {
+    store_segment(events("abcdefghi"), 27, {});
+    EXPECT_EQ(recover({}).segments.at(kFirst).last_event_number, 9);
+    lose(3);
+    EXPECT_EQ(recover({}).segments.at(kFirst).last_event_number, kNoEventNumber);
+    const sim::ScopedMutant mutant{"recover.writers_keep_their_numbers"};
+    EXPECT_EQ(recover({}).segments.at(kFirst).last_event_number, 9);
+}
+
+TEST_F(OldLogTest, LeftoversBecomeGarbageUnlessTheyMayBeTheLastCopy) {
+    store_segment(events("abcd"), 18, {18});
+    store_object(name_of(40), 0, events("abcd"));  // replaced while a backup was copying
+    store_object(name_of(51), 0, events("abcd"));  // a compaction that the snapshot does not know
+    store_object(name_of(52), 36, events("e"));    // the next window
+    EXPECT_THAT(recover({}).leftovers, ElementsAre(name_of(52)));
+    {
+        const sim::ScopedMutant mutant{"recover.newer_is_garbage"};
+        EXPECT_THAT(recover({}).leftovers, IsEmpty());
+    }
+    lose(2);
+    EXPECT_THAT(recover({}).leftovers, ::testing::IsSupersetOf({name_of(40), name_of(51), name_of(52)}));
+    const sim::ScopedMutant mutant{"recover.last_copy_is_garbage"};
+    EXPECT_THAT(recover({}).leftovers, ::testing::Not(Contains(name_of(40))));
+}
+
+}  // namespace
+}  // namespace millrace::migrate::testing
