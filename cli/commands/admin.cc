@@ -238,7 +238,8 @@ Task<inspect::VerifyReport> verify_metadata(Runtime runtime, std::string directo
         if (names.error().is(ErrorCode::kNotFound)) {
             report.checked_all = true;
             report.remarks.push_back(
-                "no metadata store found; that is normal for 'millrace segmentstore --standalone'");
+                "no metadata store found; that is normal for 'millrace segmentstore --standalone', but 'millrace "
+                "standalone' has then lost all its streams, and refuses to start");
         } else {
             note(names.error());
         }

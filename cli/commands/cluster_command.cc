@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // millrace cluster status, move, drain, undrain, remove, wait-healthy, set, trust-disks and finish-upgrade
-// millrace storage flush and erase
+// millrace storage flush, erase and unknown
 #include <algorithm>
 #include <charconv>
 #include <memory>
@@ -9,11 +9,14 @@
 #include <string>
 
 #include <CLI/CLI.hpp>
+#include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
 #include "cli/controller_call.h"
 #include "cli/render/cluster_status.h"
 #include "client/control/controller_client.h"
+#include "common/base/text.h"
+#include "server/frontend/json_text.h"
 #include "server/frontend/status_json.h"
 #include "server/node/cluster_operator.h"
 
@@ -28,16 +31,16 @@ struct ClusterArguments {
     std::string target;  // a node's id, or "any"
     std::string setting;
     std::string value;
+    std::optional<std::string> code;  // confirms a removal
     std::uint32_t timeout_seconds = 300;
     bool no_wait = false;
 };
 using SharedArguments = std::shared_ptr<ClusterArguments>;
 using ClusterWork = std::function<Task<Result<cluster::Status>>(server::ClusterOperator&, Deadline)>;
 
-// Runs `work`, then prints `done`, or the status as JSON.
-int operate_cluster(const CommandLine& line, const ClusterArguments& arguments, const std::string& done,
-                    const ClusterWork& work) {
-    Result<cluster::Status> status = Error{ErrorCode::kCancelled, "interrupted before the controller answered"};
+template <class T, class Work>
+Result<T> with_operator(const CommandLine& line, const ClusterArguments& arguments, const Work& work) {
+    Result<T> result = Error{ErrorCode::kCancelled, "interrupted before the controller answered"};
     const auto begun =
         with_controllers(line, [&](Runtime runtime, client::ControllerClient& controllers) -> Task<void> {
             server::ClusterOperator remote{runtime.clock,
@@ -45,10 +48,17 @@ int operate_cluster(const CommandLine& line, const ClusterArguments& arguments, 
                                                return controllers.call(std::move(method), std::move(request));
                                            },
                                            [&](const std::string& reasons) { remark(line, "waiting: " + reasons); }};
-            status =
+            result =
                 co_await work(remote, Deadline::after(runtime.clock, std::chrono::seconds{arguments.timeout_seconds}));
         });
-    if (!begun) return fail(line, begun.error());
+    MR_TRY_VOID(begun);
+    return result;
+}
+
+// Runs `work`, then prints `done`, or the status as JSON.
+int operate_cluster(const CommandLine& line, const ClusterArguments& arguments, const std::string& done,
+                    const ClusterWork& work) {
+    const Result<cluster::Status> status = with_operator<cluster::Status>(line, arguments, work);
     if (!status) return fail(line, status.error());
     if (!line.json()) return report_done(line, done);
     return print_line(line, server::status_as_json(*status)) ? kDone : kFailed;
@@ -232,6 +242,34 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
         [&line, arguments] { return finish_upgrade(line, *arguments); });
 }
 
+int handle_unknown_objects(const CommandLine& line, const ClusterArguments& arguments) {
+    using Objects = server::ClusterOperator::UnknownObjects;
+    const Result<Objects> found =
+        with_operator<Objects>(line, arguments, [&](server::ClusterOperator& remote, Deadline deadline) {
+            return arguments.code ? remote.remove_unknown(*arguments.code, deadline) : remote.find_unknown(deadline);
+        });
+    if (!found) return fail(line, found.error());
+    for (const std::string& loss : found->losses) remark(line, loss);
+    const std::string count = counted(found->names.size() + found->more, "unknown object");
+    if (line.json()) {
+        const nlohmann::ordered_json json{{"objects", found->names},
+                                          {"more", found->more},
+                                          {"code", found->code()},
+                                          {"removed", arguments.code.has_value()}};
+        return print_line(line, server::json_text(json)) ? kDone : kFailed;
+    }
+    if (arguments.code) return report_done(line, count + " removed");
+    if (found->names.empty()) {
+        remark(line, "no unknown object was found");
+        return kDone;
+    }
+    if (!print_line(line, join(found->names, "\n"))) return kFailed;
+    remark(line, count + (found->more > 0 ? ", of which " + with_commas(found->more) + " are not listed" : "") +
+                     ". To remove the events in them for good, run 'millrace storage unknown --remove " +
+                     found->code() + "'");
+    return kDone;
+}
+
 void add_storage_commands(CLI::App& root, CommandLine& line) {
     CLI::App& commands = *root.add_subcommand("storage", "Flush data to long-term storage, or erase deleted data");
     commands.require_subcommand(1);
@@ -242,6 +280,7 @@ void add_storage_commands(CLI::App& root, CommandLine& line) {
         "The command waits until long-term storage has everything that was acknowledged before it began. A cluster "
         "also\n"
         "saves its metadata there, so that 'admin recover' finds every event. Stop the writers first to get them all.\n"
+        "The command checks that all needed objects exist. It fails, and names them, if the storage has lost any.\n"
         "Examples:\n"
         "  millrace storage flush",
         [&line, arguments] {
@@ -256,7 +295,7 @@ void add_storage_commands(CLI::App& root, CommandLine& line) {
         "The servers do this by themselves within erase-after-seconds. The command waits until no file of any node "
         "holds\n"
         "data that was deleted, truncated or overwritten before it began. It fails, and names the cause, if a node is\n"
-        "stopped or long-term storage holds an unknown object. Do not run it during a backup.\n"
+        "stopped, or long-term storage holds an unknown object or old versions. Do not run it during a backup.\n"
         "Examples:\n"
         "  millrace stream delete shop/orders && millrace storage erase",
         [&line, arguments] {
@@ -265,6 +304,20 @@ void add_storage_commands(CLI::App& root, CommandLine& line) {
                 [](server::ClusterOperator& remote, Deadline deadline) { return remote.erase(deadline); });
         });
     add_wait_limit(erase, *arguments);
+
+    CLI::App& unknown = add_cluster_command(
+        commands, line, "unknown", "List the objects that no container knows, or remove them",
+        "A recovery or a restored backup can leave such objects behind, and deleted events stay in them. They may "
+        "also\n"
+        "be the last copy of lost events, so the servers never remove them by themselves. The list ends with a code\n"
+        "that confirms the removal of exactly these objects.\n"
+        "Examples:\n"
+        "  millrace storage unknown\n"
+        "  millrace storage unknown --remove 5f3a09c1",
+        [&line, arguments] { return handle_unknown_objects(line, *arguments); });
+    unknown.add_option("--remove", arguments->code, "Remove the objects, if their list still has this code")
+        ->type_name("CODE");
+    add_wait_limit(unknown, *arguments);
 }
 
 }  // namespace

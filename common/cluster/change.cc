@@ -156,6 +156,11 @@ Result<void> apply_to(ClusterState& state, const Change& change, std::size_t apa
             MR_TRY_VOID(need_level(state, kThirdLevel, change.kind == Change::Kind::kFlush ? "a flush" : "an erasure"));
             ++state.settings.chores[chore_of(change).value()];
             return ok();
+        case Change::Kind::kCheckStorage:
+        case Change::Kind::kRemoveUnknown:
+            MR_TRY_VOID(need_level(state, kFourthLevel, "a search for unknown objects"));
+            ++state.settings.chores[chore_of(change).value()];
+            return ok();
         case Change::Kind::kRollCall:
             break;
     }
@@ -166,7 +171,9 @@ Result<void> apply_to(ClusterState& state, const Change& change, std::size_t apa
 }  // namespace
 
 Change request_for(Chore chore) {
-    return {.kind = static_cast<Change::Kind>(static_cast<int>(Change::Kind::kFlush) + static_cast<int>(chore))};
+    using enum Change::Kind;
+    constexpr ByChore<Change::Kind> kKinds{{kFlush, kErase, kSweep, kCheckStorage, kRemoveUnknown}};
+    return {.kind = kKinds[chore]};
 }
 
 std::optional<Chore> chore_of(const Change& change) {
@@ -204,6 +211,10 @@ std::string describe(const Change& change) {
             return "the containers erase deleted data";
         case Change::Kind::kSweep:
             return "the nodes erase deleted data from their disks";
+        case Change::Kind::kCheckStorage:
+            return "the containers check long-term storage";
+        case Change::Kind::kRemoveUnknown:
+            return "the containers remove unknown objects";
         case Change::Kind::kRollCall:
             break;
     }

@@ -29,7 +29,9 @@ struct Change {
         kFlush,
         kErase,
         kSweep,
-        kTrustDisks = 11
+        kTrustDisks = 11,
+        kCheckStorage = 20,
+        kRemoveUnknown
     };
 
     Kind kind = Kind::kRollCall;

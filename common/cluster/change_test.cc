@@ -151,7 +151,11 @@ TEST_F(ClusterChangeTest, ChoresNeedTheThirdLevelWhichFollowsEitherOlderOne) {
         EXPECT_EQ(state_.settings.level, kNewestLevel);
         EXPECT_EQ(apply({kErase}), "done");
     }
-    EXPECT_THAT(state_.settings.chores.all, ElementsAre(0, 2, 0));
+    EXPECT_THAT(state_.settings.chores.all, ElementsAre(0, 2, 0, 0, 0));
+    EXPECT_EQ(state_.settings.chores.listed(), kThirdLevelChores);
+    state_.settings.level = kThirdLevel;
+    for (const Chore chore : {Chore::kCheck, Chore::kRemoveUnknown})
+        EXPECT_FALSE(apply_change(state_, request_for(chore), 0).ok());
 }
 
 TEST_F(ClusterChangeTest, AChoreIsCompleteOnlyOnceItHasCoveredEveryContainer) {

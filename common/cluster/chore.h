@@ -4,11 +4,13 @@
 // a counter, and each node reports which value of the counter its work answers. Values; any thread.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "common/model/ids.h"
 
@@ -19,8 +21,16 @@ enum class Chore : std::uint8_t {
     kFlush,  // moves the containers' data to long-term storage
     kErase,  // removes the containers' deleted data from their tables, objects and logs
     kSweep,  // follows kErase: removes what that has left on the node's own disk
+    // These two need feature level 4.
+    kCheck,          // compares the containers' states with long-term storage
+    kRemoveUnknown,  // removes the unknown objects that the last kCheck has found
 };
-inline constexpr std::array kChores{Chore::kFlush, Chore::kErase, Chore::kSweep};
+inline constexpr std::array kChores{Chore::kFlush, Chore::kErase, Chore::kSweep, Chore::kCheck, Chore::kRemoveUnknown};
+// A record lists only this many chores until one of the others is requested.
+inline constexpr std::size_t kThirdLevelChores = 3;
+
+// The container, epoch and sequence number of an object in long-term storage.
+using ObjectNumbers = std::array<std::uint64_t, 3>;
 
 template <class T>
 struct ByChore {
@@ -28,18 +38,29 @@ struct ByChore {
 
     T& operator[](Chore chore) { return all[static_cast<std::size_t>(chore)]; }
     const T& operator[](Chore chore) const { return all[static_cast<std::size_t>(chore)]; }
+    // How many items a record must list.
+    std::size_t listed() const {
+        const auto is_used = [](const T& one) { return one != T{}; };
+        if (std::any_of(all.begin() + kThirdLevelChores, all.end(), is_used)) return all.size();
+        return std::any_of(all.begin(), all.end(), is_used) ? kThirdLevelChores : 0;
+    }
     bool operator==(const ByChore&) const = default;
 };
 
 struct ChoreReport {
     // The numbers are those of records::NodeReport::Chore::State.
     enum class State : std::uint8_t { kSkipped, kRunning, kDone };
+    // A name takes about 9 bytes of a registration, which ZooKeeper limits to 1 MB.
+    static constexpr std::size_t kUnknownMax = 10'000;
 
     std::uint64_t request = 0;
     State state = State::kSkipped;       // a node skips the requests from before its start
     std::set<ContainerId> containers{};  // when done: the containers that the work has covered
     // While running: what the work waits for. When done: what it had to leave behind, if anything.
     std::string obstacle{};
+    // When a check is done: the unknown objects, and how many more there are than kUnknownMax.
+    std::vector<ObjectNumbers> unknown{};
+    std::uint64_t more_unknown = 0;
     bool operator==(const ChoreReport&) const = default;
 };
 

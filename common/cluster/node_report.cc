@@ -2,6 +2,7 @@
 #include "common/cluster/node_report.h"
 
 #include <algorithm>
+#include <span>
 
 #include "common/cluster/records.h"
 
@@ -61,13 +62,14 @@ void set_report(records::NodeReport* record, const NodeReport& report) {
     record->set_roll_call(report.roll_call);
     record->set_zone(report.zone);
     record->set_unspread(report.unspread);
-    if (report.chores == ByChore<ChoreReport>{}) return;
-    for (const ChoreReport& chore : report.chores.all) {
+    for (const ChoreReport& chore : std::span{report.chores.all}.first(report.chores.listed())) {
         records::NodeReport::Chore& row = *record->add_chores();
         row.set_request(chore.request);
         row.set_state(static_cast<records::NodeReport::Chore::State>(chore.state));
         for (const ContainerId container : chore.containers) row.add_containers(container.number());
         row.set_obstacle(chore.obstacle);
+        for (const ObjectNumbers& name : chore.unknown) row.mutable_unknown()->Add(name.begin(), name.end());
+        row.set_more_unknown(chore.more_unknown);
     }
 }
 
@@ -88,6 +90,9 @@ NodeReport to_report(const records::NodeReport& record) {
             chore.state = static_cast<ChoreReport::State>(row.state());
         for (const std::uint32_t container : row.containers()) chore.containers.emplace(container);
         chore.obstacle = row.obstacle();
+        for (int at = 0; at + 3 <= row.unknown_size(); at += 3)
+            chore.unknown.push_back({row.unknown(at), row.unknown(at + 1), row.unknown(at + 2)});
+        chore.more_unknown = row.more_unknown();
     }
     if (!record.has_bookie()) return report;
     const records::NodeReport::Bookie& bookie = record.bookie();

@@ -45,7 +45,7 @@ ByChore<std::uint64_t> chores_of(const Record& record) {
 // Leaves the field out before the first request, which needs level 3.
 template <class Record>
 void set_chores(Record& record, const ByChore<std::uint64_t>& requests) {
-    if (requests != ByChore<std::uint64_t>{}) record.mutable_chores()->Assign(requests.all.begin(), requests.all.end());
+    record.mutable_chores()->Assign(requests.all.begin(), requests.all.begin() + requests.listed());
 }
 
 // `what` names the record in errors.

@@ -107,12 +107,15 @@ Obstacles drain_obstacles(const Status& status, NodeId node) {
 
 Obstacles ChoreTally::add(const Status& status, std::uint64_t request) {
     Obstacles missing;
+    more_unknown_ = 0;
     for (const Status::Node& node : status.nodes) {
         const ChoreReport& report = node.report.chores[chore_];
         if (report.request >= request && report.state == ChoreReport::State::kDone) {
             containers_.insert(report.containers.begin(), report.containers.end());
             nodes_.insert(node.id);
             if (!report.obstacle.empty()) left_.insert(report.obstacle);
+            unknown_.insert(report.unknown.begin(), report.unknown.end());
+            more_unknown_ += report.more_unknown;
         }
         if (chore_ == Chore::kSweep && node.state != NodeState::kGone && !nodes_.contains(node.id))
             missing.push_back("node " + std::to_string(node.id) + " has restarted");

@@ -40,12 +40,17 @@ public:
     Obstacles add(const Status& status, std::uint64_t request);
     // Names what the nodes had to leave behind, and for kSweep the nodes that are gone.
     Obstacles left_behind(const Status& status) const;
+    // The unknown objects that a check has named, and how many more it has found.
+    const std::set<ObjectNumbers>& unknown() const { return unknown_; }
+    std::uint64_t more_unknown() const { return more_unknown_; }
 
 private:
     const Chore chore_;
     std::set<ContainerId> containers_;
     std::set<NodeId> nodes_;
     std::set<std::string> left_;
+    std::set<ObjectNumbers> unknown_;
+    std::uint64_t more_unknown_ = 0;
 };
 
 }  // namespace millrace::cluster

@@ -246,9 +246,19 @@ void Container::begin_recall(std::string name, std::vector<AttributeId> ids) {
     });
 }
 
-Task<Result<std::vector<storage::ObjectName>>> Container::unknown_objects() {
+Task<Result<tiering::StorageFindings>> Container::check_storage() {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
-    co_return co_await mover_.unknown_objects();
+    co_return co_await mover_.check().check();
+}
+
+Task<Result<std::vector<storage::ObjectName>>> Container::unknown_objects() {
+    MR_CO_TRY(tiering::StorageFindings findings, co_await check_storage());
+    co_return std::move(findings.unknown);
+}
+
+Task<Result<void>> Container::remove_unknown(std::vector<storage::ObjectName> confirmed) {
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    co_return co_await mover_.check().remove_unknown(std::move(confirmed));
 }
 
 SetupOutcome Container::setup_append(std::string_view name, WriterId writer) {

@@ -204,9 +204,11 @@ public:
     Ticket erase_now() { return mover_.flush(true); }
     // Describes the work that remains for the ticket, and what holds it up. Empty once the work is done.
     std::string missing(const Ticket& ticket) const { return mover_.missing(ticket); }
-    // Lists the container's objects in long-term storage that it does not know, and therefore never removes. Reads all
-    // index objects. After kUnavailable, try again.
+    // See tiering::StorageCheck. missing() answers from memory, so a flush is proven only by a check that follows it.
+    Task<Result<tiering::StorageFindings>> check_storage();
     Task<Result<std::vector<storage::ObjectName>>> unknown_objects();
+    Task<Result<void>> remove_unknown(std::vector<storage::ObjectName> confirmed);
+    const tiering::StorageCheck& storage_check() const { return mover_.check(); }
     StoredBytes stored_bytes() const { return container::stored_bytes(table_.objects()); }
     // Describes the last failure of compaction, or an object that it cannot read. Empty if there is neither.
     std::string compaction_trouble() const { return mover_.compactor().trouble(); }

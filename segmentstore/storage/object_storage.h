@@ -86,6 +86,8 @@ public:
     virtual bool is_short_of_space() const { return false; }
     // The size of the largest object that compaction can still copy on a full storage, if the storage has a reserve.
     virtual std::uint64_t room_to_reclaim() const { return kMaxObjectBytes; }
+    // Whether the last removal has left an old version behind, as in a bucket with versioning.
+    virtual bool keeps_removed_objects() const { return false; }
 };
 
 }  // namespace millrace::storage

@@ -18,9 +18,9 @@ constexpr std::chrono::milliseconds kChorePoll{100};
 constexpr std::chrono::seconds kListingRetry{1};
 
 std::string describe_unknown(const std::vector<storage::ObjectName>& objects) {
-    if (objects.empty()) return {};
     const std::string more = objects.size() > 1 ? " and " + std::to_string(objects.size() - 1) + " more" : "";
-    return "long-term storage holds the unknown object " + objects.front().to_string() + more;
+    return "long-term storage holds the unknown object " + objects.front().to_string() + more +
+           " (see 'millrace storage unknown')";
 }
 
 }  // namespace
@@ -69,6 +69,8 @@ Task<void> ContainerHost::do_chore(Place& place, Chore chore, WorkPtr work) {
     Clock& clock = parts_.runtime.clock;
     const auto is_wanted = [&] { return place.chores[chore] == work; };
     if (!is_wanted()) co_return;
+    if (chore == Chore::kCheck) co_return co_await check_storage(place, chore, work);
+    if (chore == Chore::kRemoveUnknown) co_return co_await remove_unknown(place, work);
     const ContainerHandle container = parts_.directory.find(place.id);
     // The sweep covers a container that has come here since its erasure elsewhere, and has found an old local store.
     tables::Tables* const its_tables = parts_.directory.tables_of(place.id);
@@ -95,14 +97,43 @@ Task<void> ContainerHost::do_chore(Place& place, Chore chore, WorkPtr work) {
         work->obstacle = std::move(missing);
         co_await sleep_for(clock, kChorePoll);
     }
-    while (chore == Chore::kErase && is_wanted()) {
-        const Result<std::vector<storage::ObjectName>> unknown = co_await container->unknown_objects();
-        if (unknown) {
-            work->left_behind = describe_unknown(*unknown);
+    co_await check_storage(place, chore, work);
+}
+
+Task<void> ContainerHost::check_storage(Place& place, Chore chore, WorkPtr work) {
+    const ContainerHandle container = parts_.directory.find(place.id);
+    while (place.chores[chore] == work) {
+        Result<tiering::StorageFindings> found = co_await container->check_storage();
+        if (!found || found->is_mending) {
+            work->obstacle = found ? found->losses + "; a new snapshot or index is being made"
+                                   : "its objects cannot be checked: " + found.error().detail();
+            co_await sleep_for(parts_.runtime.clock, kListingRetry);
+            continue;
+        }
+        if (chore != Chore::kErase)
+            work->left_behind = found->losses;
+        else if (found->hides_unknown)
+            work->left_behind = found->losses + ", so unknown objects cannot be told from the members of an index";
+        else if (!found->unknown.empty())
+            work->left_behind = describe_unknown(found->unknown);
+        if (chore == Chore::kCheck) work->unknown = std::move(found->unknown);
+        co_return work->obstacle.clear();
+    }
+}
+
+// The operator has confirmed the result of the last check. A container that has moved since has none.
+Task<void> ContainerHost::remove_unknown(Place& place, WorkPtr work) {
+    const ContainerHandle container = parts_.directory.find(place.id);
+    const WorkPtr confirmed = place.chores[Chore::kCheck];
+    while (confirmed && !confirmed->unknown.empty() && place.chores[Chore::kRemoveUnknown] == work) {
+        const Result<void> removed = co_await container->remove_unknown(confirmed->unknown);
+        if (removed) break;
+        if (removed.error().is(ErrorCode::kFailedPrecondition)) {
+            work->left_behind = removed.error().detail();
             break;
         }
-        work->obstacle = "its objects cannot be listed: " + unknown.error().detail();
-        co_await sleep_for(clock, kListingRetry);
+        work->obstacle = "its unknown objects cannot be removed: " + removed.error().detail();
+        co_await sleep_for(parts_.runtime.clock, kListingRetry);
     }
     work->obstacle.clear();
 }
@@ -114,6 +145,7 @@ void ContainerHost::add_progress(Chore chore, ChoreProgress& progress) const {
         if (work && obstacle.empty()) {
             progress.covered.insert(place.id);
             if (!work->left_behind.empty()) progress.left_behind.push_back(work->left_behind);
+            progress.unknown.insert(progress.unknown.end(), work->unknown.begin(), work->unknown.end());
         }
         if (!work && chore == Chore::kSweep && place.needs_sweep)
             obstacle = place.halted ? "it is halted, and keeps its tables"

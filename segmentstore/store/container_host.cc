@@ -204,6 +204,11 @@ std::string ContainerHost::halted() const {
         if (its_tables != nullptr && !its_tables->trouble().empty()) {
             all.push_back("the tables of container " + to_string(place.id) + " do not open: " + its_tables->trouble());
         }
+        if (const ContainerHandle& serving = parts_.directory.find(place.id)) {
+            if (std::string losses = serving->storage_check().losses(); !losses.empty())
+                all.push_back(std::move(losses) +
+                              ". Restore the storage from a backup, or delete the affected streams");
+        }
         const bool does_not_open = place.failing && place.wanted && place.error;
         if (!place.halted && !does_not_open) continue;
         all.push_back("container " + std::to_string(place.id.number()) +

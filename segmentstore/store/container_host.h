@@ -37,6 +37,7 @@ struct ChoreProgress {
     std::set<ContainerId> covered;
     std::string obstacle;  // what the first unfinished container waits for; empty if all have finished
     std::vector<std::string> left_behind;
+    std::vector<storage::ObjectName> unknown;
 };
 
 class ContainerHost {
@@ -91,7 +92,7 @@ public:
     Task<Result<void>> tried();
     // Returns the first corruption error if all containers that the host has tried are halted.
     std::optional<Error> total_damage() const;
-    // Describes the containers that are down because of damage or a failure to open. Empty if there are none.
+    // Describes the containers that are down because of damage or a failure to open, or have lost objects.
     std::string halted() const;
 
     // Starts a chore on the containers that serve now. It ends for a container that closes.
@@ -110,6 +111,7 @@ private:
     struct Work {
         std::string obstacle;  // empty once the work is done
         std::string left_behind{};
+        std::vector<storage::ObjectName> unknown{};  // the result of a check
     };
     using WorkPtr = std::shared_ptr<Work>;
     struct Place {
@@ -149,6 +151,8 @@ private:
     Task<void> wait_while_away(Place& place);
     void begin_work(Place& place, cluster::Chore chore);
     Task<void> do_chore(Place& place, cluster::Chore chore, WorkPtr work);
+    Task<void> check_storage(Place& place, cluster::Chore chore, WorkPtr work);
+    Task<void> remove_unknown(Place& place, WorkPtr work);
 
     const Parts parts_;
     const Options options_;

@@ -201,12 +201,15 @@ public:
     virtual std::string storage_trouble() const = 0;
     // Describes why compaction, and with it erasure, is held up; empty if it works.
     virtual std::string compaction_trouble() const = 0;
+    // Counts the objects in long-term storage that the containers do not know, in a sentence; empty if there are none.
+    virtual std::string unknown_objects() const = 0;
     // Describes why the journal cannot add a file, or why the logs are blocked; empty if healthy. With the store's own
     // journal, appends continue while the existing files have space.
     virtual std::string journal_trouble() const = 0;
     // Describes the containers that are down because of damage or a failure to open, naming the file and offset, the
     // object or the ledger. Empty if there are none. The store answers requests for their segments with WrongHost, so
-    // clients wait and retry. It leaves the damaged files unchanged.
+    // clients wait and retry. It leaves the damaged files unchanged. Also names the objects that a serving container
+    // has lost.
     virtual std::string halted() const = 0;
     // Completes when a write or sync of the store's own journal has failed: the process must stop with exit code 74 and
     // restart.

@@ -30,6 +30,18 @@ cluster::ChoreStep SegmentStoreImpl::begin_chore(cluster::Chore chore) {
             }
             report.obstacle = log_obstacle;
             if (!report.obstacle.empty()) co_return false;
+            // This comes first, because a report has room for only a few sentences.
+            if (storage_->keeps_removed_objects()) {
+                progress.left_behind.insert(progress.left_behind.begin(),
+                                            "the bucket has versioning, so old versions of the removed objects remain "
+                                            "until you delete them or a lifecycle rule does");
+            }
+        }
+        for (const storage::ObjectName& name : progress.unknown) {
+            if (report.unknown.size() < cluster::ChoreReport::kUnknownMax)
+                report.unknown.push_back({name.container.number(), name.epoch.number(), name.sequence});
+            else
+                ++report.more_unknown;
         }
         report.containers = std::move(progress.covered);
         report.obstacle = join(progress.left_behind, "; ");

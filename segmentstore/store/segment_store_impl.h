@@ -60,6 +60,7 @@ public:
     Health health() const override;
     std::string storage_trouble() const override;
     std::string compaction_trouble() const override;
+    std::string unknown_objects() const override;
     std::string journal_trouble() const override;
     std::string halted() const override;
     Task<Error> failed() override;

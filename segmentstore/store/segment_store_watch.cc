@@ -131,6 +131,14 @@ std::string SegmentStoreImpl::compaction_trouble() const {
     return {};
 }
 
+std::string SegmentStoreImpl::unknown_objects() const {
+    std::size_t count = 0;
+    for (const Shard::Report& report : reports()) count += report.unknown_objects;
+    if (count == 0) return {};
+    return "long-term storage holds " + counted(count, "unknown object") +
+           ", in which deleted events may remain. Run 'millrace storage unknown'";
+}
+
 std::string SegmentStoreImpl::journal_trouble() const { return logs_->trouble(); }
 
 std::string SegmentStoreImpl::halted() const {

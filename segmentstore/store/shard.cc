@@ -111,6 +111,7 @@ Shard::Report Shard::report() const {
         report.is_full = report.is_full || one.full();
         if (report.storage_trouble.empty()) report.storage_trouble = one.tiering_trouble();
         if (report.compaction_trouble.empty()) report.compaction_trouble = one.compaction_trouble();
+        report.unknown_objects += one.storage_check().lasting_unknown().size();
         report.segments += one.counts().segments;
     });
     if (host_) report.halted = host_->halted();

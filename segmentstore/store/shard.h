@@ -49,6 +49,7 @@ public:
         std::string storage_trouble;
         std::string compaction_trouble;
         std::string halted;
+        std::size_t unknown_objects = 0;
         std::uint64_t segments = 0;
         std::size_t cache_bytes = 0;
         std::size_t admitted_bytes = 0;

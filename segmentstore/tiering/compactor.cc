@@ -114,6 +114,7 @@ std::optional<CompactionJob> Compactor::next_job() {
         if (object.dirty_since_ms > now) objects().find(id)->dirty_since_ms = std::max(now, ObjectTable::kLongAgo);
     }
     std::erase_if(set_aside_, [this](const auto& entry) { return !is_in_use(entry.first); });
+    if (auto job = next_reopening()) return job;
     // Two such looks in a row could keep all other jobs waiting.
     looked_for_past_ = !looked_for_past_ && parts_.clock.now() >= past_due_;
     if (looked_for_past_) return CompactionJob{CompactionJob::Kind::kPast, {}};

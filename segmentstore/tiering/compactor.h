@@ -14,6 +14,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -53,6 +54,8 @@ public:
     void wake();
     // Makes each object that has dead bytes now, or may get a copy of them, due for removal without a grace.
     void erase_now();
+    // Opens these indexes before any other job, which rebuilds the lost ones. Returns whether it still tries to.
+    bool reopen(std::set<container::ObjectId> indexes);
 
     bool is_idle() const { return idle_; }
     // Describes the last failure, or an object that cannot be read. Empty if there is neither.
@@ -112,6 +115,7 @@ private:
     // Defined in compactor_index.cc.
     Task<Result<void>> make_index(const CompactionJob& job);
     Task<Result<void>> open_index(const CompactionJob& job);
+    std::optional<CompactionJob> next_reopening() const;
 
     // Defined in compactor_past.cc.
     Task<Result<void>> store_past(const CompactionJob& job);
@@ -128,6 +132,7 @@ private:
     std::optional<Pace::CompactionPlace> place_;
     std::int64_t job_began_ms_ = 0;
     std::map<ObjectId, SetAside> set_aside_;
+    std::set<ObjectId> to_reopen_;
     MonotonicTime past_due_;        // the time of the next look for past writers and old time marks
     bool looked_for_past_ = false;  // the last job was such a look
     bool has_more_past_ = false;    // that look left some work for the next

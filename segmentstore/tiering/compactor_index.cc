@@ -9,8 +9,11 @@
 #include "common/base/crc32c.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
+#include "common/telemetry/log.h"
 #include "segmentstore/state/index_page.h"
 #include "segmentstore/tiering/compactor.h"
+#include "segmentstore/tiering/history.h"
+#include "segmentstore/tiering/index_rebuilder.h"
 
 namespace millrace::tiering {
 
@@ -87,11 +90,31 @@ Task<Result<void>> Compactor::make_index(const CompactionJob& job) {
     co_return ok();
 }
 
+bool Compactor::reopen(std::set<ObjectId> indexes) {
+    to_reopen_ = std::move(indexes);
+    if (!next_reopening()) return false;
+    wake();
+    return true;
+}
+
+std::optional<CompactionJob> Compactor::next_reopening() const {
+    for (const ObjectId id : to_reopen_) {
+        if (is_in_use(id) && !is_set_aside(id)) return CompactionJob{CompactionJob::Kind::kOpen, {id}};
+    }
+    return std::nullopt;
+}
+
 Task<Result<void>> Compactor::open_index(const CompactionJob& job) {
     const ObjectId id = job.objects.front();
     const Result<IndexObject> index = co_await read_index(*parts_.storage, parts_.steps.name_of(id));
-    if (!index) co_return co_await skip_unreadable(id, index.error());
-    MR_CO_TRY_VOID(co_await pay(index->body.size()));
+    if (!index && !is_loss(index.error())) co_return co_await skip_unreadable(id, index.error());
+    History history{*parts_.storage, parts_.steps.id()};
+    IndexRebuilder rebuilder{*parts_.storage, parts_.steps.id()};
+    if (!index) {
+        MR_CO_TRY(IndexRebuilder::Objects known, co_await history.objects(objects().objects()));
+        MR_CO_TRY_VOID(co_await rebuilder.load(std::move(known), id));
+    }
+    MR_CO_TRY_VOID(co_await pay(index ? index->body.size() : 0));
 
     // This pass has no rests, because it must not miss a page that a merge moves.
     parts_.table.finish_window();
@@ -99,8 +122,9 @@ Task<Result<void>> Compactor::open_index(const CompactionJob& job) {
     std::optional<Error> damage;
     parts_.table.for_each([&](const std::shared_ptr<container::Segment>& segment) {
         for (const TieredExtent& page : segment->tiered.extents()) {
-            if (page.object != id) continue;
-            const Result<std::vector<TieredExtent>> listed = index->extents_of(page);
+            if (page.object != id || damage) continue;
+            const Result<std::vector<TieredExtent>> listed =
+                index ? index->extents_of(page) : rebuilder.extents_of(segment->key, segment->name, page);
             if (!listed) {
                 damage = listed.error();
                 return;
@@ -111,12 +135,23 @@ Task<Result<void>> Compactor::open_index(const CompactionJob& job) {
     });
     if (damage) co_return co_await skip_unreadable(id, *damage);
     if (!is_in_use(id)) co_return ok();
+    std::vector<Object> members = index ? index->members : std::vector<Object>{};
+    if (!index) {
+        // A member that the rebuilder cannot prove becomes an unknown object, which only an operator removes.
+        const bool is_only_loss = history.lost().size() == history.lost().count(id);
+        for (const auto& [member_id, member] :
+             is_only_loss ? rebuilder.all_members(*objects().find(id)) : rebuilder.proven_members()) {
+            members.push_back(member);
+        }
+        MR_LOG_WARN("a lost index is rebuilt", {"object", parts_.steps.name_of(id).to_string()},
+                    {"members", members.size()});
+    }
 
     const container::Lsn lsn = parts_.table.begin_rearranging(now_ms());
     const std::int64_t dirty_ms = objects().find(id)->dirty_since_ms;
-    for (const Object& member : index->members) objects().put(member);
+    for (const Object& member : members) objects().put(member);
     for (const Share& share : shares) parts_.table.relocate(*share.segment, share.extents);
-    for (const Object& member : index->members) {
+    for (const Object& member : members) {
         objects().settle(member.id, dirty_ms, lsn);
         objects().find(member.id)->shrunk_ms = job_began_ms_;
     }

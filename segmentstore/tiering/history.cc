@@ -57,10 +57,11 @@ Task<Result<std::vector<TieredExtent>>> History::extents(std::vector<TieredExten
 }
 
 Task<Result<std::map<ObjectId, ObjectTable::Object>>> History::objects(std::map<ObjectId, ObjectTable::Object> listed) {
+    if (rebuilder_) listed.insert(rebuilder_->proven_members().begin(), rebuilder_->proven_members().end());
     // Members are older than their index, so this order visits those that it adds.
     for (auto at = listed.end(); at != listed.begin();) {
         const ObjectTable::Object& object = (--at)->second;
-        if (object.role != ObjectTable::Role::kIndex || !object.in_use()) continue;
+        if (object.role != ObjectTable::Role::kIndex || !object.in_use() || rebuilt_.contains(object.id)) continue;
         const Result<IndexObject> index = co_await read_index(storage_, object_name(container_, object.id));
         if (!index) {
             MR_CO_TRY_VOID(note_lost(object.id, index.error()));
@@ -69,6 +70,35 @@ Task<Result<std::map<ObjectId, ObjectTable::Object>>> History::objects(std::map<
         for (const ObjectTable::Object& member : index->members) listed.emplace(member.id, member);
     }
     co_return listed;
+}
+
+void History::rebuild_lost_indexes(const std::vector<ObjectTable::Object>& listed) {
+    listed_.emplace();
+    for (const ObjectTable::Object& object : listed) listed_->emplace(object.id, object);
+}
+
+Task<Result<void>> History::rebuild_pages(container::SnapshotSegment& row) {
+    if (!rebuilder_) {
+        History all{storage_, container_};
+        MR_CO_TRY(IndexRebuilder::Objects known, co_await all.objects(*listed_));
+        const ObjectId newest = (all.lost_.empty() ? lost_ : all.lost_).rbegin()->first;
+        MR_CO_TRY_VOID(co_await rebuilder_.emplace(storage_, container_).load(std::move(known), newest));
+    }
+    for (const TieredExtent& extent : std::exchange(row.extents, {})) {
+        if (!extent.is_page()) {
+            row.extents.push_back(extent);
+        } else if (auto page = rebuilder_->extents_of(row.key, row.name, extent)) {
+            MR_CO_TRY(const std::vector<TieredExtent> below, co_await extents(std::move(*page), row.start_offset));
+            row.extents.insert(row.extents.end(), below.begin(), below.end());
+            if (!beyond_repair_.contains(extent.object)) rebuilt_.insert(extent.object);
+        } else {
+            row.extents.push_back(extent);
+            beyond_repair_.insert(extent.object);
+            rebuilt_.erase(extent.object);
+        }
+    }
+    for (const ObjectId id : rebuilt_) lost_.erase(id);
+    co_return ok();
 }
 
 Task<Result<void>> History::add_run(const container::PastRun& run,
@@ -87,6 +117,8 @@ Task<Result<void>> History::add_run(const container::PastRun& run,
 
 Task<Result<void>> History::expand(container::SnapshotSegment& row) {
     MR_CO_TRY(row.extents, co_await extents(std::move(row.extents), row.start_offset));
+    if (listed_ && std::ranges::any_of(row.extents, &TieredExtent::is_page))
+        MR_CO_TRY_VOID(co_await rebuild_pages(row));
     if (row.past.empty()) co_return ok();
     std::map<container::AttributeId, std::int64_t> attributes;
     container::TimeIndex times;

@@ -130,6 +130,7 @@ void Mover::start(const Executor& executor, Gate* gate) {
     parts_.table.spread_windows();
     gate->spawn(executor, [this] { return run(); });
     gate->spawn(executor, [this] { return compactor_.run(); });
+    gate->spawn(executor, [this] { return check_.run(); });
 }
 
 Task<void> Mover::run() {

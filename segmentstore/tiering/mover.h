@@ -28,6 +28,7 @@
 #include "segmentstore/tiering/compactor.h"
 #include "segmentstore/tiering/snapshots.h"
 #include "segmentstore/tiering/steps.h"
+#include "segmentstore/tiering/storage_check.h"
 #include "segmentstore/tiering/turns.h"
 #include "segmentstore/tiering/windows.h"
 
@@ -62,6 +63,7 @@ public:
     void wake() {
         wake_.notify_all();
         compactor_.wake();
+        check_.wake();
     }
     // Removes this container's untiered bytes from the Pace, which may be destroyed afterwards.
     void leave_pace();
@@ -74,7 +76,8 @@ public:
     // See Container. Defined in mover_flush.cc.
     Ticket flush(bool erases);
     std::string missing(const Ticket& ticket) const;
-    Task<Result<std::vector<storage::ObjectName>>> unknown_objects();
+    StorageCheck& check() { return check_; }
+    const StorageCheck& check() const { return check_; }
 
     // Describes why tiering is stalled: the last attempt failed, or the current one makes no progress. Empty if
     // healthy.
@@ -116,6 +119,9 @@ private:
     Windows windows_;
     Snapshots snapshots_;
     Compactor compactor_;
+    StorageCheck check_{{steps_, parts_.clock, parts_.storage, parts_.table.objects(), snapshots_, compactor_,
+                         [this] { prove_deaths_soon(); }},
+                        options_};
 
     std::uint64_t untiered_bytes_ = 0;  // the value last reported to the Pace
     std::uint64_t released_ = 0;        // the last seen value of SegmentTable::released()

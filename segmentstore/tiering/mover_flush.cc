@@ -4,7 +4,6 @@
 #include <algorithm>
 
 #include "common/runtime/mutant.h"
-#include "segmentstore/tiering/history.h"
 #include "segmentstore/tiering/mover.h"
 
 namespace millrace::tiering {
@@ -64,29 +63,6 @@ std::string Mover::missing(const Ticket& ticket) const {
                               : trouble().empty() ? compactor_.trouble()
                                                   : trouble();
     return because((count == 1 ? "dead bytes remain in object " : "dead bytes remain in objects ") + names, cause);
-}
-
-Task<Result<std::vector<storage::ObjectName>>> Mover::unknown_objects() {
-    if (parts_.storage == nullptr) co_return std::vector<storage::ObjectName>{};
-    // Each listed object was planned before the listing ended. So the table knows it, unless it was removed since.
-    MR_CO_TRY(const std::vector<storage::ObjectName> listed, co_await parts_.storage->list(steps_.id()));
-    History history{*parts_.storage, steps_.id()};
-    MR_CO_TRY(const auto known, co_await history.objects(parts_.table.objects().objects()));
-    for (const auto& [id, error] : history.lost()) {
-        const container::ObjectTable::Object* const index = parts_.table.objects().find(id);
-        if (index == nullptr || !index->in_use())
-            co_return Error{ErrorCode::kUnavailable, "an index cannot be read now: " + error.detail()};
-    }
-    std::vector<storage::ObjectName> unknown;
-    for (const storage::ObjectName& name : listed) {
-        if (known.contains({name.epoch, name.sequence})) continue;
-        const Result<std::uint64_t> size = co_await parts_.storage->size(name);
-        if (size) unknown.push_back(name);
-        if (!size && !size.error().is(ErrorCode::kNotFound)) co_return size.error();
-    }
-    // A successor's objects are unknown here.
-    MR_CO_TRY_VOID(co_await parts_.container.prove_ownership());
-    co_return unknown;
 }
 
 }  // namespace millrace::tiering

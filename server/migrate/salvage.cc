@@ -107,6 +107,7 @@ bool keep_tables(std::vector<SnapshotSegment>& segments, const std::set<std::str
 Task<Result<std::map<ObjectId, Error>>> expand_snapshot(storage::ObjectStorage& storage, ContainerId id,
                                                         container::Snapshot& snapshot) {
     tiering::History history{storage, id};
+    history.rebuild_lost_indexes(snapshot.objects);
     for (SnapshotSegment& segment : snapshot.segments) MR_CO_TRY_VOID(co_await history.expand(segment));
     std::map<ObjectId, container::ObjectTable::Object> objects;
     for (const container::ObjectTable::Object& object : snapshot.objects) objects[object.id] = object;

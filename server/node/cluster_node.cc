@@ -366,6 +366,7 @@ void ClusterNode::report(telemetry::Health& health) const {
     if (!registration_.data) return health.degraded("addresses", view_.strangers().trouble());
     // The registration leaves this out, because the cluster can still lose a node.
     health.degraded("compaction in long-term storage", store_->store().compaction_trouble());
+    health.warning("unknown objects", store_->store().unknown_objects());
     for (cluster::Trouble& trouble : store_troubles()) {
         // The status has a count for this, so the registration leaves it out.
         if (trouble.part == "copies" && trouble.sentence.empty()) {

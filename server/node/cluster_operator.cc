@@ -4,8 +4,10 @@
 #include <optional>
 #include <utility>
 
+#include "common/base/crc32c.h"
 #include "common/base/text.h"
 #include "common/base/transient.h"
+#include "segmentstore/storage/object_name.h"
 
 namespace millrace::server {
 
@@ -60,7 +62,15 @@ Task<Result<Status>> ClusterOperator::wait_healthy(Deadline deadline) {
             return has_trouble(status) ? Obstacles{} : cluster::roll_call_obstacles(status, called->roll_call);
         };
         MR_CO_TRY(const Status fresh, co_await wait_until(answered, deadline));
-        if (!has_trouble(fresh)) co_return fresh;
+        if (has_trouble(fresh)) continue;
+        if (fresh.level < kFourthLevel) co_return fresh;
+        cluster::ChoreTally check{cluster::Chore::kCheck};
+        const Result<Status> checked = co_await run_chore(check, deadline);
+        if (!checked && deadline.passed(clock_)) co_return checked;
+        if (!checked || has_trouble(*checked)) continue;
+        const Obstacles losses = check.left_behind(*checked);
+        if (losses.empty()) co_return checked;
+        MR_CO_TRY_VOID(note_wait(losses, deadline));
     }
 }
 
@@ -87,7 +97,11 @@ Task<Result<Status>> ClusterOperator::run_chore(cluster::ChoreTally& tally, Dead
 
 Task<Result<Status>> ClusterOperator::flush(Deadline deadline) {
     cluster::ChoreTally flushed{cluster::Chore::kFlush};
-    co_return co_await run_chore(flushed, deadline);
+    MR_CO_TRY(const Status status, co_await run_chore(flushed, deadline));
+    const Obstacles losses = flushed.left_behind(status);
+    if (losses.empty()) co_return status;
+    co_return Error{ErrorCode::kCorrupt, "the flush is incomplete: " + join(losses, "; ") +
+                                             ". Restore the objects from a backup, or delete the affected streams"};
 }
 
 Task<Result<Status>> ClusterOperator::erase(Deadline deadline) {
@@ -99,6 +113,42 @@ Task<Result<Status>> ClusterOperator::erase(Deadline deadline) {
     for (std::string& one : swept.left_behind(after)) left.push_back(std::move(one));
     if (left.empty()) co_return after;
     co_return Error{ErrorCode::kFailedPrecondition, "the erasure is incomplete: " + join(left, "; ")};
+}
+
+std::string ClusterOperator::UnknownObjects::code() const {
+    const std::string list = join(names, " ") + " " + std::to_string(more);
+    return hex_digits(crc32c(as_bytes(list)), 8);
+}
+
+Task<Result<ClusterOperator::UnknownObjects>> ClusterOperator::find_unknown(Deadline deadline) {
+    cluster::ChoreTally check{cluster::Chore::kCheck};
+    MR_CO_TRY(const Status status, co_await run_chore(check, deadline));
+    UnknownObjects found{{}, check.more_unknown(), check.left_behind(status)};
+    for (const auto& [container, epoch, sequence] : check.unknown()) {
+        const ContainerId id{static_cast<std::uint32_t>(container)};
+        found.names.push_back(storage::ObjectName{id, OwnerEpoch{epoch}, sequence}.to_string());
+    }
+    co_return found;
+}
+
+Task<Result<ClusterOperator::UnknownObjects>> ClusterOperator::remove_unknown(std::string code, Deadline deadline) {
+    MR_CO_TRY(const UnknownObjects confirmed, co_await find_unknown(deadline));
+    if (confirmed.names.empty()) co_return confirmed;
+    if (confirmed.code() != code) {
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "nothing was removed, because the unknown objects are not those that the code stands for. Run "
+                        "'millrace storage unknown' again"};
+    }
+    cluster::ChoreTally removal{cluster::Chore::kRemoveUnknown};
+    MR_CO_TRY(const Status status, co_await run_chore(removal, deadline));
+    MR_CO_TRY(const UnknownObjects left, co_await find_unknown(deadline));
+    if (left.names.empty()) co_return confirmed;
+    const Obstacles refusals = removal.left_behind(status);
+    co_return Error{ErrorCode::kFailedPrecondition,
+                    "long-term storage still holds " + counted(left.names.size() + left.more, "unknown object") + ": " +
+                        (refusals.empty() ? "a container has moved, or new objects have appeared. Run 'millrace "
+                                            "storage unknown' again"
+                                          : join(refusals, "; "))};
 }
 
 }  // namespace millrace::server

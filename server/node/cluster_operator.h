@@ -8,6 +8,7 @@
 #include <functional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/cluster/change.h"
 #include "common/cluster/waits.h"
@@ -32,13 +33,26 @@ public:
     Task<Result<cluster::Status>> change(cluster::Change change);
     // Both outlast restarts of controllers and of ZooKeeper. kTimedOut names what is missing.
     Task<Result<cluster::Status>> wait_until(Condition condition, Deadline deadline);
-    // Does not trust the registration of a node that has just crashed: each node must answer a roll call.
+    // Does not trust the registration of a node that has just crashed: each node must answer a roll call. From
+    // level 4 on, the containers also check that long-term storage has what their next owners would need.
     Task<Result<cluster::Status>> wait_healthy(Deadline deadline);
-    // Moves all data that was acknowledged before the call to long-term storage.
+    // Moves all data that was acknowledged before the call to long-term storage. kCorrupt: the storage has lost
+    // objects.
     Task<Result<cluster::Status>> flush(Deadline deadline);
     // Erases all data that was deleted before the call. It does all that it can, and then fails with
     // kFailedPrecondition if a node is stopped or an unknown object remains.
     Task<Result<cluster::Status>> erase(Deadline deadline);
+
+    struct UnknownObjects {
+        std::vector<std::string> names;  // sorted
+        std::uint64_t more = 0;          // further objects, for whose names the reports had no room
+        cluster::Obstacles losses;       // the check finds these too
+        std::string code() const;        // a digest of the list, with which an operator confirms its removal
+    };
+    Task<Result<UnknownObjects>> find_unknown(Deadline deadline);
+    // Removes the unknown objects if their list still has this code, and returns that list.
+    // kFailedPrecondition: the list has changed, or some objects must stay.
+    Task<Result<UnknownObjects>> remove_unknown(std::string code, Deadline deadline);
 
 private:
     // Repeats the request until the tally is complete.

@@ -168,6 +168,7 @@ void StandaloneServer::update_health() {
     health_.degraded("long-term storage", store_->storage_trouble());
     health_.degraded("compaction in long-term storage", store_->compaction_trouble());
     health_.degraded("damage", store_->halted());
+    health_.warning("unknown objects", store_->unknown_objects());
 }
 
 }  // namespace

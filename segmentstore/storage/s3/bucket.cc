@@ -158,7 +158,13 @@ Result<void> Bucket::overwrite(const std::string& name, ByteView contents) {
 }
 
 Result<void> Bucket::remove(const std::string& name) {
-    return gone_or_error(client_->send({.method = "DELETE", .name = name}));
+    Result<HttpReply> reply = client_->send({.method = "DELETE", .name = name});
+    if (reply) keeps_versions_ = reply->header("x-amz-delete-marker") == "true";
+    if (keeps_versions_ && !warned_of_versions_.exchange(true)) {
+        MR_LOG_WARN("the bucket keeps old versions of removed objects; add a lifecycle rule that expires them",
+                    {"storage", client_->place().to_string()});
+    }
+    return gone_or_error(std::move(reply));
 }
 
 Result<Upload> Bucket::begin_upload(const std::string& name) {

@@ -42,6 +42,8 @@ public:
     Result<void> overwrite(const std::string& name, ByteView contents);
     // Succeeds if the object is already gone.
     Result<void> remove(const std::string& name);
+    // Whether the last removal has only hidden its object. Does not block.
+    bool keeps_versions() const { return keeps_versions_; }
 
     Result<Upload> begin_upload(const std::string& name);
     // Parts count from 1. Returns the part's ETag.
@@ -61,6 +63,8 @@ private:
     const std::unique_ptr<Client> client_;
     std::atomic<bool> refuses_conditions_{false};
     std::atomic<bool> warned_of_uploads_{false};
+    std::atomic<bool> keeps_versions_{false};
+    std::atomic<bool> warned_of_versions_{false};
 };
 
 }  // namespace millrace::storage::s3

@@ -45,6 +45,7 @@ public:
     Task<Result<std::uint64_t>> size(ObjectName name) override;
     Task<Result<void>> remove(ObjectName name) override;
     Task<Result<std::vector<ObjectName>>> list(ContainerId container) override;
+    bool keeps_removed_objects() const override { return bucket_.keeps_versions(); }
 
 private:
     friend class S3ObjectWriter;

@@ -50,7 +50,7 @@ class PermissionsTest(SecureTest):
         )
         for command in ("describe", "describe --storage", "epochs", "heatmap"):
             self.may("viewer", f"stream {command} shop/orders")
-        for command in ("storage erase", "storage flush"):
+        for command in ("storage erase", "storage flush", "storage unknown", "storage unknown --remove 00000000"):
             self.may_not("viewer", command, "user 'viewer' needs READ_UPDATE on prn::/,")
         for command in (
             "write shop/orders",

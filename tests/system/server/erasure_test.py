@@ -246,6 +246,17 @@ class S3Test(ErasureCase):
         self.assertEqual(self.objects_with_secrets(), [])
         self.check_erased()
 
+        versioning = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+        headers = {"Authorization": "AWS test:test", "Content-Type": "application/xml"}
+        url = f"{os.environ['AWS_ENDPOINT_URL']}/{BUCKET}?versioning"
+        urllib.request.urlopen(
+            urllib.request.Request(url, versioning, headers, method="PUT"), timeout=PATIENCE_S
+        ).close()
+        self.cli("stream", "truncate", "s/kept", "--at", "tail")
+        for _ in range(2):
+            self.refused(self.run_command("storage", "erase"), 1, "versioning", "old versions")
+        self.assertEqual(server.logged("keeps old versions").string.count("keeps old versions"), 1)
+
 
 if __name__ == "__main__":
     unittest.main()
