@@ -159,6 +159,8 @@ private:
     void give_addresses();
     bool may_leave_server() const { return options_.leaves_silent_servers && given_.find(',') != std::string::npos; }
     Task<void> test_server();
+    void probe_later(MonotonicTime since, bool was_welcome);
+    Task<void> probe(MonotonicTime since, bool was_welcome);
     void limit_attempts(std::uint64_t socket, int steps, int cuts);
     Task<SessionReply> ask(Kind kind, std::string path, Deadline deadline);
     Task<Result<void>> claim(Deadline deadline);
@@ -183,6 +185,8 @@ private:
     Signal answered_;
     std::uint64_t answers_ = 0;
     bool testing_server_ = false;
+    std::shared_ptr<ZooKeeperSession> probe_;  // while probe() runs
+    Signal probe_ended_;
 };
 
 // ---- On the client's threads ----
@@ -371,6 +375,8 @@ Task<void> ZooKeeperSession::close() {
     }
     end();
     addresses_.stop();
+    if (probe_) probe_->end();
+    while (probe_) co_await probe_ended_.wait();
     zhandle_t* const handle = std::exchange(handle_, nullptr);
     if (handle == nullptr) co_return;
     // This waits for the client's threads, and briefly for the server.
@@ -414,6 +420,7 @@ void ZooKeeperSession::state_reported(int reported, SessionId id) {
         suspended();
         addresses_.start();
         if (may_leave_server()) limit_attempts(0, 0, 0);
+        probe_later(suspended_since_, false);
         runtime_.clock.schedule(suspended_since_ + kStragglerTimeout, runtime_.executor,
                                 [weak = weak_from_this(), since = suspended_since_] {
                                     const auto self = weak.lock();
@@ -421,6 +428,35 @@ void ZooKeeperSession::state_reported(int reported, SessionId id) {
                                     if (self->suspended_since_ == since) self->fail_calls();
                                 });
     }
+}
+
+void ZooKeeperSession::probe_later(MonotonicTime since, bool was_welcome) {
+    const auto begin = [weak = weak_from_this(), since, was_welcome] {
+        const auto self = weak.lock();
+        if (!self || self->state() != SessionState::kSuspended || self->suspended_since_ != since) return;
+        spawn(self->runtime_.executor, [self, since, was_welcome] { return self->probe(since, was_welcome); });
+    };
+    runtime_.clock.schedule(runtime_.clock.now() + options_.session_timeout, runtime_.executor, begin);
+}
+
+// A server that has gone back to older data closes the connection of a client that has seen later changes, and never
+// says that its session has expired. If new sessions have been welcome for a whole timeout, this one is over anyway.
+Task<void> ZooKeeperSession::probe(MonotonicTime since, bool was_welcome) {
+    if (state() != SessionState::kSuspended) co_return;
+    if (probe_) co_return probe_later(since, false);
+    probe_ = std::make_shared<ZooKeeperSession>(runtime_, options_);
+    const Deadline deadline = Deadline::after(runtime_.clock, options_.session_timeout / 2);
+    co_await probe_->connect(deadline);
+    const bool is_welcome =
+        co_await probe_->state_changed(SessionState::kSuspended, deadline) == SessionState::kConnected;
+    co_await probe_->close();
+    probe_.reset();
+    probe_ended_.notify_all();
+    if (state() != SessionState::kSuspended || suspended_since_ != since) co_return;
+    if (!is_welcome || !was_welcome) co_return probe_later(since, is_welcome);
+    MR_LOG_WARN("ZooKeeper accepts new sessions but not this one; it may have been restored from an old copy",
+                {"servers", servers_}, {"session", hexadecimal(session())});
+    end();
 }
 
 void ZooKeeperSession::doubt_server() {
