@@ -106,6 +106,7 @@ night_kills() {
     python3 -B "$system/server/raw_kill_loop.py" 200
     REPAIR_ALL=1 SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so python3 -B "$system/cluster/repair_test.py"
     ADDRESSES_ALL=1 python3 -B "$system/cluster/addresses_test.py"
+    COPIES_ALL=1 python3 -B "$system/cluster/copies_test.py"
     TABLE_KILLS=200 python3 -B "$system/server/table_recovery_test.py" -k kills
     python3 -B "$system/server/controller_kill_loop.py" 200
 }

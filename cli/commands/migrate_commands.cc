@@ -13,7 +13,7 @@
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/telemetry/log.h"
 #include "server/migrate/import.h"
-#include "server/migrate/metadata_copies.h"
+#include "server/migrate/ownership.h"
 #include "server/migrate/recover.h"
 #include "server/node/process/node_settings.h"
 #include "server/os/machine.h"
@@ -57,6 +57,7 @@ struct Tool {
     std::string data_directory;
     std::string source_storage;
     std::vector<std::string> node_directories;
+    bool force = false;
     bool dry_run = false;
     bool verify = false;
 };
@@ -112,6 +113,9 @@ Task<Result<void>> import_action(Runtime runtime, metadata::MetadataStore* sessi
         return run_blocking(runtime.blocking,
                             [storage, data = tool.data_directory] { return claim_storage(storage, data); });
     };
+    request.history_place = [&](const std::string& storage) {
+        return history_place(tool.data_directory, storage, runtime.clock.boot_id());
+    };
     request.progress = [&line](const std::string& sentence) { remark(line, sentence); };
     MR_CO_TRY(const bool imported, co_await migrate::import_directory(runtime, *session, std::move(request)));
     report_done(line, "'" + tool.data_directory + (imported ? "' is" : "' was already") +
@@ -129,10 +133,17 @@ Task<Result<void>> import_action(Runtime runtime, metadata::MetadataStore* sessi
 
 Task<Result<void>> save_metadata_action(Runtime runtime, metadata::MetadataStore* session, const CommandLine& line,
                                         const Tool& tool) {
-    MR_CO_TRY(const auto storage, co_await storage::open_storage(runtime, tool.settings.storage_root()));
-    MR_CO_TRY(const migrate::StoredCopy copy, co_await migrate::save_metadata(runtime, *session, *storage));
+    MR_CO_TRY(const migrate::StoredCopy copy,
+              co_await migrate::save_metadata_as_visitor(runtime, *session, tool.settings.storage_root()));
     report_done(line, (copy.is_new ? "saved the metadata as meta/" : "the metadata has not changed since meta/") +
                           copy.name.document());
+    co_return ok();
+}
+
+Task<Result<void>> trust_storage_action(Runtime runtime, metadata::MetadataStore* session, const CommandLine& line,
+                                        const Tool& tool) {
+    MR_CO_TRY_VOID(co_await migrate::trust_storage(runtime, *session, tool.settings.storage_root()));
+    report_done(line, "the cluster now uses '" + tool.settings.storage_root() + "' as it is");
     co_return ok();
 }
 
@@ -149,6 +160,7 @@ Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* sess
         if (!co_await run_blocking(runtime.blocking, [&directory] { return is_served(directory); })) continue;
         co_return Error{ErrorCode::kInUse, "a server is running on '" + directory + "'. Stop all nodes first"};
     }
+    request.force = tool.force;
     MR_CO_TRY_VOID(co_await migrate::recover_cluster(runtime, session, std::move(request)));
     remark(line, tool.dry_run ? "this was a dry run; nothing has changed"
                               : "the cluster at " + *tool.settings.zookeeper +
@@ -182,12 +194,19 @@ void add_import_commands(CLI::App& cluster, CommandLine& line) {
             "A running cluster does this automatically every 5 minutes. 'millrace admin recover' needs such a copy.\n"
             "Examples:\n"
             "  millrace cluster save-metadata --zookeeper zk1:2181/millrace --storage file:/mnt/millrace");
+    add_tool(cluster, line, std::make_shared<Tool>(false), "trust-storage",
+             "Accept a long-term storage that is older or newer than the cluster remembers", trust_storage_action)
+        ->footer(
+            "Events that the storage lacks stay lost. docs/operate/copies.md says when to use this command.\n"
+            "Examples:\n"
+            "  millrace cluster trust-storage --zookeeper zk1:2181/millrace --storage file:/mnt/millrace");
 }
 
 void add_recover_command(CLI::App& admin, CommandLine& line) {
     const auto tool = std::make_shared<Tool>(true);
     CLI::App* command = add_tool(admin, line, tool, "recover",
                                  "Create a new cluster from the long-term storage of a lost one", recover_action);
+    command->add_flag("--force", tool->force, "Take the storage even if nodes of the old cluster still run; they exit");
     command->add_flag("--dry-run", tool->dry_run, "Only print the report; needs no ZooKeeper and changes nothing");
     command->add_flag("--verify", tool->verify, "Read all events, and skip damaged objects");
     command

@@ -7,5 +7,6 @@ millrace_library(storage
   USES runtime model base)
 add_subdirectory(s3)
 add_subdirectory(open)
+add_subdirectory(history)
 millrace_test(storage SOURCES file/file_storage_test.cc USES storage sim runtime_asio)
 add_subdirectory(testing)

@@ -65,9 +65,14 @@ Task<Result<std::unique_ptr<SegmentStore>>> started(std::unique_ptr<SegmentStore
 
 Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime, SegmentStoreOptions options,
                                                                 Port port) {
+    return start_guarded(runtime, std::move(options), port, nullptr);
+}
+
+Task<Result<std::unique_ptr<SegmentStore>>> start_guarded(Runtime runtime, SegmentStoreOptions options, Port port,
+                                                          GuardStorage guard) {
     if (options.data_directory.empty()) co_return refuse("the segment store needs a data directory");
     auto store = std::make_unique<SegmentStoreImpl>(runtime, std::move(options), port, true);
-    Result<void> opened = co_await store->open();
+    Result<void> opened = co_await store->open(std::move(guard));
     co_return co_await started(std::move(store), std::move(opened));
 }
 
@@ -114,9 +119,9 @@ Task<void> SegmentStoreImpl::visit(std::size_t loops, std::function<Task<void>(S
     }
 }
 
-Task<Result<void>> SegmentStoreImpl::open() {
+Task<Result<void>> SegmentStoreImpl::open(GuardStorage guard) {
     const MonotonicTime began = runtime_.clock.now();
-    MR_CO_TRY_VOID(co_await open_journal());
+    MR_CO_TRY_VOID(co_await open_journal(std::move(guard)));
     make_hosts();
     MR_CO_TRY_VOID(co_await open_containers());
     // Files of an earlier process may exceed the limit already.
@@ -146,11 +151,14 @@ Task<Result<void>> SegmentStoreImpl::open(std::unique_ptr<log::Logs> logs,
     co_return ok();
 }
 
-Task<Result<void>> SegmentStoreImpl::open_journal() {
+Task<Result<void>> SegmentStoreImpl::open_journal(GuardStorage guard) {
     const std::string storage_directory =
         options_.storage_directory.empty() ? options_.data_directory + "/storage" : options_.storage_directory;
     MR_CO_TRY(OpenedStore opened,
               co_await open_store(runtime_, options_.data_directory, storage_directory, options_.containers));
+    if (guard) {
+        MR_CO_TRY(opened.storage, co_await guard(std::move(opened.storage)));
+    }
     storage::LongTermStorage& storage = *opened.storage;
     storage_ = std::move(opened.storage);
     log::JournalOptions options = options_.journal;

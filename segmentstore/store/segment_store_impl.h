@@ -19,6 +19,7 @@
 #include "segmentstore/store/far_logs.h"
 #include "segmentstore/store/far_statuses.h"
 #include "segmentstore/store/far_storage.h"
+#include "segmentstore/store/guarded_start.h"
 #include "segmentstore/store/journal_room.h"
 #include "segmentstore/store/placement.h"
 #include "segmentstore/store/segment_store.h"
@@ -41,7 +42,7 @@ public:
     SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, Port port, bool with_journal);
 
     // For SegmentStore::start(). After an error, call close() to clean up.
-    Task<Result<void>> open();
+    Task<Result<void>> open(GuardStorage guard);
     Task<Result<void>> open(std::unique_ptr<log::Logs> logs, std::unique_ptr<storage::ObjectStorage> storage);
 
     Endpoint local() const override;
@@ -68,7 +69,7 @@ public:
 private:
     // Defined in segment_store.cc.
     // Opens the journal, the storage directory, and the format file that ties them together.
-    Task<Result<void>> open_journal();
+    Task<Result<void>> open_journal(GuardStorage guard);
     void on_journal_space();
     void on_journal_failed(Error error);
     void make_hosts();

@@ -6,6 +6,7 @@
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 #include "common/runtime/fresh_directory.h"
+#include "segmentstore/storage/history/history_folder.h"
 #include "segmentstore/store/store_moved.h"
 
 namespace millrace::segmentstore {
@@ -114,9 +115,12 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> new_storage(Runtime runt
     MR_CO_TRY(auto storage, co_await storage::open_storage(runtime, root, storage::IfMissing::kFormat));
     MR_CO_TRY(const bool used, co_await storage->used());
     if (used) {
+        storage::HistoryFolder history{*storage};
+        const std::string user = co_await history.last_writer();
         co_return Error{ErrorCode::kFailedPrecondition,
                         "'" + root + "' is the long-term storage of another store: give each its own " +
-                            (storage::directory_of_place(root).empty() ? "prefix" : "directory")};
+                            (storage::directory_of_place(root).empty() ? "prefix" : "directory") +
+                            (user.empty() ? "" : "; " + user + " has used it last")};
     }
     co_return std::move(storage);
 }

@@ -6,6 +6,7 @@ millrace_library(migrate
   SOURCES container_image.cc copy_keeper.cc export_container.cc import.cc metadata_copies.cc new_cluster.cc recover.cc
     salvage.cc
     image_writer.cc intact_run.cc ledger_chain.cc leftovers.cc old_disks.cc old_log.cc row_replay.cc
+    ownership.cc
   USES node backup controller cluster inspect store tables container state tiering storage_open storage ledger
     metadata_embedded metadata keyvalue proto rpc controller_store telemetry model runtime base bookie wire)
 millrace_test(migrate SOURCES migrate_test.cc USES migrate node tables tiering metadata_testing sim LABELS sim)

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "common/telemetry/log.h"
-#include "segmentstore/storage/open/open_storage.h"
 
 namespace millrace::migrate {
 
@@ -16,11 +15,11 @@ constexpr std::chrono::nanoseconds kCopyRetry = std::chrono::seconds{10};
 }  // namespace
 
 CopyKeeper::CopyKeeper(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, cluster::NodeId node,
-                       std::string place, std::chrono::nanoseconds period)
+                       std::unique_ptr<storage::LongTermStorage> storage, std::chrono::nanoseconds period)
     : runtime_{runtime},
       view_{view},
       node_{node},
-      place_{std::move(place)},
+      storage_{std::move(storage)},
       period_{period},
       changes_{runtime.clock, rpc, view} {
     gate_.spawn(runtime_.executor, [this] { return run(); });
@@ -63,17 +62,10 @@ Task<Result<void>> CopyKeeper::save_now() {
 }
 
 Task<Result<void>> CopyKeeper::save() {
-    if (!storage_) {
-        MR_CO_TRY(storage_, co_await storage::open_storage(runtime_, place_));
-    }
     if (gate_.closed()) co_return ok();
     const std::shared_ptr<metadata::MetadataStore> session = view_.session();
     const Result<StoredCopy> copy = co_await save_metadata(runtime_, *session, *storage_, &last_);
-    if (!copy) {
-        // A different storage may have been mounted at that path when it was opened.
-        storage_.reset();
-        co_return copy.error();
-    }
+    if (!copy) co_return copy.error();
     if (copy->is_new) MR_LOG_INFO("metadata saved in long-term storage", {"copy", "meta/" + copy->name.document()});
     co_return ok();
 }
@@ -86,7 +78,7 @@ std::string CopyKeeper::trouble() const {
 Task<void> CopyKeeper::close() {
     gate_.shut();
     closing_.notify_all();
-    if (storage_) storage_->give_up_after({});
+    storage_->give_up_after({});
     co_await changes_.close();
     co_await gate_.close();
 }

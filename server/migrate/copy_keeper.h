@@ -20,9 +20,8 @@ namespace millrace::migrate {
 
 class CopyKeeper {
 public:
-    // `place` is the storage's location.
-    CopyKeeper(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, cluster::NodeId node, std::string place,
-               std::chrono::nanoseconds period);
+    CopyKeeper(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, cluster::NodeId node,
+               std::unique_ptr<storage::LongTermStorage> storage, std::chrono::nanoseconds period);
 
     // Saves a copy that has all changes from before the call, even if another node is responsible.
     Task<Result<void>> save_now();
@@ -39,11 +38,10 @@ private:
     const Runtime runtime_;
     const cluster::View& view_;
     const cluster::NodeId node_;
-    const std::string place_;
+    const std::unique_ptr<storage::LongTermStorage> storage_;
     const std::chrono::nanoseconds period_;
     controller::ClusterChanges changes_;
     LastCopy last_{changes_};
-    std::unique_ptr<storage::LongTermStorage> storage_;
     std::optional<MonotonicTime> failing_since_;
     std::string error_;
     Permits saving_{1};

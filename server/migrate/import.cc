@@ -13,6 +13,7 @@
 #include "server/migrate/export_container.h"
 #include "server/migrate/metadata_copies.h"
 #include "server/migrate/new_cluster.h"
+#include "server/migrate/ownership.h"
 
 namespace millrace::migrate {
 
@@ -133,6 +134,8 @@ private:
         storage::StorageId id = target_->id();
         if (id == format_.storage) {
             MR_CO_TRY_VOID(co_await claim(place));
+            MR_CO_TRY_VOID(
+                co_await refuse_other_history(runtime_, directory_, place, request_.history_place(target_->place())));
             // Copies of the data directory know the old id, and must not write here either.
             runtime_.random.fill(id);
             co_return id;

@@ -20,6 +20,8 @@ struct ImportRequest {
     std::shared_ptr<keyvalue::Engine> engine;
     // Called before the import touches the storage in a directory. It may refuse one that a running server uses.
     std::function<Task<Result<void>>(std::string directory)> claim_storage;
+    // Returns the server's HistoryMember::place with this storage, which spares the question after a kill.
+    std::function<std::uint64_t(const std::string& storage)> history_place = [](const std::string&) { return 0; };
     std::function<void(const std::string&)> progress;
 };
 

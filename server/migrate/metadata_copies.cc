@@ -237,9 +237,7 @@ Task<Result<StoredCopy>> store_copy(Runtime runtime, metadata::SettledStore& sto
     co_return StoredCopy{*last->name, is_new};
 }
 
-Task<Result<StoredCopy>> save_metadata(Runtime runtime, metadata::MetadataStore& session,
-                                       storage::LongTermStorage& storage, LastCopy* last) {
-    metadata::SettledStore store{session, runtime.clock};
+Task<Result<std::string>> read_settings_for(metadata::SettledStore& store, const storage::LongTermStorage& storage) {
     const Result<metadata::Node> node =
         co_await store.get(std::string{cluster::kSettingsPath}, metadata::Freshness::kLatest);
     if (!node && !node.error().is(ErrorCode::kNotFound)) co_return node.error();
@@ -256,12 +254,18 @@ Task<Result<StoredCopy>> save_metadata(Runtime runtime, metadata::MetadataStore&
     // copy.
     settings.clear_roll_call();
     settings.clear_chores();
+    co_return settings.SerializeAsString();
+}
+
+Task<Result<StoredCopy>> save_metadata(Runtime runtime, metadata::MetadataStore& session,
+                                       storage::LongTermStorage& storage, LastCopy* last) {
+    metadata::SettledStore store{session, runtime.clock};
+    MR_CO_TRY(const std::string settings, co_await read_settings_for(store, storage));
     MR_CO_TRY(const Generation generation, co_await read_generation(store));
-    Result<StoredCopy> stored =
-        co_await store_copy(runtime, store, settings.SerializeAsString(), generation, storage, last);
+    Result<StoredCopy> stored = co_await store_copy(runtime, store, settings, generation, storage, last);
     // Another process has stored a copy under this name, and that copy may predate this call.
     if (!stored && stored.error().is(ErrorCode::kAlreadyExists)) {
-        stored = co_await store_copy(runtime, store, settings.SerializeAsString(), generation, storage, last);
+        stored = co_await store_copy(runtime, store, settings, generation, storage, last);
     }
     if (!stored) co_return stored;
     MR_CO_TRY(std::vector<CopyName> copies, co_await list_copies(storage));

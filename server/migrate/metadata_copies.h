@@ -51,6 +51,9 @@ struct StoredCopy {
 Task<Result<StoredCopy>> store_copy(Runtime runtime, metadata::SettledStore& store, std::string settings,
                                     Generation generation, storage::LongTermStorage& storage, LastCopy* last = nullptr);
 
+// Returns the settings of the finished cluster that owns `storage`. kFailedPrecondition as save_metadata().
+Task<Result<std::string>> read_settings_for(metadata::SettledStore& store, const storage::LongTermStorage& storage);
+
 // Stores a copy of a finished cluster's metadata, and removes all but the newest kCopiesKept.
 // kFailedPrecondition: there is no such cluster, or `storage` is not its storage.
 Task<Result<StoredCopy>> save_metadata(Runtime runtime, metadata::MetadataStore& session,

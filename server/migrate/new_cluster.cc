@@ -9,6 +9,7 @@
 #include "controller/store/paths.h"
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/log/ledger/log_record_path.h"
+#include "segmentstore/storage/history/history_folder.h"
 #include "server/migrate/metadata_copies.h"
 #include "server/node/unfinished_cluster.h"
 
@@ -130,6 +131,8 @@ Task<Result<void>> hand_storage_to(const records::ClusterSettings& settings, sto
     storage::StorageId id{};
     std::ranges::copy(as_bytes(settings.storage()), id.begin());
     if (id == storage.id()) co_return ok();
+    storage::HistoryFolder history{storage};
+    MR_CO_TRY_VOID(co_await history.announce_new_owner("cluster " + to_hex(as_bytes(settings.cluster()))));
     co_return co_await storage.change_id(id);
 }
 

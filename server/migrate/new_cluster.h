@@ -59,7 +59,8 @@ private:
     metadata::Check guard_;
 };
 
-// Gives the storage the id that the settings name. Servers that know it by another id can no longer change it.
+// Gives the storage the id that the settings name. Servers that know it by another id can no longer change it, and
+// stop.
 Task<Result<void>> hand_storage_to(const records::ClusterSettings& settings, storage::LongTermStorage& storage);
 
 }  // namespace millrace::migrate

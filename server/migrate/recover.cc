@@ -15,6 +15,7 @@
 #include "server/migrate/metadata_copies.h"
 #include "server/migrate/new_cluster.h"
 #include "server/migrate/old_disks.h"
+#include "server/migrate/ownership.h"
 #include "server/migrate/salvage.h"
 
 namespace millrace::migrate {
@@ -119,6 +120,7 @@ private:
         do settings = server::new_cluster_settings(runtime_, wanted, id);
         while (settings.first_ledger() == old_.first_ledger());
         if (!request_.log_given) settings.set_log(old_.log());
+        if (!request_.force) MR_CO_TRY_VOID(co_await refuse_living_cluster(runtime_, *storage_));
         MR_CO_TRY_VOID(co_await cluster_->begin({kRecoverCommand, source_, base_, settings}));
         co_return co_await hand_storage_to(settings, *storage_);
     }

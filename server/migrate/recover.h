@@ -39,6 +39,7 @@ struct RecoverRequest {
     std::function<Result<std::string>(const RecoveryReport&)> report;
     // Data directories of the lost cluster's nodes, which the call only reads. REQUIRES: no node runs on them.
     std::vector<std::string> node_directories{};
+    bool force = false;  // takes the storage even from nodes that still run
 };
 
 // Without a session it only reports, and changes nothing. A call that fails or is killed can be repeated.

@@ -147,7 +147,7 @@ Task<void> ClusterNode::leave() {
     const Deadline deadline = Deadline::after(runtime_.clock, time);
     urgent_from_ = Deadline::after(runtime_.clock, time / 2);
     const std::set<ContainerId> served = registration_.containers.serving;
-    while (awaits_successors(served) && !deadline.passed(runtime_.clock)) co_await view_.wait();
+    while (!aborted_ && awaits_successors(served) && !deadline.passed(runtime_.clock)) co_await view_.wait();
     if (bookie_) co_await bookie_->released();
     const bool has_moved = std::ranges::any_of(served, [this](ContainerId container) {
         return view_.state().map.assigned[container.number()] != options_.id;
@@ -324,6 +324,7 @@ Task<void> ClusterNode::close() {
         co_await bookie_->store()->close();
         co_await options_.disk->record_stop();
     }
+    if (options_.store_closed) co_await options_.store_closed();
     // This also aborts calls of the membership and the view to an unresponsive ZooKeeper.
     co_await sessions_.close();
     co_await peer_watch_.close();

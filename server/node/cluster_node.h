@@ -49,6 +49,8 @@ struct ClusterNodeOptions {
     std::string zone{};  // empty: none
     // Returns the token that this node shows to other stores; null without security.
     std::function<std::string()> node_token = nullptr;
+    // Runs after the store's last change of long-term storage, while the sessions are open; optional.
+    std::function<Task<void>()> store_closed = nullptr;
 };
 
 class ClusterNode {

@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 #include <climits>
 #include <cstdlib>
 #include <fstream>
@@ -87,6 +88,25 @@ Result<void> claim_storage(const std::string& storage, const std::string& data_d
     // A crash may leave half of the file. Its checksum is wrong then, and the next start ignores it.
     std::ofstream{path, std::ios::binary | std::ios::trunc} << text_of(mine);
     return ok();
+}
+
+bool lies_inside(const std::string& storage, const std::string& data_directory) {
+    struct statx inner{};
+    struct statx outer{};
+    if (::statx(AT_FDCWD, storage.c_str(), AT_SYMLINK_NOFOLLOW, STATX_TYPE | STATX_MNT_ID, &inner) != 0) return true;
+    if (::statx(AT_FDCWD, data_directory.c_str(), 0, STATX_MNT_ID, &outer) != 0) return false;
+    return S_ISDIR(inner.stx_mode) && inner.stx_mnt_id == outer.stx_mnt_id &&
+           inner.stx_dev_major == outer.stx_dev_major && inner.stx_dev_minor == outer.stx_dev_minor;
+}
+
+std::uint64_t history_place(const std::string& data_directory, const std::string& storage, const std::string& boot) {
+    return boot.empty() ? 0 : place_of(data_directory, boot + storage);
+}
+
+std::string describe_directory(const std::string& data_directory) {
+    char host[HOST_NAME_MAX + 1] = {};
+    ::gethostname(host, HOST_NAME_MAX);
+    return "'" + absolute(data_directory) + "' on " + host;
 }
 
 }  // namespace millrace

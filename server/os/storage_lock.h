@@ -4,6 +4,7 @@
 // storage of the original, and a server on it would delete objects that the original still needs.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 #include "common/base/result.h"
@@ -17,5 +18,15 @@ Result<void> claim_storage(const std::string& storage, const std::string& data_d
 
 // Whether a server holds the lock of a data directory. It changes nothing there.
 bool is_served(const std::string& data_directory);
+
+// Whether `storage` is an ordinary subdirectory of `data_directory`, or does not exist yet. Every copy of the data
+// directory then has its own. A link or a mount point may lead all copies to the same storage.
+bool lies_inside(const std::string& storage, const std::string& data_directory);
+
+// Identifies the pair of a locked data directory and a storage's place during the boot `boot`; 0 if that is unknown.
+std::uint64_t history_place(const std::string& data_directory, const std::string& storage, const std::string& boot);
+
+// Names a data directory and this machine, for people.
+std::string describe_directory(const std::string& data_directory);
 
 }  // namespace millrace

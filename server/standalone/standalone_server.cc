@@ -10,6 +10,9 @@
 #include "common/metadata/embedded/embedded_metadata_store.h"
 #include "controller/server/controller.h"
 #include "segmentstore/port/data_port.h"
+#include "segmentstore/storage/history/history_file.h"
+#include "segmentstore/storage/history/storage_history.h"
+#include "segmentstore/store/guarded_start.h"
 #include "segmentstore/store/load_reporter.h"
 #include "segmentstore/store/segment_store.h"
 #include "segmentstore/store/store_format.h"
@@ -28,7 +31,7 @@ public:
         : process_{process}, settings_{settings}, parts_{parts} {}
 
     Task<Result<void>> serve() override;
-    void end() override { ended_.set(true); }
+    void end() override { ended_.set(ok()); }
     bool can_end_start() const override { return false; }
     Task<void> close() override;
     void update_health() override;
@@ -41,6 +44,7 @@ public:
 private:
     Task<Result<void>> start();
     Task<Result<void>> claim_storage();
+    Task<Result<std::unique_ptr<storage::LongTermStorage>>> guard(std::unique_ptr<storage::LongTermStorage> opened);
     Task<Result<void>> start_controller();
 
     ServerProcess& process_;
@@ -51,11 +55,12 @@ private:
     telemetry::Health& health_ = process_.health();
     const std::shared_ptr<keyvalue::Engine> engine_ = keyvalue::make_rocksdb_engine(settings_.engine());
     std::unique_ptr<metadata::EmbeddedMetadataStore> metadata_;
+    std::optional<storage::StorageHistory> history_;  // empty if no copy of the directory can reach the storage
     std::unique_ptr<segmentstore::SegmentStore> store_;
     cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return store_->begin_chore(chore); }};
     std::unique_ptr<controller::Controller> controller_;
     std::optional<segmentstore::LoadReporter> load_reporter_;
-    OneShot<bool> ended_;
+    OneShot<Result<void>> ended_;
 };
 
 Task<Result<void>> StandaloneServer::serve() {
@@ -75,8 +80,7 @@ Task<Result<void>> StandaloneServer::serve() {
               [this, die]() -> Task<void> { die("the metadata store", co_await metadata_->failed()); });
     }
     process_.started();
-    co_await ended_.wait();
-    co_return ok();
+    co_return co_await ended_.wait();
 }
 
 Task<Result<void>> StandaloneServer::start() {
@@ -100,8 +104,9 @@ Task<Result<void>> StandaloneServer::start() {
     MR_CO_TRY_VOID(co_await claim_storage());
     MR_CO_TRY(segmentstore::SegmentStoreOptions store_options, process_.complete(settings_.segment_store()));
     if (parts_ == ServerParts::kAll) store_options.ask_coordinator = controller::ask_through(controller_);
-    auto store = co_await segmentstore::SegmentStore::start(security_.data_runtime(), std::move(store_options),
-                                                            segmentstore::data_port);
+    auto store =
+        co_await segmentstore::start_guarded(security_.data_runtime(), std::move(store_options),
+                                             segmentstore::data_port, std::bind_front(&StandaloneServer::guard, this));
     if (!store) co_return port_error("segment store", settings_.segmentstore_port, std::move(store).error());
     store_ = std::move(store).value();
     MR_CO_TRY_VOID(co_await claim_storage());  // a new storage directory exists only now
@@ -118,6 +123,23 @@ Task<Result<void>> StandaloneServer::claim_storage() {
     if (directory.empty()) co_return ok();
     co_return co_await run_blocking(runtime_.blocking,
                                     [data, storage = directory] { return millrace::claim_storage(storage, data); });
+}
+
+Task<Result<std::unique_ptr<storage::LongTermStorage>>> StandaloneServer::guard(
+    std::unique_ptr<storage::LongTermStorage> opened) {
+    const std::string& data = settings_.data_dir->text;
+    const std::string& place = opened->place();
+    const bool is_inside = place == data + "/storage" &&
+                           co_await run_blocking(runtime_.blocking, [&] { return lies_inside(place, data); });
+    if (is_inside) co_return std::move(opened);
+    storage::HistoryOptions options{.name = "the server with " + describe_directory(data),
+                                    .place = history_place(data, place, runtime_.clock.boot_id()),
+                                    .is_known_alone = storage::directory_of_place(place).empty(),
+                                    .on_lost = [this](const Error& error) { ended_.set(error); }};
+    history_.emplace(runtime_, std::move(opened), storage::keep_history_in_file(runtime_.disk, data),
+                     std::move(options));
+    MR_CO_TRY_VOID(co_await history_->admit());
+    co_return history_->guarded();
 }
 
 Task<Result<void>> StandaloneServer::start_controller() {
@@ -143,6 +165,10 @@ Task<void> StandaloneServer::close() {
     if (controller_) co_await controller_->close(Deadline::after(runtime_.clock, *settings_.stop_grace));
     co_await chores_.close();
     if (store_) co_await store_->close();
+    if (history_) {
+        co_await history_->record_stop();
+        co_await history_->close();
+    }
     if (metadata_) co_await metadata_->close();
 }
 

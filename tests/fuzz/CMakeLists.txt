@@ -6,12 +6,12 @@
 option(MILLRACE_FUZZ "build the libFuzzer programs" OFF)
 
 millrace_library(seeds SOURCES disk_seeds.cc wire_seeds.cc
-  USES backup controller proto store container tiering storage log metadata_embedded wire_testing wire bookie_protocol ledger)
+  USES backup controller proto storage_history store container tiering storage log metadata_embedded wire_testing wire bookie_protocol ledger)
 millrace_test(wire_fuzz SOURCES bookkeeper_entries.cc corpus_test.cc wire_entries.cc USES seeds wire_testing wire bookie bookie_protocol ledger)
 millrace_test(disk_fuzz
   SOURCES disk_corpus_test.cc allocation_bound.cc container_entries.cc controller_entries.cc described_journal.cc journal_directory_entry.cc
     journal_record_entries.cc marks_entries.cc metadata_entries.cc object_entries.cc snapshot_entries.cc metadata_copy_entry.cc
-  USES seeds backup controller inspect store container tiering storage log metadata_embedded metadata_testing keyvalue_testing wire_testing sim
+  USES seeds storage_history backup controller inspect store container tiering storage log metadata_embedded metadata_testing keyvalue_testing wire_testing sim
   LABELS sim)
 # Each entry speaks the language of its own room.
 set_target_properties(millrace_seeds millrace_disk_fuzz_test PROPERTIES UNITY_BUILD OFF)
@@ -63,7 +63,7 @@ if(MILLRACE_FUZZ)
   millrace_fuzzer(journal_records SOURCES journal_record_entries.cc allocation_bound.cc USES telemetry log)
   millrace_fuzzer(ledger_header SOURCES bookkeeper_entries.cc USES telemetry bookie bookie_protocol ledger)
   millrace_fuzzer(ledger_state SOURCES bookkeeper_entries.cc USES telemetry bookie bookie_protocol ledger)
-  millrace_fuzzer(marks SOURCES marks_entries.cc allocation_bound.cc USES store storage log)
+  millrace_fuzzer(marks SOURCES marks_entries.cc allocation_bound.cc USES store storage storage_history log)
   millrace_fuzzer(metadata_copy SOURCES metadata_copy_entry.cc USES backup sim)
   millrace_fuzzer(metadata_rows SOURCES metadata_entries.cc allocation_bound.cc USES metadata_embedded keyvalue_testing sim)
   millrace_fuzzer(object SOURCES object_entries.cc allocation_bound.cc USES inspect sim)

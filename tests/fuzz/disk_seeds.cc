@@ -16,6 +16,7 @@
 #include "segmentstore/log/journal/batch.h"
 #include "segmentstore/state/entry.h"
 #include "segmentstore/state/snapshot.h"
+#include "segmentstore/storage/history/history_record.h"
 #include "segmentstore/store/store_format.h"
 #include "segmentstore/tiering/object_format.h"
 #include "tests/fuzz/seeds.h"
@@ -143,6 +144,9 @@ void add_marks(std::vector<Seed>& seeds) {
     for (std::size_t i = 0; i < id.size(); ++i) id[i] = static_cast<std::byte>(i);
     seeds.push_back({"marks", "store", segmentstore::encode_store_format({16, id, id})});
     seeds.push_back({"marks", "storage", storage::encode_storage_mark(id)});
+    seeds.push_back({"marks", "history-note", storage::encode_history_note("node 1")});
+    seeds.push_back({"marks", "history-record",
+                     storage::encode_history_record({9, {4, 5}, "node 1", 6, {{6, 7}}, {8}, {{1, 2, true}}})});
     seeds.push_back({"marks", "object-name",
                      bytes_of(as_bytes(storage::ObjectName{ContainerId{1}, OwnerEpoch{2}, 3}.to_string()))});
     seeds.push_back({"marks", "journal-name", bytes_of(as_bytes(log::file_name(26)))});

@@ -7,6 +7,7 @@
 #include "common/base/crc32c.h"
 #include "segmentstore/log/journal/format.h"
 #include "segmentstore/storage/file/file_storage.h"
+#include "segmentstore/storage/history/history_record.h"
 #include "segmentstore/storage/object_name.h"
 #include "segmentstore/store/store_format.h"
 #include "tests/fuzz/allocation_bound.h"
@@ -33,6 +34,16 @@ void check_marks(ByteView bytes) {
         MR_CHECK(std::ranges::equal(storage::encode_storage_mark(*id), own));
     } else {
         check_refusal(id.error());
+    }
+    if (const auto record = storage::decode_history_record(own.view())) {
+        MR_CHECK(std::ranges::equal(storage::encode_history_record(*record), own));
+    } else {
+        check_refusal(record.error());
+    }
+    if (const auto note = storage::decode_history_note(own.view())) {
+        MR_CHECK(std::ranges::equal(storage::encode_history_note(*note), own));
+    } else {
+        check_refusal(note.error());
     }
 }
 

@@ -10,13 +10,17 @@
 #include "common/cluster/records.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/storage/history/storage_history.h"
 #include "server/frontend/version.h"
 #include "server/migrate/copy_keeper.h"
 #include "server/node/cluster_node.h"
 #include "server/node/disk_guard.h"
+#include "server/node/history_keeper.h"
 #include "server/node/join.h"
 #include "server/node/process/node_disk.h"
+#include "server/node/retry.h"
 #include "server/os/files.h"
+#include "server/os/storage_lock.h"
 #include "server/process/server_process.h"
 #include "server/security/agreement.h"
 
@@ -79,6 +83,8 @@ private:
     Task<Result<Cluster>> join(std::optional<NodeIdentity> identity);
     // Returns the node's number, once the data directory may run under it.
     Task<Result<std::uint32_t>> identify(const Cluster& joined, std::optional<NodeIdentity> identity);
+    // Replaces the storage of `joined` with a guarded one, once this node may use it.
+    Task<Result<void>> guard_storage(Cluster& joined, std::uint32_t id);
     Task<Result<void>> start_roles(Cluster joined, std::uint32_t id);
     std::uint64_t place() const;
     void warn_of_plain_bookies();
@@ -95,6 +101,8 @@ private:
     std::string cluster_;  // its id in hex, once this node has joined
     std::uint64_t place_ = 0;
     std::optional<DiskGuard> disk_;
+    std::optional<storage::StorageHistory> history_;
+    std::string awaits_storage_;  // why the start waits
     std::optional<ClusterNode> node_;
     std::optional<migrate::CopyKeeper> copy_keeper_;
     bool ending_ = false;
@@ -142,7 +150,10 @@ Task<Result<void>> NodeServer::start() {
     MR_CO_TRY(const std::uint32_t id, co_await identify(joined, identity));
     co_await agreement_.start(id);
     MR_LOG_INFO("joined the cluster", {"zookeeper", *settings_.zookeeper}, {"node", id});
-    if (joined.storage) co_await joined.storage->keep_space(kStorageReserve, kStorageKeepFree);
+    if (joined.storage) {
+        co_await joined.storage->keep_space(kStorageReserve, kStorageKeepFree);
+        MR_CO_TRY_VOID(co_await guard_storage(joined, id));
+    }
     if (ending_) co_return Error{ErrorCode::kClosed, "the node stops"};
     co_return co_await start_roles(std::move(joined), id);
 }
@@ -227,6 +238,31 @@ Task<Result<Cluster>> NodeServer::join(std::optional<NodeIdentity> identity) {
                          .log = cluster::parse_log_kind(settings_.log->word).value()});
 }
 
+Task<Result<void>> NodeServer::guard_storage(Cluster& joined, std::uint32_t id) {
+    const std::string& data = settings_.data_dir->text;
+    storage::HistoryOptions options{
+        .name = "node " + std::to_string(id) + " at " + settings_.advertised() + " (" + describe_directory(data) + ")",
+        .node = id,
+        .place = history_place(data, settings_.storage_root(), runtime_.clock.boot_id()),
+        .on_lost = [this](const Error& error) {
+            health_.stopping();
+            if (node_) node_->abort(error);
+        }};
+    history_.emplace(runtime_, std::move(joined.storage),
+                     keep_history_in_zookeeper([this] { return sessions_.current(); }), std::move(options));
+    const auto attempt = [this](metadata::MetadataStore&) -> Task<Result<void>> {
+        const Result<void> admitted = co_await history_->admit();
+        if (admitted || !is_transient(admitted.error()) || ending_) co_return admitted;
+        if (awaits_storage_.empty()) MR_LOG_WARN("this node waits before it serves", {"reason", admitted.error()});
+        awaits_storage_ = admitted.error().detail();
+        co_return admitted;
+    };
+    MR_CO_TRY_VOID(co_await retry_until_answered<void>(runtime_, sessions_, attempt, &ending_));
+    health_.degraded("long-term storage", "");
+    joined.storage = history_->guarded();
+    co_return ok();
+}
+
 Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
     process_.warn_of_advertised_ipv6();
     node_.emplace(security_.data_runtime(), sessions_, process_.rpc(),
@@ -244,7 +280,10 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
                       .cluster = cluster_,
                       .save_metadata = [this] { return copy_keeper_->save_now(); },
                       .zone = *settings_.zone,
-                      .node_token = process_.controller_options().node_token});
+                      .node_token = process_.controller_options().node_token,
+                      .store_closed = [this]() -> Task<void> {
+                          if (history_) co_await history_->record_stop();
+                      }});
     if (settings_.is_store) {
         NodeBookieOptions bookie = bookie_options(settings_, joined.settings);
         bookie.before_serving = [this](bookie::Bookie& opened) { return disk_->claim(opened); };
@@ -257,7 +296,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         started = co_await node_->start_bookie();
         if (!started && started.error().is(ErrorCode::kCorrupt)) co_return damaged_journal(started.error(), id);
         if (!started) co_return port_error("built-in bookie", settings_.ledger_port, started.error());
-        copy_keeper_.emplace(runtime_, process_.rpc(), node_->view(), id, settings_.storage_root(),
+        copy_keeper_.emplace(runtime_, process_.rpc(), node_->view(), id, history_->guarded(),
                              *settings_.metadata_copy);
     }
     if (settings_.is_controller) {
@@ -288,6 +327,7 @@ void NodeServer::end() {
     ending_ = true;
     health_.stopping();
     if (disk_) disk_->interrupt();
+    if (history_) history_->interrupt();
     if (node_) return node_->end();
     // Nothing else ends the wait for ZooKeeper in start().
     process_.spawn([this] { return sessions_.close(); });
@@ -299,6 +339,7 @@ Task<void> NodeServer::close() {
     co_await agreement_.close();
     if (disk_) co_await disk_->close();
     if (copy_keeper_) co_await copy_keeper_->close();
+    if (history_) co_await history_->close();
 }
 
 // An operator can change the kind of log while the node runs.
@@ -320,6 +361,7 @@ void NodeServer::update_health() {
         if (copy_keeper_) health_.degraded("metadata copy", copy_keeper_->trouble());
     } else {
         health_.degraded("ZooKeeper", sessions_.trouble());
+        health_.degraded("long-term storage", awaits_storage_);
         if (disk_) health_.degraded("disk", disk_->troubles().front().sentence);
     }
 }

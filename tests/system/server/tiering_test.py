@@ -76,7 +76,11 @@ class TieringTest(SystemTest):
         server.kill()
         server.start()
         self.assertEqual(server.terminate(), 0)
-        self.server("--storage-dir", storage, *OPTIONS, name="copy")
+        # Only the newest directory may take the storage along.
+        with self.assertRaisesRegex(AssertionError, "has moved on without this data directory"):
+            self.server("--storage-dir", storage, *OPTIONS, name="copy")
+        shutil.copytree(server.directory, self.path("moved"))
+        self.server("--storage-dir", storage, *OPTIONS, name="moved")
 
     def test_writers_wait_for_a_storage_that_is_gone(self):
         server = self.server("--journal-file-bytes", "4MiB", "--journal-total-bytes-max", "16MiB")
