@@ -9,6 +9,7 @@
 #   own-bookie      Millrace's bookie through crashes, full disks and damage
 #   endtoend        client, controller and segment store; 10,000 seeds take some minutes
 #   cluster         the same on three to six nodes with ZooKeeper and either kind of bookies, and changes between them
+#   timelines       a copy of a whole cluster, beside its original or after it
 #   groups          reader groups under scales, joins, and crashes of readers and servers
 #   merges          merges of segments among truncations, tiering and crashes
 #   tables          table segments through crashes and takeovers, checked for linearizability
@@ -35,12 +36,13 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [tables]=segmentstore/tables/millrace_table_segments_test
     [transactions]=tests/endtoend/sim/millrace_sim_transactions_test
     [history]=controller/millrace_controller_workflow_test
+    [timelines]=tests/endtoend/sim/millrace_sim_timelines_test
     [tls]=common/tls/millrace_tls_test
     [cluster]=tests/endtoend/sim/millrace_sim_nodes_test
     [endtoend]=tests/endtoend/sim/millrace_sim_endtoend_test [ledger]=tests/model/ledger/millrace_ledger_model)
 # Earlier versions had a workload of this name for every fault of the simulator. The cluster meets them now.
 wanted=("${@/#echo/cluster}")
-((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster groups merges tables transactions history tls ledger)
+((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster timelines groups merges tables transactions history tls ledger)
 programs=()
 for name in "${wanted[@]}"; do
     [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is not a workload. Choose from: ${!known[*]}."

@@ -3,7 +3,7 @@
 # endtoend/sim: client, controller and segment store in one simulated world, by seed.
 millrace_library(sim_cluster
   SOURCES embedded_metadata.cc node_faults.cc reply_faults.cc sim_cluster.cc sim_nodes.cc stream_workload.cc
-    transaction_load.cc
+    sim_documents.cc transaction_load.cc
   USES node cluster bookie ledger ledger_testing storage_testing client controller port store metadata_testing metadata sim_rpc sim history wire model runtime base)
 # The server's allocator also makes a seed cheaper. Sanitizers bring their own.
 if(NOT MILLRACE_SANITIZER)
@@ -16,5 +16,7 @@ millrace_test(sim_nodes SOURCES eviction_test.cc failover_test.cc scaling_test.c
 millrace_test(sim_bookies SOURCES bookies_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_transactions SOURCES transaction_seeds_test.cc transaction_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)
+millrace_test(sim_timelines SOURCES ownership_test.cc timelines_test.cc
+  USES sim_cluster sim storage_history telemetry LABELS sim SANITIZER none)
 millrace_test(sim_controllers SOURCES controllers_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_moves SOURCES moves_test.cc zones_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)

@@ -6,10 +6,15 @@
 #include <map>
 #include <set>
 
+#include "common/base/crc32c.h"
 #include "common/cluster/records.h"
 #include "common/model/segment_name.h"
 #include "segmentstore/log/ledger/log_record_format.h"
+#include "segmentstore/storage/history/storage_history.h"
 #include "server/node/disk_guard.h"
+#include "server/node/history_keeper.h"
+#include "server/node/retry.h"
+#include "tests/endtoend/sim/sim_documents.h"
 #include "tests/sim/sim_loops.h"
 
 namespace millrace::testing {
@@ -44,6 +49,7 @@ struct SimNodes::Process {
     void end() {
         ending = true;
         if (disk) disk->interrupt();
+        if (history) history->interrupt();
         if (node) node->end();
     }
 
@@ -52,6 +58,7 @@ struct SimNodes::Process {
     sim::SimRpc rpc;
     std::optional<sim::SimLoops> loops;
     std::optional<server::DiskGuard> disk;
+    std::optional<storage::StorageHistory> history;
     std::optional<server::ClusterNode> node;
     storage::SharedStorage::Client* storage = nullptr;  // the node owns it
     bool ready = false;
@@ -75,16 +82,21 @@ SimNodes::SimNodes(sim::World& world, Options options)
       ensemble_{
           world.executor(), world.clock(), world.fork_seed(), {.session_timeout = kSessionTimeout, .heartbeats = true}},
       storage_{world.fork_seed(), {}},
-      own_sessions_{std::make_unique<Sessions>(world.add_node("operator").runtime(), ensemble_)} {
+      own_sessions_{std::make_unique<Sessions>(world.add_node(host_name("operator")).runtime(), ensemble_)} {
     world_.network().options().scatter_one_in = 8;
     for (Roles roles : options_.machines) {
         const auto number = static_cast<std::uint32_t>(machines_.size() + 1);
         if (roles.id == cluster::kNoNode) roles.id = number;
-        machines_.push_back({.host = &world_.add_node("node" + std::to_string(number)), .roles = roles});
+        machines_.push_back({.host = &world_.add_node(host_name("node" + std::to_string(number))), .roles = roles});
+        if (options_.image == nullptr) continue;
+        machines_.back().host->crash();
+        machines_.back().host->disk().load(*options_.image->disks.at(number - 1));
     }
+    if (options_.guards_storage)
+        documents_ = options_.original ? options_.original->documents_ : std::make_shared<SimDocuments>(world_);
     world_.run([this]() -> Task<void> {
         for (std::uint32_t number = 1; number <= kBookies; ++number) {
-            const Endpoint address{"bookie" + std::to_string(number), 3181};
+            const Endpoint address{host_name("bookie" + std::to_string(number)), 3181};
             sim::Node& host = world_.add_node(address.host);
             auto bookie =
                 std::make_shared<ledger::testing::FakeBookie>(address.to_string(), world_.clock(), random_.next());
@@ -93,6 +105,7 @@ SimNodes::SimNodes(sim::World& world, Options options)
             MR_CHECK((co_await bookies_.back().server->listen(address)).ok());
         }
         MR_CHECK((co_await own_sessions_->kept.start()).ok());
+        if (options_.image != nullptr) co_return co_await load_tree(*options_.image);
         for (const char* path : {"/cluster", "/bookkeeper", "/bookkeeper/available"}) {
             MR_CHECK((co_await zookeeper().create(path, "")).ok());
         }
@@ -118,6 +131,40 @@ const server::ClusterNode* SimNodes::node(std::uint32_t node) const {
 bookie::Bookie* SimNodes::built_in(std::uint32_t number) const {
     const server::ClusterNode* const running = node(number);
     return running != nullptr && running->bookie() != nullptr ? running->bookie()->store() : nullptr;
+}
+
+SimNodes::Image SimNodes::image() const {
+    Image image;
+    for (const Machine& machine : machines_) image.disks.push_back(machine.host->disk().image());
+    for (const std::string& path : ensemble_.paths()) image.tree[path] = *ensemble_.peek(path);
+    return image;
+}
+
+// The sessions of the original end in the copy, and their nodes with them.
+Task<void> SimNodes::load_tree(const Image& image) {
+    for (const auto& [path, node] : image.tree) {
+        if (node.stat.ephemeral_owner != metadata::SessionId{}) continue;
+        MR_CHECK((co_await zookeeper().create(path, node.value)).ok());
+        ensemble_.set_version(path, node.stat.version);
+    }
+}
+
+Task<Result<void>> SimNodes::guard_storage(std::uint32_t node, Process& process,
+                                           std::unique_ptr<storage::ObjectStorage>& storage) {
+    const Runtime& runtime = process.runtime;
+    const std::string host = machines_[node - 1].host->name();
+    process.history.emplace(
+        runtime, with_documents(documents_, runtime.clock, std::move(storage), process.sessions.dead, storage_changes_),
+        server::keep_history_in_zookeeper([&process] { return process.sessions.kept.current(); }),
+        storage::HistoryOptions{.name = host,
+                                .node = machines_[node - 1].roles.id,
+                                .place = crc32c(as_bytes(host + runtime.clock.boot_id())),
+                                .on_lost = [&process](const Error& error) { process.node->abort(error); }});
+    const auto attempt = [&process](metadata::MetadataStore&) { return process.history->admit(); };
+    MR_CO_TRY_VOID(
+        co_await server::retry_until_answered<void>(runtime, process.sessions.kept, attempt, &process.ending));
+    storage = process.history->guarded();
+    co_return ok();
 }
 
 void SimNodes::set_log(cluster::LogKind log) {
@@ -289,6 +336,10 @@ void SimNodes::start(std::uint32_t node) {
 
 Task<void> SimNodes::live(std::uint32_t node, std::shared_ptr<Process> process) {
     const Result<void> served = co_await serve(node, *process);
+    if (!process->ending && options_.may_refuse && served.error().is(ErrorCode::kFailedPrecondition)) {
+        refusals_.push_back(served.error().detail());
+        terminate(node);
+    }
     if (!process->ending) {
         const Error& error = served.error();
         const bool is_disks_fault = error.is(ErrorCode::kIo) || error.is(ErrorCode::kNoSpace);
@@ -306,6 +357,7 @@ Task<void> SimNodes::live(std::uint32_t node, std::shared_ptr<Process> process) 
     if (process->node) co_await process->node->close();
     co_await process->sessions.kept.close();
     if (process->disk) co_await process->disk->close();
+    if (process->history) co_await process->history->close();
     process->node.reset();
     Machine& machine = machines_[node - 1];
     if (machine.process == process) {
@@ -340,7 +392,10 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
                                                     .times = {kSessionTimeout, options_.rebalance_after},
                                                     .disk = process.disk ? &*process.disk : nullptr,
                                                     .cluster = "c1",
-                                                    .zone = zone_of(node)});
+                                                    .zone = zone_of(node),
+                                                    .store_closed = [&process]() -> Task<void> {
+                                                        if (process.history) co_await process.history->record_stop();
+                                                    }});
     if (process.disk) MR_CO_TRY_VOID(co_await process.disk->admit());
     if (machine.roles.store) {
         segmentstore::ClusterStoreOptions options;
@@ -352,9 +407,10 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         options.records = {.cluster = "c1", .owner = host, .password = "secret"};
         options.logs.cluster = "c1";
         options.logs.ledger_bytes_max = options_.ledger_bytes_max;
-        auto storage = storage_.open(process.runtime.clock);
+        auto storage = this->storage().open(process.runtime.clock);
         process.storage = storage.get();
         options.storage = std::move(storage);
+        if (documents_) MR_CO_TRY_VOID(co_await guard_storage(node, process, options.storage));
         options.check_storage = [this, &machine]() -> Task<Result<void>> {
             while (machine.mount == Mount::kHangs && !stopping_) co_await sleep_for(world_.clock(), 1s);
             if (machine.mount == Mount::kWorks) co_return ok();

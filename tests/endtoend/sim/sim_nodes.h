@@ -7,6 +7,7 @@
 #pragma once
 
 #include <chrono>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -23,6 +24,8 @@
 
 namespace millrace::testing {
 
+struct SimDocuments;
+
 class SimNodes final : public SimServers {
 public:
     static constexpr std::chrono::seconds kSessionTimeout{4};
@@ -36,6 +39,11 @@ public:
     enum class Mount : std::uint8_t { kWorks, kMissing, kHangs };
     // A copy of the files gives the journal's directory a new creation time, and a snapshot of the blocks does not.
     enum class Copy : std::uint8_t { kOfFiles, kOfBlocks };
+    // All disks and the ensemble at one moment.
+    struct Image {
+        std::vector<std::shared_ptr<const sim::SimDisk::Image>> disks;
+        std::map<std::string, metadata::Node> tree;
+    };
     struct Options {
         std::vector<Roles> machines = std::vector<Roles>(3);
         std::uint32_t containers = 6;
@@ -47,6 +55,11 @@ public:
         std::uint64_t ledger_bytes_max = 64 * 1024 * 1024;
         server::NodeBookieOptions bookie = small_bookie();  // without `listen` and `log`
         std::uint32_t zones = 0;                            // machine i lies in the zone "z" + (i % zones)
+        bool guards_storage = false;                        // the nodes keep a history in the storage's documents
+        bool may_refuse = false;  // a node that refuses its storage stays down; otherwise that fails the test
+        // These two make a second timeline: a copy of `original`, with the same storage, on hosts named "copy-...".
+        SimNodes* original = nullptr;
+        const Image* image = nullptr;
     };
     static server::NodeBookieOptions small_bookie();
 
@@ -93,7 +106,12 @@ public:
     bookie::Bookie* built_in(std::uint32_t node) const;
     // A fake Apache bookie.
     ledger::testing::FakeBookie& bookie(std::uint32_t number) { return *bookies_.at(number - 1).bookie; }
-    storage::SharedStorage& storage() { return storage_; }
+    storage::SharedStorage& storage() { return options_.original ? options_.original->storage() : storage_; }
+    SimDocuments& documents() { return *documents_; }
+    // With `guards_storage`: the writes and removals that these nodes have begun, and why nodes have refused.
+    std::uint64_t storage_changes() const { return storage_changes_; }
+    const std::vector<std::string>& refusals() const { return refusals_; }
+    Image image() const;
     // A session for the test itself.
     metadata::MetadataStore& zookeeper();
     metadata::SimulatedEnsemble& ensemble() { return ensemble_; }
@@ -131,6 +149,10 @@ private:
 
     Task<void> live(std::uint32_t node, std::shared_ptr<Process> process);
     Task<Result<void>> serve(std::uint32_t node, Process& process);
+    Task<Result<void>> guard_storage(std::uint32_t node, Process& process,
+                                     std::unique_ptr<storage::ObjectStorage>& storage);
+    Task<void> load_tree(const Image& image);
+    std::string host_name(const std::string& name) const { return options_.original ? "copy-" + name : name; }
     Task<void> register_bookies();
     Task<void> keep_house();
     void strike();
@@ -147,6 +169,9 @@ private:
     SeededRandom random_;
     metadata::SimulatedEnsemble ensemble_;
     storage::SharedStorage storage_;
+    std::shared_ptr<SimDocuments> documents_;  // null without `guards_storage`
+    std::uint64_t storage_changes_ = 0;
+    std::vector<std::string> refusals_;
     std::vector<Machine> machines_;
     std::vector<Bookie> bookies_;
     std::unique_ptr<Sessions> own_sessions_;

@@ -209,6 +209,7 @@ std::unique_ptr<SimServers> StreamWorkload::make_nodes() {
     options.tiering_window_bytes = 64u * 1024 << random_.between(0, 6);
     options.ledger_bytes_max = 16u * 1024 << random_.between(0, 8);
     options.checks_promises = true;
+    options.guards_storage = true;
     if (world_.seed() % 2 == 0) options.bookie.store.gather_max = bookie::BookieOptions::kGatherMax.initial;
     options.log = cluster::LogKind::kBuiltIn;
     if (!options_.only_built_in_bookies && random_.one_in(2)) {
