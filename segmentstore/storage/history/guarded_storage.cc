@@ -52,6 +52,8 @@ public:
     Task<Result<std::uint64_t>> size(ObjectName name) override { return storage_.size(name); }
     Task<Result<std::vector<ObjectName>>> list(ContainerId container) override { return storage_.list(container); }
     Task<void> check_free_space() override { return storage_.check_free_space(); }
+    bool is_short_of_space() const override { return storage_.is_short_of_space(); }
+    std::uint64_t room_to_reclaim() const override { return storage_.room_to_reclaim(); }
     std::string lack_of_space() const override { return storage_.lack_of_space(); }
 
 private:

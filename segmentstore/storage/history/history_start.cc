@@ -45,8 +45,9 @@ Task<Result<void>> StorageHistory::admit() {
     if (options_.role == HistoryRole::kVisitor) co_return ok();
     const std::uint64_t needed = record().next_number();
     if (const Result<void> taken = co_await extend(needed); !taken) {
-        // A server must start on a full disk, or nobody could make room.
-        if (is_operator || lost_ || is_transient(taken.error())) co_return taken;
+        // A server must start on a storage that takes no writes: appends need none, and only a server can make room.
+        if (is_operator || lost_ || (behind_ && keeper_->is_shared()) || taken.error().is(ErrorCode::kClosed))
+            co_return taken;
         MR_LOG_WARN("the history of long-term storage cannot be extended yet", {"reason", taken.error()});
         owed_ = needed;
     }
@@ -61,7 +62,7 @@ Task<Result<void>> StorageHistory::ask(bool is_original) {
     const std::uint64_t question = runtime_.random.next();
     const Result<void> asked = co_await folder_.create(HistoryFolder::question_name(question), options_.name);
     // Nobody could answer in a storage that takes no documents.
-    if (!asked) co_return is_transient(asked.error()) ? asked : ok();
+    if (!asked) co_return is_transient(asked.error()) && !is_original ? asked : ok();
     const Result<void> outcome = co_await await_answer(question, is_original);
     co_await folder_.withdraw(question);
     co_return outcome;

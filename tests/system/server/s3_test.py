@@ -118,6 +118,13 @@ class StandaloneTest(OneServer):
         self.proxy.clear()
         self.check_stream(server.start())
 
+    def test_a_server_starts_on_a_bucket_that_takes_no_writes(self):
+        server = self.start()
+        self.done(run("write", "s/t", self.make_stream(server, 1), "--key", "k", controller=server.controller))
+        server.kill()
+        self.proxy.add_fault("reply", "PUT", status=503)
+        self.check_stream(server.start())
+
     def test_a_prefix_has_one_server(self):
         server = self.start()
         server.freeze()
