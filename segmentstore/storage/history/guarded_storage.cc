@@ -54,6 +54,7 @@ public:
     Task<void> check_free_space() override { return storage_.check_free_space(); }
     bool is_short_of_space() const override { return storage_.is_short_of_space(); }
     std::uint64_t room_to_reclaim() const override { return storage_.room_to_reclaim(); }
+    bool keeps_removed_objects() const override { return storage_.keeps_removed_objects(); }
     std::string lack_of_space() const override { return storage_.lack_of_space(); }
 
 private:
