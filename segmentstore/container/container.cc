@@ -549,15 +549,14 @@ Task<Result<void>> Container::prove_ownership() {
     co_return Error{ErrorCode::kClosed, "the container stopped"};
 }
 
-Task<Result<Bytes>> Container::read_committed(std::shared_ptr<Segment> segment, std::int64_t offset,
-                                              std::size_t length) {
-    ReadCursor cursor = Reader::at(std::move(segment), offset);
-    bool log_unavailable = false;
-    ReadOutcome outcome = co_await reader_.read_back_once(cursor, length, log_unavailable);
-    if (outcome.status == ReadStatus::kData) co_return std::move(outcome.data);
-    if (outcome.status == ReadStatus::kNoSuchSegment || outcome.status == ReadStatus::kTruncated) co_return Bytes{};
-    if (outcome.status == ReadStatus::kFailed) co_return std::move(*outcome.error);
-    co_return Error{ErrorCode::kClosed, "the container stopped"};
+Task<Result<Bytes>> Container::read_entry(log::Index index) {
+    Result<Bytes> body = co_await log_.read(index, 0, kMaxEntryBytes);
+    if (stopped_) co_return Error{ErrorCode::kClosed, "the container stopped"};
+    if (body) co_return body;
+    // A new owner may have truncated the log. A log on bookies reports such an entry as damage.
+    if (body.error().is(ErrorCode::kNotFound) || body.error().is(ErrorCode::kCorrupt))
+        MR_CO_TRY_VOID(co_await prove_ownership());
+    co_return std::move(body).error().while_doing("read back log entry " + to_string(index));
 }
 
 void Container::on_progress() {

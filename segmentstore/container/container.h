@@ -264,8 +264,7 @@ private:
     // The mover calls the following methods.
     Task<Result<void>> commit(OperationType type, Operation::What what) override;
     Task<Result<void>> prove_ownership() override;
-    Task<Result<Bytes>> read_committed(std::shared_ptr<Segment> segment, std::int64_t offset,
-                                       std::size_t length) override;
+    Task<Result<Bytes>> read_entry(log::Index index) override;
     void on_progress() override;
     void on_replaced(Error error) override { on_failed(std::move(error)); }
 

@@ -5,11 +5,13 @@
 // pauses that leave the disk to other work. Thread rule: one executor. Lifetime: outlives its moves.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <vector>
 
 #include "common/runtime/clock.h"
+#include "segmentstore/state/gather_memory.h"
 
 namespace millrace::tiering {
 
@@ -44,6 +46,13 @@ public:
 
     // Whether tiering has a backlog. Turns true when half of the cache is untiered, and false again below an eighth.
     bool is_urgent() const { return urgent_; }
+
+    // Whether the cache is too small for the bytes that have yet to move.
+    bool overflows() const { return untiered_bytes_ > cache_bytes_ + moved_bytes_; }
+    // Bytes that have left the cache move in windows of this size. The containers gather two such windows at a time.
+    std::size_t uncached_window_bytes() const { return std::max<std::size_t>(cache_bytes_ / 8, 4 * 1024 * 1024); }
+    std::size_t gather_bytes_max() const { return 2 * uncached_window_bytes(); }
+    GatherMemory& gather_memory() { return gather_memory_; }
 
     // Returns when a container that has just had a turn may begin its next one (see turns.h). The containers take turns
     // one after another. The rests shrink as the bytes still to move grow from a quarter to half of the cache.
@@ -116,6 +125,7 @@ private:
     MonotonicTime turns_booked_until_;
     MonotonicTime compaction_booked_until_;
     std::vector<const CompactionPlace*> compactions_;
+    GatherMemory gather_memory_;
 };
 
 }  // namespace millrace::tiering

@@ -283,7 +283,7 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
         parts_.container.on_progress();
     };
     WindowWriter window{{parts_.container, parts_.table, turns_, [&] { return is_urgent(*move); }, on_moved,
-                         [&](std::size_t bytes) { return pause(*move, bytes); }},
+                         [&](std::size_t bytes) { return pause(*move, bytes); }, parts_.clock, parts_.pace},
                         end.position};
     const Result<void> committed = co_await write_and_commit(window, tiered);
     if (!committed && tiered.side_object != container::ObjectId{}) {

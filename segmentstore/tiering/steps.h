@@ -15,6 +15,7 @@
 #include "common/base/result.h"
 #include "common/runtime/clock.h"
 #include "common/runtime/task.h"
+#include "segmentstore/log/durable_log.h"
 #include "segmentstore/state/operation.h"
 #include "segmentstore/state/segment.h"
 #include "segmentstore/storage/object_storage.h"
@@ -87,10 +88,8 @@ public:
     virtual Task<Result<void>> commit(container::OperationType type, container::Operation::What what) = 0;
     // Completes when it is proven that no other owner has taken the log over. kClosed: the container stopped first.
     virtual Task<Result<void>> prove_ownership() = 0;
-    // Reads at most `length` committed bytes at `offset`. Returns no bytes if they were truncated or the segment was
-    // deleted.
-    virtual Task<Result<Bytes>> read_committed(std::shared_ptr<container::Segment> segment, std::int64_t offset,
-                                               std::size_t length) = 0;
+    // Reads the body of a committed entry. Errors: kClosed, those of the log.
+    virtual Task<Result<Bytes>> read_entry(log::Index index) = 0;
     // Called when a write to storage has made progress, so throttled writers may continue.
     virtual void on_progress() = 0;
     // Called when another owner has taken over the log.

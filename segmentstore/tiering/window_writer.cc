@@ -4,9 +4,32 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/mutant.h"
+#include "common/runtime/rare.h"
 #include "segmentstore/state/merges.h"
+#include "segmentstore/tiering/log_gatherer.h"
 
 namespace millrace::tiering {
+
+namespace {
+
+// A container that closes must not wait long for its loan.
+constexpr std::chrono::milliseconds kLoanPollEvery{100};
+// A window that has begun to write may hold one of the storage's few uploads, for which the borrowers ahead of it wait.
+// So it gives up after this time, and waits without an upload at its next attempt.
+constexpr std::chrono::seconds kLoanWaitMax{10};
+
+}  // namespace
+
+void WindowWriter::Range::skip_dead() {
+    const std::int64_t start = segment->committed.deleted ? end : std::min(end, segment->committed.start_offset);
+    if (begin < start) advance(static_cast<std::size_t>(start - begin));
+}
+
+void WindowWriter::Range::advance(std::size_t bytes) {
+    begin += static_cast<std::int64_t>(bytes);
+    if (!gathered.empty()) gathered = bytes < gathered.size() ? gathered.slice(bytes) : Bytes{};
+}
 
 bool WindowWriter::has_bytes() const {
     std::vector<Range> ranges;
@@ -52,12 +75,12 @@ Task<void> WindowWriter::prepare(std::uint64_t large_bytes) {
 
 Task<Result<void>> WindowWriter::write(DataObjectWriter& object, bool side) {
     parts_.turns.begin();
-    std::vector<Range> ranges = std::move(side ? side_ : main_);
+    std::vector<Range> ranges = std::exchange(side ? side_ : main_, {});
     for (std::size_t i = 0; i < ranges.size() && !parts_.container.stopped();) {
         Range& range = ranges[i];
         if (i + container::kPrefetchAhead < ranges.size())
             prefetch(ranges[i + container::kPrefetchAhead].segment.get());
-        if (!collect_cached(range, object)) MR_CO_TRY_VOID(co_await collect_from_log(range, object));
+        if (!collect(range, object)) MR_CO_TRY_VOID(co_await gather(std::span{ranges}.subspan(i)));
         if (range.begin >= range.end) {
             range.segment.reset();  // now, while the segment is in the processor's cache
             ++i;
@@ -75,35 +98,66 @@ Task<Result<void>> WindowWriter::write(DataObjectWriter& object, bool side) {
     co_return ok();
 }
 
-bool WindowWriter::collect_cached(Range& range, DataObjectWriter& object) {
+bool WindowWriter::collect(Range& range, DataObjectWriter& object) {
     container::Segment& segment = *range.segment;
-    range.begin = segment.committed.deleted ? range.end : std::max(range.begin, segment.committed.start_offset);
+    range.skip_dead();
     if (range.begin >= range.end) return true;
-    Bytes data = find_cached(segment, range.begin, static_cast<std::size_t>(range.end - range.begin));
+    const bool is_gathered = !range.gathered.empty();
+    Bytes data = is_gathered ? range.gathered.slice(0, std::min(range.gathered.size(), Pace::kEvenWriteBytes))
+                             : find_cached(segment, range.begin, static_cast<std::size_t>(range.end - range.begin));
     if (data.empty()) return false;
     const std::size_t size = data.size();
     object.collect(range.key.number(), segment.name, range.begin, std::move(data),
                    segment.cache.checksum_of(range.begin, size));
-    range.begin += static_cast<std::int64_t>(size);
+    range.advance(size);
     mark_moved(segment, range.begin);
     return true;
 }
 
-Task<Result<void>> WindowWriter::collect_from_log(Range& range, DataObjectWriter& object) {
-    const auto wanted = std::min(kMaxExtentBytes, static_cast<std::size_t>(range.end - range.begin));
-    // The result is empty if the bytes were deleted or truncated meanwhile.
-    MR_CO_TRY(const Bytes data, co_await parts_.container.read_committed(range.segment, range.begin, wanted));
-    if (data.empty()) co_return ok();
-    object.collect(range.key.number(), range.segment->name, range.begin, data);
-    range.begin += static_cast<std::int64_t>(data.size());
-    mark_moved(*range.segment, range.begin);
-    parts_.on_moved(0);
+Task<Result<void>> WindowWriter::gather(std::span<Range> ranges) {
+    MR_PROBE("tiering.gathers");
+    std::vector<Range*> wanted;
+    for (Range& range : ranges) wanted.push_back(&range);
+    for (Range& range : side_) wanted.push_back(&range);
+    if (MR_MUTANT("tiering.gather_one_segment")) wanted.resize(1);
+    std::size_t bytes = 0;
+    for (const Range* range : wanted) bytes += static_cast<std::size_t>(range->end - range->begin);
+    const std::size_t limit = parts_.pace.gather_bytes_max();
+    bytes = std::min(MR_RARE("tiering.gathers_half") ? (bytes + 1) / 2 : bytes, limit);
+    MR_CO_TRY_VOID(co_await borrow(bytes, limit));
+
+    LogGatherer gatherer{parts_.container, parts_.turns, parts_.table.cursor().index, bytes};
+    parts_.turns.begin();
+    for (Range* range : wanted) {
+        if (gatherer.room() == 0) break;
+        range->skip_dead();
+        const std::int64_t end = std::min(range->end, range->begin + static_cast<std::int64_t>(gatherer.room()));
+        MR_CO_TRY(range->gathered, co_await gatherer.add(*range->segment, range->begin, end));
+    }
+    MR_CO_TRY_VOID(co_await gatherer.read([this] { parts_.on_moved(0); }));
+    parts_.turns.begin();
+    co_return ok();
+}
+
+Task<Result<void>> WindowWriter::borrow(std::size_t bytes, std::size_t limit) {
+    GatherMemory& memory = parts_.pace.gather_memory();
+    loan_.emplace(memory, bytes, limit);
+    const MonotonicTime give_up = has_written_ ? parts_.clock.now() + kLoanWaitMax : MonotonicTime::max();
+    while (!loan_->is_granted()) {
+        if (parts_.container.stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+        if (parts_.clock.now() >= give_up)
+            co_return Error{ErrorCode::kTimedOut, "the windows of other containers wait for long-term storage"};
+        // The progress of another container shows that the storage answers.
+        if (co_await memory.returned().wait_until(parts_.clock, parts_.clock.now() + kLoanPollEvery))
+            parts_.on_moved(0);
+    }
     co_return ok();
 }
 
 Task<Result<void>> WindowWriter::write_collected(DataObjectWriter& object) {
     const std::size_t bytes = object.collected_bytes();
     const bool is_urgent = parts_.is_urgent();
+    has_written_ = true;
     MR_CO_TRY_VOID(co_await (is_urgent ? object.flush() : object.hand_over()));
     parts_.on_moved(bytes);
     if (!is_urgent) co_await parts_.pause(bytes);

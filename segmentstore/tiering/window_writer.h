@@ -6,6 +6,8 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
+#include <span>
 #include <vector>
 
 #include "segmentstore/state/segment_table.h"
@@ -27,6 +29,8 @@ public:
         std::function<void(std::size_t)> on_moved;
         // Leaves the disk to other work, after a write of this many bytes.
         std::function<Task<void>(std::size_t)> pause;
+        Clock& clock;
+        Pace& pace;
     };
     // The window ends before `end`.
     WindowWriter(Parts parts, container::LogPosition end) : parts_{std::move(parts)}, end_{end} {}
@@ -46,20 +50,28 @@ private:
         std::shared_ptr<container::Segment> segment;
         std::int64_t begin = 0;
         std::int64_t end = 0;
+        Bytes gathered{};  // if not empty, the bytes from `begin` on
+
+        // Moves `begin` past the bytes that nobody needs any more.
+        void skip_dead();
+        void advance(std::size_t bytes);
     };
 
     // Appends the segment's ranges that the object must hold.
     void add_ranges(const std::shared_ptr<container::Segment>& segment, std::vector<Range>& ranges) const;
     // Returns the ranges of all segments, by segment and offset.
     Task<std::vector<Range>> find_ranges();
-    // Collects the next bytes of the range if they are cached, and skips bytes that nobody needs any more. Returns
-    // false if the next bytes must be read from the log.
-    static bool collect_cached(Range& range, DataObjectWriter& object);
-    Task<Result<void>> collect_from_log(Range& range, DataObjectWriter& object);
+    // Collects the next bytes of the range. Returns false if they must be read from the log.
+    static bool collect(Range& range, DataObjectWriter& object);
+    // Gathers the bytes of these ranges and then of side_, as far as the memory reaches.
+    Task<Result<void>> gather(std::span<Range> ranges);
+    Task<Result<void>> borrow(std::size_t bytes, std::size_t limit);
     Task<Result<void>> write_collected(DataObjectWriter& object);
 
     const Parts parts_;
     const container::LogPosition end_;
+    std::optional<GatherMemory::Loan> loan_;
+    bool has_written_ = false;
     std::vector<Range> main_;
     std::vector<Range> side_;
 };

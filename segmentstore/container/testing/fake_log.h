@@ -59,6 +59,7 @@ public:
     std::size_t waiting() const { return waiting_.size(); }
     std::size_t appends() const { return appends_; }
     std::size_t reads() const { return reads_; }
+    std::size_t bytes_read() const { return bytes_read_; }
     std::size_t truncations() const { return truncations_; }  // counts requests
     // The bodies of the incomplete appends, in order. A crash may keep or lose them.
     std::vector<Bytes> unacknowledged() const { return waiting_; }
@@ -107,6 +108,7 @@ public:
         if (unavailable_) co_return Error{ErrorCode::kUnavailable, "the fake log is out of reach"};
         if (read_error_) co_return Error{ErrorCode::kCorrupt, "the fake log cannot read"};
         const Bytes& body = disk_.entries[index.number() - 1];
+        bytes_read_ += body.size();
         offset = std::min(offset, body.size());
         co_return body.slice(offset, std::min(length, body.size() - offset));
     }
@@ -162,6 +164,7 @@ private:
     std::size_t confirmations_ = 0;
     std::size_t appends_ = 0;
     std::size_t reads_ = 0;
+    std::size_t bytes_read_ = 0;
     std::size_t truncations_ = 0;
     std::vector<Bytes> waiting_;
     Signal turn_;

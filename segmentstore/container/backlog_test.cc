@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Tests that a backlog which has left the cache is read from the log about once, and arrives unchanged.
+#include <gtest/gtest.h>
+
+#include <map>
+
+#include "segmentstore/container/testing/container_fixture.h"
+#include "segmentstore/container/testing/fake_storage.h"
+#include "tests/sim/scoped_mutant.h"
+
+namespace millrace::container {
+namespace {
+
+class BacklogTest : public ContainerTest {
+protected:
+    static constexpr std::size_t kMiB = 1024 * 1024;
+
+    void SetUp() override {
+        options.storage = &storage;
+        options.tiering.level = [] { return kNewestLevel; };
+        ASSERT_TRUE(open().ok());
+        caches.back()->set_budget(2 * kMiB);
+        storage.away(true);
+    }
+    void TearDown() override {
+        storage.hold(false);
+        ContainerTest::TearDown();
+    }
+
+    void write(const std::string& name, std::size_t bytes) {
+        if (!expected.contains(name)) ASSERT_EQ(container->create(name, {}).status, Status::kOk);
+        std::string event = std::to_string(++events);
+        event.resize(bytes, static_cast<char>('a' + events % 26));
+        SetupOutcome setup = container->setup_append(name, writer_id(1));
+        ASSERT_EQ(append(setup.handle, events, event).status, Status::kOk);
+        container->release(setup.handle);
+        expected[name] += event;
+        if (container->uncommitted_bytes() > kMiB) ASSERT_TRUE(commits(container->admitted()));
+    }
+    void write_in_turn(std::size_t segments, std::size_t bytes) {
+        constexpr std::size_t kEventBytes = 2000;
+        for (std::size_t i = 0; i < bytes / kEventBytes; ++i) write("s" + std::to_string(i % segments), kEventBytes);
+        ASSERT_TRUE(commits(container->admitted()));
+    }
+    // Returns how many times tiering has read the log.
+    double drain() {
+        std::size_t logged = 0;
+        for (const Bytes& entry : disk.entries) logged += entry.size();
+        const std::size_t before = log->bytes_read();
+        storage.away(false);
+        const Ticket ticket = container->flush();
+        EXPECT_TRUE(world.run_until([&] { return container->missing(ticket).empty(); }, 10min));
+        return static_cast<double>(log->bytes_read() - before) / static_cast<double>(logged);
+    }
+    void expect_all_in_storage() {
+        ASSERT_TRUE(crash().ok());
+        for (const auto& [name, bytes] : expected) {
+            const auto segment = container->find(name);
+            const std::int64_t start = segment->committed.start_offset;
+            ASSERT_EQ(segment->tiered.end(), std::ssize(bytes)) << name;
+            ASSERT_TRUE(read_all(start, name) == bytes.substr(static_cast<std::size_t>(start))) << name;
+        }
+    }
+
+    storage::FakeStorage storage;
+    std::map<std::string, std::string> expected;
+    std::int64_t events = 0;
+};
+
+class BacklogOfSegments : public BacklogTest, public ::testing::WithParamInterface<std::size_t> {};
+INSTANTIATE_TEST_SUITE_P(Sizes, BacklogOfSegments, ::testing::Values(1, 200, 3000));
+
+TEST_P(BacklogOfSegments, IsReadOnceAfterAnOutage) {
+    write_in_turn(GetParam(), 20 * kMiB);
+    const double passes = drain();
+    EXPECT_GT(passes, 0.8);
+    EXPECT_LE(passes, 1.0);
+    expect_all_in_storage();
+}
+
+TEST_F(BacklogTest, IsReadOnceAfterAStartAndMovesWhenItsWindowIsDue) {
+    write_in_turn(200, 10 * kMiB);
+    ASSERT_TRUE(crash().ok());
+    caches.back()->set_budget(64 * kMiB);  // only its age makes the window due
+    storage.away(false);
+    const std::size_t before = log->bytes_read();
+    world.run_for(options.tiering.max_age + 1s);
+    EXPECT_EQ(container->counts().windows, 2u);
+    EXPECT_LE(log->bytes_read() - before, 11 * kMiB);
+    expect_all_in_storage();
+}
+
+TEST_F(BacklogTest, ACachedWindowIsNeitherReadNorShortened) {
+    caches.back()->set_budget(64 * kMiB);
+    write_in_turn(200, 12 * kMiB);
+    EXPECT_EQ(drain(), 0.0);
+    EXPECT_EQ(container->counts().windows, 1u);
+}
+
+TEST_F(BacklogTest, KeepsLargeEventsMergesAndTruncationsApart) {
+    for (int round = 0; round < 3; ++round) {
+        write_in_turn(20, kMiB);
+        write("s1", 3 * kMiB);
+        write("inner", 70'000);
+        write("outer", 500);
+        for (const auto& [target, source] : {std::pair{"outer", "inner"}, {"s2", "outer"}}) {
+            ASSERT_EQ(container->merge(target, source).status, Status::kOk);
+            expected[target] += expected.extract(source).mapped();
+        }
+    }
+    ASSERT_EQ(container->truncate("s3", 60'001).status, Status::kOk);
+    ASSERT_EQ(container->truncate("s1", kMiB).status, Status::kOk);
+    ASSERT_EQ(container->remove("s4").status, Status::kOk);
+    expected.erase("s4");
+    write_in_turn(3, 3 * kMiB);
+    EXPECT_LE(drain(), 1.3) << "a merged source may lie before its window";
+    expect_all_in_storage();
+}
+
+TEST_F(BacklogTest, WaitsForTheMemoryThatOtherContainersUse) {
+    write_in_turn(20, 6 * kMiB);
+    tiering::Pace& pace = caches.back()->pace();
+    std::optional<tiering::GatherMemory::Loan> others{std::in_place, pace.gather_memory(), pace.gather_bytes_max(),
+                                                      pace.gather_bytes_max()};
+    const std::size_t before = log->bytes_read();
+    storage.away(false);
+    world.run_for(1min);
+    EXPECT_EQ(log->bytes_read(), before);
+    others.reset();
+    EXPECT_LE(drain(), 1.0);
+    expect_all_in_storage();
+}
+
+TEST_F(BacklogTest, AWindowThatLeavesTheCacheHalfwayDoesNotKeepItsUploadWhileItWaits) {
+    caches.back()->set_budget(16 * kMiB);
+    write_in_turn(20, kMiB);
+    storage.away(false);
+    // The window comes due by its age, and pauses after its first write.
+    ASSERT_TRUE(world.run_until([&] { return container->tiering_step() == TieringStep::kDataPlanned; }, 10min));
+    world.run_for(1ms);
+    ASSERT_EQ(container->counts().windows, 0u);
+    tiering::Pace& pace = caches.back()->pace();
+    std::optional<tiering::GatherMemory::Loan> others{std::in_place, pace.gather_memory(), pace.gather_bytes_max(),
+                                                      pace.gather_bytes_max()};
+    caches.back()->set_budget(0);
+    world.run_for(10500ms);
+    EXPECT_NE(container->tiering_trouble().find("other containers"), std::string::npos);
+    others.reset();
+    EXPECT_LE(drain(), 1.0);
+    expect_all_in_storage();
+}
+
+TEST_F(BacklogTest, NoticesAPassForEachSegment) {
+    const sim::ScopedMutant mutant{"tiering.gather_one_segment"};
+    write_in_turn(20, 6 * kMiB);
+    EXPECT_GT(drain(), 5.0);
+}
+
+TEST_F(BacklogTest, NoticesAWindowThatIsLargerThanItsMemory) {
+    const sim::ScopedMutant mutant{"tiering.never_shorten"};
+    write_in_turn(200, 20 * kMiB);
+    EXPECT_GT(drain(), 2.0);
+    expect_all_in_storage();
+}
+
+}  // namespace
+}  // namespace millrace::container
