@@ -182,7 +182,9 @@ Task<void> SegmentWriter::wait_for_setup() {
             // The store may be throttling the appends ahead of this set-up. A silent connection ends by itself.
             limit = clock.now() + std::chrono::seconds{1};
         } else {
-            const Error late = broken("did not answer in time", ErrorCode::kTimedOut).error;
+            // The last attempt is cut short, so an earlier one may know the cause.
+            const std::string before = last_refusal_.empty() ? "" : "; its last answer: " + last_refusal_;
+            const Error late = broken("did not answer in time" + before, ErrorCode::kTimedOut).error;
             if (connection_->connected()) connection_->shut(late);
             on_end(late);
         }
@@ -261,6 +263,7 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle(const wire::Message& 
         refresh_location_ = true;
         // On a shared connection, this is also how a store reports a full disk.
         const std::string why = wrong->server_stack_trace.substr(0, wrong->server_stack_trace.find('\n'));
+        last_refusal_ = why;
         return broken("does not serve " + name_ + (why.empty() ? "" : ": " + why), ErrorCode::kWrongHost);
     }
     if (std::holds_alternative<wire::InvalidEventNumber>(message)) {
@@ -287,6 +290,7 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle_setup(const wire::App
                                          "the segment store has event " + std::to_string(setup.last_event_number) +
                                              " of a writer that has written only " + std::to_string(last_number_)}};
     }
+    last_refusal_.clear();
     if (std::exchange(was_ready_, true) && !accepted_) owner_.reconnects_.fetch_add(1, std::memory_order_relaxed);
     owner_.connected_before_ = true;
     refresh_location_ = false;

@@ -90,6 +90,7 @@ private:
     WriterCore& owner_;
     const SegmentRange segment_;
     const std::string name_;
+    std::string last_refusal_;  // the store's reason, until a set-up succeeds
     const WriterId id_;
 
     Blocks unacknowledged_;  // sent, or to be sent again, in order

@@ -47,7 +47,7 @@ ByteBuffer error_frame(container::Status status, const Asked& asked, std::int64_
         case kFull:
             return encoded(error_message(asked.request, asked.segment, kFullMessage, kUnspecifiedError));
         case kNotRecalled:
-            return encoded(wrong_host(asked, "long-term storage does not answer"));
+            return encoded(wrong_host(asked, kStorageAwayMessage));
         case kOk:
         case kInvalidEventNumber:
         case kConditionFailed:

@@ -23,6 +23,11 @@ inline constexpr const char* kFullMessage =
     "the segment store's disk is full and accepts no new data; free some space, and it resumes automatically";
 inline constexpr const char* kStoppedMessage =
     "the segment's container has closed here; ask the controller where it serves";
+inline constexpr const char* kStorageAwayMessage =
+    "long-term storage does not answer, and only it has the segment's past writers and times; the request works again "
+    "once the storage is back";
+inline constexpr const char* kPastLostMessage =
+    "long-term storage has lost the segment's past writers; the store's log names the object and the remedy";
 
 // The fields of a request that its answer echoes. Valid as long as the request.
 struct Asked {

@@ -40,6 +40,14 @@ SessionOptions session_options(Shard& shard) {
             MR_LOG_ERROR("committed bytes cannot be read", {"error", reason.to_string()}, {"lines_dropped", *dropped});
         }
     };
+    options.report_storage_away = [&shard, lines = std::make_shared<RateLimit>(kPeerLogLimit)](
+                                      const std::string& segment, const Error& reason) {
+        shard.metrics().errors.count(reason.code());
+        if (const auto dropped = lines->line(shard.runtime().clock.now())) {
+            MR_LOG_WARN("a returning writer or a seek waits for long-term storage", {"segment", segment},
+                        {"reason", reason.to_string()}, {"lines_dropped", *dropped});
+        }
+    };
     options.is_elsewhere = std::bind_front(&Shard::is_elsewhere, &shard);
     return options;
 }

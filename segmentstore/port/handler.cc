@@ -11,20 +11,26 @@ namespace millrace::segmentstore {
 
 namespace {
 
-HeldRequests::Attributes attributes_of(const wire::Message& message) {
+std::vector<container::AttributeId> attributes_of(const wire::Message& message) {
     if (const auto* get = std::get_if<wire::GetSegmentAttribute>(&message);
         get && !figure_of_attribute(get->attribute_id))
-        return {get->segment, {{get->attribute_id.bytes}}};
-    if (const auto* update = std::get_if<wire::UpdateSegmentAttribute>(&message))
-        return {update->segment, {{update->attribute_id.bytes}}};
-    HeldRequests::Attributes attributes;
+        return {{get->attribute_id.bytes}};
+    if (const auto* update = std::get_if<wire::UpdateSegmentAttribute>(&message)) return {{update->attribute_id.bytes}};
+    std::vector<container::AttributeId> ids;
     const auto* merge = std::get_if<wire::MergeSegments>(&message);
     // The merge itself refuses a longer list.
-    if (merge == nullptr || merge->attribute_updates.size() > SegmentMerges::kMaxAttributeUpdates) return attributes;
-    for (const wire::AttributeUpdate& update : merge->attribute_updates)
-        attributes.ids.push_back({update.attribute_id.bytes});
-    if (!attributes.ids.empty()) attributes.segment = merge->target;
-    return attributes;
+    if (merge == nullptr || merge->attribute_updates.size() > SegmentMerges::kMaxAttributeUpdates) return ids;
+    for (const wire::AttributeUpdate& update : merge->attribute_updates) ids.push_back({update.attribute_id.bytes});
+    return ids;
+}
+
+std::string_view segment_concerned(const wire::Message& message) {
+    return std::visit(
+        []<class M>(const M& request) -> std::string_view {
+            if constexpr (kIsSegmentRequest<M>) return concerned(request);
+            return {};
+        },
+        message);
 }
 
 }  // namespace
@@ -74,19 +80,20 @@ void Handler::take(Request request) {
     const ContainerId place = request.place;
     const std::size_t bytes = request.bytes;
     const container::AdmissionCredits::Claim claim{shared_.credits, bytes};
-    HeldRequests::Attributes attributes = attributes_of(request.message);
-    if (!held_.has_to_wait(type, place) && !held_.must_recall(place, attributes.segment, attributes.ids))
-        return serve(request, false);
+    std::vector<container::AttributeId> ids = attributes_of(request.message);
+    const std::string_view segment = segment_concerned(request.message);
+    if (!held_.has_to_wait(type, place) && !held_.must_recall(place, segment, ids)) return serve(request, nullptr);
+    HeldRequests::Subject subject{std::string{segment}, std::move(ids)};
     held_.hold(
-        type, place, bytes, [this, held = std::move(request)](bool refused) mutable { serve(held, refused); },
-        std::move(attributes));
+        type, place, bytes, [this, held = std::move(request)](const char* refusal) mutable { serve(held, refusal); },
+        std::move(subject));
 }
 
-void Handler::serve(Request& request, bool refused) {
+void Handler::serve(Request& request, const char* refusal) {
     std::visit(
         [&]<class M>(M& message) {
             if constexpr (kIsSegmentRequest<M>)
-                serve(message, request, refused);
+                serve(message, request, refusal);
             else
                 MR_CHECK(false);
         },
@@ -94,11 +101,12 @@ void Handler::serve(Request& request, bool refused) {
 }
 
 template <class M>
-void Handler::serve(M& message, const Request& request, bool refused) {
+void Handler::serve(M& message, const Request& request, const char* refusal) {
     const Permit& permit = request.permit;
     const Asked asked{message.request_id, concerned(message)};
     if (permit.has_expired(shared_.runtime.clock)) return replies_.refuse_expired(asked.request);
-    if (refused || !shared_.containers.find(request.place)) return replies_.send(wrong_host(asked));
+    if (refusal != nullptr) return replies_.send(wrong_host(asked, refusal == kStoppedMessage ? "" : refusal));
+    if (!shared_.containers.find(request.place)) return replies_.send(wrong_host(asked));
     if constexpr (std::is_same_v<M, wire::UpdateTableEntries> || std::is_same_v<M, wire::CreateTransientSegment>) {
         if (permit.is_full()) return replies_.refuse_full(asked, permit);
     }

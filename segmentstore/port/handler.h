@@ -69,9 +69,9 @@ public:
 
 private:
     // `refused`: the request has waited in vain for its container.
-    void serve(Request& request, bool refused);
+    void serve(Request& request, const char* refusal);
     template <class M>
-    void serve(M& message, const Request& request, bool refused);
+    void serve(M& message, const Request& request, const char* refusal);
     void get_attribute(wire::GetSegmentAttribute message, const Permit& permit);
 
     SessionShared& shared_;

@@ -4,11 +4,17 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/mutant.h"
+#include "segmentstore/port/answers.h"
+
 namespace millrace::segmentstore {
 
 bool HeldRequests::has_to_wait(wire::FrameType type, ContainerId place) const {
     if (shared_.containers.is_opening(place) || shared_.containers.is_paused(place)) return true;
-    if (keeps_order(type) && !requests_.empty() && requests_.contains(place)) return true;
+    if (keeps_order(type) && !requests_.empty()) {
+        const auto queue = requests_.lower_bound({place, {}});
+        if (queue != requests_.end() && queue->first.first == place) return true;
+    }
     const ContainerHandle& container = shared_.containers.find(place);
     return container && !shared_.throttle.may_handle(type, *container);
 }
@@ -20,75 +26,115 @@ bool HeldRequests::must_recall(ContainerId place, std::string_view segment,
     return container && container->must_recall(segment, ids);
 }
 
-void HeldRequests::hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer,
-                        Attributes attributes) {
-    bytes += sizeof(Request) + attributes.segment.size() + attributes.ids.size() * sizeof(container::AttributeId);
-    if (shared_.containers.is_opening(place) && bytes_ + bytes > bytes_max()) return answer(true);
-    bytes_ += bytes;
-    shared_.held_bytes += bytes;
-    const auto [requests, is_first] = requests_.try_emplace(place);
-    // The recalls of a queue overlap, so that a writer of many segments waits for the storage only once.
-    if (!is_first && must_recall(place, attributes.segment, attributes.ids))
-        shared_.containers.find(place)->begin_recall(attributes.segment, attributes.ids);
-    requests->second.push_back({type, bytes, shared_.runtime.clock.now(), std::move(answer), std::move(attributes)});
-    if (is_first) gate_.spawn(shared_.runtime.executor, [this, place] { return serve(place); });
+bool HeldRequests::must_follow(ContainerId place, const Request& request) const {
+    if (requests_.size() == 1 || request.subject.segment.empty() || !keeps_order(request.type)) return false;
+    const auto queue = requests_.find({place, request.subject.segment});
+    if (queue == requests_.end() || MR_MUTANT("port.overtake_recall")) return false;
+    return std::ranges::any_of(queue->second, [&request](const Request& earlier) {
+        // The protocol keeps no order between different writers.
+        if (request.subject.writer && earlier.subject.writer) return request.subject.writer == earlier.subject.writer;
+        return adds_to_log(earlier.type);
+    });
 }
 
-Task<void> HeldRequests::serve(ContainerId place) {
-    std::deque<Request>& requests = requests_.at(place);
+void HeldRequests::hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer, Subject subject) {
+    bytes += sizeof(Request) + subject.segment.size() + subject.ids.size() * sizeof(container::AttributeId);
+    if (shared_.containers.is_opening(place) && bytes_ + bytes > bytes_max()) return answer(kStoppedMessage);
+    bytes_ += bytes;
+    shared_.held_bytes += bytes;
+    enqueue({place, {}}, {type, bytes, shared_.runtime.clock.now(), std::move(answer), std::move(subject)});
+}
+
+void HeldRequests::enqueue(QueueKey key, Request request) {
+    const auto [requests, is_first] = requests_.try_emplace(key);
+    // The recalls of a segment's queue overlap, so that its writers wait for the storage only once.
+    if (!is_first && !key.second.empty() && must_recall(key.first, request))
+        shared_.containers.find(key.first)->begin_recall(request.subject.segment, request.subject.ids);
+    requests->second.push_back(std::move(request));
+    if (is_first) gate_.spawn(shared_.runtime.executor, [this, key = std::move(key)] { return serve(key); });
+}
+
+Task<void> HeldRequests::serve(QueueKey key) {
+    std::deque<Request>& requests = requests_.at(key);
     while (!requests.empty()) {
-        const auto served = co_await wait_for_turn(place, requests.front());
+        const Turn turn = co_await wait_for_turn(key, requests.front());
         if (stopped_) break;
         Request request = std::move(requests.front());
         requests.pop_front();
+        if (turn.steps_aside) {
+            QueueKey aside{key.first, request.subject.segment};
+            enqueue(std::move(aside), std::move(request));
+            continue;
+        }
         forget(request);
-        request.answer(!served);
+        request.answer(turn.refusal);
         fewer_.notify_all();
     }
     for (const Request& request : requests) forget(request);
-    requests_.erase(place);
+    requests_.erase(key);
     fewer_.notify_all();
 }
 
+Task<const char*> HeldRequests::recall(ContainerHandle container, const Request& request) {
+    Clock& clock = shared_.runtime.clock;
+    const char* refusal = kStorageAwayMessage;
+    {
+        const Permits::Permit permit = co_await recalls_.take();
+        if (stopped_) co_return kStoppedMessage;
+        if (request.since >= storage_failed_at_) {
+            const Result<void> recalled = co_await container->recall(request.subject.segment, request.subject.ids);
+            if (recalled) co_return nullptr;
+            if (container->stopped()) {
+                refusal = kStoppedMessage;
+            } else if (recalled.error().is(ErrorCode::kCorrupt)) {
+                refusal = kPastLostMessage;
+                shared_.options.report_bad_read(recalled.error());
+            } else {
+                storage_failed_at_ = clock.now();
+                shared_.options.report_storage_away(request.subject.segment, recalled.error());
+            }
+        }
+    }
+    // Clients would try again at once.
+    const MonotonicTime until = request.since + kThrottledCheckEvery;
+    while (!stopped_ && clock.now() < until) co_await fewer_.wait_until(clock, until);
+    co_return refusal;
+}
+
 // Rechecks every condition after each wait, so all of them hold when it returns a claim.
-Task<std::optional<container::AdmissionCredits::Claim>> HeldRequests::wait_for_turn(ContainerId place,
-                                                                                    const Request& request) {
+Task<HeldRequests::Turn> HeldRequests::wait_for_turn(const QueueKey& key, const Request& request) {
+    const ContainerId place = key.first;
+    const bool may_step_aside = key.second.empty() && !MR_MUTANT("port.recall_holds_all");
     Clock& clock = shared_.runtime.clock;
     const Throttle& throttle = shared_.throttle;
     MonotonicTime next_passes = clock.now() + kThrottledRequestEvery;
     bool throttled = false;
     while (!stopped_) {
+        if (may_step_aside && (must_follow(place, request) || must_recall(place, request)))
+            co_return Turn{.steps_aside = true};
         if (shared_.containers.is_opening(place) || shared_.containers.is_paused(place)) {
             const MonotonicTime limit = request.since + kOpeningLimit;
-            if (clock.now() >= limit) co_return std::nullopt;
+            if (clock.now() >= limit) break;
             co_await shared_.containers.changed().wait_until(clock, limit);
             continue;
         }
         const ContainerHandle container = shared_.containers.find(place);
-        if (!container) co_return std::nullopt;
+        if (!container) break;
         if (!replies_.replies_have_room()) {
-            if (!co_await replies_.room_for_replies()) co_return std::nullopt;
+            if (!co_await replies_.room_for_replies()) break;
             continue;
         }
-        if (must_recall(place, request.attributes.segment, request.attributes.ids)) {
-            if (request.since < storage_failed_at_) co_return std::nullopt;
-            const Result<void> recalled =
-                co_await container->recall(request.attributes.segment, request.attributes.ids);
-            if (recalled) continue;
-            if (!recalled.error().is(ErrorCode::kCorrupt)) storage_failed_at_ = clock.now();
-            if (!container->stopped()) shared_.options.report_bad_read(recalled.error());
-            // Clients would try again at once.
-            const MonotonicTime until = request.since + kThrottledCheckEvery;
-            while (!stopped_ && clock.now() < until) co_await fewer_.wait_until(clock, until);
-            co_return std::nullopt;
+        if (must_recall(place, request)) {
+            if (const char* const refusal = co_await recall(container, request)) co_return Turn{refusal};
+            continue;
         }
         std::optional<container::AdmissionCredits::Claim> claim{std::in_place, shared_.credits, request.bytes};
-        if (throttle.may_handle(request.type, *container)) co_return claim;
+        if (throttle.may_handle(request.type, *container)) co_return Turn{.claim = std::move(claim)};
         // Refuse the request, so that a stuck container does not block the others on this connection.
-        if (are_too_many() && throttle.is_stuck(*container)) co_return std::nullopt;
+        if (are_too_many() && throttle.is_stuck(*container)) break;
         if (!std::exchange(throttled, true)) shared_.metrics.throttled.add();
         if (clock.now() >= next_passes) {
-            if (throttle.may_pass(*container)) co_return claim;
+            if (throttle.may_pass(*container)) co_return Turn{.claim = std::move(claim)};
             next_passes = clock.now() + kThrottledRequestEvery;
         }
         claim.reset();
@@ -97,7 +143,7 @@ Task<std::optional<container::AdmissionCredits::Claim>> HeldRequests::wait_for_t
         const MonotonicTime refuses = throttle.refuses_from(*container).value_or(look);
         co_await shared_.credits.changed().wait_until(clock, std::min(look, refuses));
     }
-    co_return std::nullopt;
+    co_return Turn{kStoppedMessage};
 }
 
 Task<void> HeldRequests::wait_until_fewer() {

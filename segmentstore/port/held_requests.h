@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Holds a connection's requests while their container opens, is paused for a move, or has no room in its log. Each
-// container has its own FIFO queue, so it never delays another.
+// container has its own FIFO queue, so it never delays another. A request that needs a recall from long-term storage
+// steps aside into a queue of its segment, and only the requests that must keep their order with it follow.
 // Thread rule: the shard's executor. Lifetime: the gate must have closed before destruction.
 #pragma once
 
@@ -9,12 +10,14 @@
 #include <cstddef>
 #include <deque>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "common/base/unique_function.h"
 #include "common/runtime/gate.h"
+#include "common/runtime/permits.h"
 #include "common/runtime/signal.h"
 #include "common/wire/catalogue.h"
 #include "segmentstore/port/session_shared.h"
@@ -45,13 +48,18 @@ public:
     static constexpr std::size_t kAllBytesMax = 256 * 1024 * 1024;
     static constexpr std::size_t kLittle = 16 * 1024;
 
-    // Called once, unless the connection ends first.
-    using Answer = UniqueFunction<void(bool refused)>;
+    // The recalls of one connection that run at a time.
+    static constexpr std::size_t kRecallsMax = 64;
 
-    // The attributes that a request uses; see Container::must_recall().
-    struct Attributes {
+    // Called once, unless the connection ends first. `refusal` is null, or kStoppedMessage, kStorageAwayMessage or
+    // kPastLostMessage.
+    using Answer = UniqueFunction<void(const char* refusal)>;
+
+    // The segment that a request concerns, and the attributes that it uses; see Container::must_recall().
+    struct Subject {
         std::string segment;
-        std::vector<container::AttributeId> ids;
+        std::vector<container::AttributeId> ids{};
+        std::optional<WriterId> writer{};  // set for a set-up and an append
     };
 
     // The object's coroutines run in `gate`.
@@ -62,7 +70,7 @@ public:
     bool has_to_wait(wire::FrameType type, ContainerId place) const;
     // Whether a request must be held until these attributes have come back from long-term storage.
     bool must_recall(ContainerId place, std::string_view segment, std::span<const container::AttributeId> ids) const;
-    void hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer, Attributes attributes = {});
+    void hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer, Subject subject);
 
     bool empty() const { return requests_.empty(); }
     bool are_too_many() const { return bytes_ > bytes_max(); }
@@ -79,7 +87,14 @@ private:
         std::size_t bytes = 0;
         MonotonicTime since;
         Answer answer;
-        Attributes attributes;
+        Subject subject;
+    };
+    // A container and a segment. The container's own queue has no segment.
+    using QueueKey = std::pair<ContainerId, std::string>;
+    struct Turn {
+        const char* refusal = nullptr;
+        bool steps_aside = false;
+        std::optional<container::AdmissionCredits::Claim> claim{};
     };
 
     std::size_t bytes_max() const {
@@ -89,16 +104,25 @@ private:
         bytes_ -= request.bytes;
         shared_.held_bytes -= request.bytes;
     }
-    Task<void> serve(ContainerId place);
-    // Waits until the request's turn has come. Returns nothing if it cannot be served.
-    Task<std::optional<container::AdmissionCredits::Claim>> wait_for_turn(ContainerId place, const Request& request);
+    bool must_recall(ContainerId place, const Request& request) const {
+        return must_recall(place, request.subject.segment, request.subject.ids);
+    }
+    // Whether the request must stay behind one that has stepped aside.
+    bool must_follow(ContainerId place, const Request& request) const;
+    void enqueue(QueueKey key, Request request);
+    Task<void> serve(QueueKey key);
+    // Waits until the request can be served, must be refused, or must step aside.
+    Task<Turn> wait_for_turn(const QueueKey& key, const Request& request);
+    // Returns the refusal, or null.
+    Task<const char*> recall(ContainerHandle container, const Request& request);
 
     SessionShared& shared_;
     ReplyRoom& replies_;
     Gate& gate_;
-    std::map<ContainerId, std::deque<Request>> requests_;  // a queue stays, even if empty, while it is being served
+    std::map<QueueKey, std::deque<Request>> requests_;  // a queue stays, even if empty, while it is being served
     std::size_t bytes_ = 0;
     MonotonicTime storage_failed_at_;  // the requests that were waiting then do not try a recall of their own
+    Permits recalls_{kRecallsMax};
     bool stopped_ = false;
     Signal fewer_;
 };

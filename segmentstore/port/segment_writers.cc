@@ -16,11 +16,12 @@ void SegmentWriters::set_up(const std::shared_ptr<SessionWriter>& writer,
     if (!writer->failed) writer->listed = writers_.insert(writers_.end(), writer);
     if (!held_.has_to_wait(message.kType, writer->place) &&
         !held_.must_recall(writer->place, message.segment, {&message.writer_id, 1})) {
-        return finish_set_up(writer, previous, message, false);
+        return finish_set_up(writer, previous, message, nullptr);
     }
-    held_.hold(message.kType, writer->place, bytes_of(message),
-               [this, writer, previous, message](bool refused) { finish_set_up(writer, previous, message, refused); },
-               {message.segment, {message.writer_id}});
+    held_.hold(
+        message.kType, writer->place, bytes_of(message),
+        [this, writer, previous, message](const char* refusal) { finish_set_up(writer, previous, message, refusal); },
+        {message.segment, {message.writer_id}, message.writer_id});
 }
 
 void SegmentWriters::release(SessionWriter& writer) {
@@ -56,7 +57,7 @@ std::vector<std::shared_ptr<SessionWriter>> SegmentWriters::retire_finished_writ
 
 void SegmentWriters::finish_set_up(const std::shared_ptr<SessionWriter>& writer,
                                    const std::shared_ptr<SessionWriter>& previous, const wire::SetupAppend& message,
-                                   bool refused) {
+                                   const char* refusal) {
     const bool was_missing = previous && previous->missing;
     if (previous) drop(*previous);
     if (writer->failed) return;  // the writer was replaced or turned away while this request waited
@@ -64,7 +65,12 @@ void SegmentWriters::finish_set_up(const std::shared_ptr<SessionWriter>& writer,
         writer->failed = true;
         return replies_.refuse_expired(message.request_id);
     }
-    if (!refused) writer->container = shared_.containers.find(writer->place);
+    if (refusal != nullptr && refusal != kStoppedMessage) {
+        // A closed connection would not tell the client why. The refusal has waited, so the client cannot spin.
+        writer->failed = true;
+        return replies_.send(wrong_host({message.request_id, message.segment}, refusal));
+    }
+    if (refusal == nullptr) writer->container = shared_.containers.find(writer->place);
     if (!writer->container) return replies_.refuse_set_up(*writer, message.request_id, "");
     writer->queue = &replies_.queue_of(writer->container);
     // An overlong name is reported as a missing segment.
@@ -146,12 +152,14 @@ void SegmentWriters::append(const std::shared_ptr<SessionWriter>& writer, Append
     const container::AdmissionCredits::Claim claim{shared_.credits, bytes};
     if (!has_to_wait(type, *writer)) return store(writer, appends);
     appends.own_data();
-    held_.hold(type, writer->place, bytes, [this, writer, held = std::move(appends)](bool refused) mutable {
-        if (!refused)
-            store(writer, held);
-        else if (!writer->failed)
-            replies_.turn_away(*writer, held.first_request, kStoppedMessage);
-    });
+    held_.hold(type, writer->place, bytes,
+               [this, writer, held = std::move(appends)](const char* refusal) mutable {
+                   if (refusal == nullptr)
+                       store(writer, held);
+                   else if (!writer->failed)
+                       replies_.turn_away(*writer, held.first_request, refusal);
+               },
+               {.segment = writer->set_up->segment, .writer = writer->set_up->id});
 }
 
 bool SegmentWriters::has_to_wait(wire::FrameType type, const SessionWriter& writer) {

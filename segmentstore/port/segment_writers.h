@@ -46,7 +46,7 @@ public:
 
 private:
     void finish_set_up(const std::shared_ptr<SessionWriter>& writer, const std::shared_ptr<SessionWriter>& previous,
-                       const wire::SetupAppend& message, bool refused);
+                       const wire::SetupAppend& message, const char* refusal);
     // Whether the store has tried to create the segment for this set-up, and with which result.
     enum class FirstUse : std::uint8_t { kNotTried, kCreated, kRefused };
     void answer_set_up(const std::shared_ptr<SessionWriter>& writer, const wire::SetupAppend& message, bool was_missing,

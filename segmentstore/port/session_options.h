@@ -37,6 +37,8 @@ struct SessionOptions {
     std::function<void(const std::string& peer, const Error& reason)> report_bad_peer;
     // Reports a failure to read committed bytes.
     std::function<void(const Error& reason)> report_bad_read;
+    // Reports a request that was refused because it needs long-term storage, which does not answer.
+    std::function<void(const std::string& segment, const Error& reason)> report_storage_away;
     // Whether clients should look for the container at another store.
     std::function<bool(ContainerId)> is_elsewhere = [](ContainerId) { return false; };
     // The loop of each container. A store with one loop may leave this empty.

@@ -3,6 +3,7 @@
 // Tests requests that need a writer's number or an attribute that only long-term storage has.
 #include "segmentstore/container/testing/fake_storage.h"
 #include "segmentstore/port/testing/session_fixture.h"
+#include "tests/sim/scoped_mutant.h"
 
 namespace millrace::segmentstore {
 namespace {
@@ -81,7 +82,44 @@ TEST_F(SessionRecallTest, AHangingStorageHoldsUpOtherRequestsOnlyOnce) {
     EXPECT_TRUE(std::holds_alternative<wire::WrongHost>(replies[0]));
     EXPECT_TRUE(std::holds_alternative<wire::WrongHost>(replies[1]));
     EXPECT_TRUE(std::holds_alternative<wire::SegmentSealed>(replies[2]));
-    EXPECT_EQ(bad_reads_.size(), 1u);
+    EXPECT_EQ(storage_waits_, 1);
+    EXPECT_TRUE(bad_reads_.empty()) << "nothing is lost";
+}
+
+TEST_F(SessionRecallTest, ARefusedWriterLearnsTheCauseAlsoOnAConnectionOfItsOwn) {
+    Connected& c = connect();
+    storage_.hold_reads(true);
+    send(c, setup(), append(8, "three"));
+    world_.run_for(container::Recall::kWaitMax + 100ms);
+    EXPECT_TRUE(take_one<wire::WrongHost>(c).server_stack_trace.starts_with("long-term storage does not answer"));
+    storage_.hold_reads(false);
+    send(c, setup());
+    EXPECT_EQ(take_one<wire::AppendSetup>(c).last_event_number, 7);
+}
+
+// The parameter is a planted mistake, or empty.
+class SessionRecallOrder : public SessionRecallTest, public ::testing::WithParamInterface<std::string> {};
+INSTANTIATE_TEST_SUITE_P(Mistakes, SessionRecallOrder,
+                         ::testing::Values("", "port.recall_holds_all", "port.overtake_recall"));
+
+TEST_P(SessionRecallOrder, OnlyItsOwnAppendsAndTheSegmentsSealWaitForAReturningWriter) {
+    std::optional<sim::ScopedMutant> mutant;
+    if (!GetParam().empty()) mutant.emplace(GetParam());
+    WriterId fresh = kWriter;
+    fresh.bytes[3] ^= std::byte{0x55};
+    Connected& c = connect();
+    storage_.hold_reads(true);
+    wire::CreateSegment other;
+    other.segment = "scope/other/0.#epoch.0";
+    send(c, setup(), append(8, "three"), setup(fresh), append(1, "new", fresh), wire::SealSegment{3, kSegment, ""},
+         other);
+    settle();
+    const bool others_went_on = container_->info(kSegment).length == 9 && container_->find(other.segment) != nullptr;
+    storage_.hold_reads(false);
+    (void)taken(c);
+    const bool kept_order = container_->info(kSegment).length == 14 && container_->info(kSegment).sealed;
+    EXPECT_EQ(others_went_on, GetParam() != "port.recall_holds_all");
+    EXPECT_EQ(kept_order, GetParam() != "port.overtake_recall");
 }
 
 }  // namespace

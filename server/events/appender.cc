@@ -79,6 +79,7 @@ Task<Result<Verdict>> Appender::append_once(const NumberedRequest& request, cons
 Task<Result<Verdict>> Appender::retry_numbered(const NumberedRequest& request, const Batch& batch) {
     Clock& clock = client_.runtime.clock;
     Backoff backoff{std::chrono::milliseconds{1}, std::chrono::milliseconds{200}};
+    std::string earlier;
     for (bool again = false;; again = true) {
         MR_CO_TRY(const auto layout, co_await layout_of(request.stream, again));
         Result<Verdict> verdict = co_await try_numbered(client_, request, batch, *layout, again);
@@ -89,6 +90,10 @@ Task<Result<Verdict>> Appender::retry_numbered(const NumberedRequest& request, c
         } else if (error.is(ErrorCode::kSealed) || error.is(ErrorCode::kNotFound)) {
             error = Error{ErrorCode::kUnavailable, error.detail()};
         }
+        // The last attempt is cut short, so the one before may know the cause.
+        if (error.is(ErrorCode::kTimedOut) && !earlier.empty())
+            error = Error{ErrorCode::kTimedOut, error.detail() + "; before that: " + earlier};
+        if (error.is(ErrorCode::kUnavailable)) earlier = error.detail();
         // Without jitter, two attempts on different nodes could fence each other for ever.
         const auto pause = backoff.next() * static_cast<std::int64_t>(client_.runtime.random.between(50, 100)) / 100;
         if (!client::is_worth_retry(error) || clock.now() + pause >= request.ends_at) {

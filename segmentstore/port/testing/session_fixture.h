@@ -57,6 +57,7 @@ protected:
             bad_peers_.push_back(why.to_string());
         };
         options_.report_bad_read = [this](const Error& why) { bad_reads_.push_back(why.to_string()); };
+        options_.report_storage_away = [this](const std::string&, const Error&) { ++storage_waits_; };
         shared_ = std::make_unique<SessionShared>(
             SessionShared{options_, node_.runtime(), containers_, credits_, throttle_, metrics_});
     }
@@ -189,6 +190,7 @@ protected:
     std::vector<std::unique_ptr<Connected>> connections_;
     std::vector<std::string> bad_peers_;
     std::vector<std::string> bad_reads_;
+    int storage_waits_ = 0;
 };
 
 }  // namespace millrace::segmentstore
