@@ -7,6 +7,7 @@
 
 #include "common/model/store_attributes.h"
 #include "common/runtime/at_once.h"
+#include "common/runtime/mutant.h"
 #include "controller/segments/requests.h"
 #include "controller/store/records.h"
 
@@ -15,7 +16,8 @@ namespace millrace::controller::time {
 namespace {
 
 // The binary search compares the times of seals, which a wrong clock can distort. So it stops within this many epochs
-// of its goal, and the walk from there uses only the stores' time indexes.
+// of its goal, and the walk from there uses only the stores' time indexes. A clock may be behind for fewer scales than
+// this without misleading the search.
 constexpr std::int32_t kWalkedEpochs = 32;
 
 struct Seek {
@@ -43,18 +45,30 @@ struct Seek {
 
     // Returns an epoch that had begun before the time. The times in the epochs' records are no help: for a manual
     // scale, the client chooses them.
-    Task<Result<std::int32_t>> search(std::int32_t low, std::int32_t high) {
+    Task<Result<std::int32_t>> search(const std::int32_t first, std::int32_t high) {
+        const auto earlier = [first](std::int32_t epoch) {
+            return MR_MUTANT("time.trust_one_seal") ? epoch : std::max(first, epoch - kWalkedEpochs);
+        };
+        std::int32_t low = first;
         while (high - low > kWalkedEpochs) {
             const std::int32_t middle = low + (high - low) / 2;
-            // Scales run one at a time. If the next scale had sealed a segment by then, this scale had finished.
-            MR_CO_TRY(const auto next, co_await store.epoch_record(name, stream, middle + 1));
-            if (next->sealed().empty()) break;
-            const auto sealed =
-                co_await segments::info(segments, segment_name(name, SegmentId{next->sealed(0)}), deadline);
-            if (!sealed && !sealed.error().is(ErrorCode::kNotFound)) co_return sealed.error();
-            (sealed && sealed->last_modified_ms / 1000 < time_ms / 1000 ? low : high) = middle;
+            // At least one of these two seals had a right clock, so both together prove the earlier epoch.
+            MR_CO_TRY(bool had_ended, co_await seems_to_end_before(middle));
+            if (had_ended && earlier(middle) > first) {
+                MR_CO_TRY(had_ended, co_await seems_to_end_before(earlier(middle)));
+            }
+            (had_ended ? low : high) = middle;
         }
-        co_return low;
+        co_return earlier(low);
+    }
+
+    // Scales run one at a time. If the next scale had sealed a segment by then, this epoch's scale had finished.
+    Task<Result<bool>> seems_to_end_before(std::int32_t epoch) {
+        MR_CO_TRY(const auto next, co_await store.epoch_record(name, stream, epoch + 1));
+        if (next->sealed().empty()) co_return false;
+        const auto sealed = co_await segments::info(segments, segment_name(name, SegmentId{next->sealed(0)}), deadline);
+        if (!sealed && !sealed.error().is(ErrorCode::kNotFound)) co_return sealed.error();
+        co_return sealed && sealed->last_modified_ms / 1000 < time_ms / 1000;
     }
 
     Task<Result<std::int64_t>> offset_in(std::string segment) {

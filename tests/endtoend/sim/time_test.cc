@@ -3,6 +3,7 @@
 // Seeking by time, and watermarks, in a simulated cluster.
 #include "client/writer/time_notes.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
+#include "tests/sim/scoped_mutant.h"
 
 namespace millrace::testing {
 namespace {
@@ -85,6 +86,25 @@ TEST_F(StreamTime, SeekingRecoversFromAWrongDate) {
     const Position then = tail();
     write_some();
     EXPECT_EQ(at(time), then.to_string());
+}
+
+TEST_F(StreamTime, ScalesUnderAClockThatIsBehindMakeNoPositionLate) {
+    start_with({});
+    std::vector<std::pair<WallTime, Position>> moments;
+    for (int epoch = 0; epoch < 70; ++epoch) {
+        // The binary search begins in the middle.
+        if (epoch == 33 || epoch == 38) {
+            for (const std::uint32_t node : {1, 2, 3}) nodes_->machine(node).jump_wall_clock(epoch == 33 ? -24h : 24h);
+        }
+        const WallTime time = next_second();
+        moments.emplace_back(time, tail());
+        write_some();
+        replace_segment(0);
+    }
+    for (const std::size_t epoch : {0, 1, 20, 32, 39, 69})
+        EXPECT_EQ(at(moments[epoch].first), moments[epoch].second.to_string());
+    const sim::ScopedMutant mutant{"time.trust_one_seal"};
+    EXPECT_NE(at(moments[20].first), moments[20].second.to_string());
 }
 
 TEST_F(StreamTime, WatermarksFollowTheSlowestWriterThroughScalesAndRestarts) {
