@@ -3,7 +3,7 @@
 # container: one container's segments, operation order, commit, reads, replay, on one durable log.
 millrace_library(container
   SOURCES container.cc container_merges.cc extent_loader.cc load_meter.cc log_writer.cc ownership.cc reader.cc
-    recall.cc replay.cc settlement.cc
+    digest_loader.cc recall.cc replay.cc settlement.cc
   USES state tiering storage log telemetry model runtime base)
 millrace_test(container SOURCES codec_test.cc container_test.cc container_tiering_test.cc extent_loader_test.cc
           tiering_test.cc time_index_test.cc many_segments_test.cc large_appends_test.cc USES container sim)
@@ -15,5 +15,5 @@ millrace_test(container_sim
 millrace_test(container_owners
   SOURCES owners_sim_test.cc testing/container_client.cc testing/container_model.cc testing/owners_workload.cc testing/tiering_gaps.cc
   USES container log_testing storage_testing sim LABELS sim SANITIZER none OPTIMIZED)
-millrace_test(container_past SOURCES backlog_test.cc USES container sim LABELS sim)
+millrace_test(container_past SOURCES backlog_test.cc past_test.cc USES container sim LABELS sim)
 millrace_test(container_merges SOURCES merge_test.cc USES container sim LABELS sim)

@@ -256,7 +256,8 @@ TEST_P(CompactionAtSize, PastWritersCostNoMemoryAndKeepTheirNumbers) {
     EXPECT_LE(container->find(kName)->past.size(), 3u);
     EXPECT_LE(snapshot_bytes(), 2500u);
     for (std::uint64_t writer = 0; writer <= writers; writer += 20) {
-        EXPECT_EQ(container->setup_append(kName, numbered_writer(writer)).status, Status::kNotRecalled);
+        if (writer < writers)
+            EXPECT_EQ(container->setup_append(kName, numbered_writer(writer)).status, Status::kNotRecalled);
         const std::size_t reads = storage.reads();
         ASSERT_TRUE(recall(kName, numbered_writer(writer)).ok());
         EXPECT_LE(storage.reads() - reads, 4u);

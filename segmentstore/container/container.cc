@@ -79,6 +79,8 @@ Task<Result<void>> Container::replay_log() {
     }
     mover_.start(executor_, options_.storage != nullptr && !options_.read_only ? &gate_ : nullptr);
     abandon_transients();
+    if (options_.storage != nullptr && !options_.read_only)
+        gate_.spawn(executor_, [this] { return digest_loader_.run(); });
     co_return ok();
 }
 
@@ -101,6 +103,7 @@ void Container::end() {
     table_.finish_window();
     forget_give_up();
     reader_.stop_proofs();
+    digest_loader_.stop();
     settlement_.end();
     table_.wake_readers();
     // The table misses a segment whose creation is uncommitted and whose name a newer segment has taken.

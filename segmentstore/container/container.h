@@ -32,6 +32,7 @@
 #include "common/runtime/clock.h"
 #include "common/runtime/gate.h"
 #include "segmentstore/container/admission.h"
+#include "segmentstore/container/digest_loader.h"
 #include "segmentstore/container/load_meter.h"
 #include "segmentstore/container/log_writer.h"
 #include "segmentstore/container/outcomes.h"
@@ -112,6 +113,8 @@ public:
     bool must_recall(std::string_view name, std::span<const AttributeId> ids) const;
     // Errors: kCorrupt (the data is lost); others are transient.
     Task<Result<void>> recall(std::string name, std::vector<AttributeId> ids);
+    // The memory of the filters that spare a new writer the recall.
+    std::uint64_t filter_bytes() const { return table_.digests().filter_bytes(); }
     // Starts a recall without waiting for it, unless many are running.
     void begin_recall(std::string name, std::vector<AttributeId> ids);
 
@@ -282,7 +285,9 @@ private:
     LoadMeter meter_{table_};
     Settlement settlement_;
     Reader reader_;
-    Recall recall_{executor_, clock_, options_.id, options_.storage, gate_};
+    Recall recall_{executor_, clock_, options_.id, options_.storage, table_.digests(), gate_};
+    DigestLoader digest_loader_{{options_.id, clock_, options_.storage, cache_.pace(), table_, recall_},
+                                options_.tiering};
     tiering::Mover mover_;
     std::unique_ptr<LogWriter> writer_;  // exists from recover() until close()
 

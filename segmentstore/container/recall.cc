@@ -2,6 +2,7 @@
 #include "segmentstore/container/recall.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <utility>
 
 #include "common/model/store_attributes.h"
@@ -15,13 +16,11 @@ namespace millrace::container {
 
 namespace {
 
-// The oldest run that has a mark at or after this time, or the end.
-auto run_of_time(const std::vector<PastRun>& past, std::int64_t time_ms) {
-    return std::ranges::find_if(past, [time_ms](const PastRun& run) { return run.last_second >= time_ms / 1000; });
-}
+// An answer depends on the clock that judged the marks, so it ends soon after that clock has jumped.
+constexpr std::int64_t kFoundTimeValidMs = 30'000;
 
 Error past_unreadable(const Segment& segment, storage::ObjectName object, const Error& error) {
-    if (!error.is(ErrorCode::kNotFound) && !error.is(ErrorCode::kCorrupt)) return error;
+    if (!tiering::is_lost_run(error)) return error;
     return {ErrorCode::kCorrupt,
             "data is lost: the past writers and times of segment '" + segment.name + "' are in object " +
                 object.to_string() + ", which is " + (error.is(ErrorCode::kNotFound) ? "missing" : "damaged") +
@@ -30,34 +29,48 @@ Error past_unreadable(const Segment& segment, storage::ObjectName object, const 
 
 }  // namespace
 
-const Recall::FoundTime* Recall::found_time(const Segment& segment, std::int64_t time_ms) const {
-    const auto found = std::ranges::find_if(
-        found_times_, [&](const FoundTime& one) { return one.segment == segment.key && one.time_ms == time_ms; });
-    return found == found_times_.end() ? nullptr : &*found;
+bool Recall::may_have(SegmentKey segment, const PastRun& run, const AttributeId& id) const {
+    const PastDigest* const digest = digests_.find(segment, run);
+    return run.attributes > 0 && (digest == nullptr || digest->may_have(id));
 }
 
 bool Recall::lacks(const Segment& segment, const AttributeId& id) const {
-    const auto has_attributes = [](const PastRun& run) { return run.attributes > 0; };
-    return std::ranges::any_of(segment.past, has_attributes) && !segment.attributes.contains(id) &&
-           is_storable(segment, id) && !MR_MUTANT("compaction.never_recall");
+    return !segment.past.empty() && !segment.attributes.contains(id) && is_storable(segment, id) &&
+           std::ranges::any_of(segment.past, [&](const PastRun& run) { return may_have(segment.key, run, id); }) &&
+           !MR_MUTANT("compaction.never_recall");
+}
+
+bool Recall::skip_run(SegmentKey segment, const PastRun& run, TimeIndex::Search& search) const {
+    if (search.is_done() || run.times_bytes == 0) return true;
+    const PastDigest* const digest = digests_.find(segment, run);
+    if (digest == nullptr || !search.may_skip_to(digest->peak)) return false;
+    search.pass({digest->peak.second, MR_MUTANT("time.skip_to_end_of_run") ? run.times_end : digest->peak.end});
+    return true;
+}
+
+bool Recall::skip_runs(const Segment& segment, std::int64_t time_ms, TimeIndex::Search& search) const {
+    if (std::ranges::all_of(segment.past, [&](const PastRun& run) { return skip_run(segment.key, run, search); }))
+        return true;
+    const auto found = std::ranges::find_if(found_times_, [&, now = now_ms()](const FoundTime& one) {
+        return one.segment == segment.key && one.time_ms == time_ms && one.times_end == segment.past.back().times_end &&
+               std::abs(now - one.now_ms) <= kFoundTimeValidMs;
+    });
+    if (found != found_times_.end()) search = found->search;
+    return found != found_times_.end();
 }
 
 bool Recall::is_needed(const Segment& segment, const AttributeId& id) const {
     if (segment.past.empty() || segment.admitted.deleted) return false;
     const std::optional<std::int64_t> time_ms = time_of_attribute({id.bytes});
     if (!time_ms) return lacks(segment, id);
-    const auto run = run_of_time(segment.past, *time_ms);
-    return run != segment.past.end() && run->times_bytes > 0 && found_time(segment, *time_ms) == nullptr;
+    TimeIndex::Search search{*time_ms, now_ms()};
+    return !skip_runs(segment, *time_ms, search);
 }
 
 std::int64_t Recall::offset_at(const Segment& segment, std::int64_t time_ms) const {
-    const std::int64_t now_ms = clock_.wall_now().time_since_epoch().count();
-    const auto run = run_of_time(segment.past, time_ms);
-    const std::int64_t before = run == segment.past.begin() ? 0 : std::prev(run)->times_end;
-    if (run == segment.past.end() || time_ms > now_ms)
-        return std::max(before, segment.times.offset_at(time_ms, now_ms));
-    const FoundTime* const found = found_time(segment, time_ms);
-    return found == nullptr ? before : std::max(before, found->offset);
+    TimeIndex::Search search{time_ms, now_ms()};
+    if (skip_runs(segment, time_ms, search)) segment.times.pass_to(search);
+    return search.offset();
 }
 
 Task<Result<void>> Recall::run(std::shared_ptr<Segment> segment, std::vector<AttributeId> ids) {
@@ -69,7 +82,12 @@ Task<Result<void>> Recall::run(std::shared_ptr<Segment> segment, std::vector<Att
     gate_.spawn(executor_, [this, segment = std::move(segment), ids = std::move(ids), result]() -> Task<void> {
         Result<void> loaded = ok();
         for (const AttributeId& id : ids) {
-            while (loaded && !gate_.closed() && is_needed(*segment, id)) loaded = co_await load(*segment, id);
+            const auto is_wanted = [&] { return loaded && !gate_.closed() && is_needed(*segment, id); };
+            if (const std::optional<std::int64_t> time_ms = time_of_attribute({id.bytes})) {
+                if (is_wanted()) loaded = co_await load_time(*segment, *time_ms);
+                continue;
+            }
+            while (is_wanted()) loaded = co_await load(*segment, id);
         }
         --running_;
         result->set(std::move(loaded));
@@ -77,6 +95,28 @@ Task<Result<void>> Recall::run(std::shared_ptr<Segment> segment, std::vector<Att
     std::optional<Result<void>> loaded = co_await result->wait_until(clock_, clock_.now() + kWaitMax);
     if (!loaded) co_return Error{ErrorCode::kTimedOut, "long-term storage does not answer"};
     co_return std::move(*loaded);
+}
+
+Task<Result<void>> Recall::load_time(const Segment& segment, std::int64_t time_ms) {
+    const std::vector<PastRun> past = segment.past;
+    FoundTime found{segment.key, time_ms, now_ms(), past.back().times_end, {time_ms, now_ms()}};
+    for (const PastRun& run : past) {
+        if (skip_run(segment.key, run, found.search)) continue;
+        tiering::PastReader reader{*storage_, container_, run};
+        const Result<TimeIndex> times = co_await reader.times();
+        if (times) {
+            times->pass_to(found.search);
+            continue;
+        }
+        if (!tiering::is_lost_run(times.error())) co_return times.error();
+        if (segment.past != past) co_return ok();  // compaction has removed the run, and the caller tries again
+        // A seek may begin too early, so it does not need a run that is lost.
+        found.search.pass({run.last_second, found.search.offset()});
+    }
+    if (found_times_.size() == kRunningMax) found_times_.pop_back();
+    found_times_.push_front(found);
+    MR_PROBE("compaction.time_recalled");
+    co_return ok();
 }
 
 Task<Result<void>> Recall::load(Segment& segment, AttributeId id) {
@@ -87,24 +127,9 @@ Task<Result<void>> Recall::load(Segment& segment, AttributeId id) {
         if (segment.past != past) return ok();
         return past_unreadable(segment, tiering::object_name(container_, run.object), error);
     };
-    if (const std::optional<std::int64_t> time_ms = time_of_attribute({id.bytes})) {
-        const PastRun& run = *run_of_time(past, *time_ms);
-        tiering::PastReader reader{*storage_, container_, run};
-        const Result<TimeIndex> times = co_await reader.times();
-        // A seek may begin too early, so it does not need a run that is lost.
-        const bool is_lost =
-            !times && (times.error().is(ErrorCode::kNotFound) || times.error().is(ErrorCode::kCorrupt));
-        if (!times && !is_lost) co_return times.error();
-        if (is_lost && segment.past != past) co_return ok();
-        const std::int64_t now_ms = clock_.wall_now().time_since_epoch().count();
-        if (found_times_.size() == kRunningMax) found_times_.pop_front();
-        found_times_.push_back(
-            {segment.key, *time_ms, times && *time_ms <= now_ms ? times->offset_at(*time_ms, now_ms) : 0});
-        MR_PROBE("compaction.time_recalled");
-        co_return ok();
-    }
     std::optional<std::int64_t> value;
     for (auto run = past.rbegin(); run != past.rend() && !value; ++run) {
+        if (!may_have(segment.key, *run, id)) continue;
         tiering::PastReader reader{*storage_, container_, *run};
         const Result<std::optional<std::int64_t>> found = co_await reader.find(id);
         if (!found) co_return failed(*run, found.error());

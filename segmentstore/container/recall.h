@@ -2,7 +2,8 @@
 //
 // Brings attributes back from a segment's past runs in long-term storage, and looks up old times there. Admission
 // cannot wait, so the caller of a request that needs them asks first; see Container::must_recall().
-// Thread rule: the container's executor. Lifetime: `gate` is closed before destruction; the storage outlives it.
+// Thread rule: the container's executor. Lifetime: `gate` is closed before destruction; storage and digests outlive
+// it.
 #pragma once
 
 #include <chrono>
@@ -13,6 +14,7 @@
 
 #include "common/runtime/clock.h"
 #include "common/runtime/gate.h"
+#include "segmentstore/state/past_digests.h"
 #include "segmentstore/state/segment.h"
 #include "segmentstore/storage/object_storage.h"
 
@@ -25,8 +27,14 @@ public:
     // Limits the reads that a hanging storage can collect.
     static constexpr std::size_t kRunningMax = 1024;
 
-    Recall(Executor executor, Clock& clock, ContainerId container, storage::ObjectStorage* storage, Gate& gate)
-        : executor_{std::move(executor)}, clock_{clock}, container_{container}, storage_{storage}, gate_{gate} {}
+    Recall(Executor executor, Clock& clock, ContainerId container, storage::ObjectStorage* storage,
+           const PastDigests& digests, Gate& gate)
+        : executor_{std::move(executor)},
+          clock_{clock},
+          container_{container},
+          storage_{storage},
+          digests_{digests},
+          gate_{gate} {}
 
     // Whether memory alone cannot tell the attribute's value.
     bool lacks(const Segment& segment, const AttributeId& id) const;
@@ -41,21 +49,30 @@ public:
     std::int64_t offset_at(const Segment& segment, std::int64_t time_ms) const;
 
 private:
+    // A search that has passed a segment's runs.
     struct FoundTime {
         SegmentKey segment;
         std::int64_t time_ms = 0;
-        std::int64_t offset = 0;
+        std::int64_t now_ms = 0;
+        std::int64_t times_end = 0;  // of the newest run
+        TimeIndex::Search search;
     };
 
-    const FoundTime* found_time(const Segment& segment, std::int64_t time_ms) const;
+    std::int64_t now_ms() const { return clock_.wall_now().time_since_epoch().count(); }
+    bool may_have(SegmentKey segment, const PastRun& run, const AttributeId& id) const;
+    // Both pass marks to the search without a read, and return false if memory is not enough for that.
+    bool skip_run(SegmentKey segment, const PastRun& run, TimeIndex::Search& search) const;
+    bool skip_runs(const Segment& segment, std::int64_t time_ms, TimeIndex::Search& search) const;
+    Task<Result<void>> load_time(const Segment& segment, std::int64_t time_ms);
     Task<Result<void>> load(Segment& segment, AttributeId id);
 
     const Executor executor_;
     Clock& clock_;
     const ContainerId container_;
     storage::ObjectStorage* const storage_;
+    const PastDigests& digests_;
     Gate& gate_;
-    std::deque<FoundTime> found_times_;  // the newest answers, which wait for their requests
+    std::deque<FoundTime> found_times_;  // the answers that wait for their requests, newest first
     std::size_t running_ = 0;
 };
 

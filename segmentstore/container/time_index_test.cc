@@ -43,6 +43,14 @@ TEST(TimeIndexTest, AWrongDateSpoilsOnlyItsOwnBytes) {
     }
 }
 
+TEST(TimeIndexTest, AClockThatIsStillBehindDoesNotMakeRecentTimesTheFuture) {
+    TimeIndex index = steady_index(5);
+    index.note(kNoon - kDayMs, 6000);
+    EXPECT_EQ(index.offset_at(kNoon + 2000, kNoon - kDayMs + 1000), 2000);
+    EXPECT_EQ(index.offset_at(kNoon + 9000, kNoon - kDayMs + 1000), 5000);
+    EXPECT_EQ(steady_index(5).offset_at(kNoon + 2000, kNoon - 20'000), 2000);
+}
+
 TEST(TimeIndexTest, AContainerThinsOldMarksToStayWithinItsLimit) {
     DataCache cache{8 << 20};
     SegmentTable table{cache};

@@ -30,8 +30,10 @@ struct PastRun {
     std::uint32_t buckets = 1;
     std::uint32_t times_bytes = 0;
     std::uint32_t times_crc = 0;
-    std::int64_t last_second = 0;  // no plausible mark of this run or an older one is later
-    std::int64_t times_end = 0;    // the offset of the last mark of this run or an older one
+    // The latest mark of this run or an older one that seemed plausible to the compactor, whose clock may have been
+    // wrong. A seek uses it only if the run is lost.
+    std::int64_t last_second = 0;
+    std::int64_t times_end = 0;  // the offset of the last mark of this run or an older one
 
     std::uint64_t bytes() const { return block_bytes + times_bytes; }
     std::uint64_t blocks() const { return (block_bytes + kPastBlockBytes - 1) / kPastBlockBytes; }

@@ -20,6 +20,7 @@
 #include "common/base/fifo.h"
 #include "segmentstore/state/object_table.h"
 #include "segmentstore/state/operation.h"
+#include "segmentstore/state/past_digests.h"
 #include "segmentstore/state/segment.h"
 #include "segmentstore/state/segments_by_key.h"
 
@@ -95,6 +96,9 @@ public:
     bool is_at_rest(const Attribute& attribute) const {
         return attribute.owner == 0 && attribute.value == attribute.committed && attribute.set_at <= committed_;
     }
+    // A digest ends with its run.
+    PastDigests& digests() { return digests_; }
+    const PastDigests& digests() const { return digests_; }
     // The last result of begin_rearranging().
     Lsn rearranged() const { return rearranged_; }
 
@@ -206,6 +210,7 @@ private:
     bool spreads_windows_ = false;
     std::size_t merged_sources_ = 0;  // the number of merged sources in by_key_
     ObjectTable objects_;
+    PastDigests digests_;
     LogPosition cursor_;
     Lsn committed_;
     std::int64_t wall_ms_ = 0;

@@ -40,6 +40,7 @@ void SegmentTable::release_past(Segment& segment, std::size_t kept, Lsn lsn) {
     for (; segment.past.size() > kept; segment.past.pop_back()) {
         objects_.shrink(segment.past.back().object, segment.past.back().bytes(), operation_ms_);
         objects_.release(segment.past.back().object, lsn);
+        digests_.forget(segment.key, segment.past.back());
     }
 }
 
@@ -50,7 +51,7 @@ void SegmentTable::store_past(Segment& segment, std::size_t kept, const PastRun&
     release_past(segment, kept, rearranged_);
     objects_.hold(run.object, run.bytes());
     segment.past.push_back(run);
-    segment.times.drop_before(run.times_end + 1);
+    segment.times.hand_over(run.times_end);
     for (const auto& [id, value] : stored) {
         const auto entry = segment.attributes.try_emplace(id).first;
         // The new entry of an attribute that was removed meanwhile hides the value in the run.

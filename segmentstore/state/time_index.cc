@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "common/runtime/mutant.h"
 #include "segmentstore/state/time_marks.h"
 
 namespace millrace::container {
@@ -79,29 +80,62 @@ void TimeIndex::note(std::int64_t time_ms, std::int64_t length) {
     }
 }
 
-std::int64_t TimeIndex::offset_at(std::int64_t time_ms, std::int64_t now_ms) const {
-    if (time_ms > now_ms) return newest_.end;
-    const std::int64_t wanted = second_of(time_ms);
-    const std::int64_t future = second_of(now_ms) + kClockSkew;
-    Mark found;
-    for_each([&](Mark mark) {
-        // This mark comes from a wrong clock. Attribute its bytes to the next plausible mark.
-        if (mark.second > future || mark.second < found.second) return true;
-        if (mark.second < wanted) found = mark;
-        return mark.second < wanted;
+TimeIndex::Search::Search(std::int64_t time_ms, std::int64_t now_ms)
+    : wanted_{second_of(time_ms)}, horizon_{second_of(now_ms) + kClockSkew} {
+    if (time_ms > now_ms) wanted_ = std::max(wanted_, second_of(now_ms) + 1);
+    // A time far ahead may mean that our own clock is behind, so that clock cannot rule out any mark.
+    if (wanted_ > horizon_ && !MR_MUTANT("time.trust_own_clock")) horizon_ = kLastSecond;
+}
+
+void TimeIndex::Search::pass(Mark mark) {
+    // This mark comes from a wrong clock. Attribute its bytes to the next plausible mark.
+    if (done_ || mark.second > horizon_ || mark.second < found_.second) return;
+    done_ = mark.second >= wanted_;
+    if (!done_) found_ = mark;
+}
+
+void TimeIndex::pass_to(Search& search) const {
+    for_each([&search](Mark mark) {
+        search.pass(mark);
+        return !search.is_done();
     });
-    return found.end;
+}
+
+std::int64_t TimeIndex::offset_at(std::int64_t time_ms, std::int64_t now_ms) const {
+    Search search{time_ms, now_ms};
+    pass_to(search);
+    return search.offset();
 }
 
 void TimeIndex::drop_before(std::int64_t offset) {
-    TimeIndex kept;
-    bool dropped = false;
+    bool drops = false;
+    std::int64_t lowest_kept = kLastSecond;
     for_each([&](Mark mark) {
-        dropped = dropped || mark.end < offset;
-        if (mark.end >= offset) kept.add(mark);
-        return dropped;
+        drops = drops || mark.end < offset;
+        if (mark.end >= offset) lowest_kept = std::min(lowest_kept, mark.second);
+        return drops;
     });
-    if (dropped) *this = std::move(kept);
+    if (!drops) return;
+    TimeIndex kept;
+    Mark last;
+    for_each([&](Mark mark) {
+        // A truncated mark stays if the clock went back after it, and some later bytes seem older than it.
+        const bool is_peak = mark.second < last.second || mark.end >= offset;
+        if (last.end < offset && is_peak && last.second > lowest_kept && !MR_MUTANT("time.drop_peaks")) kept.add(last);
+        if (mark.end >= offset) kept.add(mark);
+        last = mark;
+        return true;
+    });
+    *this = std::move(kept);
+}
+
+void TimeIndex::hand_over(std::int64_t end) {
+    TimeIndex kept;
+    for_each([&](Mark mark) {
+        if (mark.end > end) kept.add(mark);
+        return true;
+    });
+    *this = std::move(kept);
 }
 
 void TimeIndex::thin(std::int64_t now_ms, std::int64_t detail) {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/crc32c.h"
+#include "common/model/store_attributes.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "segmentstore/state/time_marks.h"
@@ -52,6 +53,7 @@ struct Compactor::PastShare {
     std::uint64_t bytes = 0;           // about the size of the new run
     bool is_due = false;               // otherwise it only comes along
     PastRun run;
+    container::PastDigest digest;
     std::optional<ObjectId> reading;  // set while a merged run is being read
 };
 
@@ -69,8 +71,11 @@ std::optional<Compactor::PastShare> Compactor::past_share(const std::shared_ptr<
 
     PastShare share;
     share.segment = segment;
+    // Each new reader of a group asks for the mark of the group's state, also while the storage is away.
+    const container::AttributeId mark{mark_attribute().bytes};
     for (const auto& [id, attribute] : segment->attributes) {
         if (share.fresh.size() == kFreshAttributesMax) break;
+        if (id == mark && !MR_MUTANT("compaction.store_mark")) continue;
         if (parts_.table.is_at_rest(attribute) && is_storable(*segment, id))
             share.fresh.emplace_back(id, attribute.committed);
     }
@@ -137,8 +142,10 @@ Task<Result<void>> Compactor::store_past(const CompactionJob& job) {
     const container::Lsn lsn = parts_.table.begin_rearranging(now_ms());
     add_output(output);
     CompactionJob replaced = job;
-    for (const PastShare& share : shares) {
+    for (PastShare& share : shares) {
         parts_.table.store_past(*share.segment, share.kept, share.run, share.fresh);
+        if (!share.segment->committed.deleted)
+            parts_.table.digests().put(share.segment->key, share.run, std::move(share.digest));
         for (const PastRun& run : share.merged) replaced.objects.push_back(run.object);
     }
     settle_outputs(replaced, lsn);
@@ -159,6 +166,12 @@ Task<Result<void>> Compactor::write_past_attributes(PastShare& share, BodyWriter
     inputs.emplace_back().add(share.fresh);
     std::ranges::sort(inputs.back().waiting);
     container::PastBlockEncoder blocks{share.run, attributes_max};
+    // The filters may pass their limit for a moment. DigestLoader then chooses which ones to drop.
+    std::optional<std::vector<std::uint32_t>>& filter = share.digest.filter;
+    const std::uint64_t filter_bytes = container::PastDigest::filter_bytes(attributes_max);
+    if (filter_bytes <= options_.past_filter_bytes &&
+        parts_.table.digests().filter_bytes() <= options_.past_filter_bytes)
+        filter.emplace();
     for (std::size_t count = 1;; ++count) {
         PastInput* first = nullptr;
         for (PastInput& input : inputs) {
@@ -180,7 +193,11 @@ Task<Result<void>> Compactor::write_past_attributes(PastShare& share, BodyWriter
             if (!input.waiting.empty() && input.waiting.front().first == order) input.waiting.pop_front();
         }
         // An entry without a value matters only while an older run may have one.
-        if (value != container::kNoAttributeValue || share.kept > 0) blocks.add({order.second, value}, writer.buffer());
+        if (value != container::kNoAttributeValue || share.kept > 0) {
+            blocks.add({order.second, value}, writer.buffer());
+            const bool is_left_out = first != &inputs.back() && MR_MUTANT("compaction.filter_of_fresh_writers");
+            if (filter && !is_left_out) filter->push_back(order.first);
+        }
         if (const std::size_t bytes = writer.buffer().size(); bytes >= Pace::kEvenWriteBytes) {
             MR_CO_TRY_VOID(co_await writer.hand_over());
             MR_CO_TRY_VOID(co_await pay(bytes));
@@ -189,6 +206,7 @@ Task<Result<void>> Compactor::write_past_attributes(PastShare& share, BodyWriter
         }
     }
     blocks.finish(writer.buffer());
+    if (filter) filter->shrink_to_fit();
     co_return check_running();
 }
 
@@ -217,6 +235,7 @@ Task<Result<void>> Compactor::write_past_times(PastShare& share, BodyWriter& wri
     times.drop_before(segment.committed.start_offset);
     for (std::int64_t detail = kPastTimesBytesMax / 16; times.bytes() > kPastTimesBytesMax && detail > 0; detail /= 2)
         times.thin(now_ms(), detail);
+    share.digest.peak = peak_of(times);
     const std::string encoded = times.encode();
     share.run.times_bytes = static_cast<std::uint32_t>(encoded.size());
     share.run.times_crc = crc32c(as_bytes(encoded));

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "segmentstore/tiering/object_writer.h"
+#include "common/base/crc32c.h"
 
 namespace millrace::tiering {
 
@@ -17,11 +17,20 @@ constexpr std::uint64_t kPastBlocksAtOnce = 32;
 
 }  // namespace
 
+Task<Result<Bytes>> PastReader::read(std::uint64_t position, std::size_t length) {
+    if (position >= held_position_ && position + length <= held_position_ + held_.size())
+        co_return held_.slice(static_cast<std::size_t>(position - held_position_), length);
+    MR_CO_TRY(const Bytes bytes, co_await storage_.read(name_, position, length));
+    if (bytes.size() != length) co_return Error{ErrorCode::kCorrupt, "object " + name_.to_string() + " is too short"};
+    co_return bytes;
+}
+
 Task<Result<container::TimeIndex>> PastReader::times() {
     if (run_.times_bytes == 0) co_return container::TimeIndex{};
-    const StoredExtent place{0, 0, run_.position + run_.block_bytes, run_.times_bytes, run_.times_crc};
-    MR_CO_TRY(const Bytes bytes, co_await read_extent(storage_, name_, place));
-    std::optional<container::TimeIndex> times = container::TimeIndex::decode(as_text(bytes.view()), run_.times_end);
+    MR_CO_TRY(const Bytes bytes, co_await read(run_.position + run_.block_bytes, run_.times_bytes));
+    std::optional<container::TimeIndex> times;
+    if (crc32c(bytes.view()) == run_.times_crc)
+        times = container::TimeIndex::decode(as_text(bytes.view()), run_.times_end);
     if (!times) co_return Error{ErrorCode::kCorrupt, "object " + name_.to_string() + " has a damaged time index"};
     co_return std::move(*times);
 }
@@ -30,8 +39,7 @@ Task<Result<std::vector<PastAttribute>>> PastReader::blocks(std::uint64_t first,
     const std::uint64_t position = run_.position + first * kPastBlockBytes;
     const auto length =
         static_cast<std::size_t>(std::min(count * kPastBlockBytes, run_.block_bytes - first * kPastBlockBytes));
-    MR_CO_TRY(const Bytes bytes, co_await storage_.read(name_, position, length));
-    if (bytes.size() != length) co_return Error{ErrorCode::kCorrupt, "object " + name_.to_string() + " is too short"};
+    MR_CO_TRY(const Bytes bytes, co_await read(position, length));
     std::vector<PastAttribute> all;
     for (std::size_t at = 0; at < length; at += kPastBlockBytes) {
         auto block = container::decode_past_block(bytes.view().subspan(at, std::min(kPastBlockBytes, length - at)),

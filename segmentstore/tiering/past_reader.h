@@ -12,12 +12,20 @@
 
 namespace millrace::tiering {
 
+// Whether a reader's error says that the run is missing or damaged, and not that the storage is away.
+inline bool is_lost_run(const Error& error) { return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kCorrupt); }
+
 class PastReader {
 public:
     PastReader(storage::ObjectStorage& storage, ContainerId container, const container::PastRun& run)
         : storage_{storage}, name_{container, run.object.epoch, run.object.sequence}, run_{run} {}
 
     const container::PastRun& run() const { return run_; }
+    // Spares the reads that lie within `bytes`, which the caller has read from `position` of the run's object.
+    void use(std::uint64_t position, Bytes bytes) {
+        held_position_ = position;
+        held_ = std::move(bytes);
+    }
     Task<Result<container::TimeIndex>> times();
     // Returns the attributes of at most `count` blocks, from block `first` on, in their order.
     Task<Result<std::vector<container::PastAttribute>>> blocks(std::uint64_t first, std::uint64_t count);
@@ -27,10 +35,14 @@ public:
     Task<Result<std::optional<std::int64_t>>> find(container::AttributeId id);
 
 private:
+    Task<Result<Bytes>> read(std::uint64_t position, std::size_t length);
+
     storage::ObjectStorage& storage_;
     const storage::ObjectName name_;
     const container::PastRun run_;
     std::uint64_t next_block_ = 0;
+    std::uint64_t held_position_ = 0;
+    Bytes held_;
 };
 
 }  // namespace millrace::tiering

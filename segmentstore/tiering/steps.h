@@ -70,6 +70,8 @@ struct TieringOptions {
     std::uint64_t dead_bytes_allowed = 256 * 1024;
     // A segment's past writers and time marks leave memory once they take this many bytes of a snapshot. At least 2.
     std::size_t past_bytes = 1024;
+    // The filters that tell a new writer from a past one take at most this much of a container's memory.
+    std::uint64_t past_filter_bytes = 4ull * 1024 * 1024;
 };
 
 // Names a flush or an erasure, so that its progress can be asked for.
