@@ -93,6 +93,14 @@ int finish_upgrade(const CommandLine& line, const ClusterArguments& arguments) {
     return operate_cluster(line, arguments, describe(change), work);
 }
 
+int trust_disks(const CommandLine& line, const ClusterArguments& arguments) {
+    const cluster::Change change{.kind = ClusterChange::kTrustDisks};
+    if (arguments.no_wait) return make_cluster_change(line, arguments, change);
+    return operate_cluster(line, arguments, describe(change), [&](server::ClusterOperator& remote, Deadline deadline) {
+        return remote.trust_disks(deadline, [&line](const std::string& loss) { remark(line, "loss: " + loss); });
+    });
+}
+
 int show_cluster_status(const CommandLine& line) {
     const Result<std::string> reply = call_controller(line, cluster::kStatusMethod, "", "status");
     if (!reply) return fail(line, reply.error());
@@ -220,17 +228,15 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
         ->check(CLI::IsMember({"built-in", "bookkeeper", "both"}));
 
     CLI::App& trust = add_cluster_command(
-        commands, line, "trust-disks", "Accept the loss of recent events after all disks were copied or restored",
-        "A node cannot know whether a disk that was copied after a crash has all its events. If too many nodes have "
-        "this\n"
-        "doubt, containers stay unavailable. This command ends the doubt of all running nodes, and waits until every\n"
-        "container is served. Events that are on none of the disks are then lost for good.\n"
+        commands, line, "trust-disks", "Accept the loss of recent events after disks were lost, copied or restored",
+        "Containers stay unavailable if two disks of a ledger are lost, or were copied after a crash. Start, replace "
+        "or\n"
+        "remove every node first. This command ends the doubts of all running nodes, and ends each waiting log at the\n"
+        "first entry that no disk has. The events from there on are lost for good. It waits until every container is\n"
+        "served, and names those that may have lost events.\n"
         "Examples:\n"
         "  millrace cluster trust-disks",
-        [&line, arguments] {
-            return make_cluster_change(line, *arguments, {.kind = ClusterChange::kTrustDisks},
-                                       cluster::serving_obstacles);
-        });
+        [&line, arguments] { return trust_disks(line, *arguments); });
     add_wait_options(trust, *arguments);
 
     add_cluster_command(

@@ -129,6 +129,13 @@ Result<void> trust_disks(ClusterState& state) {
         return not_allowed(node_name(id) + " is gone, and its disk may have the newest events. Start it, or run " +
                            "'millrace cluster remove " + std::to_string(id) + "'");
     }
+    // A node that starts later would not know of the call.
+    const auto stores = static_cast<std::size_t>(
+        std::ranges::count_if(state.members, [](const auto& one) { return one.second.data.has_value(); }));
+    if (state.settings.log == LogKind::kBuiltIn && stores < state.settings.acks) {
+        return not_allowed("a log needs " + std::to_string(state.settings.acks) + " bookies, but the cluster has " +
+                           std::to_string(stores) + ". Start more nodes first");
+    }
     ++state.settings.trust_calls;
     return ok();
 }

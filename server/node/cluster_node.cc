@@ -51,6 +51,7 @@ Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions op
     bookie.collector.logs = options_.containers;
     bookie_.emplace(runtime_, sessions_, view_, options_.id, options_.advertise_inside, std::move(bookie));
     options.store.level = [this] { return view_.state().settings.level; };
+    options.logs.accepted_loss = &bookie_->loss();
     options.store.ask_coordinator = std::bind_front(&ClusterNode::ask_coordinator, this);
     options.store.logs_lack_room = [this] { return bookie_->lacks_room(); };
     if (options.store.limits != nullptr) {
@@ -278,6 +279,7 @@ std::vector<cluster::Trouble> ClusterNode::store_troubles() const {
     troubles.insert(troubles.end(),
                     {{"damage", store_->store().halted()},
                      {"logs", logs},
+                     {"loss", bookie_->loss().trouble()},
                      {"doubt", waits_in_doubt ? kWayOutOfDoubt : ""},
                      {"addresses", view_.strangers().trouble()},
                      {"bookie", bookie_->trouble()},

@@ -2,6 +2,7 @@
 #include "server/node/cluster_operator.h"
 
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "common/base/crc32c.h"
@@ -102,6 +103,30 @@ Task<Result<Status>> ClusterOperator::flush(Deadline deadline) {
     if (losses.empty()) co_return status;
     co_return Error{ErrorCode::kCorrupt, "the flush is incomplete: " + join(losses, "; ") +
                                              ". Restore the objects from a backup, or delete the affected streams"};
+}
+
+Task<Result<Status>> ClusterOperator::trust_disks(Deadline deadline, std::function<void(const std::string&)> lost) {
+    MR_CO_TRY_VOID(co_await change({.kind = cluster::Change::Kind::kTrustDisks}));
+    std::set<std::string> reported;
+    // A node reports a loss no later than it reports that it serves the container.
+    const Condition served = [&](const Status& status) {
+        Obstacles obstacles = cluster::serving_obstacles(status);
+        const bool waits = !obstacles.empty();
+        for (const Status::Node& node : status.nodes) {
+            for (const cluster::Trouble& trouble : node.report.troubles) {
+                if (trouble.part == "loss" && reported.insert(trouble.sentence).second) lost(trouble.sentence);
+                if (waits && (trouble.part == "logs" || trouble.part == "damage"))
+                    obstacles.push_back("node " + std::to_string(node.id) + ": " + trouble.sentence);
+            }
+        }
+        return obstacles;
+    };
+    const Result<Status> status = co_await wait_until(served, deadline);
+    if (status) co_return status;
+    co_return Error{status.error().code(),
+                    status.error().detail() +
+                        ". Repeat the command if a node has restarted meanwhile. A container that stays halted needs "
+                        "'millrace admin recover'"};
 }
 
 Task<Result<Status>> ClusterOperator::erase(Deadline deadline) {

@@ -42,6 +42,9 @@ public:
     // Erases all data that was deleted before the call. It does all that it can, and then fails with
     // kFailedPrecondition if a node is stopped or an unknown object remains.
     Task<Result<cluster::Status>> erase(Deadline deadline);
+    // Accepts the loss of the events that no disk has, and waits until every container is served. `lost` gets each
+    // sentence once in which a node names a loss.
+    Task<Result<cluster::Status>> trust_disks(Deadline deadline, std::function<void(const std::string&)> lost);
 
     struct UnknownObjects {
         std::vector<std::string> names;  // sorted

@@ -130,6 +130,7 @@ std::shared_ptr<ledger::BookieConnection> NodeBookie::connect_locally(const ledg
 
 std::optional<cluster::BookieReport> NodeBookie::follow(bool leaving) {
     bookies_.follow();
+    loss_.follow();
     if (!address_) return std::nullopt;
     const bookie::BookieStatus status = store_->status();
     const MonotonicTime now = runtime_.clock.now();
@@ -228,6 +229,7 @@ Task<void> NodeBookie::close() {
     view_.wake();
     co_await gate_.close();
     co_await bookies_.close();
+    co_await loss_.close();
     if (collector_) co_await collector_->close();
     if (store_) co_await store_->close();
 }

@@ -13,6 +13,7 @@
 
 #include "server/node/cluster_bookies.h"
 #include "server/node/ledger_collector.h"
+#include "server/node/loss_acceptance.h"
 
 namespace millrace::server {
 
@@ -52,6 +53,8 @@ public:
 
     // All bookies of the cluster, for this node's logs.
     ClusterBookies& bookies() { return bookies_; }
+    LossAcceptance& loss() { return loss_; }
+    const LossAcceptance& loss() const { return loss_; }
     // Whether this node's writers must wait for space on the bookies.
     bool lacks_room() const;
     // Null until the journal is open.
@@ -81,6 +84,7 @@ private:
     const std::string host_;
     const NodeBookieOptions options_;
     ClusterBookies bookies_;
+    LossAcceptance loss_{runtime_, view_, bookies_};
     std::unique_ptr<bookie::Bookie> store_;
     std::optional<LedgerCollector> collector_;
     std::shared_ptr<ledger::BookieConnection> local_;

@@ -65,6 +65,10 @@ std::size_t LedgerEnd::witnesses() const {
     return count;
 }
 
+std::size_t LedgerEnd::needed() const {
+    return std::min(needed_, static_cast<std::size_t>(std::ranges::count(members_, false, &Member::lost)));
+}
+
 void LedgerEnd::fix_base() {
     MR_CHECK(covered() && base_ == kNoEntry);
     base_ = std::max(kMarkEntry, EntryId{highest_.number() - window_});
@@ -79,7 +83,7 @@ EntryId LedgerEnd::next_unknown() const {
 bool LedgerEnd::missing(EntryId entry) const {
     std::size_t count = 0;
     for (std::size_t i = 0; i < members_.size(); ++i) count += is_witness(i) && is_lacking(i, entry) ? 1 : 0;
-    return count >= needed_;
+    return count >= needed();
 }
 
 std::vector<Entry> LedgerEnd::tail() const {

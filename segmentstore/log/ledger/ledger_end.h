@@ -32,6 +32,9 @@ public:
     void lacks(std::size_t member, EntryId entry);
     // Forgets the member's answers, because its disk may have been replaced. Entries already found stay valid.
     void reconnected(std::size_t member);
+    // Records whether an operator has accepted the loss of the member's copy. Once all other members are witnesses, the
+    // ledger ends where they end, however few they are.
+    void set_lost(std::size_t member, bool lost) { members_[member].lost = lost; }
 
     bool is_fenced(std::size_t member) const { return members_[member].last.has_value(); }
     bool is_original(std::size_t member) const { return members_[member].original; }
@@ -39,12 +42,15 @@ public:
     bool is_lacking(std::size_t member, EntryId entry) const { return members_[member].lacks.contains(entry); }
     // Whether this member has shown the entry, or a later one.
     bool may_have(std::size_t member, EntryId entry) const;
+    bool is_lost(std::size_t member) const { return members_[member].lost; }
     bool is_found(EntryId entry) const { return found_.contains(entry); }
 
     // Whether there are enough witnesses to determine the end.
-    bool covered() const { return witnesses() >= needed_; }
+    bool covered() const { return witnesses() >= needed(); }
     std::size_t witnesses() const;
-    std::size_t needed() const { return needed_; }
+    std::size_t needed() const;
+    // How many witnesses prove that an entry was never acknowledged.
+    std::size_t needed_for_proof() const { return needed_; }
 
     // Fixes the last entry that the ledger keeps; everything up to there is confirmed. REQUIRES: covered().
     void fix_base();
@@ -55,7 +61,7 @@ public:
 
     // The first entry above the base that was not found: the ledger ends before it if it is `missing()`.
     EntryId next_unknown() const;
-    // No acknowledged entry can have this id: enough witnesses lack it.
+    // Enough witnesses lack the entry: it was never acknowledged, or only lost members had it.
     bool missing(EntryId entry) const;
 
     // The entries (base, next_unknown()), in order; they move to the next ledger.
@@ -67,6 +73,7 @@ private:
     struct Member {
         std::optional<EntryId> last;  // the answer to its fencing read
         bool original = false;
+        bool lost = false;
         std::set<EntryId> lacks;
     };
 

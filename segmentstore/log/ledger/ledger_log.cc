@@ -49,6 +49,7 @@ void LedgerLog::fail(Error error) {
     if (current_) orderly ? current_->retire() : current_->stop();
     if (next_ledger_) next_ledger_->stop();
     if (tail_) tail_->stop();
+    if (gaps_) gaps_->stop();
     keeper_->close();
     for (const AppendPtr& append : std::exchange(waiting_, {})) append->done.set(error);
     const Error unknown = Error{error}.with_unknown_fate();
@@ -125,8 +126,15 @@ Task<Result<Bytes>> LedgerLog::read(log::Index index, std::size_t offset, std::s
         // It may have been truncated meanwhile.
         if (index < first())
             co_return Error{ErrorCode::kNotFound, "log entry " + to_string(index) + " has been truncated away"};
+        if (body.error().is(ErrorCode::kUnavailable) && unsearched_end_ == next_) {
+            unreadable_ = std::min(index, unreadable_.value_or(index));
+            // Only a takeover can end the log at a gap, and the replay would wait here for ever.
+            if (accepts_loss() && !MR_MUTANT("ledger.replay_keeps_waiting"))
+                co_return Error{ErrorCode::kClosed, "the log must be taken over again, after an accepted loss"};
+        }
         co_return std::move(body).error().while_doing("log entry " + to_string(index));
     }
+    if (unreadable_ == index) unreadable_.reset();
     if (index > inherited_read_ && index < inherited_end_) {
         inherited_read_ = index;
         if (const auto place = find(index)) ended_bytes_[place->run.id] += body->size();

@@ -16,6 +16,7 @@
 #include "common/runtime/gate.h"
 #include "segmentstore/log/erasure_timer.h"
 #include "segmentstore/log/ledger/copy_audit.h"
+#include "segmentstore/log/ledger/gap_finder.h"
 #include "segmentstore/log/ledger/ledger_logs.h"
 #include "segmentstore/log/ledger/ledger_reader.h"
 #include "segmentstore/log/ledger/ledger_recovery.h"
@@ -108,6 +109,10 @@ private:
     Task<Result<void>> begin_ledger(bool is_prepared);
     // Copies entries to next_ledger_. False: it has lost its quorum.
     Task<bool> copy_forward(std::vector<Entry> entries);
+    bool accepts_loss() const;
+    // Returns the log's first gap below `end`, or `end`. REQUIRES: accepts_loss().
+    Task<Result<log::Index>> find_gap(log::Index end);
+    void report_loss(std::uint64_t dropped);
     Task<void> end_if_overtaken();
     Task<void> pause(std::chrono::nanoseconds duration);
     // Ends the current ledger after `last`, and makes next_ledger_ the current one.
@@ -138,6 +143,10 @@ private:
     const std::shared_ptr<CopyAudit> audit_ = std::make_shared<CopyAudit>(context_.runtime.clock, context_.watch);
 
     std::shared_ptr<TailReader> tail_;  // while the log is recovered
+    std::optional<GapFinder> gaps_;     // likewise, after an accepted loss
+    // Set if the takeover has not looked for gaps: the index at which it has ended the log.
+    std::optional<log::Index> unsearched_end_;
+    std::optional<log::Index> unreadable_;  // the first inherited entry whose members did not answer
     WriterPtr current_;
     log::Index current_first_;         // index of its entry kFirstEntry
     std::uint64_t counted_bytes_ = 0;  // the current ledger's payload bytes up to the last committed entry

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/base/text.h"
 #include "common/base/transient.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
@@ -106,16 +107,33 @@ Task<Result<void>> LedgerLog::recover() {
     // Write the new ledger's header in parallel with fencing the old ledger.
     const auto begun = std::make_shared<OneShot<Result<void>>>();
     gate_.spawn(context_.runtime.executor, [this, begun]() -> Task<void> { begun->set(co_await begin_ledger(true)); });
+    if (keeper_->record().has_current() || accepts_loss())
+        gate_.spawn(context_.runtime.executor, [this] { return end_if_overtaken(); });
     if (keeper_->record().has_current()) {
         const LedgerRun old = keeper_->record().ledgers.back();
-        tail_ =
-            std::make_shared<TailReader>(context_.runtime.clock, context_.watch, context_.options.cluster, id_, old);
-        gate_.spawn(context_.runtime.executor, [this] { return end_if_overtaken(); });
+        tail_ = std::make_shared<TailReader>(context_.runtime.clock, context_.watch, context_.options.accepted_loss,
+                                             context_.options.cluster, id_, old);
         Result<LedgerTail> read = co_await tail_->read();
         if (!read) co_return is_over() ? closed_error() : read.error();
         tail = std::move(*read);
         first =
             log::Index{old.first.number() + static_cast<std::uint64_t>(tail.last.number() + 1 - kFirstEntry.number())};
+    }
+    const bool searches = accepts_loss() && !is_over() && !MR_MUTANT("ledger.gaps_ignored");
+    std::uint64_t dropped = 0;
+    if (searches) {
+        MR_CO_TRY(const log::Index gap, co_await find_gap(first));
+        if (gap < first) {
+            dropped = first.number() - gap.number() + std::exchange(tail.entries, {}).size();
+            tail.last = EntryId{tail.last.number() - static_cast<std::int64_t>(first.number() - gap.number())};
+            first = gap;
+        }
+    }
+    // The remaining members may end before the truncation. New entries must not get indexes that nobody replays.
+    const log::Index first_needed = keeper_->record().first_needed;
+    if (first.number() + tail.entries.size() < first_needed.number() && !MR_MUTANT("ledger.ends_before_truncation")) {
+        first = first_needed;
+        tail.entries.clear();
     }
     Result<void> ready = co_await begun->wait();
     while (!is_over()) {
@@ -141,6 +159,8 @@ Task<Result<void>> LedgerLog::recover() {
     for (const Entry& entry : tail.entries)
         for (const Bytes& piece : entry.payload) counted_bytes_ += piece.size();
     tail_ = nullptr;
+    if (!searches) unsearched_end_ = next_;
+    if (dropped > 0 || tail.may_lack_entries) report_loss(dropped);
     ticker_ = context_.watch.every_tick([this] { look(); });
     gate_.spawn(context_.runtime.executor, [this] { return roll_loop(); });
     MR_LOG_INFO("log taken over", {"log", id_.number()}, {"epoch", epoch_.number()}, {"next", next_.number()},
@@ -148,11 +168,31 @@ Task<Result<void>> LedgerLog::recover() {
     co_return ok();
 }
 
+bool LedgerLog::accepts_loss() const {
+    return context_.options.accepted_loss != nullptr && context_.options.accepted_loss->covers(id_);
+}
+
+Task<Result<log::Index>> LedgerLog::find_gap(log::Index end) {
+    const LogRecord& record = keeper_->record();
+    gaps_.emplace(context_.runtime.clock, context_.watch, *context_.options.accepted_loss, id_, record.ledgers);
+    const Result<log::Index> gap = co_await gaps_->find(record.first_needed, end);
+    gaps_.reset();
+    if (is_over()) co_return closed_error();
+    co_return gap;
+}
+
+void LedgerLog::report_loss(std::uint64_t dropped) {
+    MR_PROBE("ledger.loss_accepted");
+    MR_LOG_WARN("log ends where the remaining disks end; any later events are lost", {"log", id_.number()},
+                {"next", next_.number()}, {"dropped", dropped});
+    context_.options.accepted_loss->note_loss(id_, dropped);
+}
+
 // A faster takeover may already have deleted the old ledger. We would then wait forever for its members' answers.
 Task<void> LedgerLog::end_if_overtaken() {
-    while (tail_ && !is_over()) {
+    while (!current_ && !is_over()) {
         co_await pause(kProofOfClaim);
-        if (!tail_ || is_over()) co_return;
+        if (current_ || is_over()) co_return;
         const Result<void> owner =
             co_await ask_record([](OwnedRecord& record) { return record.confirm(); }, kProofOfClaim);
         if (!owner && owner.error().is(ErrorCode::kFenced)) fail(owner.error());
@@ -160,7 +200,12 @@ Task<void> LedgerLog::end_if_overtaken() {
 }
 
 std::string LedgerLog::trouble() const {
+    if (gaps_) return gaps_->trouble();
     if (tail_) return tail_->trouble();
+    if (const auto place = unreadable_ && unsearched_end_ == next_ && !is_over() ? find(*unreadable_) : std::nullopt) {
+        return "log " + to_string(id_) + " needs entry " + to_string(place->entry) + " of ledger " +
+               to_string(place->run.id) + " from one of " + join(place->run.members, ", ") + ". " + kWayOutOfLoss;
+    }
     if (!stalled_ || is_over()) return "";
     const std::string name = "log " + to_string(id_);
     if (switching_) return name + " waits for ZooKeeper while it moves to another ledger";

@@ -12,6 +12,7 @@
 #include <string>
 
 #include "common/runtime/runtime.h"
+#include "segmentstore/log/ledger/accepted_loss.h"
 #include "segmentstore/log/ledger/bookie_client.h"
 #include "segmentstore/log/ledger/log_record.h"
 #include "segmentstore/log/logs.h"
@@ -37,6 +38,8 @@ struct LedgerLogsOptions {
     std::function<Task<Result<void>>(ContainerId log)> may_claim = nullptr;
     // Called after may_claim, once enough bookies answer. It may wait for the present owner. Errors as may_claim.
     std::function<Task<Result<void>>(ContainerId log)> await_release = nullptr;
+    // It must outlive the logs. Null: a takeover never ends a log without proof.
+    AcceptedLoss* accepted_loss = nullptr;
 };
 
 class LedgerLogs : public log::Logs {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/runtime/rare.h"
+#include "segmentstore/log/ledger/accepted_loss.h"
 
 namespace millrace::ledger {
 
@@ -50,7 +51,9 @@ Task<Result<Bytes>> read_from_members(Clock& clock, BookieWatch& watch, LedgerRu
                 all_said_no = false;
             answers += (answers.empty() ? "" : "; ") + bookie + ": " + error.to_string();
         }
-        if (all_said_no) co_return Error{ErrorCode::kCorrupt, name + " is on none of its bookies (" + answers + ")"};
+        if (all_said_no)
+            co_return Error{ErrorCode::kCorrupt,
+                            name + " is on none of its bookies (" + answers + "). " + kWayOutOfLoss};
         if (watch.closed()) co_return Error{ErrorCode::kClosed, "the process ends"};
         if (clock.now() >= latest)
             co_return Error{ErrorCode::kUnavailable, name + " cannot be read now (" + answers + ")"};

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 
@@ -13,9 +14,11 @@ namespace {
 constexpr std::chrono::milliseconds kTailRetry{100};
 }
 
-TailReader::TailReader(Clock& clock, BookieWatch& watch, std::string cluster, ContainerId log, LedgerRun run)
+TailReader::TailReader(Clock& clock, BookieWatch& watch, const AcceptedLoss* accepted, std::string cluster,
+                       ContainerId log, LedgerRun run)
     : clock_{clock},
       watch_{watch},
+      accepted_{accepted},
       cluster_{std::move(cluster)},
       log_{log},
       run_{std::move(run)},
@@ -36,17 +39,22 @@ Task<Result<LedgerTail>> TailReader::read() {
     for (std::size_t i = 0; i < members_.size(); ++i)
         watch_.spawn([self = shared_from_this(), i] { return self->serve(i); });
     // Wait briefly for the remaining members too: each extra answer may reveal entries that a damaged disk has lost.
-    while (!stopped_ && !(end_.covered() && all_answered()))
+    while (!stopped_) {
+        note_lost_members();
+        if (end_.covered() && all_answered()) break;
         co_await changed_.wait_until(clock_, clock_.now() + kTailRetry);
+    }
     if (!stopped_) end_.fix_base();
     while (!stopped_) {
+        note_lost_members();
         const EntryId entry = end_.next_unknown();
-        if (end_.missing(entry) && !may_answer(entry)) break;
+        if (is_end(entry) && !may_answer(entry)) break;
         ask_for_tail();
         co_await changed_.wait_until(clock_, clock_.now() + kTailRetry);
     }
     if (stopped_ || watch_.closed()) co_return Error{ErrorCode::kClosed, "the takeover was given up"};
-    LedgerTail tail{.last = end_.base(), .entries = end_.tail()};
+    LedgerTail tail{
+        .last = end_.base(), .entries = end_.tail(), .may_lack_entries = !is_proven_missing(end_.next_unknown())};
     tail.ledger_bytes = co_await bytes_at_base();
     done_ = true;
     changed_.notify_all();
@@ -66,7 +74,7 @@ Task<void> TailReader::serve(std::size_t member) {
                 end_.reconnected(member);
                 m.asked.clear();
                 m.refused.clear();
-                m.unsure = false;
+                m.unsure = m.headerless = false;
                 m.connection = std::move(*connected);
                 ask(member, kNoEntry);
                 ask(member, kHeaderEntry);
@@ -113,6 +121,8 @@ void TailReader::answered(std::size_t member, EntryId entry, const Result<Entry>
                 end_.answered_nothing(member);
             else if (entry != kHeaderEntry)
                 end_.lacks(member, entry);
+            else
+                m.headerless = true;
         } else {
             // An I/O error or a damaged copy does not prove that the entry is absent.
             if (!std::exchange(m.unsure, true))
@@ -129,6 +139,8 @@ void TailReader::answered(std::size_t member, EntryId entry, const Result<Entry>
         end_.found(*answer);
     else if (is_own_header(member, *answer))
         end_.has_header(member, kWindow);
+    else
+        m.headerless = true;
 }
 
 // BookKeeper's tools copy headers too, but only the original has both this member's name and no confirmed entry.
@@ -137,6 +149,37 @@ bool TailReader::is_own_header(std::size_t member, const Entry& entry) const {
     const LedgerHeader expected{.cluster = cluster_, .log = log_, .epoch = run_.epoch, .member = members_[member].id};
     const Result<LedgerHeader> header = decode_header(entry.payload.front().view());
     return header && *header == expected;
+}
+
+void TailReader::note_lost_members() {
+    for (std::size_t i = 0; i < members_.size(); ++i) {
+        const Member& m = members_[i];
+        const bool is_lost = is_covered() && !end_.is_witness(i) &&
+                             (m.connection ? m.headerless && accepted_->has_same_disk(*m.connection)
+                                           : m.unreachable && accepted_->is_removed(m.id));
+        end_.set_lost(i, is_lost);
+    }
+}
+
+bool TailReader::is_proven_missing(EntryId entry) const {
+    std::size_t count = 0;
+    for (std::size_t i = 0; i < members_.size(); ++i) {
+        const bool was_in_doubt = is_covered() && accepted_->was_in_doubt(members_[i].id);
+        count += end_.is_witness(i) && end_.is_lacking(i, entry) && !was_in_doubt ? 1 : 0;
+    }
+    return count >= end_.needed_for_proof();
+}
+
+// The operator has accepted only the loss of entries that no disk has. So without a proof, every member must answer.
+bool TailReader::is_end(EntryId entry) const {
+    if (!end_.missing(entry)) return false;
+    if (is_proven_missing(entry) || MR_MUTANT("ledger.trust_outvotes_silent_member")) return true;
+    for (std::size_t i = 0; i < members_.size(); ++i) {
+        const Member& m = members_[i];
+        const bool has_answered = end_.is_lacking(i, entry) || (m.connection && (m.unsure || m.headerless));
+        if (!has_answered && !end_.is_lost(i)) return false;
+    }
+    return true;
 }
 
 bool TailReader::all_answered() const {
@@ -150,8 +193,7 @@ bool TailReader::all_answered() const {
 
 bool TailReader::may_answer(EntryId entry) const {
     const auto asked = first_asked_.find(entry);
-    if (asked == first_asked_.end()) return true;
-    if (clock_.now() - asked->second >= BookieWatch::kAnswerTime) return false;
+    if (asked != first_asked_.end() && clock_.now() - asked->second >= BookieWatch::kAnswerTime) return false;
     for (std::size_t i = 0; i < members_.size(); ++i)
         if (members_[i].connection && end_.is_fenced(i) && !end_.is_lacking(i, entry)) return true;
     return false;
@@ -194,15 +236,22 @@ Task<std::uint64_t> TailReader::bytes_at_base() {
 std::string TailReader::trouble() const {
     if (done_ || stopped_) return "";
     const bool is_in_doubt = std::ranges::any_of(members_, &Member::unsure) && !end_.missing(end_.next_unknown());
-    if (end_.covered() && !is_in_doubt) return "";
+    const bool is_late = clock_.now() - begun_ >= BookieWatch::kAnswerTime;
+    const bool awaits_all =
+        is_late && is_covered() && end_.missing(end_.next_unknown()) && !is_end(end_.next_unknown());
+    if (end_.covered() && !is_in_doubt && !awaits_all) return "";
     std::string missing;
     for (std::size_t i = 0; i < members_.size(); ++i) {
         const Member& m = members_[i];
-        if (end_.is_witness(i) && !m.unsure) continue;
-        missing += (missing.empty() ? "" : ", ") + m.id + (m.unsure ? " (it may have lost entries)" : "");
+        if ((end_.is_witness(i) && !m.unsure) || end_.is_lost(i)) continue;
+        missing += (missing.empty() ? "" : ", ") + m.id +
+                   (m.unsure       ? " (it may have lost entries)"
+                    : m.headerless ? " (it has lost the ledger)"
+                                   : "");
     }
-    return "log " + to_string(log_) + " needs " + std::to_string(end_.needed()) + " of the bookies that have ledger " +
-           to_string(run_.id) + ", and waits for " + missing;
+    return "log " + to_string(log_) + " needs " + (awaits_all ? "all" : std::to_string(end_.needed())) +
+           " of the bookies that have ledger " + to_string(run_.id) + ", and waits for " + missing +
+           (is_late ? std::string{". "} + kWayOutOfLoss : "");
 }
 
 }  // namespace millrace::ledger

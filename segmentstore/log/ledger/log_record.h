@@ -63,6 +63,7 @@ public:
 
     // Ends the current ledger, if any, at `last` with `ledger_bytes` of payload. The prepared ledger becomes current,
     // and its entry kFirstEntry gets the index `first`. A ledger that ends below kFirstEntry leaves the record.
+    // So do all ledgers that begin at `first` or later, which cuts the log at a gap.
     virtual Task<Result<void>> switch_to_prepared(EntryId last, std::uint64_t ledger_bytes, log::Index first) = 0;
 
     // Stores both values, and deletes the ledgers that lie entirely below `first_needed`.

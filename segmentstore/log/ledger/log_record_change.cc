@@ -54,8 +54,10 @@ LogChange prepare(const StoredRecord& now, LedgerId ledger, std::vector<BookieId
 
 LogChange switch_to_prepared(const StoredRecord& now, EntryId last, std::uint64_t ledger_bytes, log::Index first) {
     LogChange change{now, {}};
-    end_current(change, last, ledger_bytes);
     LogRecord& record = change.next.record;
+    if (record.has_current() && record.ledgers.back().first <= first) end_current(change, last, ledger_bytes);
+    for (; !record.ledgers.empty() && record.ledgers.back().first >= first; record.ledgers.pop_back())
+        change.nodes.push_back({Kind::kRemove, std::move(record.ledgers.back())});
     record.prepared->first = first;
     change.nodes.push_back({Kind::kKeep, *record.prepared});
     record.ledgers.push_back(std::move(*record.prepared));

@@ -18,6 +18,7 @@ from lib.nodes import ClusterCase
 
 MIB = 1 << 20
 STREAM = "s/repair"
+TABLE = "s/values"
 
 takes_long = unittest.skipUnless(os.environ.get("REPAIR_ALL"), "takes long; REPAIR_ALL=1 runs it")
 
@@ -172,6 +173,86 @@ class RepairTest(ClusterCase):
         self.nodes.wait_for_status(
             lambda status: not any({"disk", "doubt"} & set(troubles(status, one)) for one in (1, 2, 3)), "no doubt"
         )
+
+    def lose_two_disks(self):
+        """Half of the events and the newest value of a table are then on node 3's disk alone."""
+        nodes = self.prepare()
+        nodes.start()
+        self.done(nodes.run("scope", "create", "s"))
+        self.done(nodes.run("stream", "create", STREAM, "--segments", "8"))
+        self.done(nodes.run("table", "create", TABLE))
+        self.wait_for_copies()
+        self.write(100)
+        self.done(nodes.run("table", "put", TABLE, "key", "old"))
+        self.done(nodes.run("storage", "flush"))
+        self.done(nodes.run("table", "put", TABLE, "key", "new"))
+        self.write(100)
+        # An acknowledgement needs only two copies. Reading gives the third its time.
+        self.expect_events()
+        self.wait_for_copies()
+        for number in (1, 2, 3):
+            nodes.kill(number)
+        for number in (1, 2):
+            shutil.rmtree(nodes[number].directory)
+        return nodes
+
+    def replace(self, number):
+        self.nodes[number].options += ("--replace-node", str(number))
+        self.nodes.launch(number)
+
+    def accept_the_loss(self, running):
+        nodes = self.nodes
+
+        def names_the_command(status):
+            up = [node["id"] for node in status["nodes"] if node["state"] != "gone"]
+            waits = any("millrace cluster trust-disks" in troubles(status, one).get("logs", "") for one in up)
+            return sorted(up) == running and waits and not any(node["containers"] for node in status["nodes"])
+
+        nodes.wait_for_status(names_the_command, "the way out")
+        trusted = self.done(nodes.run("cluster", "trust-disks"))
+        self.assertIn("loss: events that only the lost disks had, if any, are missing from container", trusted.err)
+        self.expect_events()
+        self.assertEqual(self.done(nodes.run("table", "get", TABLE, "key")).out.strip(), b"new")
+        self.write()
+        if os.environ.get("REPAIR_ALL"):
+            self.done(nodes.run("cluster", "wait-healthy"))
+            nodes.kill(3)
+        self.expect_events()
+
+    def remove(self, *numbers):
+        def are_gone(status):
+            return all(node["state"] == "gone" for node in status["nodes"] if node["id"] in numbers)
+
+        self.nodes.wait_for_status(are_gone, "the lost nodes' sessions to end")
+        for number in numbers:
+            self.done(self.nodes.run("cluster", "remove", str(number)))
+
+    def test_the_third_disk_brings_all_events_back_after_two_are_replaced(self):
+        nodes = self.lose_two_disks()
+        self.replace(1)
+        self.replace(2)
+        nodes.launch(3)
+        self.accept_the_loss([1, 2, 3])
+
+    @takes_long
+    def test_the_third_disk_brings_all_events_back_after_two_nodes_are_removed(self):
+        nodes = self.lose_two_disks()
+        for number in (4, 5):
+            nodes.add(number)
+        for number in (3, 4, 5):
+            nodes.launch(number)
+        self.remove(1, 2)
+        self.accept_the_loss([3, 4, 5])
+
+    @takes_long
+    def test_the_third_disk_brings_all_events_back_after_one_is_replaced_and_one_removed(self):
+        nodes = self.lose_two_disks()
+        self.replace(1)
+        nodes.add(4)
+        for number in (3, 4):
+            nodes.launch(number)
+        self.remove(2)
+        self.accept_the_loss([1, 3, 4])
 
     @takes_long
     def test_the_operator_accepts_the_loss_when_all_disks_are_rolled_back(self):
