@@ -4,7 +4,6 @@
 // LedgersWorkload by seed. The checker itself is tried on logs with one rule broken.
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <cstdlib>
 
 #include "common/telemetry/log.h"
@@ -78,30 +77,17 @@ TEST(LedgersWorkloadTest, ReachesWhatItIsMeantToReach) {
     EXPECT_GT(sum.truncations, 50u);
 }
 
-// The mistakes, named as in docs/internals/decisions/ledger.md.
-constexpr const char* kLedgerMistakes[] = {
-    "no-is-witness",  "witness-forever",  "coverage-low",      "no-check",        "header-on-quorum",
-    "window-ignored", "copy-not-awaited", "switch-counts-old", "proof-in-switch", "ack-out-of-order",
-};
-
-// MILLRACE_MISTAKE=name, or "all", looks for the first seed that shows it among MILLRACE_SEEDS.
+// ledger_rules_test.cc scripts the mistakes that random seeds seldom show.
 TEST(LedgersMutants, AreCaught) {
-    const char* const wanted = std::getenv("MILLRACE_MISTAKE");
-    const std::uint64_t seeds = sim::number_from_environment("MILLRACE_SEEDS", 300);
-    for (const char* const mistake : kLedgerMistakes) {
-        if (wanted == nullptr || (std::string_view{wanted} != "all" && std::string_view{wanted} != mistake)) continue;
-        std::string name = std::string{"ledger."} + mistake;
-        std::ranges::replace(name, '-', '_');
-        const sim::ScopedMutant mutant{name};
-        std::string found = "none of " + std::to_string(seeds);
-        for (std::uint64_t seed = 1; seed <= seeds; ++seed) {
-            LedgersWorkload workload{seed};
-            const std::string violation = workload.run();
-            if (violation.empty()) continue;
-            found = "seed " + std::to_string(seed) + ": " + violation;
-            break;
-        }
-        std::fprintf(stderr, "%s: %s\n", mistake, found.c_str());
+    constexpr std::uint64_t kSeedsMax = 2000;
+    for (const char* const mistake : {"ledger.ack_out_of_order", "ledger.copy_not_awaited", "ledger.header_on_quorum",
+                                      "ledger.proof_in_switch", "ledger.window_ignored"}) {
+        const sim::ScopedMutant mutant{mistake};
+        std::string violation;
+        std::uint64_t seed = 0;
+        while (violation.empty() && seed < kSeedsMax) violation = LedgersWorkload{++seed}.run();
+        EXPECT_NE(violation, "") << mistake;
+        std::printf("%s, seed %llu: %s\n", mistake, static_cast<unsigned long long>(seed), violation.c_str());
     }
 }
 
