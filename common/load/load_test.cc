@@ -77,9 +77,14 @@ TEST(LoadReportTest, BelowLevelThreeItHasTheOlderGroupsAndFields) {
     const auto claim = [](NodeId node, std::uint64_t group) {
         return murmur3_x64_128(as_bytes(std::to_string(node) + " " + std::to_string(group)), 0);
     };
+    std::size_t streams = 0;
+    std::uint64_t groups = 0;
     for (const auto& [node, part] : divide(report_of(100), state)) {
         records::LoadReport record;
         ASSERT_TRUE(record.ParseFromString(encode(part)));
+        EXPECT_EQ(groups & record.groups(), 0u) << "a group has two holders";
+        groups |= record.groups();
+        streams += part.streams.size();
         EXPECT_EQ(record.fine_groups_size() + record.work_size() + record.pace(), 0u);
         for (const auto& [name, load] : part.streams) {
             const std::uint64_t group = murmur3_x64_128(as_bytes(name.to_string()), 0) % 64;
@@ -87,6 +92,8 @@ TEST(LoadReportTest, BelowLevelThreeItHasTheOlderGroupsAndFields) {
             for (const auto& [other, member] : state.members) EXPECT_GE(claim(node, group), claim(other, group));
         }
     }
+    EXPECT_EQ(streams, 100u);
+    EXPECT_EQ(groups, ~std::uint64_t{0});
 }
 
 TEST(LoadReportTest, AnIdleControllerGetsEachFifthEmptyReportAndAllOthers) {

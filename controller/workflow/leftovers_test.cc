@@ -82,16 +82,24 @@ TEST(Leftovers, AHugeNumberTakesNoneFromOtherNames) {
 TEST(Leftovers, ADamagedRecordIsRefusedOrStaysUsable) {
     RetiredNames names;
     for (int i = 0; i < 5; ++i) names.retire(numbered_stream(i), 300);
+    ASSERT_GE(RetiredNames::parse("/", names.encode()).value().first_number(numbered_stream(3)), 300u);
     SeededRandom random{1};
+    int refused = 0;
     for (int i = 0; i < 2000; ++i) {
         std::string value = names.encode();
         value[random.between(0, value.size())] = static_cast<char>(random.next());
         Result<RetiredNames> parsed = RetiredNames::parse("/", value);
-        if (!parsed) continue;
+        if (!parsed) {
+            ASSERT_TRUE(parsed.error().is(ErrorCode::kCorrupt) || parsed.error().is(ErrorCode::kUnsupported));
+            ++refused;
+            continue;
+        }
         ASSERT_LE(parsed->first_number(numbered_stream(3)), RetiredNames::kOwnNumberMax);
         parsed->retire(numbered_stream(3), 400);
         ASSERT_GE(RetiredNames::parse("/", parsed->encode())->first_number(numbered_stream(3)), 400u);
     }
+    EXPECT_GT(refused, 100);
+    EXPECT_LT(refused, 1900);
 }
 
 // One controller still works at level 2 while the other deletes a stream and creates it again. Returns whether the slow

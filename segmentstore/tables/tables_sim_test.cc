@@ -365,14 +365,20 @@ private:
         if (state_) world_.run([this] { return state_->close(); });
         world_.run([this] { return owner_->log->close(); });
     }
-    void apply(Request request) {
+
+protected:
+    // Returns the reply.
+    Bytes apply(Request request) {
+        const auto frame = std::make_shared<Bytes>();
         world_.run([&]() -> Task<void> {
-            owner_->tables->enqueue(std::move(request), [](const Request&, Answer answer) {
+            owner_->tables->enqueue(std::move(request), [frame](const Request&, Answer answer) {
                 EXPECT_EQ(answer.status, container::Status::kOk);
+                *frame = Bytes{std::move(answer.frame)};
             });
             co_return;
         });
         world_.run_for(10s);
+        return *frame;
     }
     void put(std::uint64_t key) {
         apply(wire::UpdateTableEntries{1, "t", "", {{{key_of(key)}, key_of(key)}}});
@@ -401,6 +407,18 @@ TEST_P(LastCopy, BlocksNothingOnceItIsGone) {
         ASSERT_TRUE(open_state().ok());
         EXPECT_TRUE(state_->is_lost(table_));
     }
+    world_.run([this] { return state_->close(); });
+    state_.reset();
+    owner_->tables = std::make_unique<Tables>(owner_->shared, *owner_->container);
+    apply(wire::CreateTableSegment{1, "other", ""});
+    apply(wire::UpdateTableEntries{1, "other", "", {{{key_of(5)}, key_of(6)}}});
+    const Bytes frame = apply(wire::ReadTableEntries{1, "other", "", 100, {}});
+    ASSERT_FALSE(frame.empty());
+    const auto type = static_cast<wire::FrameType>(BigEndianReader{frame}.i32());
+    const wire::Message reply = wire::decode(type, frame.view().subspan(8), frame).value();
+    const auto* page = std::get_if<wire::TableEntriesRead>(&reply);
+    ASSERT_TRUE(page != nullptr && page->entries.size() == 1);
+    EXPECT_EQ(number_in(page->entries[0].value), 6u);
 }
 
 INSTANTIATE_TEST_SUITE_P(Losses, LastCopy,
