@@ -273,6 +273,23 @@ TEST_P(StorageMistakes, ADeposedOwnerReportsNothing) {
     EXPECT_TRUE(storage.objects().contains(successors));
 }
 
+TEST_F(StorageLosses, EachIndexOfEachLevelIsRebuiltByItself) {
+    options.tiering.fan_in = 2;
+    restart();
+    fill(30, {"a", "b"});
+    remove("b");
+    fill(40, {"a", "b"});  // the segment is made again, with the same offsets
+    for (const int level : {2, 1, 0, 0, 1}) {
+        const ObjectName lost = index(level);
+        lose(lost);
+        world.run_for(62min);
+        const tiering::StorageFindings found = check();
+        EXPECT_EQ(found.losses, "") << level;
+        EXPECT_THAT(found.unknown, IsEmpty()) << level;
+        expect_all_events();
+    }
+}
+
 TEST_F(StorageLosses, SeveralLostIndexesAndADamagedOneAreRebuilt) {
     fill(20, {"a", "b"});
     const std::vector<ObjectName> indexes = all_with(ObjectTable::Role::kIndex);
@@ -335,12 +352,18 @@ TEST_P(StorageMistakes, AStaleObjectNeverTakesThePlaceOfALostMember) {
     expect_all_events();
 }
 
-// The footers name these extents by their transactions, which all have the same size and commit in varying order.
-TEST_F(StorageLosses, AnIndexWithMergedTransactionsIsRebuilt) {
+// The parameter is the number of different sizes that the transactions have.
+class MergedTransactions : public StorageLosses, public ::testing::WithParamInterface<int> {};
+INSTANTIATE_TEST_SUITE_P(Sizes, MergedTransactions, ::testing::Values(1, 50));
+
+// The footers name these extents by their transactions, which commit in varying order.
+TEST_P(MergedTransactions, FindTheirPlacesInARebuiltIndex) {
+    const int sizes = GetParam();
     for (int round = 0; round < 25; ++round) {
         if (round % 3 == 0) write(kName, "plain");
         if (round == 0) flush();
-        for (const int number : {2 * round, 2 * round + 1}) write(transaction(number), std::to_string(100 + number));
+        for (const int number : {2 * round, 2 * round + 1})
+            write(transaction(number), std::to_string(100 + number) + std::string(number * 7 % sizes, '.'));
         flush();
         if (round % 2 == 0) write(transaction(2 * round), "rest");
         const bool swaps = round % 8 == 5;
@@ -348,11 +371,13 @@ TEST_F(StorageLosses, AnIndexWithMergedTransactionsIsRebuilt) {
         merge(kName, transaction(2 * round + !swaps));
         flush();
     }
-    for (const int level : {0}) {
-        lose(index(level));
-        EXPECT_EQ(settled_check().losses, "") << level << ": " << container->compaction_trouble();
-        expect_all_events();
+    for (const ObjectName& name : all_with(ObjectTable::Role::kIndex)) {
+        if (!storage.objects().contains(name)) continue;
+        lose(name);
+        ASSERT_EQ(settled_check().losses, "") << container->compaction_trouble();
     }
+    EXPECT_FALSE(all_with(ObjectTable::Role::kIndex).empty());
+    expect_all_events();
 }
 
 TEST_F(StorageLosses, AToolExpandsASnapshotWithLostIndexes) {

@@ -62,29 +62,45 @@ public:
 private:
     std::int64_t at() const { return found_.empty() ? page_.offset : found_.back().end(); }
 
+    // The stretches of an index that may be pages overlap, and a list can have only one of those.
+    bool overlaps_found(const TieredExtent& next) const {
+        return next.is_page() && std::ranges::any_of(found_, [&next](const TieredExtent& one) {
+                   return one.object == next.object && one.position < next.position + next.length &&
+                          next.position < one.position + one.length;
+               });
+    }
+
     // Returns the pieces that may come next, the likeliest first.
     std::vector<const Piece*> choices(const Piece* source) {
+        const auto is_certain = [](const Piece& piece) { return !piece.begins_in_source; };
+        const auto offset_of = [](const Piece& piece) { return piece.extent.offset; };
+        const auto here = std::ranges::equal_range(own_, at(), {}, offset_of);
         std::vector<const Piece*> all;
-        auto own = std::ranges::lower_bound(own_, at(), {}, [](const Piece& piece) { return piece.extent.offset; });
-        for (; own != own_.end() && own->extent.offset == at(); ++own) {
-            if (own->extent.end() <= page_.end()) all.push_back(&*own);
+        for (const Piece& piece : here) {
+            if (piece.extent.end() <= page_.end() && !overlaps_found(piece.extent)) all.push_back(&piece);
         }
-        if (!all.empty()) return all;
+        if (std::ranges::any_of(here, is_certain)) return all;
 
         // Merged sources fill the gap up to the segment's next own piece. They mostly come in the order of their keys.
-        const std::int64_t gap = std::min(page_.end(), own == own_.end() ? page_.end() : own->extent.offset) - at();
+        const auto next = std::find_if(here.end(), own_.end(), is_certain);
+        const std::int64_t gap_end = next == own_.end() ? page_.end() : std::min(page_.end(), next->extent.offset);
         const auto goes_on = [source](const Piece* piece) {
             return source != nullptr && piece->key == source->key && piece->extent.offset == source->extent.end();
         };
+        const std::ptrdiff_t owns = std::ssize(all);
         steps_ -= std::ssize(sources_);
         for (const Piece* piece : sources_) {
             const bool may_begin = piece->extent.offset == 0 || found_.empty() || goes_on(piece);
-            if (may_begin && covered_by(piece->extent) <= gap && !used_.contains(place_of(piece->extent)))
+            if (may_begin && at() + covered_by(piece->extent) <= gap_end && !used_.contains(place_of(piece->extent)) &&
+                !overlaps_found(piece->extent)) {
                 all.push_back(piece);
+            }
         }
-        std::ranges::sort(all, {}, [&](const Piece* piece) {
-            return std::tuple{!goes_on(piece), source_ends_.at(piece->key) - piece->extent.offset != gap,
-                              source != nullptr && piece->key < source->key, piece - sources_.front()};
+        std::ranges::sort(all.begin() + owns, all.end(), {}, [&](const Piece* piece) {
+            const std::int64_t end = at() + source_ends_.at(piece->key) - piece->extent.offset;
+            const bool closes_gap = end == gap_end || std::ranges::binary_search(own_, end, {}, offset_of);
+            return std::tuple{!goes_on(piece), !closes_gap, source != nullptr && piece->key < source->key,
+                              piece - sources_.front()};
         });
         return all;
     }
@@ -224,6 +240,7 @@ void IndexRebuilder::add_index(ObjectId id, const IndexObject& index) {
                 std::tie(page.key, page.extent.offset) = std::pair{next.key, next.extent.offset - page.extent.span};
             page.is_source = page.is_source && next.is_source;
             if (!next.is_source && (next.key != page.key || next.extent.offset != page.extent.end())) break;
+            page.begins_in_source = entries[first].piece.is_source && !page.is_source;
             page.ends_in_source = next.is_source && !page.is_source;
             page.extent.crc = checksum_with((*listed)[i], page.extent.crc);
             page.extent.length += container::kListedExtentBytes;

@@ -45,6 +45,8 @@ private:
         container::TieredExtent extent;  // its offset counts in segment `key`
         std::uint64_t key = 0;
         bool is_source = false;  // that segment is a transaction or a large event, so a merge may have moved the piece
+        // A page of the target with a source at one end. That source may belong to another page instead.
+        bool begins_in_source = false;
         bool ends_in_source = false;
     };
     // The pieces that one segment may list in one page: the level of the listing index, and container_hash_key().
