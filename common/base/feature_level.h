@@ -15,7 +15,7 @@ inline constexpr std::uint32_t kFirstLevel = 1;
 inline constexpr std::uint32_t kSecondLevel = 2;
 // Compaction of long-term storage (snapshot 3), and metadata that does not grow with a stream's age.
 inline constexpr std::uint32_t kThirdLevel = 3;
-// Snapshot 4, and the records with which a cluster outlives its disks or its ZooKeeper.
+// Checks of long-term storage on request, and the removal of unknown objects.
 inline constexpr std::uint32_t kFourthLevel = 4;
 inline constexpr std::uint32_t kNewestLevel = kFourthLevel;
 
