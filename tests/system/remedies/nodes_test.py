@@ -122,7 +122,7 @@ class RepairTest(NodesCase):
         nodes.restart(2)
         # The old disk cannot prove that it is complete, and no other disk has the newest ledger.
         self.wait_for_trouble("doubt")
-        self.type("repair.md", "A copied or rolled-back directory", "millrace cluster trust-disks")
+        self.type(*EMPTY_DISK, "millrace cluster trust-disks")
         self.count()
         self.wait_healthy()
         self.count_without(2)

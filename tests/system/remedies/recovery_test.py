@@ -190,9 +190,20 @@ class RecoveryTest(RemedyCase, ClusterCase):
         damaged = self.object_with(windows[3][0])
         damaged.write_bytes(damaged.read_bytes().replace(windows[3][0], windows[3][0].upper()))
         (verify,) = words_of(*RECOVER, "--verify")
-        self.assertIn("missing or damaged", self.recover(recover_options=verify))
+        report = self.recover(recover_options=verify)
+        self.assertIn("missing or damaged", report)
         self.acknowledged[STREAM] = windows[2]
         self.write()
+        self.count()
+
+        # The first object has the last copy of events that the segment has dropped.
+        last_copy = self.object_with(windows[0][0])
+        name = str(last_copy.relative_to(self.storage))
+        self.assertIn(name, report)
+        listed = self.json("storage", "unknown")
+        self.assertIn(name, str(listed))
+        self.type("erasure.md", "Unknown objects", "millrace storage unknown --remove", {"CODE": listed["code"]})
+        self.assertFalse(last_copy.exists())
         self.count()
 
 

@@ -87,8 +87,6 @@ class RestoreTest(RestoreCase):
 
         other = Server(self.path("other"), *SMALL, "--advertise", "localhost")
         self.addCleanup(other.close)
-        # The first step moves a directory aside.
-        os.mkdir(other.directory)
         self.restore(other)
         self.controller = other.start().controller
         self.write()
