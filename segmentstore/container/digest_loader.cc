@@ -32,7 +32,8 @@ Task<void> DigestLoader::run() {
     PastDigests& digests = parts_.table.digests();
     for (Backoff pause{options_.retry, std::max(options_.retry, options_.max_age)}; !stopped_;) {
         const std::uint64_t seen = digests.changes();
-        const bool loaded = co_await load_all() && co_await recall_marks();
+        const bool has_digests = co_await load_all();
+        const bool loaded = co_await recall_marks() && has_digests;
         if (loaded) pause.reset();
         // The compactor brings the digests of new runs, so only the limit on the filters can call for another pass.
         const auto is_due = [&] {
