@@ -7,6 +7,7 @@
 #include "common/base/binary.h"
 #include "common/runtime/mutant.h"
 #include "common/wire/event.h"
+#include "segmentstore/state/data_cache.h"
 #include "segmentstore/state/time_marks.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "server/migrate/row_replay.h"
@@ -41,34 +42,46 @@ std::set<std::int64_t> known_borders(const SnapshotSegment& segment) {
     return borders;
 }
 
-// Follows the events' headers from `at`, and returns the end of the last event that lies within the run.
-Task<Result<std::int64_t>> walk_events(storage::ObjectStorage& storage, ContainerId id, ExtentRun run,
-                                       std::int64_t at) {
-    const std::int64_t end = run.back().end();
+struct Walk {
+    std::int64_t end = 0;    // of the last whole event
+    bool has_events = true;  // false: it has met bytes that are no header
+    bool begins_empty = false;
+};
+
+// Follows the events' headers from `begin`, as far as whole events lie before `limit`.
+Task<Result<Walk>> walk_events(storage::ObjectStorage& storage, ContainerId id, ExtentRun run, std::int64_t begin,
+                               std::int64_t limit) {
+    Walk walk{begin};
     ByteBuffer header;
+    const auto cursor = [&] { return walk.end + std::ssize(header); };
     for (const TieredExtent& extent : run) {
-        if (at + std::ssize(header) >= extent.end()) continue;
-        if (is_logged(extent)) break;
+        if (cursor() >= extent.end()) continue;
+        if (cursor() >= limit || is_logged(extent)) break;
         const Result<Bytes> bytes =
             co_await tiering::read_extent(storage, {id, extent.object.epoch, extent.object.sequence},
                                           {0, 0, extent.position, extent.length, extent.crc});
         if (!bytes && bytes.error().is(ErrorCode::kCorrupt)) break;
         if (!bytes) co_return bytes.error();
-        while (at + std::ssize(header) < extent.end()) {
-            const ByteView rest = bytes->view().subspan(static_cast<std::size_t>(at - extent.offset) + header.size());
+        while (cursor() < std::min(limit, extent.end())) {
+            const ByteView rest = bytes->view().subspan(static_cast<std::size_t>(cursor() - extent.offset));
             header.append(rest.first(std::min(rest.size(), wire::kEventHeaderBytes - header.size())));
             if (header.size() < wire::kEventHeaderBytes) break;
             BigEndianReader in{header.view()};
             const std::int32_t type = in.i32();
             const std::int32_t payload = in.i32();
-            // A byte stream has no events, and may end anywhere.
-            if (type != 0 || payload < 0) co_return end;
-            if (at + std::ssize(header) + payload > end) co_return at;
-            at += std::ssize(header) + payload;
+            walk.has_events = type == 0 && payload >= 0;
+            if (!walk.has_events || cursor() + payload > limit) co_return walk;
+            if (walk.end == begin) walk.begins_empty = payload == 0;
+            walk.end = cursor() + payload;
             header.clear();
         }
     }
-    co_return at;
+    co_return walk;
+}
+
+// Tiering ends an extent inside an append only if the next block of the cache does not fit.
+bool has_ended_early(const TieredExtent& extent) {
+    return !extent.is_page() && extent.length + container::SegmentCache::kMaxBlock <= tiering::kMaxExtentBytes;
 }
 
 }  // namespace
@@ -79,12 +92,24 @@ Task<Result<std::vector<std::int64_t>>> find_event_ends(storage::ObjectStorage& 
     std::vector<std::int64_t> ends;
     const std::vector<ExtentRun> runs = intact_runs(segment, missing);
     if (runs.empty() || runs.front().size() == segment.extents.size()) co_return ends;
-    const std::set<std::int64_t> borders = known_borders(segment);
+    std::set<std::int64_t> borders = known_borders(segment);
     for (const ExtentRun run : runs) {
-        const std::int64_t from = *std::prev(borders.upper_bound(run.back().end()));
-        if (from < run.front().offset) continue;
-        MR_CO_TRY(const std::int64_t end, co_await walk_events(storage, id, run, from));
-        ends.push_back(end);
+        const std::int64_t begin = run.front().offset;
+        const std::int64_t end = run.back().end();
+        if (run.data() != segment.extents.data() && !borders.contains(begin) && has_ended_early(*(run.data() - 1))) {
+            const std::int64_t limit = std::min(end, *borders.upper_bound(begin));
+            MR_CO_TRY(const Walk walk, co_await walk_events(storage, id, run, begin, limit));
+            // Zeros inside an event look like empty events.
+            if (walk.end == limit && (!walk.begins_empty || MR_MUTANT("recover.zeros_are_events"))) {
+                borders.insert({begin, limit});
+                ends.insert(ends.end(), {begin, limit});
+            }
+        }
+        const std::int64_t from = *std::prev(borders.upper_bound(end));
+        if (from < begin) continue;
+        MR_CO_TRY(const Walk walk, co_await walk_events(storage, id, run, from, end));
+        // A byte stream may end anywhere.
+        ends.push_back(walk.has_events ? walk.end : end);
     }
     co_return ends;
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Chooses the part that a segment keeps if some of its objects are missing. An extent may end inside an event, so the
-// part begins and ends where an event is known to end: at a time mark, or at an event that a walk from a mark finds.
-// Thread rule: one executor. Lifetime: all references outlive the call.
+// part begins and ends where an event is known to end: at a time mark, or where a walk along the events' headers says
+// so. Thread rule: one executor. Lifetime: all references outlive the call.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,7 @@
 
 namespace millrace::migrate {
 
-// Reads the events before each missing object, and returns the offsets at which the last whole ones end.
+// Reads the events on both sides of each missing object, and returns further offsets at which one ends.
 Task<Result<std::vector<std::int64_t>>> find_event_ends(storage::ObjectStorage& storage, ContainerId id,
                                                         const container::SnapshotSegment& segment,
                                                         const std::set<container::ObjectId>& missing);
