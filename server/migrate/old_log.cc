@@ -62,8 +62,9 @@ struct OldLog::Trial {
     RowReplay rows;
     Choices choices;
     Chain chain{};
-    Link stop{};                 // the first entry that does not fit; one past the last stretch if all do
-    std::uint32_t decisive = 0;  // the stretches before this one have only operations that the snapshot includes
+    Link stop{};                   // the first entry that does not fit; one past the last stretch if all do
+    std::uint32_t decisive = 0;    // the stretches before this one have only operations that the snapshot includes
+    std::int64_t unbroken_ms = 0;  // the time of the decisive stretch's last operation; a gap may follow it unnoticed
 };
 
 Task<Result<Bytes>> OldLog::read(Link link) const {
@@ -86,6 +87,9 @@ Task<Result<std::unique_ptr<OldLog::Trial>>> OldLog::attempt(const RowReplay& st
         if (!operations || !std::ranges::all_of(*operations, [&](const auto& one) { return trial->rows.apply(one); })) {
             trial->stop = link;
             break;
+        }
+        if (link.stretch == std::max(trial->decisive, trial->chain.links.front().stretch) && !operations->empty()) {
+            trial->unbroken_ms = operations->back().decoded.operation.wall_ms;
         }
     }
     co_return std::move(trial);
@@ -143,7 +147,9 @@ Task<Result<OldLog::Replayed>> OldLog::replay(container::Snapshot& snapshot, std
         is_connected = !has_plan && (links.empty() || begins_epoch(stretches_[links.front().stretch].entries.front()));
     }
     const Replayed replayed = judge(*trial, is_connected);
+    const std::int64_t complete_ms = std::max(snapshot.head.wall_ms, is_connected ? trial->unbroken_ms : 0);
     snapshot = std::move(trial->rows).finish(replayed.coverage == LogCoverage::kWhole, commits);
+    if (replayed.coverage != LogCoverage::kWhole) snapshot.head.wall_ms = complete_ms;
     links_ = std::move(trial->chain.links);
     co_return replayed;
 }

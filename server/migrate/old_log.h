@@ -25,8 +25,8 @@ public:
     OldLog() = default;
     explicit OldLog(std::vector<Stretch> stretches) : stretches_{std::move(stretches)} {}
 
-    // Brings the snapshot up to the log's end or its first gap; see RowReplay::finish(). `name` is empty for a blank
-    // snapshot. Errors: kUnsupported, those of the disks.
+    // Brings the snapshot up to the log's end or its first gap; see RowReplay::finish(). Its wall time then says up to
+    // when it surely has everything. `name` is empty for a blank snapshot. Errors: kUnsupported, those of the disks.
     Task<Result<Replayed>> replay(container::Snapshot& snapshot, std::optional<storage::ObjectName> name,
                                   Commits& commits);
 

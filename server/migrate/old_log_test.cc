@@ -207,6 +207,21 @@ TEST_F(OldLogTest, ALogEndsAtItsFirstGapUnlessAnotherDiskClosesIt) {
     expect_events("ab", "recover.replay_past_a_gap");
 }
 
+TEST_F(OldLogTest, AGapThatNoOperationShowsDoesNotCountAsComplete) {
+    create(kSecond);
+    append("a");
+    add_ledger(0);
+    const std::int64_t before_gap_ms = world.clock().wall_now().time_since_epoch().count();
+    world.run_for(5s);
+    append("b");
+    append("c", kSecond);
+    add_ledger(4);
+    const Recovered result = recovered({1});
+    EXPECT_EQ(events_of(result) + events_of(result, kSecond), "ac");
+    EXPECT_GT(result.salvaged.states.at(kFirst).complete_ms, 0);
+    EXPECT_LE(result.salvaged.states.at(kFirst).complete_ms, before_gap_ms);
+}
+
 TEST_F(OldLogTest, OneDiskHasTheEventsButCannotProveTheEnd) {
     append("ab");
     tier();
@@ -268,6 +283,23 @@ TEST_F(OldLogTest, ADamagedSegmentBeginsAtATimeMark) {
     store_segment(events("abcdefghi"), 20, {18, 36, 81});
     lose(1);
     EXPECT_EQ(events_of(recover({})), "efghi");
+}
+
+TEST_F(OldLogTest, ARunThatBeginsWithAnEventNeedsNoTimeMark) {
+    store_segment(events("abcdefghi"), 27, {81});
+    lose(1);
+    lose(3);
+    EXPECT_EQ(events_of(recover({})), "def");
+}
+
+TEST_F(OldLogTest, TheZerosOfAnEventAreNoEvents) {
+    store_segment(framed(std::string(32, '\0')) + events("a"), 16, {40, 49});
+    lose(1);
+    EXPECT_EQ(events_of(recover({})), "a");
+    const sim::ScopedMutant mutant{"recover.zeros_are_events"};
+    EXPECT_EQ(events_of(recover({})),
+              "???"
+              "a");
 }
 
 TEST_F(OldLogTest, ADamagedByteStreamKeepsAllBytesBeforeTheDamage) {
