@@ -178,7 +178,8 @@ private:
         for (const storage::ObjectName& name : kept) names += (names.empty() ? "" : ", ") + name.to_string();
         report_.findings.push_back({"container " + std::to_string(container),
                                     "the new cluster neither uses nor removes " + counted(kept.size(), "object") +
-                                        " that may hold lost or deleted events: " + names});
+                                        " that may hold lost or deleted events: " + names +
+                                        ". 'millrace storage unknown' can remove them"});
     }
 
     Task<Result<std::vector<Bytes>>> store_images(Generation generation) {

@@ -53,6 +53,11 @@ class RecoverLogsTest(ClusterCase):
         options = [word for directory in directories for word in ("--node-dir", directory)]
         return run("admin", "recover", "--storage", storage, "--dry-run", "--output", "json", *options)
 
+    def recover(self, *options, **settings):
+        """--force saves the wait for an answer of the old nodes."""
+        places = ("--storage", self.nodes.storage, "--zookeeper", self.nodes.zookeeper)
+        return run("admin", "recover", "--force", *places, *options, **settings)
+
     def sizes(self, storage, *directories):
         result = self.dry_run(storage, *directories)
         return result.code == 0 and {one["stream"]: one["bytes"] for one in json.loads(result.out)["streams"]}
@@ -139,9 +144,8 @@ class RecoverLogsTest(ClusterCase):
         nodes = whole = self.new_cluster("whole")
         self.refused(self.dry_run(nodes.storage, self.path("lost")), 1, "is not the data directory of a node")
         self.refused(self.dry_run(nodes.storage, lost[3].directory, self.path("view")), 1, "both belong to node 3")
-        recover = ("admin", "recover", "--storage", nodes.storage, "--zookeeper", nodes.zookeeper)
         # This attempt ends after it has written its objects.
-        self.refused(run(*recover, "--node-dir", lost[1].directory, redirections=">/dev/full"), 1, "cannot be printed")
+        self.refused(self.recover("--node-dir", lost[1].directory, redirections=">/dev/full"), 1, "cannot be printed")
         places = {"zookeeper": nodes.zookeeper, "storage": nodes.storage, "old": self.path("lost")}
         report = run_commands(commands_of("backup.md", "Recover a cluster with its disks"), places)
         self.assertIn("The logs are read to their ends", report)
@@ -157,8 +161,7 @@ class RecoverLogsTest(ClusterCase):
             nodes.kill(number)
 
         nodes = self.new_cluster("single", whole.ensemble)
-        recover = ("admin", "recover", "--storage", nodes.storage, "--zookeeper", nodes.zookeeper)
-        self.assertIn(b"too few sound disks", self.done(run(*recover, "--node-dir", lost[3].directory)).out)
+        self.assertIn(b"too few sound disks", self.done(self.recover("--node-dir", lost[3].directory)).out)
         nodes.start()
         self.check_everything_is_back()
         self.assertEqual([files_below(lost[number].directory) for number in lost.nodes], before)
@@ -167,8 +170,7 @@ class RecoverLogsTest(ClusterCase):
 
         # Without the disks, a writer stores its lost request again, or learns that the server cannot decide.
         nodes = self.new_cluster("tiered", whole.ensemble)
-        recover = ("admin", "recover", "--storage", nodes.storage, "--zookeeper", nodes.zookeeper)
-        self.assertIn(b"disks could bring back more", self.done(run(*recover)).out)
+        self.assertIn(b"disks could bring back more", self.done(self.recover()).out)
         nodes.start()
         self.assertTrue(by_key(self.cli("read", "s/plain")) == by_key(lines(0, 1000)))
         self.assertEqual([self.send("narrow", self.writers["narrow"], n)["duplicate"] for n in (1, 2)], [True, False])
