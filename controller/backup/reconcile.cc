@@ -8,6 +8,7 @@
 
 #include "common/base/text.h"
 #include "common/runtime/mutant.h"
+#include "controller/backup/reconciler.h"
 #include "controller/backup/stream_history.h"
 #include "controller/schemas/nodes.h"
 #include "controller/store/paths.h"
@@ -15,14 +16,11 @@
 #include "controller/store/retired_names.h"
 #include "controller/store/values.h"
 #include "controller/stream/companions.h"
-#include "controller/tables/table_store.h"
-#include "proto/records/tables.pb.h"
 
 namespace millrace::controller::backup {
 
 namespace {
 
-constexpr std::string_view kTableSuffix = "_kvtable";
 constexpr std::string_view kTransactionMark = "#transaction.";
 
 // Also for the partitions of tables. Empty for a name that no controller would give.
@@ -39,15 +37,9 @@ std::optional<ParsedSegmentName> parse_owned_name(std::string name, bool is_tabl
     return std::move(*parsed);
 }
 
-std::string partition_name(const StreamName& table, std::int32_t number) {
-    return segment_name({table.scope, table.stream + std::string{kTableSuffix}}, SegmentId::of(number, StreamEpoch{0}));
-}
-
-class Reconciliation {
+class Reconciliation : Reconciler {
 public:
-    Reconciliation(const Tree& copy, SegmentStates& segments, Random& random, std::int64_t now_ms,
-                   std::span<const LogCoverage> logs)
-        : copy_{copy}, segments_{segments}, random_{random}, now_ms_{now_ms}, logs_{logs} {}
+    using Reconciler::Reconciler;
 
     Result<Reconciled> run() {
         sort_segments();
@@ -63,30 +55,6 @@ public:
     }
 
 private:
-    void note(const char* kind, const StreamName& name, std::string text) {
-        result_.findings.push_back({kind + (" " + name.to_string()), std::move(text)});
-    }
-
-    LogCoverage least_coverage() const { return logs_.empty() ? LogCoverage::kNone : std::ranges::min(logs_); }
-    bool is_whole() const { return least_coverage() == LogCoverage::kWhole; }
-    // Whether the segment's container is as new as the disks, and so most likely newer than the copy.
-    bool is_replayed(const std::string& segment) const {
-        if (logs_.empty()) return false;
-        return logs_[container_of(segment, static_cast<std::uint32_t>(logs_.size())).number()] != LogCoverage::kNone;
-    }
-
-    // Empty: the copy lacks the record, or it cannot be read.
-    template <class Record>
-    Result<std::optional<Record>> record_at(const std::string& path) {
-        const auto node = copy_.find(path);
-        if (node == copy_.end()) return std::optional<Record>{};
-        Result<Record> record = store::parsed<Record>(path, node->second.value);
-        if (record) return std::optional{std::move(*record)};
-        if (record.error().is(ErrorCode::kUnsupported)) return record.error();
-        result_.findings.push_back({"metadata", record.error().detail()});
-        return std::optional<Record>{};
-    }
-
     void sort_segments() {
         std::map<std::string, std::set<std::string>> transactions;  // ids, by stream
         for (auto at = segments_.begin(); at != segments_.end();) {
@@ -154,8 +122,6 @@ private:
         result_.nodes.erase(bucket);
         return number;
     }
-
-    // ---- Streams ----
 
     Result<void> recover_stream(const StreamName& name, const std::set<SegmentId>& found) {
         MR_TRY(const auto record, record_at<records::StreamRecord>(store::stream_path(name).node));
@@ -236,11 +202,6 @@ private:
             result_.nodes[store::retired_path(name).node].value = store::stored(used);
         }
         return ok();
-    }
-
-    std::string deleted_text() const {
-        return std::string{"it was deleted after the copy of the metadata"} +
-               (is_whole() ? "" : ", unless the directories lack its creation");
     }
 
     // False if none of the segments exists.
@@ -372,15 +333,6 @@ private:
         return true;
     }
 
-    void keep_scope(const std::string& scope) {
-        const auto [node, is_new] = result_.nodes.try_emplace(store::scope_path(scope).node);
-        if (!is_new) return;
-        records::ScopeRecord record;
-        record.set_created_ms(now_ms_);
-        record.set_nonce(random_.next());
-        node->second.value = store::stored(record);
-    }
-
     void follow_truncations(const StreamName& name, StreamHistory& history) {
         std::map<SegmentId, std::int64_t> starts = history.readable();
         std::set<SegmentId> filled;
@@ -447,120 +399,10 @@ private:
         result_.streams.push_back(std::move(recovered));
     }
 
-    // ---- Key-value tables ----
-
-    Result<void> recover_tables() {
-        const std::string counter{store::kTables};
-        MR_TRY(const auto copied, record_at<records::TableNumbersRecord>(counter));
-        const std::int32_t last_copied = copied ? copied->last_number() : 0;
-        std::int32_t last = last_copied;
-        for (const auto& [name, found] : tables_) {
-            MR_TRY(auto record, record_at<records::KeyValueTableRecord>(store::table_path(name).node));
-            bool stays = record && !record->deleting() && !deleted_scopes_.contains(name.scope) &&
-                         tables::check_config(*record) && record->first_number() <= kSegmentNumberMax;
-            if (stays && was_deleted(name, *record, found)) {
-                note("table", name, deleted_text());
-                last = std::max(last, record->first_number() + record->partitions() - 1);
-                for (std::int32_t i = 0; i < record->partitions(); ++i) {
-                    segments_.erase(partition_name(name, record->first_number() + i));
-                }
-                stays = false;
-            }
-            const std::int32_t first = stays ? record->first_number() : 0;
-            const std::int32_t end = stays ? first + record->partitions() : 0;
-            // The record may be newer than the counter.
-            last = std::max(last, end - 1);
-            std::vector<std::int32_t> newer;
-            for (const SegmentId id : found) {
-                last = std::max(last, id.number());
-                // Number 0 belongs to a client that keeps a table without a controller.
-                if (id.number() == 0 || (id.number() >= first && id.number() < end)) continue;
-                if (id.number() > last_copied && segments_.contains(partition_name(name, id.number()))) {
-                    newer.push_back(id.number());
-                } else {
-                    segments_.erase(partition_name(name, id.number()));
-                }
-            }
-            if (!newer.empty() && (stays || !rebuild_table(name, newer))) {
-                note("table", name,
-                     "a table of this name was created after the copy of the metadata, and is lost. Its " +
-                         counted(newer.size(), "partition") + " will stay in the storage, unused");
-            }
-            if (stays) keep_table(name, std::move(*record));
-        }
-        records::TableNumbersRecord numbers;
-        numbers.set_last_number(last);
-        result_.nodes[counter].value = store::stored(numbers);
-        return ok();
-    }
-
-    // As with a stream, the partitions that remain count unless the logs are whole.
-    bool was_deleted(const StreamName& name, const records::KeyValueTableRecord& record,
-                     const std::set<SegmentId>& found) const {
-        std::int32_t present = 0;
-        bool is_gone = false;
-        for (std::int32_t number = record.first_number(); number < record.first_number() + record.partitions();
-             ++number) {
-            const bool is_found = found.contains(SegmentId::of(number, StreamEpoch{0}));
-            present += is_found ? 1 : 0;
-            is_gone = is_gone || (!is_found && is_replayed(partition_name(name, number)));
-        }
-        return is_gone && !record.creating() && (present == 0 || is_whole());
-    }
-
-    // A key's partition depends on their number, so the recovery must have seen all containers.
-    bool rebuild_table(const StreamName& name, const std::vector<std::int32_t>& numbers) {
-        records::KeyValueTableRecord record;
-        record.set_first_number(numbers.front());
-        record.set_partitions(numbers.back() - numbers.front() + 1);
-        record.set_primary_key_bytes(segments_.at(partition_name(name, numbers.front())).table_key_bytes);
-        if (least_coverage() == LogCoverage::kNone || record.partitions() != std::ssize(numbers) ||
-            !tables::check_config(record)) {
-            return false;
-        }
-        note(
-            "table", name,
-            "it was created after the copy of the metadata. It is rebuilt with " +
-                counted(numbers.size(), "partition") + " and primary keys of " +
-                counted(static_cast<std::size_t>(record.primary_key_bytes()), "byte") +
-                ". If it had secondary keys or more partitions, a lookup misses keys: copy its entries to a new table");
-        keep_table(name, std::move(record));
-        return true;
-    }
-
-    void keep_table(const StreamName& name, records::KeyValueTableRecord record) {
-        std::size_t missing = 0;
-        for (std::int32_t i = 0; i < record.partitions(); ++i) {
-            const SegmentState empty{.table_key_bytes = record.primary_key_bytes() + record.secondary_key_bytes(),
-                                     .is_new = true};
-            missing += segments_.try_emplace(partition_name(name, record.first_number() + i), empty).second ? 1 : 0;
-        }
-        if (missing > 0) {
-            note("table", name,
-                 "the storage lacks " + counted(missing, "partition") +
-                     " (never tiered, or deleted after the copy of the metadata); empty ones take their place");
-        }
-        keep_scope(name.scope);
-        record.set_creating(false);
-        const std::string path = store::table_path(name).node;
-        result_.nodes.try_emplace(path + "/" + std::to_string(record.first_number()));
-        result_.nodes[path].value = store::stored(std::move(record));
-        // A deletion expects the bucket that the table's creation has made.
-        result_.nodes.try_emplace(store::table_intent_path(name).bucket);
-    }
-
-    const Tree& copy_;
-    SegmentStates& segments_;
-    Random& random_;
-    const std::int64_t now_ms_;
-    const std::span<const LogCoverage> logs_;
     // Every name that the copy or a segment has, with the segments that the storage has for it.
     std::map<StreamName, std::set<SegmentId>> streams_;
-    std::map<StreamName, std::set<SegmentId>> tables_;
-    std::set<std::string> deleted_scopes_;
     std::vector<StreamName> groups_;  // those that stay
     bool has_new_epochs_ = false;     // in any stream
-    Reconciled result_;
 };
 
 }  // namespace
