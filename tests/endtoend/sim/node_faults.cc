@@ -15,15 +15,41 @@ NodeFaults::NodeFaults(sim::World& world, SimNodes& nodes) : world_{world}, node
 void NodeFaults::start() {
     active_ = std::make_shared<bool>();
     if (random_.one_in(4)) now_and_then(20s, &NodeFaults::wipe);
-    if (random_.one_in(3)) now_and_then(6s, &NodeFaults::roll_back);
+    rolls_back_ = random_.one_in(3);
+    if (rolls_back_) now_and_then(6s, &NodeFaults::roll_back);
     if (random_.one_in(3)) now_and_then(20s, &NodeFaults::cut_off);
     if (random_.one_in(3)) now_and_then(10s, &NodeFaults::disturb_storage);
     if (!nodes_.zone_of(1).empty() && random_.one_in(2)) now_and_then(30s, &NodeFaults::crash_zone);
+    if (random_.one_in(3)) now_and_then(8s, &NodeFaults::disturb_bookie);
+    if (random_.one_in(3)) now_and_then(8s, &NodeFaults::set_clock);
+    if (random_.one_in(2)) now_and_then(8s, &NodeFaults::run_command);
+    if (random_.one_in(4)) now_and_then(20s, &NodeFaults::give_up_node);
+    widen_limits();
+}
+
+// The models' defaults are milder than the real systems.
+void NodeFaults::widen_limits() {
+    // A silent connection outlasts the timeouts of nodes and bookies. Real sockets wait two minutes, but a client waits
+    // one for a store that keeps its containers, which is longer than the workload allows.
+    if (random_.one_in(3)) world_.network().options().give_up_max = 20s;
+    // ZooKeeper drops a follower only after its sync limit, which is seconds.
+    if (random_.one_in(4)) {
+        metadata::SimulatedOptions& zookeeper = nodes_.ensemble().options();
+        zookeeper.lag_max = a_while(100ms, 5s);
+        zookeeper.delay_max = a_while(100ms, 3s);
+        zookeeper.expire_one_in = static_cast<std::uint32_t>(random_.between(300, 3000));
+        zookeeper.unaware_max = a_while(200ms, 3s);
+    }
+    // A disk promises only that a sector is written whole.
+    if (random_.one_in(4))
+        for (std::uint32_t node = 1; node <= nodes_.size(); ++node)
+            nodes_.machine(node).disk().options().tear_bytes = 512;
 }
 
 void NodeFaults::heal() {
     active_.reset();
     nodes_.storage().set_faults({});
+    for (std::uint32_t number = 1; number <= SimNodes::kBookies; ++number) nodes_.bookie(number).trouble() = {};
     while (!off_.empty()) set_power(*off_.begin(), true);
     if (!random_.one_in(nodes_.zone_of(1).empty() ? 4 : 2)) return;
     const Group group = any_group();
@@ -158,6 +184,51 @@ void NodeFaults::disturb_storage() {
     if (!random_.one_in(4)) faults.unavailable_in = random_.one_in(3) ? 1 : random_.between(2, 20);
     if (random_.one_in(2)) faults.finish_unknown_in = random_.between(1, 6);
     nodes_.storage().set_faults(faults);
+}
+
+void NodeFaults::disturb_bookie() {
+    const auto number = static_cast<std::uint32_t>(random_.between(1, SimNodes::kBookies + 1));
+    nodes_.bookie(number).trouble() = ledger::testing::BookieTrouble::draw(random_);
+}
+
+// The error outlasts the faults, because the cluster must work with wrong clocks.
+void NodeFaults::set_clock() {
+    const std::uint64_t days_max = random_.one_in(2) ? 30 : 30 * 365;
+    std::chrono::days error{random_.one_in(4) ? 0 : random_.between(1, days_max + 1)};
+    if (random_.one_in(2)) error = -error;
+    if (error < -std::chrono::years{1}) MR_PROBE("endtoend.clock_years_behind");
+    if (error > std::chrono::years{1}) MR_PROBE("endtoend.clock_years_ahead");
+    // One time server can mislead all machines.
+    const std::uint32_t only = random_.one_in(3) ? 0 : any_node();
+    for (std::uint32_t node = 1; node <= nodes_.size(); ++node) {
+        if (only == 0 || node == only)
+            nodes_.machine(node).jump_wall_clock(error - std::exchange(clock_errors_[node], error));
+    }
+}
+
+void NodeFaults::run_command() {
+    if (!rolls_back_ && random_.one_in(2)) return operator_.trust_disks();
+    random_.one_in(2) ? operator_.flush() : operator_.erase();
+}
+
+// The operator takes a node that is merely down for lost, and removes it or replaces its disk. The old disk returns.
+void NodeFaults::give_up_node() {
+    const std::uint32_t node = any_node();
+    if (off_.contains(node) || !lose_copies({node})) return;
+    const std::chrono::milliseconds absence = a_while(5s, 15s);
+    set_power(node, false);
+    if (!rolls_back_ || random_.one_in(2)) {
+        operator_.remove(node, world_.now() + absence, !rolls_back_);
+        return then(absence, [this, node] { set_power(node, true); });
+    }
+    const auto old_disk = nodes_.machine(node).disk().image();
+    nodes_.replace_disk(node, {}, SimNodes::Copy::kOfFiles);
+    set_power(node, true);
+    then(absence, [this, node, old_disk] {
+        if (!lose_copies({node})) return;
+        MR_PROBE("endtoend.replaced_disk_returned");
+        nodes_.replace_disk(node, *old_disk, SimNodes::Copy::kOfFiles);
+    });
 }
 
 void NodeFaults::set_power(std::uint32_t node, bool on) {

@@ -1,17 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The faults that only a cluster can meet: lost and rolled-back disks, nodes and zones that are
-// cut off or dead, and failing long-term storage. The seed chooses which kinds occur. No fault takes a second copy from
-// a ledger, because three copies promise nothing then.
+// cut off or dead, failing long-term storage and bookies, clocks that are years off, and a careless operator. The seed
+// chooses which kinds occur. No fault takes a second copy from a ledger, because three copies promise nothing then.
 // Thread rule: the world's thread. Lifetime: the world and the nodes outlive it.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
 #include <vector>
 
 #include "tests/endtoend/sim/sim_nodes.h"
+#include "tests/endtoend/sim/sim_operator.h"
 
 namespace millrace::testing {
 
@@ -48,6 +50,11 @@ private:
     void cut_off();
     void crash_zone();
     void disturb_storage();
+    void disturb_bookie();
+    void set_clock();
+    void run_command();
+    void give_up_node();
+    void widen_limits();
     void set_power(std::uint32_t node, bool on);
 
     sim::World& world_;
@@ -57,6 +64,10 @@ private:
     std::set<ledger::LedgerId> weakened_;
     std::optional<Backup> backup_;
     std::set<std::uint32_t> off_;
+    std::map<std::uint32_t, std::chrono::days> clock_errors_;
+    // The operator never trusts a rolled-back disk: that may cost events at a later fault (docs/operate/repair.md).
+    bool rolls_back_ = false;
+    SimOperator operator_{world_, nodes_};
 };
 
 }  // namespace millrace::testing

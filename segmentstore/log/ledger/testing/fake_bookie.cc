@@ -10,6 +10,26 @@ using bookkeeper::Request;
 using bookkeeper::Response;
 using bookkeeper::Status;
 
+BookieTrouble BookieTrouble::draw(Random& random) {
+    const auto rate = static_cast<std::uint32_t>(random.between(2, 20));
+    switch (random.between(0, 12)) {
+        case 0:
+            return {.read_only = true};
+        case 1:
+            return {.silent = true};
+        case 2:
+            return {.io_error_one_in = rate};
+        case 3:
+            return {.too_busy_one_in = rate};
+        case 4:
+            return {.sync_time_max = rate * std::chrono::milliseconds{100}};
+        case 5:
+            return {.read_error_one_in = rate};
+        default:
+            return {};
+    }
+}
+
 Task<std::optional<Response>> FakeBookie::serve(Request request) {
     if (!running_ || trouble_.silent) co_return std::nullopt;
     Response response{request.operation, request.transaction, Status::kBadRequest, request.ledger, request.entry, {}};
@@ -22,6 +42,9 @@ Task<std::optional<Response>> FakeBookie::serve(Request request) {
         response.status = Status::kTooManyRequests;
     } else if (adds && trouble_.io_error_one_in > 0 && random_.one_in(trouble_.io_error_one_in)) {
         if (random_.one_in(2)) (void)add(request, record);
+        response.status = Status::kIo;
+    } else if (!adds && trouble_.read_error_one_in > 0 && random_.one_in(trouble_.read_error_one_in)) {
+        if (Bytes unsent; random_.one_in(2)) (void)read(request, record, unsent);
         response.status = Status::kIo;
     } else {
         response.status = adds ? add(request, record) : read(request, record, response.body);

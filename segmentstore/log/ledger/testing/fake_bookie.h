@@ -35,6 +35,10 @@ struct BookieTrouble {
     std::uint32_t io_error_one_in = 0;  // fails an add; half of those entries are stored anyway
     std::uint32_t too_busy_one_in = 0;
     std::chrono::nanoseconds sync_time_max = std::chrono::milliseconds{2};
+    std::uint32_t read_error_one_in = 0;  // fails a read; half of the fencing ones have fenced anyway
+
+    // Draws one trouble, or in half of the cases none.
+    static BookieTrouble draw(Random& random);
 };
 
 class FakeBookie {

@@ -515,7 +515,10 @@ void LedgersWorkload::trouble_with_bookies() {
             lose_disk(bookie.id());
             break;
         case 5:
-            bookie.trouble().read_only = !bookie.trouble().read_only;
+            if (random.one_in(2))
+                bookie.trouble().read_only = !bookie.trouble().read_only;
+            else
+                bookie.trouble() = testing::BookieTrouble::draw(random);
             break;
         case 6:
             if (process) set_reachable(*process, bookie.id(), random.one_in(2));
@@ -588,7 +591,7 @@ void LedgersWorkload::heal() {
     ensemble_.calm();
     for (const auto& bookie : bookies_) {
         bookie->start();
-        bookie->trouble().read_only = false;
+        bookie->trouble() = {};
     }
     for (const ProcessPtr& process : processes_) {
         process->node.resume();
