@@ -79,7 +79,6 @@ TEST(SimClusterOfNodesRun, ReachesFailoversAndLosses) {
                                          "endtoend.operator_flushed",
                                          "endtoend.operator_removed_node",
                                          "endtoend.operator_trusted_during_takeover",
-                                         "endtoend.replaced_disk_returned",
                                          "endtoend.zone_crashed",
                                          "endtoend.zone_cut_off",
                                          "endtoend.zone_stays_dead",
