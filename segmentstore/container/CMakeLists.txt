@@ -9,9 +9,10 @@ millrace_test(container SOURCES codec_test.cc container_test.cc container_tierin
           tiering_test.cc time_index_test.cc many_segments_test.cc large_appends_test.cc USES container sim)
 millrace_test(container_compaction SOURCES compaction_formats_test.cc compaction_test.cc USES container sim)
 millrace_test(container_losses SOURCES storage_losses_test.cc USES container sim)
+millrace_test(container_storage_faults SOURCES storage_faults_test.cc USES container storage_testing sim)
 millrace_test(container_sim
   SOURCES container_sim_test.cc testing/container_client.cc testing/container_model.cc testing/container_workload.cc testing/tiering_gaps.cc
-  USES container log sim LABELS sim SANITIZER none OPTIMIZED)
+  USES container log storage_testing sim LABELS sim SANITIZER none OPTIMIZED)
 millrace_test(container_owners
   SOURCES owners_sim_test.cc testing/container_client.cc testing/container_model.cc testing/owners_workload.cc testing/tiering_gaps.cc
   USES container log_testing storage_testing sim LABELS sim SANITIZER none OPTIMIZED)

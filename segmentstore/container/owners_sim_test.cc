@@ -126,6 +126,10 @@ TEST(OwnersMutants, ForgettingLateObjectsIsCaught) {
     EXPECT_NE(owners_seed_that_catches("container.forget_late_objects"), 0u);
 }
 
+TEST(OwnersMutants, ForgettingAFailedWriteIsCaught) {
+    EXPECT_NE(owners_seed_that_catches("container.forget_failed_writes"), 0u);
+}
+
 class CompactionMutants : public ::testing::TestWithParam<const char*> {};
 
 TEST_P(CompactionMutants, IsCaught) { EXPECT_NE(owners_seed_that_catches(GetParam()), 0u); }
@@ -135,7 +139,8 @@ INSTANTIATE_TEST_SUITE_P(Owners, CompactionMutants,
                                            "compaction.erase_without_marks", "compaction.forget_changed_writer",
                                            "compaction.never_erase", "compaction.never_recall",
                                            "compaction.older_run_wins", "compaction.overlook_cut_extent",
-                                           "compaction.snapshot_without_removals", "compaction.trust_earlier_snapshot"),
+                                           "compaction.reuse_removed_name", "compaction.snapshot_without_removals",
+                                           "compaction.trust_earlier_snapshot"),
                          [](const auto& info) { return std::string{std::strchr(info.param, '.') + 1}; });
 
 TEST(OwnersMutants, ALogThatForgetsItsPromiseIsCaught) {

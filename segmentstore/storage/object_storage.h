@@ -38,6 +38,8 @@ public:
     // appear later.
     // Errors: kAlreadyExists (the name is taken), kNoSpace.
     virtual Task<Result<void>> finish() = 0;
+    // Whether finish() sent its request more than once. An earlier one may then write the object again after a removal.
+    virtual bool was_repeated() const { return false; }
     // The bytes appended so far.
     virtual std::uint64_t size() const = 0;
 };

@@ -26,6 +26,7 @@ public:
     }
     Task<Result<void>> hand_over() override { return send(&ObjectWriter::hand_over); }
     Task<Result<void>> finish() override { return send(&ObjectWriter::finish); }
+    bool was_repeated() const override { return at_home_->was_repeated(); }
     std::uint64_t size() const override { return size_; }
 
 private:

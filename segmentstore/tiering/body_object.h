@@ -32,6 +32,7 @@ public:
     Task<Result<void>> hand_over();
     // Makes the object durable.
     Task<Result<void>> finish();
+    bool was_repeated() const { return writer_->was_repeated(); }
 
 private:
     explicit BodyWriter(std::unique_ptr<storage::ObjectWriter> writer) : writer_{std::move(writer)} {}

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/runtime/backoff.h"
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 
@@ -31,7 +32,7 @@ void Compactor::erase_now() {
     parts_.table.finish_window();
     for (const auto& [id, object] : objects().objects()) {
         const bool is_unmeasured = object.in_use() && object.role == ObjectTable::Role::kData && object.bytes == 0;
-        if (object.dead_since != container::Lsn{} || object.dead_bytes() > 0 || is_unmeasured || id == unfinished_ ||
+        if (object.dead_since != container::Lsn{} || object.dead_bytes() > 0 || is_unmeasured ||
             std::ranges::find(outputs_, id) != outputs_.end()) {
             objects().find(id)->dirty_since_ms = ObjectTable::kEraseNow;
         }
@@ -56,8 +57,8 @@ Task<void> Compactor::run() {
     // The writers of the previous owner get time to connect again.
     past_due_ = parts_.clock.now() + options_.max_age / 8;
     while (!container.stopped()) {
-        const std::optional<CompactionJob> job = unfinished_ ? std::nullopt : next_job();
-        if (!job && !unfinished_) {
+        const std::optional<CompactionJob> job = next_job();
+        if (!job) {
             failure_.clear();
             // A job that lacked space may never be due again, so its objects must not wait for it to succeed.
             std::erase_if(set_aside_, [this](const auto& entry) {
@@ -75,10 +76,10 @@ Task<void> Compactor::run() {
         }
         idle_ = false;
         job_began_ms_ = now_ms();
-        const Result<void> done = co_await (unfinished_ ? remove_unfinished() : do_job(*job));
+        const Result<void> done = co_await do_job(*job);
         place_.reset();
         if (container.stopped()) co_return;
-        abandon_outputs();
+        co_await abandon_outputs(done);
         parts_.on_progress();
         if (done) {
             // Only a job that wrote something shows that the storage works again.
@@ -90,7 +91,7 @@ Task<void> Compactor::run() {
             continue;
         }
         // Another job may need less space, and free some.
-        if (job && done.error().is(ErrorCode::kNoSpace)) {
+        if (done.error().is(ErrorCode::kNoSpace)) {
             for (const ObjectId id : job->objects) {
                 set_aside_[id] = {parts_.clock.now() + options_.max_age,
                                   std::string{kLacksSpace} + done.error().detail()};
@@ -258,6 +259,7 @@ Task<Result<void>> Compactor::before_finish() {
     // An owner that was replaced must not make an object visible.
     MR_CO_TRY_VOID(co_await parts_.steps.container().prove_ownership());
     parts_.steps.compacted.use_up();
+    has_part_ = false;
     co_return ok();
 }
 
@@ -270,12 +272,15 @@ Task<Result<void>> Compactor::after_finish() {
 Task<Result<std::unique_ptr<BodyWriter>>> Compactor::create_body(ObjectKind kind, ObjectId id) {
     auto created = co_await BodyWriter::create(*parts_.storage, {kind, parts_.steps.name_of(id)});
     if (!created && created.error().is(ErrorCode::kAlreadyExists)) parts_.steps.compacted.use_up();
+    has_part_ = created.ok();
     co_return created;
 }
 
 Task<Result<void>> Compactor::finish_body(BodyWriter& writer) {
     MR_CO_TRY_VOID(co_await before_finish());
-    MR_CO_TRY_VOID(co_await writer.finish());
+    const Result<void> finished = co_await writer.finish();
+    parts_.steps.compacted.note_finish(outputs_.back(), finished, writer.was_repeated());
+    MR_CO_TRY_VOID(finished);
     co_return co_await after_finish();
 }
 
@@ -300,22 +305,26 @@ void Compactor::settle_outputs(const CompactionJob& job, container::Lsn lsn) {
     ++jobs_;
 }
 
-Task<Result<void>> Compactor::remove_unfinished() {
-    MR_CO_TRY_VOID(co_await parts_.storage->remove(parts_.steps.name_of(*unfinished_)));
-    objects().find(*std::exchange(unfinished_, std::nullopt))->dirty_since_ms = 0;
-    co_return ok();
-}
-
-void Compactor::abandon_outputs() {
+// A removal can take effect long after its error, and would then destroy whatever a later job has written under that
+// name. So a name either serves the next job, or is removed, but never both.
+Task<void> Compactor::abandon_outputs(const Result<void>& outcome) {
+    // A full storage drops the part by itself.
+    const bool has_part = std::exchange(has_part_, false) && (outcome || !outcome.error().is(ErrorCode::kNoSpace));
     for (const ObjectId id : std::exchange(outputs_, {})) {
         Object* const output = objects().find(id);
         if (output == nullptr || output->written) continue;
         if (parts_.steps.compacted.is_unused(id)) {
-            unfinished_ = id;  // the next job uses the name, so that an outage does not fill the log with plans
-        } else {
-            MR_PROBE("compaction.output_abandoned");
-            objects().abandon(id, parts_.table.begin_rearranging(now_ms()));
+            const bool removes = MR_MUTANT("compaction.reuse_removed_name");
+            if (!has_part || removes) {
+                // The next job uses the name, so that an outage does not fill the log with plans.
+                output->dirty_since_ms = 0;
+                if (removes) (void)co_await parts_.storage->remove(parts_.steps.name_of(id));
+                continue;
+            }
+            parts_.steps.compacted.use_up();
         }
+        MR_PROBE("compaction.output_abandoned");
+        objects().abandon(id, parts_.table.begin_rearranging(now_ms()));
     }
 }
 

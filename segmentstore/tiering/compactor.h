@@ -104,8 +104,8 @@ private:
     // Enters a finished object into the table. The caller then adds the references, and calls settle_outputs().
     void add_output(Object object);
     void settle_outputs(const CompactionJob& job, container::Lsn lsn);
-    void abandon_outputs();
-    Task<Result<void>> remove_unfinished();
+    // Gives up the planned objects that the job has not written.
+    Task<void> abandon_outputs(const Result<void>& outcome);
 
     // Defined in compactor_copy.cc.
     Task<Result<void>> copy(const CompactionJob& job);
@@ -127,8 +127,8 @@ private:
     const Parts parts_;
     const TieringOptions& options_;
     Turns turns_;
-    std::vector<ObjectId> outputs_;       // the objects that the running job has planned
-    std::optional<ObjectId> unfinished_;  // an unused plan, under whose name a failed job may have left a part
+    std::vector<ObjectId> outputs_;  // the objects that the running job has planned
+    bool has_part_ = false;          // the storage may have a part of the last of them
     std::optional<Pace::CompactionPlace> place_;
     std::int64_t job_began_ms_ = 0;
     std::map<ObjectId, SetAside> set_aside_;

@@ -100,6 +100,7 @@ Task<Result<std::uint64_t>> Compactor::write_copies(ObjectId id, storage::Claim 
                 writer.collect(segment.key.number(), segment.name, offset, bytes->slice(from, extent.length - cut));
             }
             if (const std::size_t collected = writer.collected_bytes(); collected >= Pace::kEvenWriteBytes) {
+                has_part_ = true;
                 MR_CO_TRY_VOID(co_await writer.hand_over());
                 MR_CO_TRY_VOID(co_await pay(collected));
             } else if (turns_.is_over()) {
@@ -111,7 +112,9 @@ Task<Result<std::uint64_t>> Compactor::write_copies(ObjectId id, storage::Claim 
     if (bytes == 0) co_return bytes;
     MR_CO_TRY_VOID(co_await pay(writer.collected_bytes()));
     MR_CO_TRY_VOID(co_await before_finish());
-    MR_CO_TRY(const ObjectFooter footer, co_await writer.finish());
+    Result<ObjectFooter> finished = co_await writer.finish();
+    parts_.steps.compacted.note_finish(id, finished, writer.was_repeated());
+    MR_CO_TRY(const ObjectFooter footer, std::move(finished));
     MR_CO_TRY_VOID(co_await after_finish());
     auto share = shares.begin();
     for (const StoredExtent& extent : footer.extents) {

@@ -139,7 +139,7 @@ Task<void> Mover::run() {
     std::optional<MonotonicTime> window_due;
     std::uint64_t windows_seen = 0;
     removals_due_ = anchored().has_value();
-    if (!parts_.log.is_exclusive() && !MR_MUTANT("container.forget_late_objects")) {
+    if (!MR_MUTANT("container.forget_late_objects")) {
         snapshots_.expect_late_objects_until(parts_.clock.now() + options_.late_objects);
     }
     while (!parts_.container.stopped()) {
@@ -349,7 +349,9 @@ Task<Result<void>> Mover::write_object(WindowWriter& window, bool side, WindowTi
     // An owner that was replaced must not make an object visible.
     MR_CO_TRY_VOID(co_await parts_.container.prove_ownership());
     plan.use_up();
-    MR_CO_TRY(const ObjectFooter footer, co_await writer->finish());
+    Result<ObjectFooter> finished = co_await writer->finish();
+    plan.note_finish(object, finished, writer->was_repeated());
+    MR_CO_TRY(const ObjectFooter footer, std::move(finished));
     std::vector<WindowTiered::Run>& runs = tiered.runs;
     runs.reserve(runs.size() + footer.extents.size());
     for (const StoredExtent& extent : footer.extents) {

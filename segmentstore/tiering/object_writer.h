@@ -35,6 +35,7 @@ public:
     Task<Result<void>> hand_over();
     // Makes the object durable and returns its footer.
     Task<Result<ObjectFooter>> finish();
+    bool was_repeated() const { return writer_->was_repeated(); }
 
     std::uint64_t size() const { return writer_->size() + collected_bytes_; }
     std::size_t collected_bytes() const { return collected_bytes_; }

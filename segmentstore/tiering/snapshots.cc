@@ -61,7 +61,9 @@ Task<Result<Snapshots::Unanchored>> Snapshots::store(const container::LogPositio
     // An owner that was replaced must not make an object visible.
     MR_CO_TRY_VOID(co_await steps_.container().prove_ownership());
     steps_.snapshot.use_up();
-    MR_CO_TRY_VOID(co_await writer->finish());
+    const Result<void> finished = co_await writer->finish();
+    steps_.snapshot.note_finish(anchor.snapshot, finished, writer->was_repeated());
+    MR_CO_TRY_VOID(finished);
     writer.reset();
     MR_CO_TRY_VOID(
         co_await steps_.reached(TieringStep::kSnapshotStored, MR_RARE("container.lingers_with_snapshot_stored")));
@@ -97,15 +99,16 @@ Task<Result<void>> Snapshots::write_state(storage::ObjectWriter& writer, contain
     co_return co_await writer.append(std::move(pieces));
 }
 
-// Whether an earlier owner may be about to write the object, not knowing that it was replaced.
-bool Snapshots::may_appear_late(ObjectId id) const {
-    const ObjectTable::Object* const object = table_.objects().find(id);
-    return id.epoch < log_.epoch() && object != nullptr && !object->written && clock_.now() < late_objects_end_;
+MonotonicTime Snapshots::may_appear_until(const ObjectTable::Object& object) const {
+    const auto doubt = steps_.writes_in_doubt.find(object.id);
+    if (doubt != steps_.writes_in_doubt.end()) return doubt->second + options_.late_objects;
+    return object.id.epoch < log_.epoch() && !object.written ? late_objects_end_ : MonotonicTime::min();
 }
 
 std::optional<MonotonicTime> Snapshots::late_removal() const {
-    if (removed_early_.empty()) return grace_ends_;
-    return std::min(late_objects_end_, grace_ends_.value_or(late_objects_end_));
+    std::optional<MonotonicTime> next = grace_ends_;
+    for (const auto& [id, time] : removed_early_) next = std::min(time, next.value_or(time));
+    return next;
 }
 
 bool Snapshots::is_in_grace(ObjectId id) {
@@ -125,19 +128,23 @@ bool Snapshots::is_in_grace(ObjectId id) {
 Task<Result<bool>> Snapshots::remove_dead(bool needs_space) {
     std::size_t removed = 0;
     grace_ends_.reset();
+    std::erase_if(steps_.writes_in_doubt,
+                  [this](const auto& doubt) { return clock_.now() >= doubt.second + options_.late_objects; });
     for (const ObjectId id : table_.objects().dead(anchored_->lsn, anchored_->snapshot)) {
         if (steps_.container().stopped()) co_return false;
         if (!needs_space && is_in_grace(id)) continue;
-        const bool late = may_appear_late(id);
-        // An erasure removes such an object once more, and then does not wait for it.
         ObjectTable::Object& object = *table_.objects().find(id);
-        if (object.dirty_since_ms == ObjectTable::kEraseNow) removed_early_.erase(id);
-        if (late && removed_early_.contains(id)) continue;
+        const MonotonicTime now = clock_.now();
+        // An erasure removes a late object once more, and then does not wait for it.
+        const auto early = removed_early_.find(id);
+        if (early != removed_early_.end() && now < early->second && object.dirty_since_ms != ObjectTable::kEraseNow)
+            continue;
         if (removed++ == kRemovalsAtOnce) co_return true;
         MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(id)));  // after an error, the object stays listed
-        if (late) {
-            removed_early_.insert(id);
-            object.dirty_since_ms = 0;
+        if (const MonotonicTime until = may_appear_until(object); now < until) {
+            // A short erasure time needs removals in between.
+            removed_early_[id] = std::min(until, now + std::max(options_.erase_within / 2, 10 * options_.retry));
+            object = {id, object.snapshot, false, 0, object.dead_since};
         } else {
             removed_early_.erase(id);
             table_.objects().forget(id);

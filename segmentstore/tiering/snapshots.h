@@ -5,8 +5,8 @@
 // Thread rule: the container's executor.
 #pragma once
 
+#include <map>
 #include <optional>
-#include <set>
 
 #include "common/runtime/clock.h"
 #include "segmentstore/log/durable_log.h"
@@ -47,7 +47,7 @@ public:
     // Another node may have learnt first that the new formats are allowed, so a snapshot in them is proof too.
     bool has_new_formats() const { return loaded_new_format_ || (options_.level && options_.level() >= kThirdLevel); }
 
-    // A replaced owner may still write its planned objects until `end`, so they are removed now and again at `end`.
+    // The objects that earlier owners planned may still appear until `end`, so they are removed now and again at `end`.
     void expect_late_objects_until(MonotonicTime end) { late_objects_end_ = end; }
     // The time at which those late objects must be removed again, or at which a grace ends.
     std::optional<MonotonicTime> late_removal() const;
@@ -64,7 +64,8 @@ private:
                                    container::Anchor& anchor);
     Task<Result<Bytes>> read_body(const container::Anchor& anchor, const storage::ObjectName& name);
     Result<void> restore(container::Snapshot& snapshot);
-    bool may_appear_late(container::ObjectId id) const;
+    // The time until which a write of this object may still take effect.
+    MonotonicTime may_appear_until(const container::ObjectTable::Object& object) const;
     // Also notes when the grace ends.
     bool is_in_grace(container::ObjectId id);
 
@@ -77,9 +78,9 @@ private:
     const TieringOptions& options_;
     std::optional<container::Anchor> anchored_;
     std::optional<Unanchored> unanchored_;
-    // Objects that an earlier owner planned but that never appeared. They were removed, but that owner may still write
-    // them.
-    std::set<container::ObjectId> removed_early_;
+    // Objects that were removed but may still appear, with the time of their next removal. The table lists them as
+    // abandoned plans, so a successor takes them over.
+    std::map<container::ObjectId, MonotonicTime> removed_early_;
     MonotonicTime late_objects_end_;
     std::optional<MonotonicTime> grace_ends_;  // the earliest end, as of the last remove_dead()
     container::Lsn truncated_through_;

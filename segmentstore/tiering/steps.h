@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 
@@ -46,8 +47,8 @@ struct TieringOptions {
     std::size_t snapshot_piece_bytes = 8 * 1024;
     // A snapshot of this size or more is too expensive to take after every window.
     std::uint64_t large_snapshot_bytes = 256 * 1024;
-    // A replaced owner may still write an object that it had planned. The new owner checks for such objects again after
-    // this time. An object that appears even later is never removed.
+    // An object may appear after its write has failed, or after its owner was replaced or killed. Its removal is
+    // repeated after this time. An object that appears even later is never removed.
     std::chrono::nanoseconds late_objects = std::chrono::minutes{10};
     // The first pause after a failure. The pause grows linearly with each failure, up to thirty times this value.
     std::chrono::nanoseconds retry = std::chrono::seconds{1};
@@ -122,9 +123,15 @@ public:
         // Call this once the object may exist or is no longer needed.
         void use_up() { planned_.reset(); }
         bool is_unused(container::ObjectId id) const { return planned_ == id; }
+        // Call this after use_up(), with the result of the writer's finish() and was_repeated().
+        template <class T>
+        void note_finish(container::ObjectId id, const Result<T>& result, bool was_repeated) {
+            note_finish(id, result ? nullptr : &result.error(), was_repeated);
+        }
 
     private:
         friend class Steps;
+        void note_finish(container::ObjectId id, const Error* error, bool was_repeated);
         Plan(Steps& steps, bool snapshot, bool aside) : steps_{steps}, snapshot_{snapshot}, aside_{aside} {}
         Steps& steps_;
         const bool snapshot_;
@@ -135,6 +142,8 @@ public:
     Plan side{*this, false, true};  // for the small runs of a window
     Plan snapshot{*this, true, false};
     Plan compacted{*this, false, true};
+    // This owner's writes that may still take effect, with the time at which each ended.
+    std::map<container::ObjectId, MonotonicTime> writes_in_doubt;
 
 private:
     TieredContainer& container_;

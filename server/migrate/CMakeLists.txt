@@ -12,3 +12,4 @@ millrace_library(migrate
 millrace_test(migrate SOURCES migrate_test.cc USES migrate node tables tiering metadata_testing sim LABELS sim)
 millrace_test(old_log SOURCES old_log_test.cc old_log_sim_test.cc
   USES migrate node bookie ledger ledger_testing metadata_testing tiering wire sim LABELS sim)
+millrace_test(export_container SOURCES export_test.cc USES migrate inspect store log storage_testing sim)

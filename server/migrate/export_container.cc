@@ -45,7 +45,13 @@ public:
         for (const container::SnapshotSegment& segment : image_.segments) {
             for (const container::TieredExtent& extent : segment.extents) needed.insert(extent.object);
         }
-        for (const container::ObjectId id : needed) MR_CO_TRY_VOID(co_await copy_object(id));
+        std::map<container::ObjectId, container::ObjectId> copies;
+        for (const container::ObjectId id : needed) {
+            MR_CO_TRY(copies[id], co_await copy_object(id));
+        }
+        for (container::SnapshotSegment& segment : image_.segments) {
+            for (container::TieredExtent& extent : segment.extents) extent.object = copies.at(extent.object);
+        }
         for (container::SnapshotSegment& segment : image_.segments) MR_CO_TRY_VOID(co_await tier_rest(segment));
         MR_CO_TRY_VOID(co_await finish_object());
         MR_CO_TRY(result_.anchor, co_await store_image(target_, next_, image_));
@@ -54,19 +60,25 @@ public:
     }
 
 private:
-    Task<Result<void>> copy_object(container::ObjectId id) {
+    // Returns the id of the copy.
+    Task<Result<container::ObjectId>> copy_object(container::ObjectId id) {
         const storage::ObjectName name{next_.container, id.epoch, id.sequence};
+        storage::ObjectName copy = name;
         storage::ObjectStorage& from = source_.storage();
         if (image_.garbage.contains(id)) {
             // The footer has the checksums of all extents. It differs if the source was restored from a backup since.
             MR_CO_TRY(const tiering::ObjectFooter ours, co_await tiering::read_footer(from, name));
             const Result<tiering::ObjectFooter> theirs = co_await tiering::read_footer(target_, name);
-            if (theirs && *theirs == ours) co_return ok();
+            if (theirs && *theirs == ours) co_return id;
             if (!theirs && !theirs.error().is(ErrorCode::kCorrupt)) co_return theirs.error();
-            MR_CO_TRY_VOID(co_await target_.remove(name));
+            // A removal could take effect after the next write of this name. The cluster removes the other object.
+            copy = next_;
+            ++next_.sequence;
         }
         MR_CO_TRY(const inspect::CheckedObject checked, co_await inspect::check_object(from, name));
-        MR_CO_TRY(const auto writer, co_await target_.create(name));
+        MR_CO_TRY(const auto writer, co_await target_.create(copy));
+        std::vector<Bytes> header{Bytes{tiering::encode_object_header({checked.kind, copy})}};
+        MR_CO_TRY_VOID(co_await writer->append(std::move(header)));
         while (writer->size() < checked.bytes) {
             MR_CO_TRY(Bytes piece, co_await from.read(name, writer->size(), kCopyPieceBytes));
             if (piece.empty()) co_return Error{ErrorCode::kCorrupt, "object " + name.to_string() + " has shrunk"};
@@ -74,7 +86,8 @@ private:
             MR_CO_TRY_VOID(co_await writer->append(std::move(pieces)));
         }
         result_.written_bytes += checked.bytes;
-        co_return co_await writer->finish();
+        MR_CO_TRY_VOID(co_await writer->finish());
+        co_return id_of(copy);
     }
 
     // Writes the bytes that only the journal has.

@@ -120,6 +120,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.close_connection = True
         elif action == "lose-request":
             self.close_connection = True
+        elif action == "late" or (action == "late-once" and not self.server.holds(self.command, self.path)):
+            self.server.late.append((self.command, self.path, body or None, dict(self.headers)))
+            self.answer(504)
         elif action == "lose-reply":
             self.forward(body)
             self.close_connection = True
@@ -147,6 +150,7 @@ class Proxy(http.server.ThreadingHTTPServer):
         self.lock = threading.Lock()
         self.faults = []
         self.seen = []
+        self.late = []  # the requests that got 504, and that deliver_late() still carries out
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def add_fault(self, action, match="", times=sys.maxsize, **details):
@@ -164,6 +168,18 @@ class Proxy(http.server.ThreadingHTTPServer):
                     fault["times"] -= 1
                     return fault
         return {}
+
+    def holds(self, method, path):
+        return any(request[:2] == (method, path) for request in self.late)
+
+    def deliver_late(self):
+        """Carries out the requests that the faults "late" and "late-once" have held, and returns their statuses."""
+        statuses = []
+        while self.late:
+            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.behind, PATIENCE_S)) as client:
+                client.request(*self.late.pop())
+                statuses.append(client.getresponse().status)
+        return statuses
 
     def clear(self):
         with self.lock:

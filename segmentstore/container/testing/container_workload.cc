@@ -39,6 +39,12 @@ ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
     pause_one_in_ = static_cast<std::uint32_t>(random.between(2, 30));
     if (random.one_in(2)) reserve_bytes_ = random.between(1, 5) * kWorkloadMiB;
     draw_compaction(random, tiering_);
+    if (tiers_ && random.one_in(3)) {
+        bucket_.emplace(world_.fork_seed(), bucket_faults_);
+        bucket_->allow_late_effects(world_.executor(), world_.clock());
+        bucket_faults_ = {
+            .unavailable_in = random.one_in(2) ? 20u : 0u, .late_in = random.between(3, 10), .late_max = 1s};
+    }
     // Some seeds never compact, and some begin with the objects and snapshots of an older version.
     const std::uint64_t from_window = random.one_in(2) ? 0 : random.between(1, 40);
     if (!random.one_in(5)) tiering_.level = [this, from_window] { return windows_ >= from_window ? kNewestLevel : kSecondLevel; };
@@ -64,6 +70,7 @@ std::string ContainerWorkload::run() {
             if (peace) violation("does not come up in peace");
             continue;
         }
+        if (bucket_ && !peace) bucket_->set_faults(bucket_faults_);
         auto done = std::make_shared<bool>(false);
         world_.spawn([this, life, done] { return work(life, done); });
         if (peace || world_.random().one_in(4)) {
@@ -83,6 +90,7 @@ std::string ContainerWorkload::run() {
         }
         world_.run_until([done] { return *done; }, std::chrono::microseconds{world_.random().between(0, 60'000)});
         life->dead = true;
+        if (life->bucket != nullptr) life->bucket->die();
         for (const auto& client : life->clients) client->die();
         world_.run([this, life]() -> Task<void> {
             for (const auto& container : life->containers) gaps_.note_crash(container->tiering_step());
@@ -95,10 +103,12 @@ std::string ContainerWorkload::run() {
         if (!world_.run_until([done] { return *done; }, 10min)) violation("the workload does not end after a crash");
         end(life);
     }
+    if (bucket_) violation(bucket_->violation());
     return violation_;
 }
 
 ContainerWorkload::LifePtr ContainerWorkload::start() {
+    if (bucket_) bucket_->heal();
     for (int attempt = 0; attempt < 5 && violation_.empty(); ++attempt) {
         auto life = std::make_shared<Life>();
         const bool opened = world_.run([this, life] { return open(life); });
@@ -129,15 +139,19 @@ Task<bool> ContainerWorkload::open(LifePtr life) {
     }
     life->journal = std::move(journal).value();
     life->cache = std::make_unique<DataCache>(cache_bytes_);
-    if (tiers_) {
+    if (bucket_) {
+        auto client = bucket_->open(runtime.clock);
+        life->bucket = client.get();
+        life->storage = std::move(client);
+    } else if (tiers_) {
         auto storage = co_await storage::FileStorage::open(runtime, "/lts");
         if (!storage && storage.error().is(ErrorCode::kNotFound)) {
             if (!co_await storage::FileStorage::format(runtime, "/lts")) co_return false;
             storage = co_await storage::FileStorage::open(runtime, "/lts");
         }
         if (!storage) co_return false;
+        if (reserve_bytes_ > 0) co_await (*storage)->keep_space(reserve_bytes_, 64 * 1024);
         life->storage = std::move(*storage);
-        if (reserve_bytes_ > 0) co_await life->storage->keep_space(reserve_bytes_, 64 * 1024);
     }
     for (std::uint32_t i = 0; i < kContainers; ++i) {
         auto log = co_await life->journal->take_over(ContainerId{i});

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,7 @@
 #include "segmentstore/container/testing/tiering_gaps.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/storage/file/file_storage.h"
+#include "segmentstore/storage/testing/shared_storage.h"
 #include "tests/sim/world.h"
 
 namespace millrace::container {
@@ -62,7 +64,8 @@ private:
     struct Life {
         std::unique_ptr<log::Journal> journal;
         AdmissionCredits credits{64 * 1024 * 1024};
-        std::unique_ptr<storage::FileStorage> storage;
+        std::unique_ptr<storage::ObjectStorage> storage;
+        storage::SharedStorage::Client* bucket = nullptr;  // the same, unless the storage is a directory
         std::unique_ptr<DataCache> cache;
         std::vector<std::unique_ptr<log::DurableLog>> logs;
         std::vector<std::unique_ptr<Container>> containers;
@@ -85,6 +88,8 @@ private:
 
     sim::World world_;
     sim::Node* node_ = nullptr;
+    std::optional<storage::SharedStorage> bucket_;  // some seeds use it in place of a directory on the node's disk
+    storage::SharedStorageFaults bucket_faults_;
     std::size_t cache_bytes_ = 0;
     bool tight_disk_ = false;
     std::uint32_t large_one_in_ = 0;

@@ -79,12 +79,15 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed) : world_{seed} {
     storage_.emplace(world_.fork_seed(),
                      storage::SharedStorageFaults{.delay_max = std::chrono::microseconds{random.between(10, 2'000)},
                                                   .unavailable_in = now_and_then(20),
-                                                  .finish_unknown_in = now_and_then(5)});
+                                                  .finish_unknown_in = now_and_then(5),
+                                                  .late_in = now_and_then(6),
+                                                  .late_max = 1s});
+    storage_->allow_late_effects(world_.executor(), world_.clock());
     tiering_.window_bytes = random.between(4, 400) * 1024;
     tiering_.max_age = std::chrono::milliseconds{random.between(1, 40)};
     tiering_.retry = std::chrono::milliseconds{random.between(1, 10)};
     if (tiering_.window_bytes % 3 == 0) tiering_.turn = {};  // a takeover may land in the middle of a pass
-    tiering_.late_objects = 3s;                              // no owner is paused for longer
+    tiering_.late_objects = 3s;                              // longer than a pause and a late write together
     client_.names = {0, 1, 2, 3};
     client_.large_one_in = random.one_in(2) ? 40 : 1000;
     client_.large_bytes_max = 3'000'000;
@@ -116,6 +119,7 @@ std::string OwnersWorkload::run() {
     // After a violation, some nodes may still be paused.
     for (sim::Node* node : nodes_) node->resume();
     while (!owners_.empty()) end(owners_.back());
+    violation(storage_->violation());
     return violation_;
 }
 
@@ -373,6 +377,7 @@ void OwnersWorkload::finish(OwnerPtr owner) {
         owner->violation(owner->container->stopped() ? "it stopped though nothing was wrong"
                                                      : "what was admitted is never committed");
     }
+    world_.run_until([this] { return !storage_->has_late_effects(); }, 1min);
     for (int i = 0; i < 30 && !garbage(*owner).empty() && violation_.empty(); ++i) {
         world_.run([owner]() -> Task<void> {
             for (int steps = 0; steps < 40; ++steps) owner->client->step();

@@ -64,14 +64,16 @@ Task<Result<void>> FileObjectWriter::flush(std::size_t bytes) {
     while (!wrote && co_await storage_.make_space(wrote.error().code(), claim_, blocks.size())) {
         wrote = co_await file_->write_at(written_, blocks);
     }
-    if (!wrote) co_return co_await storage_.explain(wrote.error());
+    // Whatever the fate of this write, the object has not appeared.
+    if (!wrote) co_return co_await storage_.explain({wrote.error().code(), wrote.error().detail()});
     written_ += bytes;
     co_return ok();
 }
 
 Task<void> FileObjectWriter::discard() {
     file_.reset();
-    (void)co_await storage_.runtime_.remote_disk.remove(unfinished(storage_.path_of(name_)));
+    const Result<void> removed = co_await storage_.runtime_.remote_disk.remove(unfinished(storage_.path_of(name_)));
+    if (!removed && !removed.error().is(ErrorCode::kNotFound)) storage_.spoilt_.insert(name_);
     co_await storage_.fill_reserve();
 }
 

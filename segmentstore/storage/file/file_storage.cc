@@ -156,6 +156,7 @@ Task<Result<std::unique_ptr<ObjectWriter>>> FileStorage::create(ObjectName name,
         directories_.insert(directory);
     }
     const std::string path = path_of(name);
+    if (spoilt_.contains(name)) co_return Error{ErrorCode::kAlreadyExists, path + " has an unfinished file"};
     const auto taken = co_await runtime_.remote_disk.open(path, OpenOptions{});
     if (taken) co_return Error{ErrorCode::kAlreadyExists, path + " exists already"};
     if (!taken.error().is(ErrorCode::kNotFound)) co_return taken.error();
@@ -169,7 +170,10 @@ Task<Result<std::unique_ptr<ObjectWriter>>> FileStorage::create(ObjectName name,
         co_return std::move(file).error();
     }
     // Discard any data that an earlier attempt left under this name.
-    MR_CO_TRY_VOID(co_await (*file)->truncate(0));
+    if (Result<void> emptied = co_await (*file)->truncate(0); !emptied) {
+        spoilt_.insert(name);
+        co_return std::move(emptied).error();
+    }
     co_return std::make_unique<FileObjectWriter>(*this, name, claim, std::move(*file));
 }
 
@@ -206,6 +210,7 @@ Task<Result<void>> FileStorage::remove(ObjectName name) {
         Result<void> removed = co_await runtime_.remote_disk.remove(file);
         if (!removed && !removed.error().is(ErrorCode::kNotFound)) co_return removed;
     }
+    spoilt_.erase(name);
     // The caller forgets the object now; it must not come back after a power cut.
     const std::string directory = directory_of(name);
     Result<void> synced = co_await runtime_.remote_disk.sync_directory(directory);

@@ -82,6 +82,8 @@ private:
     Permits reads_{2};
     WriteBuffers write_buffers_;
     std::set<std::string> directories_;  // known to exist, durably
+    // A call on the unfinished file of these objects has failed. On a network file system it may still take effect.
+    std::set<ObjectName> spoilt_;
     ReserveFile reserve_;
     std::uint64_t keep_free_ = 0;
     std::uint64_t free_ = UINT64_MAX;  // free bytes at the last check

@@ -257,6 +257,20 @@ TEST_F(SimulatedStorage, AFullOrFailingDiskIsAnErrorAndLeavesNoObject) {
     EXPECT_TRUE(write(kName, 100).ok());
 }
 
+TEST_F(SimulatedStorage, ANameIsNotWrittenAgainAfterTheRemovalOfItsUnfinishedFileHasFailed) {
+    const auto writer = world.run([&] { return storage->create(kName); }).value();
+    // A directory with contents makes the removal fail.
+    const std::string unfinished = "/lts/" + kName.to_string() + ".tmp";
+    Disk& disk = node.runtime().disk;
+    node.disk().remove(unfinished);
+    ASSERT_TRUE(world.run([&] { return disk.create_directories(unfinished + "/x"); }).ok());
+    node.disk().faults().fail_sync_in = 1;
+    ASSERT_FALSE(world.run([&] { return writer->finish(); }).ok());
+    for (const std::string& path : {unfinished + "/x", unfinished})
+        ASSERT_TRUE(world.run([&] { return disk.remove(path); }).ok());
+    EXPECT_TRUE(write(kName, 100).error().is(ErrorCode::kAlreadyExists));
+}
+
 TEST_F(SimulatedStorage, AnObjectWhoseRenamingSeemedToFailMayBeThere) {
     node.disk().faults().lose_rename_answer_in = 1;
     const auto finished = write(kName, 100);

@@ -70,6 +70,7 @@ private:
         Task<Result<void>> finish() override {
             return storage_.checked(Change::kWrite, [this] { return writer_->finish(); });
         }
+        bool was_repeated() const override { return writer_->was_repeated(); }
         std::uint64_t size() const override { return writer_->size(); }
 
     private:

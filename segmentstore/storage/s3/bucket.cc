@@ -147,9 +147,11 @@ Result<void> Bucket::publish(Request request, const std::string& writer) {
     return std::move(reply).error().with_unknown_fate();
 }
 
-Result<void> Bucket::create(const std::string& name, ByteView contents) {
+Result<void> Bucket::create(const std::string& name, ByteView contents, bool* repeated) {
     const std::string writer = new_writer();
-    return publish({.method = "PUT", .name = name, .headers = {{kWriterHeader, writer}}, .body = contents}, writer);
+    return publish(
+        {.method = "PUT", .name = name, .headers = {{kWriterHeader, writer}}, .body = contents, .repeated = repeated},
+        writer);
 }
 
 Result<void> Bucket::overwrite(const std::string& name, ByteView contents) {

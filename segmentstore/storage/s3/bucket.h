@@ -37,8 +37,8 @@ public:
     // it is one name that ends with '/'. Stops after the page that reaches `enough` names.
     Result<std::vector<std::string>> list(const std::string& folder, bool deep, std::size_t enough = SIZE_MAX);
 
-    // kAlreadyExists. After other errors with Fate::kUnknown, the object may exist.
-    Result<void> create(const std::string& name, ByteView contents);
+    // kAlreadyExists. After other errors with Fate::kUnknown, the object may exist. For `repeated`, see Request.
+    Result<void> create(const std::string& name, ByteView contents, bool* repeated = nullptr);
     Result<void> overwrite(const std::string& name, ByteView contents);
     // Succeeds if the object is already gone.
     Result<void> remove(const std::string& name);

@@ -74,6 +74,7 @@ Result<HttpReply> Client::send(const Request& request) {
                              url_.scheme + "://" + url_.authority() + ": " + error.detail()};
         }
         metrics_.retries.add();
+        if (request.repeated != nullptr) *request.repeated = true;
         MR_LOG_DEBUG("repeating a request to S3", {"method", request.method}, {"reason", error});
         const auto pause = std::chrono::floor<std::chrono::microseconds>(backoff.next());
         // The random part keeps the nodes of a cluster from retrying at the same moment.

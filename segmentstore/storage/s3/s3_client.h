@@ -27,6 +27,7 @@ struct Request {
     std::size_t reply_bytes_max = 4 * 1024 * 1024;
     // The root element of a successful reply, if it is XML. S3 can report a failure with status 200.
     std::string_view expects = {};
+    bool* repeated = nullptr;  // becomes true if the request is sent again
 };
 
 class Client {

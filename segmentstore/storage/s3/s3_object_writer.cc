@@ -78,7 +78,7 @@ Task<Result<void>> S3ObjectWriter::finish() {
     MR_CO_TRY_VOID(co_await storage_.on(storage_.writes_, [this]() -> Result<void> {
         MR_TRY_VOID(storage_.may_change());
         return upload_ ? storage_.bucket_.complete(*upload_, etags_)
-                       : storage_.bucket_.create(name_, parts_.back().view());
+                       : storage_.bucket_.create(name_, parts_.back().view(), &repeated_);
     }));
     upload_.reset();
     parts_.back() = ByteBuffer{};

@@ -21,6 +21,7 @@ public:
 
     Task<Result<void>> append(std::vector<Bytes> pieces) override;
     Task<Result<void>> finish() override;
+    bool was_repeated() const override { return repeated_; }
     std::uint64_t size() const override { return size_; }
 
 private:
@@ -40,6 +41,7 @@ private:
     std::vector<ByteBuffer> parts_ = std::vector<ByteBuffer>(1);
     std::optional<Upload> upload_;
     std::vector<std::string> etags_;
+    bool repeated_ = false;  // an upload in parts never sets it, because S3 completes an upload only once
 };
 
 }  // namespace millrace::storage::s3

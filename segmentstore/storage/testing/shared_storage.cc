@@ -40,14 +40,14 @@ public:
         storage.counts_.bytes_written += bytes_.size();
         storage.used_bytes_ -= bytes_.size();
         const Bytes bytes{std::exchange(bytes_, {})};
-        if (late)
-            storage.do_late(name_, bytes);
-        else if (!unknown || storage.random_.one_in(2))
-            storage.put(name_, bytes);
+        repeated_ = !unknown && storage.draw(storage.faults_.repeated_in);
+        if (late || repeated_) storage.do_late(name_, bytes);
+        if (!unknown || (!late && storage.random_.one_in(2))) storage.put(name_, bytes);
         co_await sleep_for(client_.clock_, storage.draw_delay());
         if (unknown) co_return Error{ErrorCode::kUnavailable, "nobody says whether it is there", Fate::kUnknown};
         co_return ok();
     }
+    bool was_repeated() const override { return repeated_; }
     std::uint64_t size() const override { return bytes_.size(); }
 
 private:
@@ -55,6 +55,7 @@ private:
     const ObjectName name_;
     const Claim claim_;
     ByteBuffer bytes_;
+    bool repeated_ = false;
 };
 
 void SharedStorage::allow_late_effects(Executor executor, Clock& clock) {
@@ -91,8 +92,10 @@ void SharedStorage::do_late(ObjectName name, std::optional<Bytes> bytes) {
     ++(bytes ? counts_.late_writes : counts_.late_removals);
     const std::uint64_t number = counts_.late_writes + counts_.late_removals;
     // Short delays must be common too, because they land between the caller's next steps.
-    const auto delay_max = static_cast<std::uint64_t>(faults_.late_max.count()) >> random_.between(0, 8);
-    const MonotonicTime when = late_clock_->now() + std::chrono::nanoseconds{random_.between(0, delay_max + 1)};
+    const auto delay_max =
+        static_cast<std::uint64_t>((faults_.late_max - faults_.late_min).count()) >> random_.between(0, 8);
+    const MonotonicTime when =
+        late_clock_->now() + faults_.late_min + std::chrono::nanoseconds{random_.between(0, delay_max + 1)};
     late_[number] = late_clock_->schedule(when, *late_executor_, [this, number, name, bytes] {
         if (late_.erase(number) == 0) return;
         if (bytes)

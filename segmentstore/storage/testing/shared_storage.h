@@ -25,9 +25,12 @@ struct SharedStorageFaults {
     std::chrono::nanoseconds delay_max = std::chrono::milliseconds{1};
     std::uint64_t unavailable_in = 0;     // without effect
     std::uint64_t finish_unknown_in = 0;  // finish() fails with unknown fate
-    // finish() or remove() fails, and takes effect up to `late_max` later. REQUIRES: allow_late_effects().
+    // finish() or remove() fails, and takes effect later.
     std::uint64_t late_in = 0;
-    std::chrono::nanoseconds late_max = std::chrono::seconds{2};
+    // finish() succeeds at its second attempt, and the first takes effect later. A crash makes the writer forget that.
+    std::uint64_t repeated_in = 0;
+    std::chrono::nanoseconds late_min{0};
+    std::chrono::nanoseconds late_max = std::chrono::seconds{2};  // both need allow_late_effects()
 };
 
 class SharedStorage {
@@ -54,6 +57,8 @@ public:
 
     // Drops a finished object without a word.
     void lose(ObjectName name);
+    // Stores an object, unless the name is taken.
+    void put(ObjectName name, Bytes bytes);
     // Replaces the contents with an earlier copy of objects(), and drops the late effects that are under way.
     void go_back_to(Objects copy);
 
@@ -81,7 +86,6 @@ private:
 
     std::chrono::nanoseconds draw_delay();
     bool draw(std::uint64_t one_in) { return one_in != 0 && random_.one_in(one_in); }
-    void put(ObjectName name, Bytes bytes);
     // Writes the object later, or removes it if there are no bytes.
     void do_late(ObjectName name, std::optional<Bytes> bytes);
     void cancel_late_effects();

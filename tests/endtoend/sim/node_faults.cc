@@ -183,6 +183,9 @@ void NodeFaults::disturb_storage() {
     // 1 is an outage.
     if (!random_.one_in(4)) faults.unavailable_in = random_.one_in(3) ? 1 : random_.between(2, 20);
     if (random_.one_in(2)) faults.finish_unknown_in = random_.between(1, 6);
+    if (random_.one_in(2)) faults.late_in = random_.between(1, 6);
+    faults.late_max = 20s;
+    nodes_.storage().allow_late_effects(world_.executor(), world_.clock());
     nodes_.storage().set_faults(faults);
 }
 

@@ -551,7 +551,7 @@ records::DiskRecord SimNodes::disk_record(std::uint32_t node) const {
 }
 
 std::string SimNodes::audit() const {
-    std::string text = broken_promises_;
+    std::string text = broken_promises_ + storage_.violation();
     for (std::uint32_t node = 1; node <= size(); ++node) {
         if (!machines_[node - 1].was_replaced && disk_record(node).doubt() != 0)
             text += "node " + std::to_string(node) + " has doubted its disk without a reason; ";

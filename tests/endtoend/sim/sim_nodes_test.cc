@@ -84,7 +84,9 @@ TEST(SimClusterOfNodesRun, ReachesFailoversAndLosses) {
                                          "endtoend.zone_stays_dead",
                                          "endtoend.zone_wiped",
                                          "storage.call_failed",
-                                         "storage.finish_unknown"};
+                                         "storage.finish_unknown",
+                                         "storage.late_removal",
+                                         "storage.late_write"};
     EXPECT_EQ(never_reached(cases), std::vector<const char*>{});
 }
 

@@ -55,8 +55,8 @@ class OnS3(SystemTest):
 
 
 class OneServer(OnS3):
-    def start(self, *options, name="data", **environment):
-        server = Server(self.path(name), "--storage", self.place, "--containers", "2", *options)
+    def start(self, *options, name="data", containers="2", **environment):
+        server = Server(self.path(name), "--storage", self.place, "--containers", containers, *options)
         self.addCleanup(server.close)
         server.environment = environment
         return server.start()
@@ -124,6 +124,49 @@ class StandaloneTest(OneServer):
         server.kill()
         self.proxy.add_fault("reply", "PUT", status=503)
         self.check_stream(server.start())
+
+    def two_streams(self):
+        """Returns a server whose streams s/kept and s/gone share their next object, and a function for commands."""
+        server = self.start(containers="1")
+
+        def cli(*arguments, stdin=b""):
+            return self.done(run(*arguments, controller=server.controller, stdin=stdin)).out
+
+        cli("scope", "create", "s")
+        for stream in ("kept", "gone"):
+            cli("stream", "create", f"s/{stream}")
+            cli("write", f"s/{stream}", stdin=f"{stream}\n".encode())
+        cli("stream", "seal", "s/gone")
+        return server, cli
+
+    def test_a_removal_that_arrives_late_destroys_nothing(self):
+        server, cli = self.two_streams()
+        cli("storage", "flush")
+        cli("stream", "delete", "s/gone")
+        # The first copy fails on all six attempts of its read.
+        self.proxy.add_fault("reply", "GET range=", times=6, status=503)
+        self.proxy.add_fault("late-once", "DELETE")
+        cli("storage", "erase")
+        self.assertGreater(metric(server, "millrace_segmentstore_compaction_failures_total"), 0)
+        self.assertIn(204, self.proxy.deliver_late())
+        server.kill()
+        server.start()
+        self.assertEqual(cli("read", "s/kept"), b"kept\n")
+
+    def test_a_write_that_arrives_late_is_removed_after_a_restart(self):
+        server, cli = self.two_streams()
+        self.proxy.add_fault("late", "PUT /00000000/", times=6)
+        cli("storage", "flush")
+        cli("stream", "delete", "s/gone")
+        cli("storage", "erase")
+        server.kill()
+        server.start()
+        cli("storage", "erase")
+        path = self.proxy.late[0][1]
+        self.assertIn(200, self.proxy.deliver_late())
+        self.proxy.clear()
+        cli("storage", "erase")
+        self.assertTrue(any(line.startswith(f"DELETE {path} ") for line in self.proxy.seen))
 
     def test_a_prefix_has_one_server(self):
         server = self.start()
