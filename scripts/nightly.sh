@@ -22,7 +22,7 @@
 #   java_client our Java client: ten kills, a cluster with dead and silent nodes, 10,000 segments, a million fuzzed inputs
 #   flink       our Flink connector on both versions: kills, a secure cluster, the quick start, 30,000 seeds of the enumerator
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
-#   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories
+#   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories, on full disks
 #   epochs      a stream that keeps a million epochs through kill -9 and then drops them (hours); a stream of 3,000 segments
 #   security    Java and Python with tokens that expire often, also on a cluster; the schema registry; Compose's variants as local processes
 #   console     the web console with 10,000 streams and 10,000 segments, a node that is down, and the screenshot of the docs
@@ -188,6 +188,7 @@ night_erasure() {
     python3 -B "$system/server/erasure_test.py"
     GROWTH_SIZES=1,10 GROWTH_KILLS=50 python3 -B "$system/server/growth_test.py"
     python3 -B "$system/packaging/released_test.py" ClusterSheddingTest
+    python3 -B "$system/server/full_disk_test.py" SharedObjectsTest SharedDirectoryTest
 }
 night_epochs() {
     scripts/build.sh release millrace

@@ -29,8 +29,11 @@ Task<std::unique_ptr<File>> ReserveFile::open(OpenMode mode) {
         held_ = 0;
         co_return nullptr;
     }
+    // The nodes of a cluster share the reserve of their storage, so another process may have changed the file.
+    const Result<std::uint64_t> size = co_await (*file)->size();
+    if (known_ && size && *size != size_) held_ = std::min(*size, bytes_);
+    if (size) size_ = *size;
     if (!known_) {
-        const Result<std::uint64_t> size = co_await (*file)->size();
         const std::uint64_t wanted = size ? std::min(*size, bytes_) : 0;
         if (size && *size > 0 && co_await (*file)->allocate(wanted)) held_ = wanted;
         if (size && *size > 0) most_ = bytes_;
@@ -52,6 +55,7 @@ Task<void> ReserveFile::fill() {
         const Result<void> taken = co_await file->allocate(held_ + step);
         if (taken) {
             held_ += step;
+            size_ = std::max(size_, held_);
             most_ = std::max(most_, held_);
             co_return;
         }
@@ -67,7 +71,7 @@ Task<bool> ReserveFile::give(std::uint64_t bytes, std::uint64_t floor) {
     if (!file || held_ <= floor) co_return false;
     const std::uint64_t left = std::max(floor, held_ - std::min(held_, align_up(bytes)));
     if (!co_await file->truncate(left)) co_return false;
-    held_ = left;
+    held_ = size_ = left;
     co_return true;
 }
 

@@ -53,6 +53,7 @@ private:
     std::uint64_t bytes_;
     bool known_ = false;  // whether the size left by an earlier process has been read
     std::uint64_t held_ = 0;
+    std::uint64_t size_ = 0;  // the file's size as this process last saw or set it
     std::uint64_t most_ = 0;  // peak of held_; the full size if the file predates this process
     Permits turn_{1};
 };

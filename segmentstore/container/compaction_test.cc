@@ -364,12 +364,11 @@ TEST_F(CompactionTest, AJobThatLackedSpaceIsNoTroubleOnceItIsNotDue) {
     for (const char* name : {"deleted", "deleted-too"}) ASSERT_EQ(container->remove(name).status, Status::kOk);
     ASSERT_TRUE(world.run_until([&] { return !container->compaction_trouble().empty(); }, 1h));
 
-    // Beside this much live data, the dead bytes may stay.
-    storage.room(1024 * 1024 * kKiB);
-    for (int i = 0; i < 8; ++i) write("large", std::string(512 * kKiB, 'l'));
-    end_window();
-    world.run_for(10min);
-    EXPECT_TRUE(storage_has("ssss"));
+    // The object dies whole, so no job ever succeeds.
+    const std::uint64_t jobs = container->counts().compactions;
+    ASSERT_EQ(container->remove("kept").status, Status::kOk);
+    world.run_for(1min);
+    EXPECT_EQ(container->counts().compactions, jobs);
     EXPECT_EQ(container->compaction_trouble(), "");
 }
 

@@ -133,5 +133,109 @@ TEST_P(UnkindStorage, ALateWriteKeepsAShortErasureTime) {
     EXPECT_EQ(storage_has("secret"), GetParam());
 }
 
+// Three segments fill the storage together, so each object has bytes of all of them.
+class FullStorage : public UnkindStorage {
+protected:
+    static constexpr std::size_t kCapacity = 12 * 1024 * kKiB;
+
+    void SetUp() override {
+        options.tiering.window_bytes = 512 * kKiB;
+        UnkindStorage::SetUp();
+    }
+    void write_round() {
+        for (const char* name : {"a", "b", "c"}) write(name, std::string(round_bytes, name[0]));
+        ++rounds;
+    }
+    // Waiting writers make every window urgent, and leave a backlog in the log.
+    void fill(std::uint64_t reserve) {
+        bucket.set_capacity(kCapacity, reserve);
+        do write_round();
+        while (completes(container->flush(), 5s));
+        for (int i = 0; i < 5; ++i) write_round();
+        ASSERT_FALSE(completes(container->flush(), 10min));
+    }
+    bool backlog_drains() { return completes(container->flush(), 1min); }
+
+    std::size_t round_bytes = 100 * kKiB;
+    std::size_t rounds = 0;
+};
+INSTANTIATE_TEST_SUITE_P(Planted, FullStorage, ::testing::Bool());
+
+TEST_P(FullStorage, TieringGoesOnWithinAMinuteOfADeletion) {
+    plant("compaction.ignores_full_storage");
+    fill(1024 * kKiB);
+    remove("a");
+    EXPECT_EQ(backlog_drains(), !GetParam());
+    ASSERT_TRUE(crash().ok());
+    EXPECT_TRUE(read_all(0, "c") == std::string(rounds * round_bytes, 'c'));
+}
+
+TEST_P(FullStorage, TieringGoesOnWithinAMinuteOfATruncation) {
+    plant("compaction.shares_room_with_windows");
+    round_bytes = 150 * kKiB;
+    fill(1024 * kKiB);
+    // Other containers use up whatever a window may take.
+    bucket.set_capacity(bucket.used_bytes() + 768 * kKiB, 1024 * kKiB);
+    ASSERT_EQ(container->truncate("a", static_cast<std::int64_t>(rounds * round_bytes * 2 / 3)).status, Status::kOk);
+    ASSERT_TRUE(commits(container->admitted()));
+    EXPECT_EQ(backlog_drains(), !GetParam());
+}
+
+TEST_P(FullStorage, ABucketWithAQuotaBeginsWithItsSmallestObject) {
+    plant("container.windows_take_all_room");
+    options.tiering.fan_in = 1000;  // nothing joins the small objects
+    ASSERT_TRUE(crash().ok());
+    // Each copy makes room for a larger one. The emptiest objects are too large at first.
+    for (std::size_t bytes = 10 * kKiB; bytes < 200 * kKiB; bytes += bytes / 4) {
+        write("a", std::string(bytes * 9 / 10, 'a'));
+        write("c", std::string(bytes, 'c'));
+        ASSERT_TRUE(completes(container->flush()));
+    }
+    fill(0);
+    bucket.set_capacity(bucket.used_bytes() + 40 * kKiB);
+    remove("a");
+    EXPECT_EQ(backlog_drains(), !GetParam());
+}
+
+TEST_P(FullStorage, AllDeadObjectsGoAlthoughNoWindowFits) {
+    plant("container.removals_wait_for_window");
+    options.tiering.level = {};  // nothing joins the small objects
+    ASSERT_TRUE(crash().ok());
+    for (int i = 0; i < 100; ++i) {
+        write("a", std::string(5 * kKiB, 'a'));
+        ASSERT_TRUE(completes(container->flush()));
+    }
+    bucket.set_capacity(bucket.used_bytes() + 50 * kKiB);
+    write("c", std::string(500 * kKiB, 'c'));
+    ASSERT_FALSE(backlog_drains());
+    remove("a");
+    EXPECT_EQ(backlog_drains(), !GetParam());
+}
+
+TEST_F(FullStorage, AStorageThatStaysFullDoesNotFillTheLog) {
+    fill(0);
+    bucket.set_capacity(bucket.used_bytes() + 20 * kKiB);
+    remove("a");
+    world.run_for(10min);
+    EXPECT_NE(container->compaction_trouble(), "");
+    const Lsn committed = container->committed();
+    world.run_for(2h);
+    EXPECT_EQ(container->committed(), committed);
+    bucket.set_capacity(2 * kCapacity);
+    EXPECT_TRUE(backlog_drains());
+}
+
+TEST_P(FullStorage, CompactionEndsItsOwnGraceWithoutAnAlarm) {
+    plant("compaction.waits_for_own_grace");
+    bucket.set_capacity(kCapacity, 1024 * kKiB);
+    while (bucket.used_bytes() < kCapacity * 3 / 4) {
+        write_round();
+        ASSERT_TRUE(completes(container->flush()));
+    }
+    remove("a");
+    EXPECT_EQ(world.run_until([this] { return !container->compaction_trouble().empty(); }, 14min), GetParam());
+    EXPECT_GT(bucket.counts().lacked_space, 0u);
+}
+
 }  // namespace
 }  // namespace millrace::container

@@ -209,6 +209,10 @@ void SegmentStoreImpl::on_journal_failed(Error error) {
 void SegmentStoreImpl::make_hosts() {
     ContainerHost::Options options;
     options.tiering.window_bytes = journal_ != nullptr ? window_bytes(options_) : options_.tiering_window_bytes;
+    // A small disk has a small reserve. When it is full, compaction must still be able to copy a window's object.
+    if (const std::uint64_t room = storage_->room_to_reclaim(); room < tiering::TieringOptions{}.window_bytes)
+        options.tiering.window_bytes = std::min(options.tiering.window_bytes, std::max<std::uint64_t>(room, 64 * 1024));
+    options.tiering.storage_has_reserve = storage_->room_to_reclaim() < storage::ObjectStorage::kMaxObjectBytes;
     options.tiering.max_age = options_.tiering_age_max;
     options.tiering.level = options_.level;
     options.tiering.erase_within = options_.erase_after / 2;

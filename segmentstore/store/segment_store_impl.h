@@ -33,7 +33,7 @@ public:
     static constexpr std::chrono::seconds kCheckEvery{1};
     // Disk space reserved for operations that free space, capped at 1/16 of each disk.
     static constexpr std::uint64_t kJournalReserveBytes = 16 * 1024 * 1024;
-    static constexpr std::uint64_t kStorageReserveBytes = 96 * 1024 * 1024;
+    static constexpr std::uint64_t kStorageReserveBytes = 128 * 1024 * 1024;
     static constexpr std::chrono::milliseconds kAcceptRetry{100};
     // The journal fills briefly whenever writes outpace long-term storage. health() reports that only after this time.
     static constexpr std::chrono::seconds kShortAfter{5};

@@ -23,6 +23,10 @@ constexpr std::uint64_t kJobExtentsMax = 256 * 1024;
 constexpr std::uint64_t kJoinBytesMax = 1024 * 1024 * 1024;
 // Dead bytes may be this share of the live ones. Footers and time marks need the rest of the promised 30 %.
 constexpr std::uint64_t kLivePerDead = 8;
+// On a full storage, an object is worth a copy for this share.
+constexpr std::uint64_t kLivePerDeadWhenFull = 64;
+// An urgent job takes at most this part of a window, or one object. Small jobs fit, and free their space soon.
+constexpr std::uint64_t kUrgentJobsPerWindow = 8;
 
 std::int64_t whole_ms(std::chrono::nanoseconds time) {
     return std::chrono::duration_cast<std::chrono::milliseconds>(time).count();
@@ -54,7 +58,8 @@ CompactionJob job_that_cleans(const Candidates& candidates, const TieringOptions
                   options.window_bytes);
 }
 
-std::optional<CompactionJob> choose_erasure(Candidates dirty, std::int64_t now_ms, const TieringOptions& options) {
+std::optional<CompactionJob> choose_erasure(Candidates dirty, std::int64_t now_ms, const TieringOptions& options,
+                                            bool needs_space) {
     const std::int64_t due_ms = std::max(now_ms - whole_ms(options.erase_within) / 2, container::ObjectTable::kLongAgo);
     std::erase_if(dirty, [due_ms](const Listed* object) { return object->dirty_since_ms > due_ms; });
     if (dirty.empty() || MR_MUTANT("compaction.never_erase")) return std::nullopt;
@@ -62,7 +67,10 @@ std::optional<CompactionJob> choose_erasure(Candidates dirty, std::int64_t now_m
     std::ranges::sort(dirty, {}, [](const Listed* object) {
         return std::tuple{object->role == ListedRole::kIndex, object->dirty_since_ms, object->id};
     });
-    return job_that_cleans(dirty, options);
+    if (needs_space) dirty.resize(1);
+    CompactionJob job = job_that_cleans(dirty, options);
+    job.is_urgent = needs_space && job.kind == JobKind::kReclaim;
+    return job;
 }
 
 // Opening an index costs one read, and frees the members that have died whole.
@@ -72,6 +80,26 @@ std::optional<CompactionJob> choose_opening(const Candidates& dirty) {
     const std::size_t others = dirty.size() - static_cast<std::size_t>(std::ranges::count_if(dirty, is_index));
     if (index == dirty.end() || others >= kJobObjectsMax) return std::nullopt;
     return CompactionJob{JobKind::kOpen, {(*index)->id}};
+}
+
+void sort_emptiest_first(Candidates& dirty) {
+    std::ranges::sort(dirty, {}, [](const Listed* object) {
+        return std::pair{static_cast<double>(object->live_bytes) / static_cast<double>(object->bytes), object->id};
+    });
+}
+
+std::optional<CompactionJob> choose_urgent(Candidates dirty, bool lacked_space, const TieringOptions& options) {
+    if (auto job = choose_opening(dirty)) return job;
+    std::erase_if(dirty, [](const Listed* object) {
+        return object->role != ListedRole::kData || object->dead_bytes() < object->live_bytes / kLivePerDeadWhenFull;
+    });
+    if (dirty.empty()) return std::nullopt;
+    sort_emptiest_first(dirty);
+    // The smallest copy is the most likely to fit, and makes room for the larger ones.
+    if (lacked_space) dirty = {*std::ranges::min_element(dirty, {}, &Listed::live_bytes)};
+    CompactionJob job = job_of(JobKind::kReclaim, dirty, options.window_bytes / kUrgentJobsPerWindow);
+    job.is_urgent = true;
+    return job;
 }
 
 std::optional<CompactionJob> choose_space(Candidates dirty, std::uint64_t live, std::int64_t now_ms,
@@ -85,9 +113,7 @@ std::optional<CompactionJob> choose_space(Candidates dirty, std::uint64_t live, 
         return object->dead_bytes() < (is_shrinking ? 3 * object->live_bytes : object->live_bytes / kLivePerDead);
     });
     if (dirty.empty()) return std::nullopt;
-    std::ranges::sort(dirty, {}, [](const Listed* object) {
-        return std::pair{static_cast<double>(object->live_bytes) / static_cast<double>(object->bytes), object->id};
-    });
+    sort_emptiest_first(dirty);
     return job_that_cleans(dirty, options);
 }
 
@@ -131,7 +157,9 @@ std::optional<CompactionJob> choose_job(const CompactionView& view, const Tierin
         }
     }
     if (!unmeasured.empty()) return job_of(JobKind::kMeasure, unmeasured, UINT64_MAX);
-    if (auto job = choose_erasure(dirty, view.now_ms, options)) return job;
+    const bool needs_space = view.needs_space && !MR_MUTANT("compaction.ignores_full_storage");
+    if (auto job = needs_space ? choose_urgent(dirty, view.lacked_space, options) : std::nullopt) return job;
+    if (auto job = choose_erasure(dirty, view.now_ms, options, needs_space)) return job;
     if (auto job = choose_opening(dirty)) return job;
     if (auto job = choose_space(dirty, live, view.now_ms, options)) return job;
     for (const auto& [level, objects] : joinable) {

@@ -25,6 +25,7 @@ struct CompactionJob {
     };
     Kind kind = Kind::kMeasure;
     std::vector<container::ObjectId> objects;  // sorted
+    bool is_urgent = false;                    // it frees space on a full storage, and may use the reserve
 };
 
 // Joins stop at this level, so they rewrite a byte at most this often.
@@ -36,6 +37,8 @@ struct CompactionView {
     std::int64_t now_ms = 0;
     // Objects for which this holds get no job.
     std::function<bool(container::ObjectId)> is_set_aside;
+    bool needs_space = false;   // the storage is short of space, so dead bytes cannot wait
+    bool lacked_space = false;  // the last job did not fit
 };
 std::optional<CompactionJob> choose_job(const CompactionView& view, const TieringOptions& options);
 

@@ -19,6 +19,10 @@ namespace {
 
 // An object that a job could not handle rests for this many times max_age, which is an hour by default.
 constexpr int kSetAsideAges = 12;
+// A first lack of space ends the graces and makes the jobs smaller, which usually helps.
+constexpr int kLacksOfSpaceReported = 4;
+// On a full storage, an idle compactor looks for dead bytes after this many times `retry`.
+constexpr int kUrgentLookRetries = 5;
 constexpr std::string_view kLacksSpace = "compaction lacks space: ";
 
 }  // namespace
@@ -26,6 +30,12 @@ constexpr std::string_view kLacksSpace = "compaction lacks space: ";
 void Compactor::wake() {
     idle_ = false;
     wake_.notify_all();
+}
+
+void Compactor::retry_soon() {
+    std::erase_if(set_aside_, [](const auto& entry) { return entry.second.lacked_space; });
+    retry_soon_ = true;
+    wake();
 }
 
 void Compactor::erase_now() {
@@ -58,15 +68,20 @@ Task<void> Compactor::run() {
     past_due_ = parts_.clock.now() + options_.max_age / 8;
     while (!container.stopped()) {
         const std::optional<CompactionJob> job = next_job();
+        if (!job || job->kind == CompactionJob::Kind::kReclaim || job->kind == CompactionJob::Kind::kJoin)
+            is_reclaiming_ = job && job->is_urgent;
+        if (!is_reclaiming_) reclaimed_bytes_ = 0;
         if (!job) {
             failure_.clear();
+            lacks_of_space_ = 0;
             // A job that lacked space may never be due again, so its objects must not wait for it to succeed.
             std::erase_if(set_aside_, [this](const auto& entry) {
-                return entry.second.reason.starts_with(kLacksSpace) && !is_set_aside(entry.first);
+                return entry.second.lacked_space && !is_set_aside(entry.first);
             });
             idle_ = true;
             parts_.on_progress();
             MonotonicTime look = parts_.clock.now() + options_.max_age;
+            if (parts_.needs_space()) look = std::min(look, parts_.clock.now() + kUrgentLookRetries * options_.retry);
             if (std::exchange(has_more_past_, false)) look = parts_.clock.now();
             for (const auto& [id, entry] : set_aside_) {
                 if (entry.until > parts_.clock.now()) look = std::min(look, entry.until);
@@ -75,6 +90,7 @@ Task<void> Compactor::run() {
             continue;
         }
         idle_ = false;
+        retry_soon_ = false;
         job_began_ms_ = now_ms();
         const Result<void> done = co_await do_job(*job);
         place_.reset();
@@ -85,26 +101,36 @@ Task<void> Compactor::run() {
             // Only a job that wrote something shows that the storage works again.
             if (std::exchange(jobs_seen, jobs_) != jobs_) {
                 failure_.clear();
+                lacks_of_space_ = 0;
                 pause = first_pause;
             }
             co_await turns_.rest();
             continue;
         }
-        // Another job may need less space, and free some.
-        if (done.error().is(ErrorCode::kNoSpace)) {
-            for (const ObjectId id : job->objects) {
-                set_aside_[id] = {parts_.clock.now() + options_.max_age,
-                                  std::string{kLacksSpace} + done.error().detail()};
+        if (!done.error().is(ErrorCode::kNoSpace) || note_lack_of_space(*job, done.error())) {
+            parts_.metrics.compaction_failures.add();
+            if (std::exchange(failure_, done.error().to_string()).empty()) {
+                MR_LOG_WARN("compaction failed; will try again", {"container", to_string(parts_.steps.id())},
+                            {"reason", failure_});
             }
         }
-        parts_.metrics.compaction_failures.add();
-        if (std::exchange(failure_, done.error().to_string()).empty()) {
-            MR_LOG_WARN("compaction failed; will try again", {"container", to_string(parts_.steps.id())},
-                        {"reason", failure_});
-        }
-        const MonotonicTime until = parts_.clock.now() + pause.next();
-        while (!container.stopped() && parts_.clock.now() < until) co_await wake_.wait_until(parts_.clock, until);
+        const MonotonicTime soon = parts_.clock.now() + options_.retry;
+        const MonotonicTime later = parts_.clock.now() + pause.next();
+        while (!container.stopped() && parts_.clock.now() < (retry_soon_ ? soon : later))
+            co_await wake_.wait_until(parts_.clock, retry_soon_ ? soon : later);
     }
+}
+
+bool Compactor::note_lack_of_space(const CompactionJob& job, const Error& error) {
+    if (!parts_.steps.container().full() && !MR_MUTANT("compaction.waits_for_own_grace")) parts_.on_no_space();
+    lacks_of_space_ = std::min(lacks_of_space_ + 1, kLacksOfSpaceReported);
+    if (lacks_of_space_ < kLacksOfSpaceReported) return false;
+    // Another job may need less space. An urgent one is the smallest already, and its objects must stay due.
+    if (!job.is_urgent) {
+        for (const ObjectId id : job.objects)
+            set_aside_[id] = {parts_.clock.now() + options_.max_age, std::string{kLacksSpace} + error.detail(), true};
+    }
+    return true;
 }
 
 std::optional<CompactionJob> Compactor::next_job() {
@@ -119,7 +145,8 @@ std::optional<CompactionJob> Compactor::next_job() {
     // Two such looks in a row could keep all other jobs waiting.
     looked_for_past_ = !looked_for_past_ && parts_.clock.now() >= past_due_;
     if (looked_for_past_) return CompactionJob{CompactionJob::Kind::kPast, {}};
-    return choose_job({objects(), parts_.table.size(), now, [this](ObjectId id) { return is_set_aside(id); }},
+    return choose_job({objects(), parts_.table.size(), now, [this](ObjectId id) { return is_set_aside(id); },
+                       parts_.needs_space(), lacks_of_space_ > 0},
                       options_);
 }
 
@@ -219,8 +246,10 @@ Task<Result<void>> Compactor::queue_up(std::uint64_t bytes) {
 }
 
 Task<Result<void>> Compactor::pay(std::size_t bytes) {
-    const std::chrono::duration<double> work{static_cast<double>(bytes) /
-                                             static_cast<double>(options_.compaction_bytes_per_second)};
+    std::chrono::duration<double> work{static_cast<double>(bytes) /
+                                       static_cast<double>(options_.compaction_bytes_per_second)};
+    // A backlog quarters the rate, but on a full storage the backlog waits for this job.
+    if (is_reclaiming_ && parts_.pace.is_urgent()) work /= 4;
     const MonotonicTime until =
         parts_.pace.book_compaction(parts_.clock.now(), std::chrono::duration_cast<std::chrono::nanoseconds>(work));
     while (check_running() && parts_.clock.now() < until) co_await wake_.wait_until(parts_.clock, until);
@@ -238,6 +267,7 @@ Task<Result<void>> Compactor::skip_unreadable(ObjectId id, Error error) {
     parts_.metrics.compaction_failures.add();
     SetAside& entry = set_aside_[id];
     entry.until = parts_.clock.now() + kSetAsideAges * options_.max_age;
+    entry.lacked_space = false;
     const std::string reason =
         "object " + parts_.steps.name_of(id).to_string() + " cannot be read: " + error.to_string();
     if (std::exchange(entry.reason, reason).empty()) {

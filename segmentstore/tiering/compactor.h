@@ -44,6 +44,9 @@ public:
         std::function<bool()> is_allowed;
         // Called after each job, and when no job is left.
         std::function<void()> on_progress;
+        std::function<bool()> needs_space;
+        // Called when a job has found no space in the storage.
+        std::function<void()> on_no_space;
     };
     Compactor(Parts parts, const TieringOptions& options)
         : parts_{std::move(parts)}, options_{options}, turns_{parts_.clock, parts_.pace, options.turn} {}
@@ -52,6 +55,8 @@ public:
     Task<void> run();
     // Makes the compactor look for work.
     void wake();
+    // Like wake(), and shortens the pause after a failure, because a job may fit now.
+    void retry_soon();
     // Makes each object that has dead bytes now, or may get a copy of them, due for removal without a grace.
     void erase_now();
     // Opens these indexes before any other job, which rebuilds the lost ones. Returns whether it still tries to.
@@ -60,6 +65,10 @@ public:
     bool is_idle() const { return idle_; }
     // Describes the last failure, or an object that cannot be read. Empty if there is neither.
     std::string trouble() const;
+    // Whether one urgent job follows another, without a failure that trouble() reports.
+    bool is_reclaiming() const { return is_reclaiming_ && failure_.empty(); }
+    // The dead bytes that the present series of urgent jobs has left behind.
+    std::uint64_t reclaimed_bytes() const { return reclaimed_bytes_; }
     std::uint64_t jobs() const { return jobs_; }
 
 private:
@@ -72,12 +81,15 @@ private:
     };
     struct SetAside {
         MonotonicTime until;
-        std::string reason;  // empty unless the object is unreadable
+        std::string reason;  // empty unless the object is unreadable, or its job did not fit
+        bool lacked_space = false;
     };
     struct PastShare;
 
     // Defined in compactor.cc.
     std::optional<CompactionJob> next_job();
+    // Returns whether the failure is worth a report.
+    bool note_lack_of_space(const CompactionJob& job, const Error& error);
     Task<Result<void>> do_job(const CompactionJob& job);
     Task<Result<void>> measure(const CompactionJob& job);
     std::int64_t now_ms() const { return parts_.clock.wall_now().time_since_epoch().count(); }
@@ -137,6 +149,10 @@ private:
     bool looked_for_past_ = false;  // the last job was such a look
     bool has_more_past_ = false;    // that look left some work for the next
     std::string failure_;
+    int lacks_of_space_ = 0;  // the jobs in a row that did not fit
+    bool retry_soon_ = false;
+    bool is_reclaiming_ = false;
+    std::uint64_t reclaimed_bytes_ = 0;
     std::uint64_t jobs_ = 0;
     bool idle_ = false;
     Signal wake_;

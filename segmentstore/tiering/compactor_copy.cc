@@ -27,7 +27,9 @@ Task<Result<void>> Compactor::copy(const CompactionJob& job) {
         live += source.live_bytes;
         dead += source.dead_bytes();
     }
-    const storage::Claim claim = dead > live ? storage::Claim::kMakesRoom : storage::Claim::kOrdinary;
+    storage::Claim claim = job.is_urgent ? storage::Claim::kReclaims : storage::Claim::kOrdinary;
+    if (job.is_urgent && MR_MUTANT("compaction.shares_room_with_windows")) claim = storage::Claim::kMakesRoom;
+    if (job.is_urgent) MR_PROBE("compaction.urgent");
 
     MR_CO_TRY_VOID(co_await queue_up(live));
 
@@ -55,6 +57,7 @@ Task<Result<void>> Compactor::copy(const CompactionJob& job) {
         for (const Share& share : shares) parts_.table.relocate(*share.segment, share.extents);
     }
     settle_outputs(job, lsn);
+    if (job.is_urgent) reclaimed_bytes_ += dead;
     if (joins)
         MR_PROBE("compaction.joined");
     else

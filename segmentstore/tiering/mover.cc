@@ -18,6 +18,8 @@ using container::WindowTiered;
 namespace {
 
 constexpr int kRetryFactorMax = 30;
+// Nothing tells a container that another one has freed space.
+constexpr int kNoSpaceRetryFactorMax = 10;
 // A large snapshot waits until the windows since the last one are this many times its size. Snapshots then add at most
 // a quarter to the bytes that tiering writes, and a start replays at most four times as much as the snapshot holds.
 constexpr std::uint64_t kWindowBytesPerSnapshotByte = 4;
@@ -54,7 +56,8 @@ Mover::Mover(ContainerId id, const Parts& parts, const TieringOptions& options)
       windows_{options_, parts.pace},
       snapshots_{parts.clock, parts.log, parts.storage, parts.table, steps_, turns_, options_},
       compactor_{{steps_, parts.clock, parts.log, parts.storage, parts.pace, parts.table, parts.metrics,
-                  [this] { return snapshots_.has_new_formats(); }, [this] { wake_.notify_all(); }},
+                  [this] { return snapshots_.has_new_formats(); }, [this] { on_compacted(); },
+                  [this] { return needs_space(); }, [this] { on_no_space(); }},
                  options_} {}
 
 Task<Result<void>> Mover::load_snapshot() {
@@ -78,9 +81,9 @@ void Mover::on_committed(std::optional<LogPosition> end, MonotonicTime now) {
         update_untiered();
     }
     // Usually the next window's snapshot proves that objects are dead. When space is short, that would take too long.
-    if (std::exchange(released_, parts_.table.released()) != parts_.table.released() &&
-        (space_short_ || storage_full_)) {
+    if (std::exchange(released_, parts_.table.released()) != parts_.table.released() && needs_space()) {
         prove_deaths_soon();
+        compactor_.retry_soon();
     }
     if (is_flushing()) wake_.notify_all();
     if (!end || !windows_.add_end(*end, parts_.table.bytes(), now)) return;
@@ -92,8 +95,43 @@ void Mover::on_committed(std::optional<LogPosition> end, MonotonicTime now) {
 
 void Mover::prove_deaths_soon() {
     proof_due_ = true;
-    retry_soon_ = true;
+    can_free_space_ = true;
     wake_.notify_all();
+}
+
+void Mover::on_no_space() {
+    if (!needs_space()) free_space_soon();
+    if (!refused_at_bytes_ || !compactor_.is_reclaiming()) refused_at_bytes_ = windows_.cursor_bytes();
+    full_until_ = parts_.clock.now() + storage::ObjectStorage::kShortAfterRefusal;
+}
+
+void Mover::on_compacted() {
+    if (std::exchange(jobs_seen_, compactor_.jobs()) != compactor_.jobs() && needs_space()) {
+        can_free_space_ = true;
+        // The last job of a series must not fall under a grace.
+        if (compactor_.is_reclaiming()) full_until_ = std::max(full_until_, parts_.clock.now() + 5 * options_.retry);
+    }
+    wake_.notify_all();
+}
+
+// Without a reserve, the windows would take all that compaction frees, and its next job might not fit. They get half.
+bool Mover::yields(const Windows::End& end) {
+    if (!compactor_.is_reclaiming()) {
+        if (refused_at_bytes_) refused_at_bytes_ = windows_.cursor_bytes();
+        if (parts_.clock.now() >= full_until_) refused_at_bytes_.reset();
+        return false;
+    }
+    if (!refused_at_bytes_ || options_.storage_has_reserve || MR_MUTANT("container.windows_take_all_room"))
+        return false;
+    return end.bytes - *refused_at_bytes_ > compactor_.reclaimed_bytes() / 2;
+}
+
+void Mover::free_space_soon() {
+    if (snapshots_.late_removal()) removals_due_ = true;  // a grace ends early
+    if (snapshot_postponed_ || snapshots_.awaits_proof()) proof_due_ = true;
+    can_free_space_ = removals_due_ || proof_due_;
+    wake_.notify_all();
+    compactor_.retry_soon();
 }
 
 void Mover::tier_now() {
@@ -107,12 +145,8 @@ void Mover::tier_now() {
 void Mover::set_space_short(bool is_short) {
     if (is_short) turns_.set_hurry(true);
     if (std::exchange(space_short_, is_short) == is_short) return;
-    if (is_short && snapshots_.late_removal()) {  // a grace ends early
-        removals_due_ = true;
-        wake_.notify_all();
-    }
-    if (is_short && !snapshot_postponed_ && !snapshots_.awaits_proof()) return;
-    proof_due_ = is_short;
+    if (is_short) return free_space_soon();
+    proof_due_ = proof_due_ && needs_space();
     retry_soon_ = true;
     wake_.notify_all();
 }
@@ -144,18 +178,22 @@ Task<void> Mover::run() {
     }
     while (!parts_.container.stopped()) {
         progress_at_ = parts_.clock.now();
+        can_free_space_ = false;
+        const std::uint64_t windows_before = windows_moved_;
         const Result<bool> done = co_await do_next();
         progress_at_.reset();
         parts_.container.on_progress();
         retry_soon_ = false;
-        storage_full_ = !done && done.error().is(ErrorCode::kNoSpace) && !parts_.container.full();
+        if (!done && done.error().is(ErrorCode::kNoSpace) && !parts_.container.full()) on_no_space();
         if (!done) {
             if (parts_.container.stopped() || done.error().is(ErrorCode::kClosed)) co_return;
             if (done.error().is(ErrorCode::kFenced)) co_return parts_.container.on_replaced(done.error());
             co_await wait_after_failure(done.error(), ++failures);
+            if (const auto late = snapshots_.late_removal(); late && parts_.clock.now() >= *late) removals_due_ = true;
             continue;
         }
-        failures = 0;
+        // A snapshot between two windows that do not fit must not reset the backoff.
+        if (!*done || windows_moved_ != windows_before || !needs_space()) failures = 0;
         trouble_.clear();
         if (*done || parts_.container.stopped()) continue;
         steps_.set_idle();
@@ -187,14 +225,22 @@ Task<void> Mover::wait_after_failure(const Error& error, int failures) {
                     {"attempt", failures}, {"reason", trouble_});
     }
     const MonotonicTime soon = parts_.clock.now() + options_.retry;
-    const MonotonicTime later = parts_.clock.now() + options_.retry * std::min(failures, kRetryFactorMax);
-    while (!parts_.container.stopped() && parts_.clock.now() < (retry_soon_ ? soon : later)) {
-        co_await wake_.wait_until(parts_.clock, retry_soon_ ? soon : later);
-    }
+    const int factor_max = error.is(ErrorCode::kNoSpace) ? kNoSpaceRetryFactorMax : kRetryFactorMax;
+    const MonotonicTime later = parts_.clock.now() + options_.retry * std::min(failures, factor_max);
+    const auto until = [&] { return retry_soon_ || can_free_space_ ? soon : later; };
+    while (!parts_.container.stopped() && parts_.clock.now() < until())
+        co_await wake_.wait_until(parts_.clock, until());
 }
 
 Task<Result<bool>> Mover::do_next() {
     note_wishes();
+    // A window or a snapshot that does not fit is due again at once, so the removals cannot wait for their turn.
+    if (removals_due_ && needs_space() && anchored() && !MR_MUTANT("container.removals_wait_for_window")) {
+        // A return without an error would reset the backoff, so only a full batch returns.
+        const Result<void> removed = co_await remove_dead();
+        if (removed && removals_due_) co_return true;
+        if (parts_.container.stopped()) co_return false;
+    }
     // Limit the rate of snapshots, so that one covers a burst of deletions.
     if (proof_due_ && !snapshots_.unanchored() && parts_.clock.now() >= proved_at_ + options_.retry) {
         proof_due_ = false;
@@ -206,7 +252,8 @@ Task<Result<bool>> Mover::do_next() {
         MR_CO_TRY_VOID(co_await take_snapshot());
         co_return true;
     }
-    if (const auto end = windows_.due(tier_now_, parts_.clock.now()); end && !parts_.container.full()) {
+    if (const auto end = windows_.due(tier_now_, parts_.clock.now());
+        end && !parts_.container.full() && !yields(*end)) {
         urgent_window_ = std::exchange(tier_now_, false);
         turns_.set_hurry(urgent_window_ || space_short_);
         Result<void> moved = co_await move_window(*end);
@@ -219,9 +266,6 @@ Task<Result<bool>> Mover::do_next() {
         tier_now_ = tier_now_ || urgent_window_;
         // When the storage is full, a snapshot helps: it is small and lets the mover reclaim deleted data.
         snapshot_due_ = snapshot_due_ || (moved.error().is(ErrorCode::kNoSpace) && snapshots_.awaits_proof());
-        // So does the end of a grace. The window is due again at once, so the removals cannot wait for their turn.
-        if (moved.error().is(ErrorCode::kNoSpace) && snapshots_.late_removal())
-            (void)co_await snapshots_.remove_dead(true);
         co_return std::move(moved).error();
     }
     if (!removals_due_) co_return false;
@@ -231,7 +275,7 @@ Task<Result<bool>> Mover::do_next() {
 
 Task<Result<void>> Mover::remove_dead() {
     removals_due_ = true;
-    MR_CO_TRY(removals_due_, co_await snapshots_.remove_dead(space_short_ || storage_full_));
+    MR_CO_TRY(removals_due_, co_await snapshots_.remove_dead(needs_space()));
     report_stored_bytes();
     co_return ok();
 }
@@ -244,7 +288,7 @@ void Mover::report_stored_bytes() {
 }
 
 bool Mover::snapshot_can_wait() const {
-    if (!anchored() || tier_now_ || space_short_ || parts_.clock.now() >= proved_at_ + postponed_at_most(options_))
+    if (!anchored() || tier_now_ || needs_space() || parts_.clock.now() >= proved_at_ + postponed_at_most(options_))
         return false;
     if (is_flushing() || (erasing_ && compactor_.is_idle())) return false;
     const std::uint64_t moved = windows_.cursor_bytes() - snapshot_cursor_bytes_;
@@ -310,7 +354,9 @@ Task<Result<void>> Mover::write_and_commit(WindowWriter& window, WindowTiered& t
         MR_CO_TRY_VOID(
             co_await steps_.reached(TieringStep::kDataPlanned, MR_RARE("container.lingers_with_data_planned")));
         // Small runs get an object of their own, so that large objects die whole and need no join.
-        co_await window.prepare(snapshots_.has_new_formats() ? options_.large_run_bytes : UINT64_MAX);
+        // On a full storage, the second object could fail again and again, and waste the first each time.
+        const bool splits = snapshots_.has_new_formats() && parts_.clock.now() >= full_until_;
+        co_await window.prepare(splits ? options_.large_run_bytes : UINT64_MAX);
         MR_CO_TRY_VOID(co_await write_object(window, false, tiered));
         if (window.has_side()) {
             MR_PROBE("container.window_split");

@@ -91,6 +91,14 @@ public:
 private:
     void update_untiered();
     void prove_deaths_soon();
+    bool needs_space() const { return space_short_ || parts_.clock.now() < full_until_ || compactor_.is_reclaiming(); }
+    // Call this when the storage has refused an object for lack of space.
+    void on_no_space();
+    void on_compacted();
+    // Whether this window must leave the free space to compaction.
+    bool yields(const Windows::End& end);
+    // Makes all steps due that free space.
+    void free_space_soon();
     Task<void> run();
     // The time of the loop's next check, unless something wakes it earlier.
     MonotonicTime next_check_time() const;
@@ -132,7 +140,10 @@ private:
     std::uint64_t snapshot_cursor_bytes_ = 0;  // Windows::cursor_bytes() at the last snapshot
     bool removals_due_ = false;
     bool space_short_ = false;
-    bool storage_full_ = false;  // the last attempt failed for lack of space
+    MonotonicTime full_until_;     // the storage has refused an object shortly before this time
+    // Windows::cursor_bytes() when the storage refused an object. It lasts until compaction has reclaimed all it can.
+    std::optional<std::uint64_t> refused_at_bytes_;
+    bool can_free_space_ = false;  // since the current attempt began, a step that frees space has become due
     bool proof_due_ = false;     // objects became unreferenced while space was short
     MonotonicTime proved_at_;    // when the last snapshot was anchored
     bool retry_soon_ = false;    // something has changed since the last failure
@@ -142,6 +153,7 @@ private:
     bool erasing_ = false;           // an erasure may still need a snapshot
     std::string trouble_;
     std::optional<MonotonicTime> progress_at_;  // when the current attempt last made progress
+    std::uint64_t jobs_seen_ = 0;               // the last seen value of Compactor::jobs()
     std::uint64_t windows_moved_ = 0;
     std::uint64_t snapshots_anchored_ = 0;
     Signal wake_;

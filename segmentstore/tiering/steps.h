@@ -67,6 +67,8 @@ struct TieringOptions {
     std::size_t fan_in = 16;
     // This many consecutive bytes of a segment are worth a storage read, so they need no join.
     std::uint64_t large_run_bytes = 256 * 1024;
+    // Whether a full storage keeps space for compaction. Otherwise the windows must leave it some.
+    bool storage_has_reserve = false;
     // Fewer dead bytes than this wait for their erasure.
     std::uint64_t dead_bytes_allowed = 256 * 1024;
     // A segment's past writers and time marks leave memory once they take this many bytes of a snapshot. At least 2.

@@ -41,6 +41,7 @@ ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
     draw_compaction(random, tiering_);
     if (tiers_ && random.one_in(3)) {
         bucket_.emplace(world_.fork_seed(), bucket_faults_);
+        if (random.one_in(2)) bucket_->set_capacity(random.between(1, 8) * 256 * 1024, 128 * 1024);
         bucket_->allow_late_effects(world_.executor(), world_.clock());
         bucket_faults_ = {
             .unavailable_in = random.one_in(2) ? 20u : 0u, .late_in = random.between(3, 10), .late_max = 1s};

@@ -93,6 +93,7 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed) : world_{seed} {
     client_.large_bytes_max = 3'000'000;
     pause_one_in_ = random.between(2, 30);
     draw_compaction(random, tiering_);
+    if (random.one_in(4)) storage_->set_capacity(random.between(1, 8) * 256 * 1024, random.one_in(3) ? 0 : 128 * 1024);
     // Some seeds never compact. In others the feature level rises while an owner runs.
     const MonotonicTime from = world_.clock().now() + (random.one_in(2) ? 0us : some_time(300'000));
     if (!random.one_in(5)) tiering_.level = [this, from] { return world_.clock().now() >= from ? kNewestLevel : kSecondLevel; };
@@ -363,6 +364,7 @@ void OwnersWorkload::must_erase(const OwnerPtr& owner) {
 void OwnersWorkload::finish(OwnerPtr owner) {
     log_->heal();
     storage_->heal();
+    storage_->set_capacity(UINT64_MAX);
     // The owner may only now learn of an earlier fault.
     world_.run_for(100ms);
     if (owner->container->stopped()) {

@@ -50,7 +50,7 @@ ByteView FileObjectWriter::gather(std::size_t bytes, TransferBuffer& buffer) {
 }
 
 Task<Result<void>> FileObjectWriter::flush(std::size_t bytes) {
-    if (claim_ == Claim::kOrdinary) MR_CO_TRY_VOID(co_await storage_.admit(bytes));
+    MR_CO_TRY_VOID(co_await storage_.admit(claim_, bytes));
     std::optional<WriteBuffers::Lease> lease;
     // Paced writes use a huge page too. They then leave the disk sooner to the journal and to readers.
     constexpr std::size_t kLeasedFrom = 128 * 1024;

@@ -107,10 +107,23 @@ Error FileStorage::no_space() const {
 
 std::string FileStorage::lack_of_space() const { return free_ < keep_free_ ? no_space().detail() : std::string{}; }
 
-Task<Result<void>> FileStorage::admit(std::uint64_t bytes) {
+std::uint64_t FileStorage::room_to_reclaim() const {
+    const std::uint64_t reserve = reserve_.bytes();
+    if (reserve == 0) return kMaxObjectBytes;
+    return reserve_left_by(Claim::kMakesRoom, reserve) - reserve_left_by(Claim::kReclaims, reserve);
+}
+
+Task<Result<void>> FileStorage::admit(Claim claim, std::uint64_t bytes) {
+    // The space that compaction frees must return to its part of the reserve before a window takes it.
+    if (claim == Claim::kMakesRoom && reserve_.held() < reserve_left_by(claim, reserve_.bytes()))
+        co_await fill_reserve();
+    if (claim != Claim::kOrdinary) co_return ok();
     if (budget_ < bytes) {
         co_await check_free_space();
-        if (free_ < keep_free_ + bytes) co_return no_space();
+        if (free_ < keep_free_ + bytes) {
+            short_until_ = runtime_.clock.now() + kShortAfterRefusal;
+            co_return no_space();
+        }
         budget_ = std::max(bytes, std::min(kBudgetMax, (free_ - keep_free_) / 2));
     }
     budget_ -= bytes;
@@ -118,9 +131,10 @@ Task<Result<void>> FileStorage::admit(std::uint64_t bytes) {
 }
 
 Task<bool> FileStorage::make_space(ErrorCode error, Claim claim, std::uint64_t bytes) {
-    if (error != ErrorCode::kNoSpace || claim == Claim::kOrdinary) co_return false;
-    // Keep a quarter of the reserve for the containers' snapshots.
-    co_return co_await reserve_.give(bytes, claim == Claim::kProves ? 0 : reserve_.bytes() / 4);
+    if (error != ErrorCode::kNoSpace) co_return false;
+    short_until_ = runtime_.clock.now() + kShortAfterRefusal;
+    if (claim == Claim::kOrdinary) co_return false;
+    co_return co_await reserve_.give(bytes, reserve_left_by(claim, reserve_.bytes()));
 }
 
 Task<Result<void>> FileStorage::check_mark() {

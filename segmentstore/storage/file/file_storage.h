@@ -31,6 +31,8 @@ public:
     // Reserves as much as is available. Both amounts are capped at a 16th of the disk.
     Task<void> keep_space(std::uint64_t reserve, std::uint64_t keep_free) override;
     std::string lack_of_space() const override;
+    bool is_short_of_space() const override { return free_ < keep_free_ || runtime_.clock.now() < short_until_; }
+    std::uint64_t room_to_reclaim() const override;
     // Also refills the reserve.
     Task<void> check_free_space() override;
 
@@ -66,8 +68,8 @@ private:
     Task<Error> explain(Error error);
     Task<Result<std::unique_ptr<File>>> open_object(ObjectName name);
     Task<void> fill_reserve();
-    // Returns kNoSpace unless an ordinary object may write `bytes` more.
-    Task<Result<void>> admit(std::uint64_t bytes);
+    // Call this before an object writes `bytes` more. kNoSpace.
+    Task<Result<void>> admit(Claim claim, std::uint64_t bytes);
     // After kNoSpace, releases part of the reserve if `claim` allows it. Returns whether the caller should retry.
     Task<bool> make_space(ErrorCode error, Claim claim, std::uint64_t bytes);
     Error no_space() const;
@@ -88,6 +90,7 @@ private:
     std::uint64_t keep_free_ = 0;
     std::uint64_t free_ = UINT64_MAX;  // free bytes at the last check
     std::uint64_t budget_ = 0;         // bytes that ordinary objects may write before the next check
+    MonotonicTime short_until_;
 };
 
 }  // namespace millrace::storage

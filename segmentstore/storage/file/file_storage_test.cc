@@ -337,9 +337,13 @@ TEST_F(SimulatedStorage, OnAFullDiskSomeObjectsStillFindSpace) {
     ASSERT_FALSE(refused.ok());
     EXPECT_TRUE(refused.error().is(ErrorCode::kNoSpace)) << refused.error().to_string();
     EXPECT_NE(storage->lack_of_space().find("'/lts'"), std::string::npos) << storage->lack_of_space();
-    // kMakesRoom may use the free margin and most of the reserve.
-    EXPECT_TRUE(write(named(2), 8 * kMiB, Claim::kMakesRoom).ok());
-    EXPECT_TRUE(write(named(3), 5 * kMiB, Claim::kMakesRoom).error().is(ErrorCode::kNoSpace));
+    EXPECT_TRUE(storage->is_short_of_space());
+    // kMakesRoom may use the free margin and a quarter of the reserve, and kReclaims most of it.
+    EXPECT_TRUE(write(named(2), 8 * kMiB, Claim::kMakesRoom).error().is(ErrorCode::kNoSpace));
+    EXPECT_TRUE(write(named(7), 6 * kMiB, Claim::kMakesRoom).ok());
+    ASSERT_TRUE(world.run([&] { return storage->remove(named(7)); }).ok());
+    EXPECT_TRUE(write(named(2), 8 * kMiB, Claim::kReclaims).ok());
+    EXPECT_TRUE(write(named(3), 5 * kMiB, Claim::kReclaims).error().is(ErrorCode::kNoSpace));
     // kProves may use the whole reserve.
     EXPECT_TRUE(write(named(4), 5 * kMiB, Claim::kProves).ok());
     // Freed space refills the reserve first.
@@ -350,6 +354,23 @@ TEST_F(SimulatedStorage, OnAFullDiskSomeObjectsStillFindSpace) {
     EXPECT_TRUE(write(named(6), 1000).ok());
     EXPECT_EQ(node.disk().contents("/lts/reserve").size(), 10 * kMiB);
     EXPECT_EQ(world.run([&] { return storage->list(kName.container); })->size(), 2u);
+}
+
+TEST_F(SimulatedStorage, ANodeFindsTheReserveThatAnotherHasRefilled) {
+    constexpr std::uint64_t kMiB = 1024 * 1024;
+    node.disk().options().capacity_bytes = 160 * kMiB;
+    const auto other = world.run([&] { return FileStorage::open(node.runtime(), "/lts"); }).value();
+    for (FileStorage* each : {storage.get(), other.get()}) world.run([&] { return each->keep_space(10 * kMiB, 0); });
+    node.disk().fill_up();
+    const auto named = [](std::uint64_t sequence) { return ObjectName{kName.container, kName.epoch, sequence}; };
+    ASSERT_TRUE(write(named(1), 8 * kMiB, Claim::kReclaims).ok());
+    // The other node notices that the reserve is gone, and then frees space.
+    EXPECT_FALSE(
+        world.run([&] { return write_object(*other, named(2), {Bytes{pattern(kMiB)}}, false, Claim::kMakesRoom); })
+            .ok());
+    ASSERT_TRUE(world.run([&] { return other->remove(named(1)); }).ok());
+    EXPECT_GT(node.disk().contents("/lts/reserve").size(), 9 * kMiB);
+    EXPECT_TRUE(write(named(3), 7 * kMiB, Claim::kReclaims).ok());
 }
 
 TEST_F(SimulatedStorage, RemovingAnObjectThatWasNeverFinishedTakesWhatThereIsOfIt) {

@@ -17,6 +17,12 @@ void S3ObjectWriter::return_spares() {
     parts_.resize(1);
 }
 
+Result<void> S3ObjectWriter::noted(Result<void> result) {
+    if (!result && result.error().is(ErrorCode::kNoSpace))
+        storage_.short_until_ = storage_.runtime_.clock.now() + ObjectStorage::kShortAfterRefusal;
+    return result;
+}
+
 Task<Result<void>> S3ObjectWriter::append(std::vector<Bytes> pieces) {
     const std::size_t part_bytes = storage_.bucket_.client().options().part_bytes;
     std::uint64_t added = 0;
@@ -37,7 +43,7 @@ Task<Result<void>> S3ObjectWriter::append(std::vector<Bytes> pieces) {
                     --storage_.spare_parts_;
                     parts_.emplace_back().reserve(part_bytes);
                 } else {
-                    MR_CO_TRY_VOID(co_await send_parts());
+                    MR_CO_TRY_VOID(noted(co_await send_parts()));
                 }
             }
             const ByteView taken = rest.first(std::min(rest.size(), part_bytes - parts_.back().size()));
@@ -74,12 +80,12 @@ Task<Result<void>> S3ObjectWriter::send_parts() {
 }
 
 Task<Result<void>> S3ObjectWriter::finish() {
-    if (upload_ || parts_.size() > 1) MR_CO_TRY_VOID(co_await send_parts());
-    MR_CO_TRY_VOID(co_await storage_.on(storage_.writes_, [this]() -> Result<void> {
+    if (upload_ || parts_.size() > 1) MR_CO_TRY_VOID(noted(co_await send_parts()));
+    MR_CO_TRY_VOID(noted(co_await storage_.on(storage_.writes_, [this]() -> Result<void> {
         MR_TRY_VOID(storage_.may_change());
         return upload_ ? storage_.bucket_.complete(*upload_, etags_)
                        : storage_.bucket_.create(name_, parts_.back().view(), &repeated_);
-    }));
+    })));
     upload_.reset();
     parts_.back() = ByteBuffer{};
     permit_.reset();

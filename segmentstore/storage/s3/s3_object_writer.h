@@ -31,6 +31,8 @@ private:
 
     // Sends all gathered parts and leaves one empty buffer.
     Task<Result<void>> send_parts();
+    // Returns `result`, and notes if it says that the bucket is full.
+    Result<void> noted(Result<void> result);
     // Frees the buffers beyond the first.
     void return_spares();
 

@@ -46,6 +46,7 @@ public:
     Task<Result<void>> remove(ObjectName name) override;
     Task<Result<std::vector<ObjectName>>> list(ContainerId container) override;
     bool keeps_removed_objects() const override { return bucket_.keeps_versions(); }
+    bool is_short_of_space() const override { return runtime_.clock.now() < short_until_; }
 
 private:
     friend class S3ObjectWriter;
@@ -88,6 +89,7 @@ private:
     std::unique_ptr<ServerClaim> claim_;  // set before the first write of a standalone server
     Permits large_writers_{kLargeWriters};
     std::size_t spare_parts_ = kSpareParts;
+    MonotonicTime short_until_;
     // Separate threads keep slow uploads from delaying readers, and both from delaying the checks of the mark.
     // They are the last members, so that they end before anything that they use.
     ThreadPool reads_{"s3-read", 32};

@@ -28,7 +28,7 @@ namespace millrace::server {
 namespace {
 
 // Space reserved in long-term storage for operations that free space, as in a standalone server.
-constexpr std::uint64_t kStorageReserve = 96 * 1024 * 1024;
+constexpr std::uint64_t kStorageReserve = 128 * 1024 * 1024;
 constexpr std::uint64_t kStorageKeepFree = 64 * 1024 * 1024;
 
 segmentstore::ClusterStoreOptions store_options(const NodeSettings& settings, Cluster joined, std::uint32_t id) {

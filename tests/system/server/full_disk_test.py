@@ -11,6 +11,7 @@ import unittest
 
 from lib import ROOT
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
+from lib.nodes import ClusterCase
 from lib.raw_frames import DATA_APPENDED, Connection, append_block, event
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -18,8 +19,12 @@ RELEASED = os.path.join(ROOT, "tests", "released", "06a9192", "streams.tar.xz")
 SMALL = ("--journal-file-bytes", "4MiB", "--journal-keep-free-bytes", "8MiB", "--retention-period-seconds", "1s")
 
 
+def metric(server, name):
+    return sum(value for series, value in server.metrics().items() if series.startswith(name))
+
+
 @unittest.skipUnless(os.geteuid() == 0 and shutil.which("mount"), "needs root to mount file systems of its own")
-class FullDiskTest(SystemTest):
+class OnSmallDisk(SystemTest):
     def disk(self, size):
         path = self.path("disk")
         os.mkdir(path)
@@ -60,6 +65,56 @@ class FullDiskTest(SystemTest):
 
     def serving_again(self):
         wait_for(lambda: self.health()["status"] == "serving", "health says that all is well")
+
+    def fill_with_three_streams(self, servers, bytes_max=1 << 40):
+        """The streams s/a, s/b and s/c share all objects. Returns when the writers wait, or have ended."""
+        with open(self.path("lines"), "wb") as out:
+            out.writelines(b"%06d %s\n" % (number, b"x" * 9992) for number in range(3000))
+        self.cli("scope", "create", "s")
+        for stream in "abc":
+            self.cli("stream", "create", f"s/{stream}", "--segments", "64")
+        writers = []
+        for stream in "abc":
+            command = ("write", f"s/{stream}", "--key-field", "1")
+            writers.append(spawn(*command, controller=self.at.controller, stdin=subprocess.PIPE, bufsize=0))
+            self.enterContext(writers[-1])
+            self.addCleanup(writers[-1].kill)
+        sent, last_progress = 0, time.monotonic()
+
+        # The writers take turns. Otherwise each would send whole windows of its own once it is throttled.
+        def is_stuck():
+            nonlocal sent, last_progress
+            appended = sum(metric(server, "millrace_segmentstore_appended_bytes_total") for server in servers)
+            if sent <= appended < bytes_max:
+                piece = b"".join(b"%012d %s\n" % (sent + number, b"x" * 4987) for number in range(64))
+                for writer in writers:
+                    writer.stdin.write(piece)
+                    sent += len(piece) + 64 * 7  # an event has a header of 8 bytes, and no newline
+                last_progress = time.monotonic()
+            return time.monotonic() > last_progress + 3 and "long-term storage: no space" in str(self.health())
+
+        wait_for(is_stuck, "the storage to fill", seconds=5 * PATIENCE_S, pause_s=0.002)
+        for writer in writers:
+            writer.kill()
+
+    def delete(self, streams):
+        for stream in streams:
+            self.cli("stream", "seal", f"s/{stream}")
+            self.cli("stream", "delete", f"s/{stream}")
+
+    def check_writers_go_on(self):
+        self.cli("write", "s/c", self.path("lines"), "--key-field", "1")
+        self.cli("storage", "flush")
+        self.serving_again()
+
+
+class FullDiskTest(OnSmallDisk):
+    def test_a_deletion_frees_a_storage_whose_objects_are_shared(self):
+        storage = ("--storage-dir", self.disk("128m"))
+        self.at = self.server(*storage, *SMALL, "--journal-total-bytes-max", "32MiB", "--containers", "2")
+        self.fill_with_three_streams([self.at])
+        self.delete("ab")
+        self.check_writers_go_on()
 
     def test_a_transaction_from_before_a_scale_still_commits(self):
         self.disk("96m")
@@ -198,6 +253,38 @@ class FullDiskTest(SystemTest):
         self.cli("stream", "seal", "s/t")
         self.cli("stream", "delete", "s/t")
         self.assertEqual(self.at.terminate(), 0)
+
+
+class SharedObjectsTest(OnSmallDisk):
+    """More ways to fill and to free a storage. Only scripts/nightly.sh runs them."""
+
+    def fill_data_directory(self):
+        self.disk("1600m")
+        self.at = self.server(name="disk/data")
+        self.fill_with_three_streams([self.at])
+
+    def test_one_of_three_streams_is_deleted(self):
+        self.fill_data_directory()
+        self.delete("a")
+        self.check_writers_go_on()
+
+    def test_two_of_three_streams_are_truncated(self):
+        self.fill_data_directory()
+        for stream in "ab":
+            self.cli("stream", "truncate", f"s/{stream}", "--at", "tail")
+        self.check_writers_go_on()
+
+
+class SharedDirectoryTest(OnSmallDisk, ClusterCase):
+    def test_a_deletion_frees_the_storage_of_a_cluster(self):
+        options = ("--containers", "4", "--tiering-window-bytes", "4MiB")
+        nodes = self.cluster(*options, storage=f"file:{self.disk('256m')}").start()
+        self.at = nodes[1]
+        self.fill_with_three_streams([nodes[number] for number in (1, 2, 3)], bytes_max=290 * MIB)
+        # The bookies have room, so it takes a flush to use up all that a window may take.
+        self.refused(nodes.run("storage", "flush", "--timeout-seconds", "10"), 1, "no space")
+        self.delete("ab")
+        self.check_writers_go_on()
 
 
 if __name__ == "__main__":
