@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Scripts what an unkind long-term storage does to a container: calls that take effect late, and a lack of space.
+// Also scripts jumps of the wall clock.
 #include <gtest/gtest.h>
 
 #include "segmentstore/container/testing/compaction_checks.h"
@@ -131,6 +132,67 @@ TEST_P(UnkindStorage, ALateWriteKeepsAShortErasureTime) {
     ASSERT_TRUE(secret_appears());
     world.run_for(options.tiering.erase_within);
     EXPECT_EQ(storage_has("secret"), GetParam());
+}
+
+class JumpingClock : public UnkindStorage {
+protected:
+    void SetUp() override {
+        UnkindStorage::SetUp();
+        restart();
+        write("kept", "kept");
+    }
+    // The fixture's container has the world's clock, which cannot jump.
+    void restart() {
+        close();
+        log = std::make_unique<log::FakeLog>(disk);
+        container = std::make_unique<Container>(world.executor(), node.runtime().clock, *log, credits, *caches.back(),
+                                                options, nullptr);
+        ASSERT_TRUE(world.run([this] { return container->recover(); }).ok());
+    }
+    void delete_secret(std::size_t bytes) {
+        write("kept", "kept");
+        for (const char* name : {"deleted", "deleted-too"}) write(name, "a secret" + std::string(bytes, 's'));
+        ASSERT_TRUE(completes(container->flush()));
+        for (const char* name : {"deleted", "deleted-too"}) remove(name);
+    }
+
+    sim::Node& node = world.add_node("node");
+};
+INSTANTIATE_TEST_SUITE_P(Planted, JumpingClock, ::testing::Bool());
+
+TEST_P(JumpingClock, DoesNotPutAnErasureOff) {
+    plant("compaction.erasure_follows_clock");
+    for (const std::chrono::hours by : {10h, 48h, 24h * 3650}) {
+        for (const bool restarts : {false, true}) {
+            if (restarts && by == 10h) continue;  // after a restart, nothing shows so small a jump
+            delete_secret(0);
+            world.run_for(11h);
+            ASSERT_TRUE(storage_has("secret"));
+            node.jump_wall_clock(-by);
+            if (restarts) restart();
+            world.run_for(2h);
+            EXPECT_EQ(storage_has("secret"), GetParam()) << by.count() << " hours";
+            ASSERT_TRUE(completes(container->erase_now()));
+        }
+    }
+}
+
+TEST_P(JumpingClock, NeitherShortensNorLengthensTheGrace) {
+    plant("compaction.grace_by_wall_clock");
+    for (const std::chrono::hours by : {48h, -48h, 24h * 3650, -24h * 3650}) {
+        const std::uint64_t jobs = container->counts().compactions;
+        delete_secret(200 * kKiB);
+        ASSERT_TRUE(world.run_until([&] { return container->counts().compactions > jobs; }, 1h));
+        world.run_for(10min);
+        node.jump_wall_clock(by);
+        write("kept", "kept");
+        ASSERT_TRUE(completes(container->flush()));
+        world.run_for(4min);
+        const bool has_stayed = storage_has("secret");
+        world.run_for(2min);
+        EXPECT_EQ(has_stayed && !storage_has("secret"), !GetParam()) << by.count() << " hours";
+        ASSERT_TRUE(completes(container->erase_now()));
+    }
 }
 
 // Three segments fill the storage together, so each object has bytes of all of them.

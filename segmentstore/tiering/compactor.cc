@@ -136,10 +136,7 @@ bool Compactor::note_lack_of_space(const CompactionJob& job, const Error& error)
 std::optional<CompactionJob> Compactor::next_job() {
     if (!parts_.is_allowed() || parts_.steps.container().full()) return std::nullopt;
     const std::int64_t now = now_ms();
-    // A time from a clock that was ahead must not put an erasure off.
-    for (const auto& [id, object] : objects().objects()) {
-        if (object.dirty_since_ms > now) objects().find(id)->dirty_since_ms = std::max(now, ObjectTable::kLongAgo);
-    }
+    follow_clock(now);
     std::erase_if(set_aside_, [this](const auto& entry) { return !is_in_use(entry.first); });
     if (auto job = next_reopening()) return job;
     // Two such looks in a row could keep all other jobs waiting.
@@ -148,6 +145,24 @@ std::optional<CompactionJob> Compactor::next_job() {
     return choose_job({objects(), parts_.table.size(), now, [this](ObjectId id) { return is_set_aside(id); },
                        parts_.needs_space(), lacks_of_space_ > 0},
                       options_);
+}
+
+// An early erasure costs only a copy, so bytes of unknown age count as old.
+void Compactor::follow_clock(std::int64_t now_ms) {
+    constexpr std::int64_t kJitterMs = 100;
+    const auto in_ms = [](auto time) { return std::chrono::floor<std::chrono::milliseconds>(time).count(); };
+    const std::int64_t offset_ms = now_ms - in_ms(parts_.clock.now().time_since_epoch());
+    const std::int64_t set_back_ms = std::exchange(wall_offset_ms_, offset_ms).value_or(offset_ms) - offset_ms;
+    for (const auto& [id, object] : objects().objects()) {
+        std::int64_t since_ms = object.dirty_since_ms;
+        if (since_ms <= ObjectTable::kLongAgo) continue;
+        if (!MR_MUTANT("compaction.erasure_follows_clock")) {
+            if (set_back_ms > kJitterMs) since_ms -= set_back_ms;
+            if (since_ms > now_ms + in_ms(options_.max_age)) since_ms = ObjectTable::kLongAgo;
+        }
+        since_ms = std::max(std::min(since_ms, now_ms), ObjectTable::kLongAgo);
+        if (since_ms != object.dirty_since_ms) objects().find(id)->dirty_since_ms = since_ms;
+    }
 }
 
 Task<Result<void>> Compactor::do_job(const CompactionJob& job) {
@@ -330,7 +345,9 @@ void Compactor::settle_outputs(const CompactionJob& job, container::Lsn lsn) {
     }
     for (const ObjectId id : job.objects) {
         Object* const source = objects().find(id);
-        if (source != nullptr && source->dead_since == lsn) source->replaced_ms = std::max<std::int64_t>(now_ms(), 1);
+        if (source == nullptr || source->dead_since != lsn) continue;
+        source->replaced_ms = std::max<std::int64_t>(now_ms(), 1);
+        parts_.steps.grace_ends[id] = parts_.clock.now() + options_.grace;
     }
     ++jobs_;
 }

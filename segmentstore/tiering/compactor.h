@@ -88,6 +88,8 @@ private:
 
     // Defined in compactor.cc.
     std::optional<CompactionJob> next_job();
+    // Keeps a wall clock that was set back from putting an erasure off.
+    void follow_clock(std::int64_t now_ms);
     // Returns whether the failure is worth a report.
     bool note_lack_of_space(const CompactionJob& job, const Error& error);
     Task<Result<void>> do_job(const CompactionJob& job);
@@ -143,6 +145,7 @@ private:
     bool has_part_ = false;          // the storage may have a part of the last of them
     std::optional<Pace::CompactionPlace> place_;
     std::int64_t job_began_ms_ = 0;
+    std::optional<std::int64_t> wall_offset_ms_;  // the wall clock minus the monotonic one, at the last look for a job
     std::map<ObjectId, SetAside> set_aside_;
     std::set<ObjectId> to_reopen_;
     MonotonicTime past_due_;        // the time of the next look for past writers and old time marks

@@ -116,11 +116,12 @@ bool Snapshots::is_in_grace(ObjectId id) {
     if (object.replaced_ms == 0 || object.dirty_since_ms == ObjectTable::kEraseNow) return false;
     const std::int64_t now_ms = clock_.wall_now().time_since_epoch().count();
     // A time from a clock that was ahead must not lengthen the grace.
-    object.replaced_ms = std::min(object.replaced_ms, now_ms);
-    const std::chrono::milliseconds left = std::chrono::ceil<std::chrono::milliseconds>(options_.grace) -
-                                           std::chrono::milliseconds{now_ms - object.replaced_ms};
-    if (left.count() <= 0) return false;
-    const MonotonicTime end = clock_.now() + left;
+    object.replaced_ms = std::max<std::int64_t>(std::min(object.replaced_ms, now_ms), 1);
+    const auto grace = std::chrono::ceil<std::chrono::milliseconds>(options_.grace);
+    const std::chrono::milliseconds passed{std::clamp<std::int64_t>(now_ms - object.replaced_ms, 0, grace.count())};
+    if (MR_MUTANT("compaction.grace_by_wall_clock")) steps_.grace_ends.erase(id);
+    const MonotonicTime end = steps_.grace_ends.try_emplace(id, clock_.now() + grace - passed).first->second;
+    if (clock_.now() >= end) return false;
     grace_ends_ = std::min(end, grace_ends_.value_or(end));
     return true;
 }
@@ -141,6 +142,7 @@ Task<Result<bool>> Snapshots::remove_dead(bool needs_space) {
             continue;
         if (removed++ == kRemovalsAtOnce) co_return true;
         MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(id)));  // after an error, the object stays listed
+        steps_.grace_ends.erase(id);
         if (const MonotonicTime until = may_appear_until(object); now < until) {
             // A short erasure time needs removals in between.
             removed_early_[id] = std::min(until, now + std::max(options_.erase_within / 2, 10 * options_.retry));

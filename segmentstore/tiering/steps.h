@@ -146,6 +146,8 @@ public:
     Plan compacted{*this, false, true};
     // This owner's writes that may still take effect, with the time at which each ended.
     std::map<container::ObjectId, MonotonicTime> writes_in_doubt;
+    // When the grace of each replaced object ends. The wall clock counts only for the objects of earlier owners.
+    std::map<container::ObjectId, MonotonicTime> grace_ends;
 
 private:
     TieredContainer& container_;

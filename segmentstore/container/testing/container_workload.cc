@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "segmentstore/container/testing/clock_jumps.h"
 #include "segmentstore/container/testing/compaction_checks.h"
 
 namespace millrace::container {
@@ -38,6 +39,7 @@ ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
     }
     pause_one_in_ = static_cast<std::uint32_t>(random.between(2, 30));
     if (random.one_in(2)) reserve_bytes_ = random.between(1, 5) * kWorkloadMiB;
+    clock_jumps_ = random.one_in(3);
     draw_compaction(random, tiering_);
     if (tiers_ && random.one_in(3)) {
         bucket_.emplace(world_.fork_seed(), bucket_faults_);
@@ -248,6 +250,7 @@ Task<void> ContainerWorkload::work(LifePtr life, std::shared_ptr<bool> done) {
     const std::uint64_t steps = random.between(20, 300);
     for (std::uint64_t i = 0; i < steps && !life->dead && !life->failed && violation_.empty(); ++i) {
         life->clients[random.between(0, kContainers)]->step();
+        if (clock_jumps_ && random.one_in(50)) jump_far(*node_, random);
         if (random.one_in(pause_one_in_)) {
             co_await sleep_for(clock, std::chrono::microseconds{random.between(0, 2'000)});
         }

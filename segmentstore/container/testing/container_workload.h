@@ -92,6 +92,7 @@ private:
     storage::SharedStorageFaults bucket_faults_;
     std::size_t cache_bytes_ = 0;
     bool tight_disk_ = false;
+    bool clock_jumps_ = false;
     std::uint32_t large_one_in_ = 0;
     std::uint64_t reserve_bytes_ = 0;
     std::uint32_t pause_one_in_ = 10;

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "segmentstore/container/testing/clock_jumps.h"
 #include "segmentstore/container/testing/compaction_checks.h"
 
 namespace millrace::container {
@@ -92,6 +93,7 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed) : world_{seed} {
     client_.large_one_in = random.one_in(2) ? 40 : 1000;
     client_.large_bytes_max = 3'000'000;
     pause_one_in_ = random.between(2, 30);
+    clocks_jump_ = random.one_in(3);
     draw_compaction(random, tiering_);
     if (random.one_in(4)) storage_->set_capacity(random.between(1, 8) * 256 * 1024, random.one_in(3) ? 0 : 128 * 1024);
     // Some seeds never compact. In others the feature level rises while an owner runs.
@@ -216,6 +218,7 @@ Task<void> OwnersWorkload::work(OwnerPtr owner) {
             continue;
         }
         owner->client->step();
+        if (clocks_jump_ && random.one_in(50)) jump_far(owner->node, random);
         if (random.one_in(pause_one_in_)) co_await sleep_for(owner->runtime.clock, some_time(2'000));
     }
     owner->working = false;
@@ -353,7 +356,10 @@ void OwnersWorkload::must_erase(const OwnerPtr& owner) {
             for (const auto& segment : container.segments()) live += segment->live_bytes();
             return std::cmp_equal(event_bytes_in(storage_->objects()), live);
         };
-        for (int i = 0; i < 100 && !is_erased(); ++i) world_.run_for(100ms);
+        for (int i = 0; i < 100 && !is_erased(); ++i) {
+            if (clocks_jump_) jump_far(owner->node, world_.random());
+            world_.run_for(100ms);
+        }
         if (!is_erased()) violation("dead bytes stay in the storage");
     }
     if (const std::string wrong = check_references(container); !wrong.empty()) violation(wrong);

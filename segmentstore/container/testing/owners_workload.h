@@ -77,6 +77,7 @@ private:
     TieringOptions tiering_;
     ContainerClient::Options client_;
     std::uint64_t pause_one_in_ = 10;
+    bool clocks_jump_ = false;
     std::optional<log::SharedLog> log_;
     std::optional<storage::SharedStorage> storage_;
     ContainerClient::Supply supply_;
