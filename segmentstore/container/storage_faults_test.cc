@@ -254,7 +254,8 @@ TEST_P(FullStorage, ABucketWithAQuotaBeginsWithItsSmallestObject) {
         ASSERT_TRUE(completes(container->flush()));
     }
     fill(0);
-    bucket.set_capacity(bucket.used_bytes() + 40 * kKiB);
+    // With this much, no copy takes the space that the next snapshot needs. Without a reserve, nothing prevents that.
+    bucket.set_capacity(bucket.used_bytes() + 30 * kKiB);
     remove("a");
     EXPECT_EQ(backlog_drains(), !GetParam());
 }
