@@ -97,10 +97,17 @@ class DamagedFilesTest(RemedyCase):
         self.cli("stream", "scale", STREAM, "--segments", "2")
         self.write()
         self.count()
-        self.cli("storage", "flush", "--timeout-seconds", "60")
         server.kill()
         server.start()
         self.write()
+        self.count()
+
+        # The sealed segment still lists the object, until a truncation removes that segment.
+        self.refused(self.attempt("storage", "flush"), 1, lost.name)
+        self.cli("stream", "truncate", STREAM, "--at", "tail")
+        self.acknowledged[STREAM] = []
+        self.write()
+        wait_for(lambda: self.attempt("storage", "flush").code == 0, "a complete flush", pause_s=0.5)
         self.count()
 
 
