@@ -129,7 +129,8 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> StandaloneServer::guard(
     std::unique_ptr<storage::LongTermStorage> opened) {
     const std::string& data = settings_.data_dir->text;
     const std::string& place = opened->place();
-    const bool is_inside = place == data + "/storage" &&
+    // A setting that names the directory leads a copy of the server to it too.
+    const bool is_inside = settings_.storage_root().empty() &&
                            co_await run_blocking(runtime_.blocking, [&] { return lies_inside(place, data); });
     if (is_inside) co_return std::move(opened);
     storage::HistoryOptions options{.name = "the server with " + describe_directory(data),

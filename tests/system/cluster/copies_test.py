@@ -101,6 +101,18 @@ class StandaloneCopies(Events):
         original.start()
         self.expect_events()
 
+    def test_a_copy_refuses_a_named_storage_inside_the_original(self):
+        directory = self.path("original")
+        self.options = ("--storage-dir", f"{directory}/storage", "--containers", "2", "--journal-file-bytes", "4MiB")
+        original = Server(directory, *self.options)
+        self.addCleanup(original.close)
+        self.begin(original.start().controller)
+        copy = self.copy_of(original)
+        self.assertEqual(original.terminate(), 0)
+        self.expect_refusal(copy, "has moved on without this data directory")
+        original.start()
+        self.expect_events()
+
     @takes_long
     def test_a_copy_replaces_a_dead_original_which_then_refuses(self):
         storage = self.path("storage")
