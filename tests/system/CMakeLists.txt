@@ -182,4 +182,5 @@ set_tests_properties(system.secure_java PROPERTIES PROCESSORS 2)
 # The second tier, which scripts/test.sh runs only with --all. The first has a shorter test of each of these features.
 set_property(TEST system.bookies system.cluster_log system.compose system.compose_local system.cluster_script
   system.cluster_partitions system.controllers system.secure_java system.raw_kill_loop system.controller_kills system.moves
+  system.recover_logs system.remedy_restore system.remedy_recovery
   APPEND PROPERTY LABELS second)
