@@ -190,6 +190,20 @@ TEST_P(StorageMistakes, AStorageThatGoesBackIsNoticedAndGetsANewSnapshot) {
     if (!GetParam()) expect_all_events();
 }
 
+TEST_F(StorageLosses, AnOwnerReplacesASnapshotThatIsCutShortOrChanged) {
+    fill(1);
+    world.run_for(20min);
+    for (const std::size_t kept : {std::size_t{10}, tiering::kObjectHeaderBytes + 10, std::size_t{1} << 20}) {
+        const ObjectName name = name_of(*container->anchored_snapshot());
+        std::string bytes{as_text(lose(name).view())};
+        bytes[tiering::kObjectHeaderBytes + 20] ^= 1;
+        storage.put(name, Bytes::copy_of(bytes.substr(0, kept)));
+        world.run_for(61min);
+        EXPECT_NE(name_of(*container->anchored_snapshot()), name) << kept;
+    }
+    expect_all_events();
+}
+
 TEST_F(StorageLosses, AnOwnerNamesALostMemberOfAnIndexUntilItReturnsOrIsDeleted) {
     fill(9);
     const ObjectName member = members_of(index()).front();

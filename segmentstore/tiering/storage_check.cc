@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "common/base/crc32c.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/tiering/index_rebuilder.h"
@@ -25,6 +26,25 @@ constexpr int kPausePerCheckTime = 50;
 // Each lost object costs a request, and a storage may have lost millions.
 constexpr std::size_t kLostObjectsMax = 100;
 constexpr std::size_t kLostNamedMax = 3;
+constexpr std::uint64_t kSnapshotPieceBytes = 1024 * 1024;
+
+// Whether the snapshot exists, but a start would refuse it.
+Task<Result<bool>> is_damaged_snapshot(Steps& steps, storage::ObjectStorage& storage, container::Anchor anchor) {
+    const storage::ObjectName name = steps.name_of(anchor.snapshot);
+    MR_CO_TRY(const Bytes head, co_await storage.read(name, 0, kObjectHeaderBytes));
+    const Result<ObjectHeader> header = decode_object_header(head.view());
+    if (!header || header->name != name) co_return true;
+    std::uint32_t crc = 0;
+    for (std::uint64_t done = 0; done < anchor.body_bytes;) {
+        if (steps.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+        const auto wanted = static_cast<std::size_t>(std::min(kSnapshotPieceBytes, anchor.body_bytes - done));
+        MR_CO_TRY(const Bytes piece, co_await storage.read(name, kObjectHeaderBytes + done, wanted));
+        if (piece.empty()) co_return true;
+        crc = crc32c(piece.view(), crc);
+        done += piece.size();
+    }
+    co_return crc != anchor.body_crc;
+}
 
 }  // namespace
 
@@ -64,6 +84,15 @@ Task<void> StorageCheck::run() {
             continue;
         }
         const MonotonicTime began = clock.now();
+        // Only here, because a flush stores a new snapshot anyway.
+        if (const std::optional<container::Anchor> anchor = parts_.snapshots.anchored()) {
+            const Result<bool> is_damaged = co_await is_damaged_snapshot(parts_.steps, *parts_.storage, *anchor);
+            if (is_damaged && *is_damaged) {
+                MR_LOG_WARN("a damaged snapshot is replaced",
+                            {"object", parts_.steps.name_of(anchor->snapshot).to_string()});
+                parts_.renew_snapshot();
+            }
+        }
         // The mover reports a storage that is unwell.
         if (co_await check())
             earliest = clock.now() + kPausePerCheckTime * std::min(clock.now() - began, options_.max_age);
