@@ -45,9 +45,15 @@ public:
         sort_segments();
         sort_nodes();
         for (const auto& [name, found] : streams_) MR_TRY_VOID(recover_stream(name, found));
-        if (!is_whole() || has_new_epochs_) {
-            for (const StreamName& group : groups_) {
-                note("group", group, "its position may lie beyond the recovered events. Reset it before writers start");
+        for (const StreamName& group : groups_) {
+            if (!is_whole()) {
+                note("group", group,
+                     "its position may lie beyond the recovered events. Reset it before writers start, to a time "
+                     "before its oldest unread event");
+            } else if (has_new_epochs_) {
+                note("group", group,
+                     "its position is valid, unless it reads a stream that has new epochs. Then reset it to a time "
+                     "before its oldest unread event");
             }
         }
         MR_TRY_VOID(recover_tables());
