@@ -42,7 +42,8 @@ std::string closing_text(const migrate::RecoveryReport& report) {
     }
     const auto is_whole = [](const auto& one) { return one.complete_ms == controller::backup::kCompleteToTheEnd; };
     return (std::ranges::all_of(report.containers, is_whole)
-                ? "The logs are read to their ends.\n"
+                ? "The logs are read to their ends, provided that these are the newest directories of all nodes, or of "
+                  "all but one.\n"
                 : "Events and table changes after the times above are lost, if there were any.\n") +
            metadata;
 }
