@@ -2,8 +2,8 @@
 #
 # endtoend/sim: client, controller and segment store in one simulated world, by seed.
 millrace_library(sim_cluster
-  SOURCES embedded_metadata.cc node_faults.cc reply_faults.cc sim_cluster.cc sim_nodes.cc stream_workload.cc
-    sim_documents.cc sim_operator.cc transaction_load.cc
+  SOURCES embedded_metadata.cc node_faults.cc reply_faults.cc sim_cluster.cc sim_documents.cc sim_nodes.cc
+    sim_operator.cc stream_workload.cc transaction_load.cc
   USES node cluster bookie ledger ledger_testing storage_testing client controller port store metadata_testing metadata sim_rpc sim history wire model runtime base)
 # The server's allocator also makes a seed cheaper. Sanitizers bring their own.
 if(NOT MILLRACE_SANITIZER)
