@@ -79,8 +79,10 @@ private:
     void add_ends() {
         const Stretch& last = stretch_at(links_.size() - 1);
         const auto head = std::span{next_.entries}.first(std::min(next_.entries.size(), kOverlapMax + 1));
+        // A takeover may have copied a tail that only an absent disk has, and then have written nothing of its own.
+        const bool may_be_copies = ways_.empty() && next_.committed == 0 && next_.entries.size() <= kOverlapMax;
         // Otherwise the new owner's first ledger is missing.
-        if (next_.epoch > last.epoch && std::ranges::none_of(head, begins_epoch)) return;
+        if (next_.epoch > last.epoch && std::ranges::none_of(head, begins_epoch) && !may_be_copies) return;
         ways_.emplace_back(links_.size());
         if (next_.epoch == last.epoch || !begins_epoch(head.front())) return;
         for (std::size_t at = links_.size(); at-- > 0 && links_.size() - at <= ledger::kWindow;) {
