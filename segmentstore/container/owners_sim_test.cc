@@ -42,7 +42,11 @@ TEST(OwnersWorkloadTest, GivesTheSameEventsForTheSameSeed) {
 
 TEST(OwnersWorkloadTest, ReachesEveryGapBetweenTheStepsOfTiering) {
     OwnersWorkload::Counts sum;
-    for (std::uint64_t seed = 200; seed < 300; ++seed) {
+    const auto misses_a_gap = [&sum] {
+        return std::ranges::count(sum.gaps.crashed, 0u) + std::ranges::count(sum.gaps.replaced, 0u) > 0;
+    };
+    // The shortest gap is hit about three times in 100 seeds.
+    for (std::uint64_t seed = 200; seed < 300 || (seed < 500 && misses_a_gap()); ++seed) {
         OwnersWorkload workload{seed};
         EXPECT_EQ(workload.run(), "") << "seed " << seed;
         const OwnersWorkload::Counts& counts = workload.counts();
