@@ -255,7 +255,7 @@ TEST_P(FullStorage, ABucketWithAQuotaBeginsWithItsSmallestObject) {
     }
     fill(0);
     // With this much, no copy takes the space that the next snapshot needs. Without a reserve, nothing prevents that.
-    bucket.set_capacity(bucket.used_bytes() + 30 * kKiB);
+    bucket.set_capacity(bucket.used_bytes() + 22 * kKiB);
     remove("a");
     EXPECT_EQ(backlog_drains(), !GetParam());
 }
