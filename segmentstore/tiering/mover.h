@@ -140,13 +140,13 @@ private:
     std::uint64_t snapshot_cursor_bytes_ = 0;  // Windows::cursor_bytes() at the last snapshot
     bool removals_due_ = false;
     bool space_short_ = false;
-    MonotonicTime full_until_;     // the storage has refused an object shortly before this time
+    MonotonicTime full_until_;  // the storage has refused an object shortly before this time
     // Windows::cursor_bytes() when the storage refused an object. It lasts until compaction has reclaimed all it can.
     std::optional<std::uint64_t> refused_at_bytes_;
     bool can_free_space_ = false;  // since the current attempt began, a step that frees space has become due
-    bool proof_due_ = false;     // objects became unreferenced while space was short
-    MonotonicTime proved_at_;    // when the last snapshot was anchored
-    bool retry_soon_ = false;    // something has changed since the last failure
+    bool proof_due_ = false;       // objects became unreferenced while space was short
+    MonotonicTime proved_at_;      // when the last snapshot was anchored
+    bool retry_soon_ = false;      // something has changed since the last failure
     container::Lsn flush_through_;
     container::Lsn erase_through_;
     container::Lsn marked_through_;  // the objects with bytes that died up to this operation are marked for erasure

@@ -50,7 +50,8 @@ ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
     }
     // Some seeds never compact, and some begin with the objects and snapshots of an older version.
     const std::uint64_t from_window = random.one_in(2) ? 0 : random.between(1, 40);
-    if (!random.one_in(5)) tiering_.level = [this, from_window] { return windows_ >= from_window ? kNewestLevel : kSecondLevel; };
+    if (!random.one_in(5))
+        tiering_.level = [this, from_window] { return windows_ >= from_window ? kNewestLevel : kSecondLevel; };
 }
 
 ContainerWorkload::~ContainerWorkload() = default;

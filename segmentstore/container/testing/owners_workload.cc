@@ -98,7 +98,8 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed) : world_{seed} {
     if (random.one_in(4)) storage_->set_capacity(random.between(1, 8) * 256 * 1024, random.one_in(3) ? 0 : 128 * 1024);
     // Some seeds never compact. In others the feature level rises while an owner runs.
     const MonotonicTime from = world_.clock().now() + (random.one_in(2) ? 0us : some_time(300'000));
-    if (!random.one_in(5)) tiering_.level = [this, from] { return world_.clock().now() >= from ? kNewestLevel : kSecondLevel; };
+    if (!random.one_in(5))
+        tiering_.level = [this, from] { return world_.clock().now() >= from ? kNewestLevel : kSecondLevel; };
 }
 
 OwnersWorkload::~OwnersWorkload() = default;
