@@ -84,8 +84,8 @@ Task<void> StorageCheck::run() {
             continue;
         }
         const MonotonicTime began = clock.now();
-        // Only here, because a flush stores a new snapshot anyway.
-        if (const std::optional<container::Anchor> anchor = parts_.snapshots.anchored()) {
+        // A flush needs no such read, because it stores a new snapshot. The frequent checks after a loss skip it too.
+        if (const std::optional<container::Anchor> anchor = parts_.snapshots.anchored(); anchor && lost_.empty()) {
             const Result<bool> is_damaged = co_await is_damaged_snapshot(parts_.steps, *parts_.storage, *anchor);
             if (is_damaged && *is_damaged) {
                 MR_LOG_WARN("a damaged snapshot is replaced",
