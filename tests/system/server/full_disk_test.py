@@ -91,7 +91,9 @@ class OnSmallDisk(SystemTest):
                     writer.stdin.write(piece)
                     sent += len(piece) + 64 * 7  # an event has a header of 8 bytes, and no newline
                 last_progress = time.monotonic()
-            return time.monotonic() > last_progress + 3 and "long-term storage: no space" in str(self.health())
+            # On a shared disk, the journal may run out first, and leave no window that could fail.
+            signs = ("long-term storage: no space", "the next journal file needs")
+            return time.monotonic() > last_progress + 3 and any(sign in str(self.health()) for sign in signs)
 
         wait_for(is_stuck, "the storage to fill", seconds=5 * PATIENCE_S, pause_s=0.002)
         for writer in writers:
