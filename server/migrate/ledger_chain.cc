@@ -83,6 +83,10 @@ private:
         const bool may_be_copies = ways_.empty() && next_.committed == 0 && next_.entries.size() <= kOverlapMax;
         // Otherwise the new owner's first ledger is missing.
         if (next_.epoch > last.epoch && std::ranges::none_of(head, begins_epoch) && !may_be_copies) return;
+        // The copies may come from the ledger of an owner in between, which has given the offsets of our tail out
+        // again.
+        const bool may_skip_owner = next_.epoch > next(last.epoch) && !last.is_witnessed && !next_.is_witnessed;
+        if (may_skip_owner && ways_.empty() && !begins_epoch(head.front())) return;
         ways_.emplace_back(links_.size());
         if (next_.epoch == last.epoch || !begins_epoch(head.front())) return;
         for (std::size_t at = links_.size(); at-- > 0 && links_.size() - at <= ledger::kWindow;) {

@@ -293,6 +293,14 @@ TEST_P(OldLogs, BringBackAllThatWasAcknowledged) {
 
 INSTANTIATE_TEST_SUITE_P(Seeds, OldLogs, sim::seeds(), sim::seed_name);
 
+// One disk has a deposed owner's tail, and nothing of its successor.
+TEST(OldLogsOfOneDisk, TakeNoBytesFromBeforeAMissingOwner) {
+    log_line::set_level(log_line::Level::kError);
+    LostLogs logs{367};
+    logs.run();
+    logs.check();
+}
+
 TEST(OldLogsMutants, SomeSeedLetsADeposedOwnerContradictItsSuccessor) {
     log_line::set_level(log_line::Level::kError);
     const sim::ScopedMutant mutant{"recover.deposed_tail_wins"};
