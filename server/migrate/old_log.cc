@@ -148,6 +148,7 @@ Task<Result<OldLog::Replayed>> OldLog::replay(container::Snapshot& snapshot, std
     }
     const Replayed replayed = judge(*trial, is_connected);
     const std::int64_t complete_ms = std::max(snapshot.head.wall_ms, is_connected ? trial->unbroken_ms : 0);
+    foreign_ = trial->rows.foreign();
     snapshot = std::move(trial->rows).finish(replayed.coverage == LogCoverage::kWhole, commits);
     if (replayed.coverage != LogCoverage::kWhole) snapshot.head.wall_ms = complete_ms;
     links_ = std::move(trial->chain.links);
@@ -201,9 +202,10 @@ Task<Result<void>> OldLog::store_bytes(storage::ObjectStorage& storage, storage:
             const auto* const append = std::get_if<container::Append>(&operation.decoded.operation.what);
             const auto ranges = append != nullptr ? wanted.find(append->segment.number()) : wanted.end();
             if (ranges == wanted.end()) continue;
+            const std::int64_t append_end = append->offset + static_cast<std::int64_t>(operation.data_bytes);
+            if (foreign_.extract({append->segment.number(), append->offset, append_end})) continue;
             Wanted& range = ranges->second.front();
-            const std::int64_t end =
-                std::min(range.end, append->offset + static_cast<std::int64_t>(operation.data_bytes));
+            const std::int64_t end = std::min(range.end, append_end);
             if (append->offset > range.begin || end <= range.begin) continue;
             const ByteBuffer data = feed.data_of(operation);
             writer.add(*range.row, range.begin + range.shift,

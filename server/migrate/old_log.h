@@ -44,6 +44,7 @@ private:
 
     std::vector<Stretch> stretches_;
     std::vector<Link> links_;  // the entries that replay() has chosen
+    ForeignAppends foreign_;
 };
 
 }  // namespace millrace::migrate

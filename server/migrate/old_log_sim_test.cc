@@ -293,6 +293,17 @@ TEST_P(OldLogs, BringBackAllThatWasAcknowledged) {
 
 INSTANTIATE_TEST_SUITE_P(Seeds, OldLogs, sim::seeds(), sim::seed_name);
 
+// A deposed owner's tail lies before the snapshot, and its appends overlap those that count.
+TEST(OldLogsWithATail, CopyOnlyTheAppendsThatTheReplayHasUsed) {
+    log_line::set_level(log_line::Level::kError);
+    for (const std::uint64_t seed : {2460, 2509, 2548, 2948}) {
+        SCOPED_TRACE(seed);
+        LostLogs logs{seed};
+        logs.run();
+        logs.check();
+    }
+}
+
 // One disk has a deposed owner's tail, and nothing of its successor.
 TEST(OldLogsOfOneDisk, TakeNoBytesFromBeforeAMissingOwner) {
     log_line::set_level(log_line::Level::kError);

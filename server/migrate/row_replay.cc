@@ -140,6 +140,11 @@ bool RowReplay::apply(const container::CreateSegment& create) {
 
 bool RowReplay::apply(const container::Append& append) {
     Row* const row = find(append.segment);
+    const std::int64_t end = append.offset + data_bytes_;
+    const bool is_foreign = row == nullptr ? append.segment.number() > snapshot_.head.lsn.number()
+                                           : end > row->tiered_end && (append.offset < row->tiered_end ||
+                                                                       (phase_ == Phase::kBefore && end > row->length));
+    if (is_foreign) foreign_.insert({append.segment.number(), append.offset, end});
     if (row == nullptr) return is_deleted(append.segment);
     if (is_included() && append.offset + data_bytes_ <= row->length) {
         if (!locate(*row, append.offset, data_bytes_)) return false;

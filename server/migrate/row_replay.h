@@ -27,6 +27,10 @@ using Commits = std::map<std::string, std::int64_t>;
 // Returns the stream and the id for a transaction's segment, and an empty text for any other segment.
 std::string transaction_of(const std::string& segment);
 
+// Segment key, begin and end of the appends whose bytes a replay has not used. They come from the tail of a deposed
+// owner, and a later append may have the same offsets.
+using ForeignAppends = std::multiset<std::tuple<std::uint64_t, std::int64_t, std::int64_t>>;
+
 class RowReplay {
 public:
     enum class Phase : std::uint8_t {
@@ -45,6 +49,7 @@ public:
     // Returns the state, without merged sources. A row's tiered bytes are those that the storage or the log has, up to
     // the first that both lack. `is_whole`: the replay has seen all committed operations.
     container::Snapshot finish(bool is_whole, Commits& commits) &&;
+    const ForeignAppends& foreign() const { return foreign_; }
 
 private:
     struct Row : container::SnapshotSegment {
@@ -85,6 +90,7 @@ private:
     std::int64_t newest_ms_ = 0;
     std::int64_t operation_ms_ = 0;
     std::int64_t data_bytes_ = 0;  // of the present operation
+    ForeignAppends foreign_;
 };
 
 }  // namespace millrace::migrate
