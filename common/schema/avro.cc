@@ -25,7 +25,7 @@ public:
     std::string text() const override { return types_.last_document().dump(); }
     std::string identity() const override { return types_.last_document().dump(Json::Form::kComparable); }
 
-    Result<void> encode(const Json& value, std::string_view, std::string& out) const override {
+    Result<void> encode(const Json& value, std::string_view, std::string& out, Dialect) const override {
         Walk walk{steps_for(value.size())};
         return avro::encode(*root_, value, avro::Notation::kEvent, walk, out) ? ok() : walk.error();
     }
@@ -33,7 +33,7 @@ public:
 private:
     static const avro::Type& root_of(const Schema& other) { return *static_cast<const AvroSchema&>(other).root_; }
 
-    Result<Decoder> make_decoder(const Schema& writer) const override {
+    Result<Decoder> make_decoder(const Schema& writer, Dialect) const override {
         Walk planning{kSchemaStepsMax};
         auto plan = std::make_shared<const avro::Plan>(root_of(writer), *root_, planning);
         if (planning.gave_up()) return planning.error();

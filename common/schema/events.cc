@@ -21,7 +21,7 @@ Result<void> EventEncoder::encode(const Json& value, std::string& out) const {
     const std::size_t before = out.size();
     out += '\0';
     for (int shift = 24; shift >= 0; shift -= 8) out += static_cast<char>(id_ >> shift);
-    Result<void> encoded = schema_->encode(value, message_, out);
+    Result<void> encoded = schema_->encode(value, message_, out, dialect_);
     if (encoded && out.size() - before > kEncodedEventBytesMax) {
         encoded = Error{ErrorCode::kTooLarge, "its event has over " + with_commas(kEncodedEventBytesMax) + " bytes"};
     }
@@ -47,7 +47,7 @@ void EventDecoder::learn(SchemaId id, const Result<Source>& source) {
         weight += source->text.size();
         for (const Source::Import& import : source->imports) weight += import.text.size();
         MR_TRY(const auto writer, Schema::parse(*source));
-        return (reader_ ? reader_ : writer)->decoder_for(*writer);
+        return (reader_ ? reader_ : writer)->decoder_for(*writer, dialect_);
     };
     Result<Decoder> decoder = make();
     last_ = nullptr;

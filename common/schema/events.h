@@ -24,8 +24,9 @@ std::optional<SchemaId> schema_id_of(std::string_view event);
 class EventEncoder {
 public:
     // See Schema::encode() for `message`.
-    EventEncoder(SchemaId id, std::shared_ptr<const Schema> schema, std::string message = {})
-        : id_{id}, schema_{std::move(schema)}, message_{std::move(message)} {}
+    EventEncoder(SchemaId id, std::shared_ptr<const Schema> schema, std::string message = {},
+                 Dialect dialect = Dialect::kPlain)
+        : id_{id}, schema_{std::move(schema)}, message_{std::move(message)}, dialect_{dialect} {}
 
     // Appends one event. Errors: those of Schema::encode(); `out` is then unchanged.
     Result<void> encode(const Json& value, std::string& out) const;
@@ -34,6 +35,7 @@ private:
     SchemaId id_;
     std::shared_ptr<const Schema> schema_;
     std::string message_;
+    Dialect dialect_;
 };
 
 // Remembers the schemas that were used last. For each event:
@@ -42,7 +44,8 @@ private:
 class EventDecoder {
 public:
     // With a `reader`, all values get its fields. Without one, each has those of its own schema.
-    explicit EventDecoder(std::shared_ptr<const Schema> reader = nullptr) : reader_{std::move(reader)} {}
+    explicit EventDecoder(std::shared_ptr<const Schema> reader = nullptr, Dialect dialect = Dialect::kPlain)
+        : reader_{std::move(reader)}, dialect_{dialect} {}
 
     std::optional<SchemaId> missing(std::string_view event);
     // An error becomes the answer for all events with this id, so do not pass one that a retry could cure.
@@ -57,6 +60,7 @@ private:
     const Result<Decoder>* find(SchemaId id);
 
     const std::shared_ptr<const Schema> reader_;
+    const Dialect dialect_;
     Recent<SchemaId, Result<Decoder>> decoders_{kKeptBytes};
     // Most events have the same schema as the one before.
     SchemaId last_id_ = 0;

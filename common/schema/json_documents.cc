@@ -67,7 +67,7 @@ public:
     std::string text() const override { return documents.root().dump(); }
     std::string identity() const override { return documents.root().dump(Json::Form::kComparable); }
 
-    Result<void> encode(const Json& value, std::string_view, std::string& out) const override {
+    Result<void> encode(const Json& value, std::string_view, std::string& out, Dialect) const override {
         if (!documents.unsupported().empty()) {
             return Error{ErrorCode::kUnsupported, "Millrace cannot validate with " + documents.unsupported()};
         }
@@ -80,7 +80,7 @@ public:
     Documents documents;
 
 private:
-    Result<Decoder> make_decoder(const Schema&) const override {
+    Result<Decoder> make_decoder(const Schema&, Dialect) const override {
         return Decoder{[](std::string_view body, std::string& out) -> Result<void> {
             MR_TRY(const Json value, Json::parse(body));
             out += value.dump();

@@ -164,7 +164,7 @@ public:
         return to_base64(file.SerializeAsString());
     }
 
-    Result<void> encode(const Json& value, std::string_view message, std::string& out) const override {
+    Result<void> encode(const Json& value, std::string_view message, std::string& out, Dialect) const override {
         const gpb::Descriptor* type = file_->message_type_count() > 0 ? file_->message_type(0) : nullptr;
         if (!message.empty()) {
             type = pool_.FindMessageTypeByName(std::string{message});
@@ -274,7 +274,7 @@ private:
         return type;
     }
 
-    Result<Decoder> make_decoder(const Schema& other) const override {
+    Result<Decoder> make_decoder(const Schema& other, Dialect) const override {
         const auto& writer = static_cast<const ProtobufSchema&>(other);
         return Decoder{[this, &writer](std::string_view body, std::string& out) -> Result<void> {
             const gpb::Descriptor* const written = writer.take_type(body);

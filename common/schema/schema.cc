@@ -41,9 +41,9 @@ Result<std::shared_ptr<const Schema>> Schema::parse(const Source& source) {
     return source.format == Format::kProtobuf ? parse_protobuf(source) : parse_json_schema(source);
 }
 
-Result<Decoder> Schema::decoder_for(const Schema& writer) const {
+Result<Decoder> Schema::decoder_for(const Schema& writer, Dialect dialect) const {
     if (writer.format() != format()) return invalid(other_format(*this, writer));
-    MR_TRY(Decoder decoder, make_decoder(writer));
+    MR_TRY(Decoder decoder, make_decoder(writer, dialect));
     return Decoder{[decoder = std::move(decoder), schemas = std::pair{shared_from_this(), writer.shared_from_this()}](
                        std::string_view body, std::string& out) -> Result<void> {
         if (body.size() <= kEncodedEventBytesMax) return decoder(body, out);

@@ -27,6 +27,9 @@ enum class Format : std::uint8_t { kAvro = 0, kProtobuf = 1, kJson = 2 };
 std::string_view format_name(Format format);
 std::optional<Format> parse_format(std::string_view name);
 
+// The JSON that stands for a value. kNative is the JSON of Avro's or Protobuf's own libraries.
+enum class Dialect : std::uint8_t { kPlain, kNative };
+
 struct Source {
     struct Import {
         std::string name;  // as the importing schema spells it
@@ -51,17 +54,24 @@ public:
     // The schema as text for clients and people.
     virtual std::string text() const = 0;
     // Equal for two sources that differ only in layout, comments or the order of JSON keys.
+    // Stored ids come from this text, so it must never change for a schema that a release has accepted.
     virtual std::string identity() const = 0;
+    // Equal exactly if two sources define the same schema, however a library spells it. Nothing stores this text.
+    // `normalized` also ignores what Confluent's normalisation ignores, such as the order of Protobuf fields.
+    virtual std::string meaning(bool /*normalized*/) const { return identity(); }
+    // Sentences about the parts of the schema that Millrace cannot apply to events.
+    virtual std::vector<std::string> remarks() const { return {}; }
     // For Protobuf, the FileDescriptorProto in Base64. Otherwise text().
     virtual std::string serialized() const { return text(); }
 
     // Appends the body of an event. `message` names a Protobuf message; empty means the file's first one.
     // kInvalidArgument names the field that does not fit. Other errors: kTooLarge, kUnsupported.
-    virtual Result<void> encode(const Json& value, std::string_view message, std::string& out) const = 0;
+    virtual Result<void> encode(const Json& value, std::string_view message, std::string& out,
+                                Dialect dialect = Dialect::kPlain) const = 0;
 
     // Returns a decoder for bodies of the `writer` schema, which gives values the fields of this schema.
     // The decoder keeps both schemas alive.
-    Result<Decoder> decoder_for(const Schema& writer) const;
+    Result<Decoder> decoder_for(const Schema& writer, Dialect dialect = Dialect::kPlain) const;
     // Returns some reasons why this schema cannot read all that `writer` can write, or none if it can.
     // Several comparisons may share one walk, and so one limit. Errors: kTooLarge.
     Result<std::vector<std::string>> conflicts_with(const Schema& writer, Walk& walk) const;
@@ -71,7 +81,7 @@ protected:
 
 private:
     // `writer` has the same format.
-    virtual Result<Decoder> make_decoder(const Schema& writer) const = 0;
+    virtual Result<Decoder> make_decoder(const Schema& writer, Dialect dialect) const = 0;
     virtual std::vector<std::string> compare(const Schema& writer, Walk& walk) const = 0;
 };
 
