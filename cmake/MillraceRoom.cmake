@@ -3,10 +3,7 @@
 # A room is a folder, a namespace and a library. millrace_library() and millrace_test() are all that a room's CMakeLists.txt
 # needs. docs/internals/decisions/build-time.md gives the reasons for the levels of optimisation.
 
-# millrace_tests makes everything that ctest needs, and millrace_system_tests only what the tests of real servers need.
-add_custom_target(millrace_system_tests)
-add_custom_target(millrace_tests)
-add_dependencies(millrace_tests millrace_system_tests)
+include(MillraceTiers)
 
 # The release build has three levels. A CMakeLists.txt sets this variable to choose one for its folder and those below.
 set(MILLRACE_OPTIMIZE speed)
@@ -86,20 +83,21 @@ function(millrace_library room)
     target_link_libraries(${target}_link_test PRIVATE $<LINK_LIBRARY:WHOLE_ARCHIVE,${target}>)
     add_test(NAME link.${room} COMMAND ${target}_link_test)
     set_tests_properties(link.${room} PROPERTIES LABELS unit)
-    add_dependencies(millrace_tests ${target}_link_test)
+    add_dependencies(millrace_first_tier ${target}_link_test)
   endif()
 endfunction()
 
 # millrace_test(<name> SOURCES a_test.cc [USES room...] [LIBRARIES external...] [LABELS unit] [SANITIZER address]
-#               [OPTIMIZED] [NO_PCH])
+#               [SECOND pattern...] [OPTIMIZED] [NO_PCH])
 # One program of GoogleTest cases. LABELS: unit (default), sim, conformance, system. SANITIZER names the one that checks the
 # program after a change: address (default), thread for code that meets threads, or none if that would take minutes.
 # OPTIMIZED is for a program that spends its time in its own sources, such as a simulation with its workload.
+# SECOND moves the cases that match GoogleTest's patterns to the second tier, and the label "second" moves the whole program.
 function(millrace_test name)
   if(MILLRACE_CLIENT_ONLY)
     return()
   endif()
-  cmake_parse_arguments(TEST "NO_PCH;OPTIMIZED" "SANITIZER" "SOURCES;USES;LIBRARIES;LABELS" ${ARGN})
+  cmake_parse_arguments(TEST "NO_PCH;OPTIMIZED" "SANITIZER" "SOURCES;USES;LIBRARIES;LABELS;SECOND" ${ARGN})
   if(NOT TEST_LABELS)
     set(TEST_LABELS unit)
   endif()
@@ -123,8 +121,7 @@ function(millrace_test name)
     add_dependencies(millrace_tests ${target})
     set(built_here ";checked")
   endif()
-  # ctest runs each case in a process of its own, so that a failure names the case. Starting a process takes long with a
-  # sanitizer; there ctest runs the whole program, and the label "checked" marks those that millrace_tests makes.
+  # Builds with a sanitizer have no tiers. There the label "checked" marks the programs that millrace_tests makes.
   set(options "ignore_noninstrumented_modules=1 suppressions=${PROJECT_SOURCE_DIR}/cmake/tsan.supp")
   if(MILLRACE_SANITIZER STREQUAL "address" AND TEST_SANITIZER STREQUAL "none")
     # The slow programs run in four shards instead, because the longest takes over half an hour in one process.
@@ -138,7 +135,6 @@ function(millrace_test name)
     set_tests_properties(program.${name} PROPERTIES LABELS "${TEST_LABELS}${built_here}" TIMEOUT 1800
       ENVIRONMENT "TSAN_OPTIONS=${options}")
   else()
-    include(GoogleTest)
-    gtest_discover_tests(${target} DISCOVERY_MODE PRE_TEST PROPERTIES LABELS "${TEST_LABELS}" TIMEOUT 300)
+    millrace_register_tiers(${name} ${target} "${TEST_LABELS}" "${TEST_SOURCES}" "${TEST_SECOND}")
   endif()
 endfunction()

@@ -96,7 +96,7 @@ name_skipped() {
 # process of the idle class only when no other wants to run. The part "unit" finishes that build, and reports its errors.
 compiler=
 compile_in_gaps() {
-    chrt --idle 0 ninja -C "$root/build/release" -j "$jobs" -k 0 millrace_tests >"$logs/build-in-gaps.log" 2>&1 &
+    chrt --idle 0 ninja -C "$root/build/release" -j "$jobs" -k 0 millrace_first_tier >"$logs/build-in-gaps.log" 2>&1 &
     compiler=$!
 }
 stop_compiling() {
@@ -138,10 +138,13 @@ test_lint() { "$root/scripts/lint.sh"; }
 test_system() { first_tier -R '^system\.' -E "$quick|$java|$cluster|$nightly"; }
 test_java() { first_tier -R "$java"; }
 test_cluster() { first_tier -R "$cluster"; }
-test_second() { real_servers -L '^second$'; }
-test_unit() {
+test_second() {
     "$root/scripts/build.sh" release millrace_tests
-    run_ctest release -E '^system\.' -LE '^nightly$'
+    run_ctest release -L '^second$'
+}
+test_unit() {
+    "$root/scripts/build.sh" release millrace_first_tier
+    run_ctest release -E '^system\.' -LE '^(second|nightly)$'
 }
 test_tidy() {
     "$root/scripts/build.sh" release millrace

@@ -27,8 +27,17 @@ millrace_compile(millrace_format_peer tests)
 target_link_libraries(millrace_format_peer PRIVATE millrace_client)
 add_dependencies(millrace_system_tests millrace_format_peer)
 
+# millrace_system_test(<name> [SPLIT] <program> [argument...])
+# SPLIT is for a program with cases of both tiers (tests/lib/tiers.py). It adds the test system.<name>.second, to which
+# tiers.cmake gives the properties of system.<name>.
 function(millrace_system_test name)
-  add_test(NAME system.${name} COMMAND ${Python3_EXECUTABLE} -B ${ARGN})
+  cmake_parse_arguments(TEST SPLIT "" "" ${ARGN})
+  set(command ${Python3_EXECUTABLE} -B ${TEST_UNPARSED_ARGUMENTS})
+  add_test(NAME system.${name} COMMAND ${command})
+  if(TEST_SPLIT)
+    add_test(NAME system.${name}.second COMMAND ${command})
+    set_property(DIRECTORY APPEND PROPERTY SPLIT_TESTS system.${name})
+  endif()
   set_tests_properties(system.${name} PROPERTIES LABELS system TIMEOUT 600
     ENVIRONMENT "MILLRACE=$<TARGET_FILE:millrace>;FORMAT_PEER=$<TARGET_FILE:millrace_format_peer>;CHECK_HISTORY=$<TARGET_FILE:millrace_check_history>${preloaded}"
     WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
@@ -184,3 +193,5 @@ set_property(TEST system.bookies system.cluster_log system.compose system.compos
   system.cluster_partitions system.controllers system.secure_java system.raw_kill_loop system.controller_kills system.moves
   system.recover_logs system.remedy_restore system.remedy_recovery
   APPEND PROPERTY LABELS second)
+
+include(tiers.cmake)
