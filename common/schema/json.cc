@@ -3,12 +3,13 @@
 
 #include <algorithm>
 #include <cmath>
+#include <map>
 #include <numeric>
 
 #include <nlohmann/json.hpp>
 
 #include "common/base/base64.h"
-#include "common/base/text.h"
+#include "common/base/lines.h"
 #include "common/schema/scalars.h"
 #include "common/schema/walk.h"
 
@@ -18,13 +19,66 @@ namespace {
 // A value takes 120 bytes of memory, and can be as short as two bytes of text.
 constexpr std::size_t kJsonValuesMax = 500'000;
 
+// Returns the place behind the string that begins at `at`.
+std::size_t end_of_string(std::string_view text, std::size_t at) {
+    for (++at; at < text.size() && text[at] != '"'; ++at) {
+        if (text[at] == '\\') ++at;
+    }
+    return std::min(at + 1, text.size());
+}
+
+// The numbers that JSON lacks, by their place among all numbers, booleans and nulls of a text.
+using OddNumbers = std::map<std::size_t, std::string_view>;
+
+// Overwrites each such number with a 0 and blanks, so that the library takes it and faults keep their places.
+OddNumbers hide_odd_numbers(std::string& text) {
+    constexpr std::string_view kBetweenWords = " \t\r\n,:[]{}\"";
+    OddNumbers found;
+    std::size_t words = 0;
+    for (std::size_t at = text.size() - without_byte_order_mark(text).size();
+         at < text.size() && words <= kJsonValuesMax;) {
+        if (kBetweenWords.find(text[at]) != std::string_view::npos) {
+            at = text[at] == '"' ? end_of_string(text, at) : at + 1;
+            continue;
+        }
+        const std::size_t length = std::min(text.find_first_of(kBetweenWords, at), text.size()) - at;
+        for (const std::string_view odd : {"NaN", "Infinity", "-Infinity"}) {
+            if (text.compare(at, length, odd) != 0) continue;
+            found.emplace(words, odd);
+            text.replace(at, length, length, ' ')[at] = '0';
+        }
+        ++words;
+        at += length;
+    }
+    return found;
+}
+
+// `position` counts from 1.
+std::string place_in(std::string_view text, std::size_t position) {
+    if (trimmed(text).find('\n') == std::string_view::npos) return "byte " + std::to_string(position);
+    const std::string_view before = text.substr(0, position > 0 ? position - 1 : 0);
+    return "line " + std::to_string(std::ranges::count(before, '\n') + 1) + ", column " +
+           std::to_string(before.size() - (before.rfind('\n') + 1) + 1);
+}
+
 // Receives the events of the library's parser. The library's own tree would round long numbers.
 class TreeBuilder {
 public:
+    TreeBuilder(std::string_view text, Json::Syntax syntax, OddNumbers odd = {})
+        : text_{text}, levels_{syntax == Json::Syntax::kEvent ? 2 * kDepthMax + 2 : kDepthMax}, odd_{std::move(odd)} {}
+
+    Result<Json> build() {
+        if (!nlohmann::json::sax_parse(text_.data(), text_.data() + text_.size(), this)) return invalid(refusal_);
+        return std::move(top_.items.front());
+    }
+
     bool null() { return add(Json::Kind::kNull, "null"); }
     bool boolean(bool value) { return add(Json::Kind::kBoolean, value ? "true" : "false"); }
     bool number_integer(std::int64_t value) { return add(Json::Kind::kNumber, std::to_string(value)); }
-    bool number_unsigned(std::uint64_t value) { return add(Json::Kind::kNumber, std::to_string(value)); }
+    bool number_unsigned(std::uint64_t value) {
+        const auto odd = odd_.find(words_);
+        return add(Json::Kind::kNumber, odd == odd_.end() ? std::to_string(value) : std::string{odd->second});
+    }
     bool number_float(double, const std::string& literal) { return add(Json::Kind::kNumber, literal); }
     bool string(std::string& text) { return add(Json::Kind::kString, std::move(text)); }
     bool binary(nlohmann::json::binary_t&) { return false; }
@@ -54,19 +108,17 @@ public:
         why = why.substr(0, why.find("; last read"));
         const std::size_t dash = why.find(" - ");
         why = dash == why.npos ? "the number is too large" : why.substr(dash + 3);
-        return refuse("not JSON at byte " + std::to_string(position) + ": " + std::string{why});
+        return refuse("not JSON at " + place_in(text_, position) + ": " + std::string{why});
     }
-
-    Json top{.kind = Json::Kind::kArray, .text = {}, .key = {}, .items = {}, .by_key = {}};
-    std::string refusal;
 
 private:
     bool refuse(std::string why) {
-        refusal = std::move(why);
+        refusal_ = std::move(why);
         return false;
     }
     bool add(Json::Kind kind, std::string text) {
         if (++values_ > kJsonValuesMax) return refuse("the JSON has over " + with_commas(kJsonValuesMax) + " values");
+        if (kind < Json::Kind::kString) ++words_;
         Json& value = open_.back()->items.emplace_back();
         value.kind = kind;
         value.text = std::move(text);
@@ -74,14 +126,20 @@ private:
         return true;
     }
     bool open(Json::Kind kind) {
-        if (open_.size() > kDepthMax) return refuse("the JSON nests deeper than " + counted(kDepthMax, "level"));
+        if (open_.size() > levels_) return refuse("the JSON nests deeper than " + counted(levels_, "level"));
         if (!add(kind, {})) return false;
         open_.push_back(&open_.back()->items.back());
         return true;
     }
 
-    std::vector<Json*> open_{&top};
+    const std::string_view text_;
+    const std::size_t levels_;
+    const OddNumbers odd_;
+    Json top_{.kind = Json::Kind::kArray, .text = {}, .key = {}, .items = {}, .by_key = {}};
+    std::vector<Json*> open_{&top_};
     std::string key_;
+    std::string refusal_;
+    std::size_t words_ = 0;
     std::size_t values_ = 0;
 };
 
@@ -136,12 +194,37 @@ void append_any_real(std::string& out, Real number) {
 
 }  // namespace
 
-Result<Json> Json::parse(std::string_view text) {
+Result<Json> Json::parse(std::string_view text, Syntax syntax) {
     // The library would take a zero byte for the end of the input.
     if (text.find('\0') != text.npos) return invalid("not JSON: it has a zero byte");
-    TreeBuilder builder;
-    if (!nlohmann::json::sax_parse(text.data(), text.data() + text.size(), &builder)) return invalid(builder.refusal);
-    return std::move(builder.top.items.front());
+    Result<Json> value = TreeBuilder{text, syntax}.build();
+    if (value || syntax == Syntax::kStrict) return value;
+    std::string changed{text};
+    OddNumbers odd = hide_odd_numbers(changed);
+    if (odd.empty()) return value;
+    return TreeBuilder{changed, syntax, std::move(odd)}.build();
+}
+
+std::string without_comments(std::string_view text) {
+    std::string rest;
+    for (std::size_t at = 0; at < text.size();) {
+        const std::string_view two = text.substr(at, 2);
+        std::size_t end = text[at] == '"' ? end_of_string(text, at) : at + 1;
+        if (two == "//") {
+            end = std::min(text.find_first_of("\r\n", at), text.size());
+        } else if (two != "/*") {
+            rest += text.substr(at, end - at);
+        } else if (const std::size_t closing = text.find("*/", at + 2); closing != text.npos) {
+            end = closing + 2;
+            const auto lines = static_cast<std::size_t>(std::ranges::count(text.substr(at, end - at), '\n'));
+            rest.append(std::max<std::size_t>(lines, 1), lines > 0 ? '\n' : ' ');
+        } else {
+            // The parser reports the comment that never ends.
+            return rest.append(text.substr(at));
+        }
+        at = end;
+    }
+    return rest;
 }
 
 const Json* Json::find(std::string_view name) const {

@@ -16,11 +16,16 @@ namespace millrace::schema {
 struct Json {
     enum class Kind : std::uint8_t { kNull, kBoolean, kNumber, kString, kArray, kObject };
 
+    // kEvent also takes the numbers NaN, Infinity and -Infinity, as Python and DuckDB write them. It allows twice the
+    // levels, because the name of a union's branch adds a level that the event lacks.
+    enum class Syntax : std::uint8_t { kStrict, kEvent };
     // Refuses a key that occurs twice, more than kDepthMax levels, and more than 500,000 values.
-    static Result<Json> parse(std::string_view text);
+    static Result<Json> parse(std::string_view text, Syntax syntax = Syntax::kStrict);
 
     bool is(Kind other) const { return kind == other; }
     bool is_true() const { return kind == Kind::kBoolean && text == "true"; }
+    // False for the three numbers of Syntax::kEvent, whose dump() is not JSON.
+    bool is_finite() const { return kind != Kind::kNumber || !(text.ends_with('N') || text.ends_with('y')); }
     // Returns null unless this is an object with that key.
     const Json* find(std::string_view name) const;
     // Returns "" unless the member is a string.
@@ -40,6 +45,9 @@ struct Json {
     std::vector<Json> items;            // of an array or an object, in the given order
     std::vector<std::uint32_t> by_key;  // indexes into an object's items
 };
+
+// Removes the comments of C and C++ outside strings. Every other byte stays, and stays in its line.
+std::string without_comments(std::string_view text);
 
 // Appends a quoted string. Returns false, and appends only a part, if the text is not UTF-8.
 bool append_string(std::string& out, std::string_view text);

@@ -41,32 +41,90 @@ std::int64_t ticks_per_second(TimeForm form) {
     return form.digits == 3 ? 1000 : form.digits == 6 ? 1'000'000 : form.digits == 9 ? 1'000'000'000 : 1;
 }
 
-std::optional<std::int64_t> take_days(std::string_view& rest) {
+// The parts of a date, a time of day, or both, as a text has them.
+struct SpelledTime {
+    std::int64_t days = 0;
+    std::int64_t seconds = 0;          // of the day
+    std::string_view fraction;         // without zeros at its end
+    std::optional<std::int64_t> east;  // the zone, in seconds east of Greenwich
+};
+
+bool take_date(std::string_view& rest, bool has_dashes, SpelledTime& time) {
     unsigned year = 0, month = 0, day = 0;
-    if (!take_fixed(rest, 4, 9999, year) || !take_char(rest, '-') || !take_fixed(rest, 2, 12, month) ||
-        !take_char(rest, '-') || !take_fixed(rest, 2, 31, day)) {
-        return std::nullopt;
+    if (!take_fixed(rest, 4, 9999, year) || take_char(rest, '-') != has_dashes || !take_fixed(rest, 2, 12, month) ||
+        take_char(rest, '-') != has_dashes || !take_fixed(rest, 2, 31, day)) {
+        return false;
     }
     const auto date = std::chrono::year{static_cast<int>(year)} / std::chrono::month{month} / std::chrono::day{day};
-    if (!date.ok()) return std::nullopt;
-    return std::chrono::sys_days{date}.time_since_epoch().count();
+    if (date.ok()) time.days = std::chrono::sys_days{date}.time_since_epoch().count();
+    return date.ok();
 }
 
-// Returns the seconds of "HH:MM".
-std::optional<std::int64_t> take_hour_and_minute(std::string_view& rest) {
-    unsigned hour = 0, minute = 0;
-    if (!take_fixed(rest, 2, 23, hour) || !take_char(rest, ':') || !take_fixed(rest, 2, 59, minute))
-        return std::nullopt;
-    return hour * 3600 + minute * 60;
+// Takes hours, minutes and seconds, as far as the text has them. Returns their number, or 0 if one is malformed.
+int take_clock(std::string_view& rest, bool has_colons, std::int64_t& seconds) {
+    int parts = 0;
+    for (const unsigned unit : {3600u, 60u, 1u}) {
+        const bool has_digit = !rest.empty() && rest.front() >= '0' && rest.front() <= '9';
+        if (parts > 0 && !(has_colons ? take_char(rest, ':') : has_digit)) break;
+        unsigned number = 0;
+        if (!take_fixed(rest, 2, parts == 0 ? 23 : 59, number)) return 0;
+        seconds += std::int64_t{number} * unit;
+        ++parts;
+    }
+    return parts;
 }
 
-// Returns the seconds east of Greenwich.
-std::optional<std::int64_t> take_zone(std::string_view& rest) {
-    if (take_char(rest, 'Z')) return 0;
+bool take_zone(std::string_view rest, SpelledTime& time) {
+    if (rest.empty()) return true;
+    take_char(rest, ' ');
+    time.east = 0;
+    if (rest == "Z" || rest == "z" || rest == "UTC") return true;
     const bool west = take_char(rest, '-');
-    const auto seconds = west || take_char(rest, '+') ? take_hour_and_minute(rest) : std::nullopt;
-    if (!seconds) return std::nullopt;
-    return west ? -*seconds : *seconds;
+    if (!west && !take_char(rest, '+')) return false;
+    if (take_clock(rest, rest.find(':') != rest.npos, *time.east) == 0) return false;
+    if (west) time.east = -*time.east;
+    return rest.empty();
+}
+
+std::optional<SpelledTime> spelled_time(std::string_view text, bool has_date) {
+    SpelledTime time;
+    // ISO 8601 also has a basic format, 20261218T100030Z.
+    const bool is_extended = !has_date || text.find('-') == 4;
+    if (has_date) {
+        if (!take_date(text, is_extended, time)) return std::nullopt;
+        if (text.empty()) return time;
+        if (!take_char(text, 'T') && !take_char(text, 't') && !take_char(text, ' ')) return std::nullopt;
+    }
+    const int parts = take_clock(text, is_extended, time.seconds);
+    if (parts < 2) return std::nullopt;
+    if (parts == 3 && (take_char(text, '.') || take_char(text, ','))) {
+        time.fraction = take_digits(text);
+        while (time.fraction.ends_with('0')) time.fraction.remove_suffix(1);
+    }
+    return take_zone(text, time) ? std::optional{time} : std::nullopt;
+}
+
+// Returns "" if the form keeps all of the time.
+std::string misfit_of(const SpelledTime& time, TimeForm form) {
+    using Kind = TimeForm::Kind;
+    if (form.kind == Kind::kDate) {
+        // pandas and JavaScript write a date as its midnight.
+        const bool is_midnight = time.seconds == 0 && time.fraction.empty() && time.east.value_or(0) == 0;
+        return is_midnight ? "" : "it has a time of day or a zone, which a date would lose";
+    }
+    if (form.kind == Kind::kInstant && !time.east) return "it lacks a zone; add Z for UTC, or an offset such as +01:00";
+    if (form.kind != Kind::kInstant && time.east) return "it has a zone, which this type would lose";
+    if (std::ssize(time.fraction) <= form.digits) return "";
+    return "it has too many digits after the point; round it to " + std::to_string(form.digits);
+}
+
+std::optional<Instant> fitting_time(std::string_view text, TimeForm form) {
+    const std::optional<SpelledTime> time = spelled_time(text, form.kind != TimeForm::Kind::kTimeOfDay);
+    if (!time || !misfit_of(*time, form).empty()) return std::nullopt;
+    std::string nanos{time->fraction};
+    nanos.resize(9, '0');
+    return Instant{time->days * kSecondsPerDay + time->seconds - time->east.value_or(0),
+                   parse_number<std::int32_t>(nanos).value_or(0)};
 }
 
 void negate(std::string& bytes) {
@@ -112,12 +170,12 @@ std::optional<std::string> Decimal::scaled(std::int64_t scale, std::size_t most)
 }
 
 std::optional<double> double_in(const Json& value) {
-    // The parser of JSON has refused large numbers, so a failure means a number that is too small.
-    if (value.is(Json::Kind::kNumber)) return parse_number<double>(value.text).value_or(0.0);
     if (value.text == "NaN") return std::numeric_limits<double>::quiet_NaN();
     if (value.text == "Infinity") return std::numeric_limits<double>::infinity();
     if (value.text == "-Infinity") return -std::numeric_limits<double>::infinity();
-    return std::nullopt;
+    // The parser of JSON has refused large numbers, so a failure means a number that is too small.
+    if (value.is(Json::Kind::kNumber)) return parse_number<double>(value.text).value_or(0.0);
+    return Decimal::parse(value.text) ? parse_number<double>(value.text) : std::nullopt;
 }
 
 std::optional<float> float_in(const Json& value) {
@@ -200,26 +258,19 @@ bool append_time(std::string& out, TimeForm form, std::int64_t ticks) {
     return true;
 }
 
-std::optional<std::int64_t> ticks_in(std::string_view text, TimeForm form) {
-    using Kind = TimeForm::Kind;
-    std::optional<std::int64_t> days = 0;
-    if (form.kind != Kind::kTimeOfDay) {
-        days = take_days(text);
-        if (form.kind == Kind::kDate) return text.empty() ? days : std::nullopt;
-        if (!days || (!take_char(text, 'T') && !take_char(text, ' '))) return std::nullopt;
-    }
-    const std::optional<std::int64_t> minutes = take_hour_and_minute(text);
-    unsigned second = 0;
-    if (!minutes || !take_char(text, ':') || !take_fixed(text, 2, 59, second)) return std::nullopt;
-    std::string fraction{take_char(text, '.') ? take_digits(text) : ""};
-    const auto digits = static_cast<std::size_t>(form.digits);
-    if (fraction.find_first_not_of('0', digits) != fraction.npos) return std::nullopt;
-    fraction.resize(digits, '0');
-    const std::optional<std::int64_t> east = form.kind == Kind::kInstant ? take_zone(text) : 0;
-    if (!east || !text.empty()) return std::nullopt;
+std::optional<Instant> instant_in(std::string_view text) { return fitting_time(text, {TimeForm::Kind::kInstant, 9}); }
 
-    std::int64_t seconds = *days * kSecondsPerDay + *minutes + second - *east;
-    std::int64_t part = parse_number<std::int64_t>(fraction).value_or(0);
+std::string time_fault(std::string_view text, TimeForm form) {
+    const std::optional<SpelledTime> time = spelled_time(text, form.kind != TimeForm::Kind::kTimeOfDay);
+    return time ? misfit_of(*time, form) : "";
+}
+
+std::optional<std::int64_t> ticks_in(std::string_view text, TimeForm form) {
+    const std::optional<Instant> time = fitting_time(text, form);
+    if (!time) return std::nullopt;
+    if (form.kind == TimeForm::Kind::kDate) return time->seconds / kSecondsPerDay;
+    std::int64_t seconds = time->seconds;
+    std::int64_t part = time->nanos / (1'000'000'000 / ticks_per_second(form));
     if (seconds < 0) {
         // The earliest second that fits does so only in part.
         ++seconds;

@@ -38,7 +38,7 @@ std::optional<Integer> integer_in(std::string_view text) {
     return parse_number<Integer>((number->negative ? "-" : "") + *digits);
 }
 
-// These reverse append_real(). They return nothing for a number that is too large.
+// These reverse append_real(), and take a number in quotes too. They return nothing for a number that is too large.
 std::optional<double> double_in(const Json& value);
 std::optional<float> float_in(const Json& value);
 
@@ -56,8 +56,18 @@ struct TimeForm {
 
 // Appends a quoted time of ISO 8601. Returns false, and appends nothing, outside the day or the years 1 to 9999.
 bool append_time(std::string& out, TimeForm form, std::int64_t ticks);
-// An instant needs a zone. Refuses digits that the form would lose.
+// Takes the spellings of ISO 8601 and of SQL. Only an instant has a zone, and it needs one. Refuses digits that the
+// form would lose.
 std::optional<std::int64_t> ticks_in(std::string_view text, TimeForm form);
+// Says why ticks_in() refuses a text that is a time. Returns "" for any other text.
+std::string time_fault(std::string_view text, TimeForm form);
+
+struct Instant {
+    std::int64_t seconds = 0;  // since 1970
+    std::int32_t nanos = 0;    // never negative
+};
+// Like ticks_in(), but for all years from 0 to 9999, whose nanoseconds exceed 64 bits.
+std::optional<Instant> instant_in(std::string_view text);
 
 void append_varint(std::string& out, std::uint64_t number);
 inline void append_zigzag(std::string& out, std::int64_t number) {
