@@ -23,7 +23,8 @@ def resolved(node, document, strict):
         return [resolved(item, document, strict) for item in node]
     if not isinstance(node, dict):
         return node
-    copy = {key: resolved(value, document, strict) for key, value in node.items() if key != "$ref"}
+    # A condition lists only the fields that it concerns.
+    copy = {key: resolved(node[key], document, strict and key not in ("if", "else")) for key in node if key != "$ref"}
     if "$ref" in node:
         _, _, kind, name = node["$ref"].split("/")
         return resolved(document["components"][kind][name], document, strict) | copy
