@@ -54,7 +54,12 @@ class TopTest(ShellTest):
         top = self.start("top", stdin=terminal, stdout=terminal)
         os.close(terminal)
         shown = b""
-        while not (pictures := [one for one in shown.split(b"\x1b[J")[:-1] if b"s/long" in one]):
+
+        def is_whole(picture):
+            """The groups appear one by one, so an earlier picture may have too few to fill the terminal."""
+            return b"s/long" in picture and b"still asking" not in picture
+
+        while not (pictures := list(filter(is_whole, shown.split(b"\x1b[J")[:-1]))):
             shown += os.read(screen, 65536)
         *lines, rest = pictures[0].rpartition(b"\x1b[H")[2].removeprefix(b"\x1b[2J").split(b"\x1b[K\r\n")
         self.assertEqual((len(lines), max(map(len, lines)), rest), (11, 39, b""))
