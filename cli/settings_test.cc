@@ -46,7 +46,7 @@ protected:
         set_.push_back(name);
     }
     std::string file(const std::string& contents) {
-        // ctest runs each case in a process of its own, and several at once.
+        // Several builds may run their tests at once.
         const std::string path = testing::TempDir() + "/millrace-settings-" + std::to_string(::getpid()) + "-" +
                                  std::to_string(files_.size()) + ".conf";
         std::ofstream{path} << contents;

@@ -8,10 +8,11 @@
 #   lint     format, types and common mistakes (scripts/lint.sh)
 #   system   real servers, the command line, the console and the packages
 #   java     our Java client and Pravega's, unmodified, against a server
-#   cluster  the long tests of real clusters: kills, and the data of released versions
+#   cluster  real clusters: kills, and the data of released versions
 #   unit     unit tests, simulations and conformance tests
-# Without PART, all of these. The following parts run only if you name them:
-#   second   the second tier: Apache's bookies, Compose, partitions, moves and more kills. --all adds this part
+# Without PART, all of these. The parts system, java and cluster run together, several tests at a time.
+# The following parts run only if you name them:
+#   second   the second tier: the remaining cases and seeds, Apache's bookies, Compose and the fuzzers' corpora. --all adds it
 #   tidy     clang-tidy on recent changes (scripts/tidy.py)
 #   asan     most unit tests and simulations with the address and undefined-behaviour sanitizers
 #   tsan     the tests of code that meets threads, with the thread sanitizer
@@ -41,6 +42,8 @@ done
 wanted() { [[ " ${parts[*]} " == *" $1 "* ]]; }
 
 jobs=$(nproc)
+# A test of real servers waits for about half of its time. The limit spares the memory of large machines.
+slots=$((jobs < 8 ? 2 * jobs : 16))
 failed=()
 verdicts=()
 ctest_log=$logs/ctest.log
@@ -52,16 +55,15 @@ read_cpu() {
     times >"$logs/times"
     cpu=$(awk -F '[ms ]+' 'NR == 2 { printf "%d", ($1 + $3) * 60 + $2 + $4 }' "$logs/times")
 }
-# part NAME: runs the function test_NAME if the part is wanted, remembers its time and a failure, and goes on.
-part() {
+# run_part NAME FUNCTION: remembers the function's time and a failure, and goes on.
+run_part() {
     local name=$1 begin=$SECONDS verdict=passed
-    wanted "$name" || return 0
     say "== $name"
     read_cpu
     local cpu_before=$cpu
     # Not as a condition: bash would ignore failures inside of the function.
     set +e
-    (set -e; "test_$name")
+    (set -e; "$2")
     local status=$?
     set -e
     ((status == 0)) || verdict=FAILED failed+=("$name")
@@ -69,15 +71,18 @@ part() {
     verdicts+=("$(printf '== %-8s %s, %d s, %d s of CPU' "$name:" "$verdict" $((SECONDS - begin)) $((cpu - cpu_before)))")
     say "${verdicts[-1]}"
 }
+part() {
+    if wanted "$1"; then run_part "$1" "test_$1"; fi
+}
 run_ctest() {
     local directory=$1
     shift
-    ctest --test-dir "$root/build/$directory" --output-on-failure --no-tests=error -j "$jobs" "$@" | tee -a "$ctest_log"
-    # ctest counts a Python program as passed although it has skipped some of its cases.
-    awk '/^[0-9]+\/[0-9]+ Test: / { name = $3 } /^OK \(skipped=/ { print "\t0 - " name " (Some cases skipped)" }' \
+    ctest --test-dir "$root/build/$directory" --output-on-failure --no-tests=error "$@" | tee -a "$ctest_log"
+    # ctest counts a program as passed although it has skipped some of its cases.
+    awk '/^[0-9]+\/[0-9]+ Test: / { name = $3 } /^OK \(skipped=|^\[  SKIPPED \]/ { print "\t0 - " name " (Some cases skipped)" }' \
         "$root/build/$directory/Testing/Temporary/LastTest.log" >>"$ctest_log"
 }
-# A failure would otherwise be lost among the lines of a thousand tests that passed.
+# A failure would otherwise be lost among the lines of all the tests that passed.
 repeat_failures() {
     awk '/Test +#[0-9]+: / { failed = /\*\*\*/ && !/Skipped/ } /^ +Start +[0-9]+: |tests passed, / { failed = 0 } failed' "$ctest_log" | tail -n 150
 }
@@ -88,7 +93,7 @@ name_longest() {
 name_skipped() {
     sed -nE 's/^\s+[0-9]+ - (system\..*) \(Skipped\)$/== cannot run on this machine: \1/p' "$ctest_log"
     local partly
-    partly=$(sed -nE '/ - system\..*\(Skipped/d; s/^\s+[0-9]+ - (system\.\S+|[^.]+).* \((Some cases s|S)kipped\)$/\1/p' "$ctest_log" | sort -u | xargs)
+    partly=$(sed -nE '/ - system\..*\(Skipped/d; s/^\s+[0-9]+ - (\S+) \((Some cases s|S)kipped\)$/\1/p' "$ctest_log" | sort -u | xargs)
     [[ -z $partly ]] || say "== with cases that run only at night, or do not apply here: $partly"
 }
 
@@ -107,22 +112,23 @@ stop_compiling() {
 }
 trap stop_compiling EXIT
 
-quick='^system\.(usage|no_server|standalone|stream|data)$'
-java='^system\.(java(_client)?|flink)$'
-cluster='^system\.cluster.*$'
+declare -A tests_of=(
+    [quick]='usage|no_server|standalone|stream|data'
+    [java]='java|java_client|flink.*'
+    [cluster]='cluster.*'
+)
 # This test compiles the whole client library again, so only scripts/nightly.sh runs it.
-nightly='^system\.embedding$'
+at_night=embedding
 
 # ctest reads only this folder, because the programs of the others may be half linked.
 real_servers() {
     [[ -n $compiler ]] || "$root/scripts/build.sh" release millrace_system_tests
-    run_ctest release/tests/system "$@"
+    run_ctest release/tests/system -j "$slots" -LE '^second$' "$@"
 }
 sanitized() {
     "$root/scripts/build.sh" "$1" millrace_tests
-    run_ctest "$1" -L '^checked$'
+    run_ctest "$1" -j "$jobs" -L '^checked$'
 }
-first_tier() { real_servers -LE '^second$' "$@"; }
 # The executable needs none of the tests' packages, so it compiles while they download. The part "quick" reports its errors.
 test_install() {
     if wanted quick; then
@@ -133,18 +139,24 @@ test_install() {
     "$root/scripts/install-tests.sh"
     if wanted quick; then say "waiting for the build of the executable (log: $logs/build-release.log)"; fi
 }
-test_quick() { first_tier -R "$quick"; }
+test_quick() { real_servers -R "^system\.(${tests_of[quick]})\$"; }
 test_lint() { "$root/scripts/lint.sh"; }
-test_system() { first_tier -R '^system\.' -E "$quick|$java|$cluster|$nightly"; }
-test_java() { first_tier -R "$java"; }
-test_cluster() { first_tier -R "$cluster"; }
-test_second() {
-    "$root/scripts/build.sh" release millrace_tests
-    run_ctest release -L '^second$'
+# The part "system" has the tests that no other part names.
+test_servers() {
+    local name taken='' left="$at_night|${tests_of[quick]}"
+    for name in java cluster; do
+        if wanted "$name"; then taken+="|${tests_of[$name]}"; else left+="|${tests_of[$name]}"; fi
+    done
+    if wanted system; then taken='|.*'; fi
+    real_servers -R "^system\.(${taken#|})\$" -E "^system\.($left)\$"
 }
 test_unit() {
     "$root/scripts/build.sh" release millrace_first_tier
-    run_ctest release -E '^system\.' -LE '^(second|nightly)$'
+    run_ctest release -j $((jobs + 1)) -E '^system\.' -LE '^(second|nightly)$'
+}
+test_second() {
+    "$root/scripts/build.sh" release millrace_tests
+    run_ctest release -j "$slots" -L '^second$'
 }
 test_tidy() {
     "$root/scripts/build.sh" release millrace
@@ -156,7 +168,12 @@ test_tsan() { sanitized tsan; }
 part install
 part quick
 if wanted quick && wanted unit && ((${#failed[@]} == 0)); then compile_in_gaps; fi
-for name in lint system java cluster; do part "$name"; done
+part lint
+together=
+for name in system java cluster; do
+    if wanted "$name"; then together+=+$name; fi
+done
+if [[ -n $together ]]; then run_part "${together#+}" test_servers; fi
 stop_compiling
 for name in unit second tidy asan tsan; do part "$name"; done
 

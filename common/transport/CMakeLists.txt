@@ -6,4 +6,5 @@ millrace_library(transport
   USES wire runtime base)
 millrace_test(transport SOURCES connection_test.cc hello_test.cc requests_test.cc socket_test.cc
   USES transport wire_testing runtime_asio SANITIZER thread)
-millrace_test(transport_sim SOURCES hostile_sim_test.cc USES transport sim LABELS sim)
+millrace_test(transport_sim SOURCES hostile_sim_test.cc USES transport sim LABELS sim
+  SECOND *.HalfReceivedFramesOfThousands*)

@@ -15,6 +15,6 @@ millrace_test(container_sim
   USES container log storage_testing sim LABELS sim SANITIZER none OPTIMIZED)
 millrace_test(container_owners
   SOURCES owners_sim_test.cc testing/container_client.cc testing/container_model.cc testing/owners_workload.cc testing/tiering_gaps.cc
-  USES container log_testing storage_testing sim LABELS sim SANITIZER none OPTIMIZED)
+  USES container log_testing storage_testing sim LABELS sim second SANITIZER none OPTIMIZED)
 millrace_test(container_past SOURCES backlog_test.cc past_test.cc USES container sim LABELS sim)
 millrace_test(container_merges SOURCES merge_test.cc USES container sim LABELS sim)

@@ -7,7 +7,7 @@ millrace_library(history
 add_executable(millrace_check_history check_main.cc)
 target_link_libraries(millrace_check_history PRIVATE millrace_history)
 add_dependencies(millrace_system_tests millrace_check_history)
-millrace_test(history SOURCES check_test.cc format_test.cc USES history base)
+millrace_test(history SOURCES check_test.cc format_test.cc USES history base LABELS unit second)
 
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME history.command COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/command_test.py

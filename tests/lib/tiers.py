@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Assigns cases and seeds to the first tier, the second tier or the night. docs/internals/testing.md describes the tiers.
+"""Assigns cases and seeds to the first tier, the second tier or the night of docs/internals/testing.md.
 
 The variable TEST_TIER chooses what a program runs: `first`, `second`, or `night` for everything at full size. Without
 it, a program runs the first two tiers. ctest sets it for the programs that millrace_system_test() registers with SPLIT.

@@ -6,7 +6,7 @@ millrace_library(sim
   SOURCES fault_plan.cc message_fabric.cc node.cc probes.cc run_queue.cc sim_clock.cc sim_disk.cc
     sim_disk_session.cc sim_link.cc sim_loops.cc sim_network.cc trace.cc world.cc world_hook.cc
   USES runtime base)
-millrace_test(sim SOURCES faults_test.cc seeded_run_test.cc sim_test.cc USES sim telemetry LABELS sim)
+millrace_test(sim SOURCES faults_test.cc seeded_run_test.cc sim_test.cc USES sim telemetry LABELS sim second)
 add_subdirectory(rpc)
 
 find_package(Python3 REQUIRED COMPONENTS Interpreter)

@@ -8,4 +8,4 @@ millrace_compile(millrace_storage_servers tests)
 add_dependencies(millrace_tests millrace_storage_servers)
 add_test(NAME program.storage_servers COMMAND ${Python3_EXECUTABLE} -B ${PROJECT_SOURCE_DIR}/tests/storage/with_servers.py
   $<TARGET_FILE:millrace_storage_servers> --gtest_brief=1)
-set_tests_properties(program.storage_servers PROPERTIES TIMEOUT 900 LABELS conformance)
+set_tests_properties(program.storage_servers PROPERTIES TIMEOUT 900 LABELS "conformance;second")

@@ -1,6 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Completes the tests of CMakeLists.txt for the two tiers.
+# Gives the tests of CMakeLists.txt their tier and their order.
+
+# These programs are in the second tier as a whole. The first has a shorter test of each of their features.
+foreach(name bookies cluster_log cluster_partitions cluster_script compose compose_local controller_kills controllers handshakes
+    many_containers moves raw_kill_loop recover_logs remedy_recovery remedy_restore secure_java)
+  set_property(TEST system.${name} APPEND PROPERTY LABELS second)
+endforeach()
 
 get_directory_property(split_tests SPLIT_TESTS)
 foreach(test IN LISTS split_tests)
@@ -15,4 +21,26 @@ foreach(test IN LISTS split_tests)
   set_property(TEST ${test}.second APPEND PROPERTY LABELS second)
   # The two halves may build into the same folder.
   set_property(TEST ${test} ${test}.second APPEND PROPERTY RESOURCE_LOCK ${test})
+endforeach()
+
+# These tests run one at a time, because Maven locks neither its downloads nor its output.
+foreach(name bookies cluster.second cluster_log cluster_script controllers flink flink.second java java.second java_client
+    java_client.second moves secrets.second secure_java)
+  if(TEST system.${name})
+    set_property(TEST system.${name} APPEND PROPERTY RESOURCE_LOCK maven)
+  endif()
+endforeach()
+
+# ctest starts the tests with the highest cost first, so that no long test runs alone at the end. Those with
+# PROCESSORS come before all others: shorter tests would take each processor as soon as it became free.
+set(cost 1000)
+foreach(name java flink java_client cluster cluster_script moves cluster_log controllers secure_java bookies compose console
+    cluster_kill_loop kill_loop raw_kill_loop package released secrets s3 faults access recover import repair storage_losses
+    cluster_released erasure secure_cli tour compaction)
+  math(EXPR cost "${cost} - 1")
+  foreach(test system.${name} system.${name}.second)
+    if(TEST ${test})
+      set_property(TEST ${test} PROPERTY COST ${cost})
+    endif()
+  endforeach()
 endforeach()

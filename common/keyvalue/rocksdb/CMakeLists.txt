@@ -11,4 +11,4 @@ millrace_test(keyvalue_rocksdb NO_PCH
   SOURCES rocksdb_engine_test.cc testing/fault_file_system.cc
   USES keyvalue_rocksdb keyvalue_testing runtime_asio
   LIBRARIES RocksDB::rocksdb-shared
-  LABELS conformance)
+  LABELS conformance SECOND *RandomHistories* *AfterACrash)

@@ -9,4 +9,4 @@ millrace_library(metadata_zookeeper
 millrace_test(metadata_zookeeper
   SOURCES zookeeper_metadata_store_test.cc
   USES metadata_zookeeper metadata_testing sim runtime_asio
-  LABELS conformance)
+  LABELS conformance second)

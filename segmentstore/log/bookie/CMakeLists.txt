@@ -7,4 +7,4 @@ millrace_library(bookie
   USES ledger bookie_protocol log model telemetry runtime base)
 millrace_test(bookie_conformance SOURCES bookie_conformance_test.cc USES bookie ledger_testing metadata_testing sim LABELS sim)
 millrace_test(bookie SOURCES bookie_test.cc bookie_port_test.cc gathering_test.cc USES bookie sim LABELS sim)
-millrace_test(bookie_sim SOURCES bookie_sim_test.cc USES bookie sim LABELS sim SANITIZER none OPTIMIZED)
+millrace_test(bookie_sim SOURCES bookie_sim_test.cc USES bookie sim LABELS sim second SANITIZER none OPTIMIZED)

@@ -15,12 +15,12 @@ millrace_test(ledger
 millrace_test(ledgers_sim
   SOURCES ledgers_sim_test.cc testing/ledgers_workload.cc
   USES ledger ledger_testing metadata_testing sim
-  LABELS sim
+  LABELS sim second
   SANITIZER none OPTIMIZED)
 millrace_test(ledger_records SOURCES log_records_test.cc USES ledger metadata_testing sim LABELS conformance)
 millrace_test(ledger_records_zookeeper
   SOURCES log_records_zookeeper_test.cc
   USES ledger metadata_zookeeper sim runtime_asio
-  LABELS conformance)
+  LABELS conformance second)
 
 add_subdirectory(testing)

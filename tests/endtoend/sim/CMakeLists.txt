@@ -10,14 +10,15 @@ if(NOT MILLRACE_SANITIZER)
   find_library(MILLRACE_JEMALLOC jemalloc REQUIRED)
   target_link_libraries(millrace_sim_cluster PUBLIC ${MILLRACE_JEMALLOC})
 endif()
-millrace_test(sim_endtoend SOURCES sim_endtoend_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
+millrace_test(sim_endtoend SOURCES sim_endtoend_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none
+  SECOND *Mutants.* SimEndToEndRun.*)
 millrace_test(sim_nodes SOURCES eviction_test.cc failover_test.cc scaling_test.cc sim_nodes_test.cc time_test.cc
-  USES sim_cluster sim telemetry LABELS sim SANITIZER none)
+  USES sim_cluster sim telemetry LABELS sim SANITIZER none SECOND *Mutants.* SimClusterOfNodesRun.*)
 millrace_test(sim_bookies SOURCES bookies_test.cc lost_disks_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_transactions SOURCES transaction_seeds_test.cc transaction_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_timelines SOURCES ownership_test.cc timelines_test.cc
-  USES sim_cluster sim storage_history telemetry LABELS sim SANITIZER none)
+  USES sim_cluster sim storage_history telemetry LABELS sim second SANITIZER none)
 millrace_test(sim_controllers SOURCES controllers_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_moves SOURCES moves_test.cc zones_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)

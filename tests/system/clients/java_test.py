@@ -16,7 +16,7 @@ import tarfile
 import time
 import unittest
 
-from lib import ROOT, raw_frames
+from lib import ROOT, raw_frames, tiers
 from lib.frame_proxy import FrameProxy
 from lib.harness import Server, run, wait_for
 from lib.java_cases import CASE_S, EVENTS, JavaCases
@@ -53,6 +53,7 @@ class Behind(Server):
         self.proxy.close()
 
 
+@tiers.second
 @unittest.skipUnless(shutil.which("mvn") and shutil.which("java"), "needs Java and Maven")
 class JavaTest(JavaCases):
     def setUp(self):
@@ -100,9 +101,11 @@ class JavaTest(JavaCases):
         self.assert_survives(name, self.crash)
         self.assert_nothing_went_wrong_here()
 
+    @tiers.first
     def test_transactions(self):
         self.case_with_crash("transactions")
 
+    @tiers.first
     def test_tables(self):
         self.case_with_crash("tables")
 
@@ -115,9 +118,11 @@ class JavaTest(JavaCases):
     def test_scopes_and_streams(self):
         self.case("lives")
 
+    @tiers.first
     def test_writers(self):
         self.case("writes")
 
+    @tiers.first
     def test_reader_groups(self):
         self.case("groups")
 
@@ -127,6 +132,7 @@ class JavaTest(JavaCases):
     def test_ends_of_streams(self):
         self.case("ends")
 
+    @tiers.first
     def test_scaling(self):
         self.case("scales", "automatic_scales")
 
@@ -213,6 +219,7 @@ class JavaTest(JavaCases):
         now = appended()
         wait_for(lambda: appended() > now + 100, "events are acknowledged again")
 
+    @tiers.first
     def test_a_server_that_is_killed(self):
         self.store.start()
 
@@ -270,6 +277,7 @@ class JavaTest(JavaCases):
         self.assertEqual(done.returncode, 0, done.stderr[-4000:])
         return done
 
+    @tiers.first
     def test_the_program_of_the_page(self):
         self.store.start()
         with open(os.path.join(ROOT, "docs", "use", "java.md"), encoding="utf-8") as page:
@@ -279,6 +287,7 @@ class JavaTest(JavaCases):
             source.write(program)
         self.assertEqual(self.run_source(self.path("Orders.java")).stdout, "order 1\norder 2\n")
 
+    @tiers.first
     def test_a_reader_group_of_a_released_server_goes_on(self):
         for archive in glob.glob(os.path.join(RELEASED, "*", "java.tar.xz")):
             with self.subTest(archive=archive):
@@ -331,4 +340,4 @@ class JavaTest(JavaCases):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

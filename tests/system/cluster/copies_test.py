@@ -11,6 +11,7 @@ import shutil
 import unittest
 from pathlib import Path
 
+from lib import tiers
 from lib.bookies import Ensemble
 from lib.harness import Server, SystemTest, run, wait_for
 from lib.nodes import ClusterCase
@@ -223,6 +224,7 @@ class ClusterCopies(Events, ClusterCase):
         self.expect_events()
         nodes.check_exits()
 
+    @tiers.second
     def test_a_rolled_back_cluster_refuses_and_spoils_no_recovery(self):
         nodes = self.start(count=2)
         self.stop()
@@ -353,4 +355,4 @@ class ClusterCopies(Events, ClusterCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

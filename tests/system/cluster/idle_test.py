@@ -12,6 +12,7 @@ import socket
 import struct
 import unittest
 
+from lib import tiers
 from lib.harness import MILLRACE, SystemTest, connect, run, succeed, wait_for
 from lib.nodes import ClusterCase
 from lib.raw_calls import OK, Http2, field, fields
@@ -70,6 +71,7 @@ def log_bytes_of(ensemble):
     return total
 
 
+@tiers.second
 class ZooKeeperCostTest(ClusterCase):
     def test_idle_streams_and_transactions(self):
         periods = ("--retention-period-seconds", "1s", "--metadata-copy-seconds", "1s")
@@ -181,4 +183,4 @@ class RollTest(SystemTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

@@ -6,8 +6,8 @@ import itertools
 import json
 import os
 import shutil
-import unittest
 
+from lib import tiers
 from lib.harness import run, wait_for
 from lib.loads import by_key, lines
 from lib.nodes import ClusterCase
@@ -128,6 +128,7 @@ class RecoverTest(ClusterCase):
         self.assertEqual(self.cli("schema", "show", "s/plain"), b'"string"\n')
         self.cli("schema", "register", "s/plain", "-", stdin=b'"bytes"')
 
+    @tiers.second
     def test_every_snapshot_has_a_whole_table_checkpoint(self):
         lost = self.nodes = self.cluster("--containers", "1", "--tiering-age-max-seconds", "1", count=2, name="lost")
         lost.start()
@@ -155,4 +156,4 @@ class RecoverTest(ClusterCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

@@ -13,6 +13,7 @@ import time
 import unittest
 from pathlib import Path
 
+from lib import tiers
 from lib.harness import run, wait_for
 from lib.nodes import ClusterCase
 
@@ -121,6 +122,7 @@ class RepairTest(ClusterCase):
             nodes.kill(1)
             self.expect_events()
 
+    @tiers.second
     def test_a_rolled_back_disk_does_not_cut_the_log(self):
         self.prepare(containers=1)
         nodes = self.start()
@@ -162,6 +164,7 @@ class RepairTest(ClusterCase):
         self.assertEqual(sum(node["containers"] for node in status["nodes"]), 0)
         return status
 
+    @tiers.second
     def test_one_command_accepts_the_risk_when_all_disks_are_copied(self):
         self.copy_all_disks_after_a_crash()
         self.nodes.wait_for_status(
@@ -227,6 +230,7 @@ class RepairTest(ClusterCase):
         for number in numbers:
             self.done(self.nodes.run("cluster", "remove", str(number)))
 
+    @tiers.second
     def test_the_third_disk_brings_all_events_back_after_two_are_replaced(self):
         nodes = self.lose_two_disks()
         self.replace(1)
@@ -329,6 +333,7 @@ class RepairTest(ClusterCase):
         nodes.start()
         self.expect_events()
 
+    @tiers.second
     @unittest.skipUnless(os.geteuid() == 0, "needs root to mount a file system")
     def test_a_node_with_a_full_disk_steps_aside_and_returns(self):
         nodes = self.prepare("--journal-file-bytes", "8MiB")
@@ -395,4 +400,4 @@ class RepairTest(ClusterCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

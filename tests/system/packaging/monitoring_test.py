@@ -14,7 +14,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from lib import ROOT
+from lib import ROOT, tiers
 from lib.harness import SystemTest, run, wait_for
 from lib.monitoring import PROGRAMS, Prometheus, needs_prometheus
 from lib.nodes import needs_zookeeper
@@ -89,6 +89,7 @@ class FilesTest(SystemTest):
         self.assertEqual(len(cells), len(set(cells)))
 
 
+@tiers.second
 @needs_yaml
 @needs_prometheus
 @needs_zookeeper
@@ -185,4 +186,4 @@ class ServersTest(SecureTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 import unittest
 
-from lib import ROOT
+from lib import ROOT, tiers
 from lib.harness import Server, run
 
 BUILD = os.environ.get("BUILD_DIRECTORY", os.path.join(ROOT, "build", "release"))
@@ -101,6 +101,7 @@ class PackageTest(ExamplesTest):
         command("cmake", "--build", build)
         return build
 
+    @tiers.second
     def test_every_header_compiles_alone_and_stays_inside_the_package(self):
         include = os.path.join(self.prefix, "include")
         headers = [
@@ -186,6 +187,7 @@ class PackageTest(ExamplesTest):
             command(self.link(COMPILERS[0], text.replace("127.0.0.1:9090", server.controller))), "hello\nworld\n"
         )
 
+    @tiers.second
     def test_the_pages_code_compiles(self):
         pieces = code_of("cpp.md") + code_of("transactions.md") + code_of("tables.md")
         self.assertGreaterEqual(len(pieces), 8)
@@ -209,6 +211,7 @@ class PackageTest(ExamplesTest):
             self.assertRegex(name, r"^millrace::[A-Za-z_]+(::|\(|\[)")
             self.assertNotRegex(name, r"^millrace::(client|wire|rpc|transport)::")
 
+    @tiers.second
     def test_a_build_of_the_client_alone_defines_all_its_libraries(self):
         # EmbeddingTest would notice a missing one too, but it runs only at night.
         options = ("-DMILLRACE_CLIENT_ONLY=ON", "-DCMAKE_CXX_COMPILER=clang++-19")
@@ -218,6 +221,7 @@ class PackageTest(ExamplesTest):
         self.assertIn("libmillrace_base.a", link)
         self.assertEqual(re.findall(r"-lmillrace_\w+", link), [])
 
+    @tiers.second
     def test_the_examples_write_and_read_and_resume(self):
         for compiler in COMPILERS:
             with self.subTest(compiler=compiler):
@@ -311,4 +315,4 @@ class EmbeddingTest(ExamplesTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

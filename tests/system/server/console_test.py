@@ -15,6 +15,7 @@ import unittest
 
 from selenium.webdriver import ActionChains, Keys
 
+from lib import tiers
 from lib.bookies import new_address
 from lib.browser import DESKTOP, PHONE, Browser
 from lib.harness import SystemTest, wait_for
@@ -105,6 +106,7 @@ class ConsoleTest(InBrowser, ShellTest):
         shown = "return Array.from(document.querySelectorAll('.events .line'), (line) => line.textContent)"
         browser.wait(lambda: browser.script(shown) == wanted, f"the lines {wanted}")
 
+    @tiers.second
     def test_events_page_from_either_end_or_a_time_and_follow(self):
         lines = [f"event {number}" for number in range(120)]
         self.lines("write", "s/t", "--key", "k", stdin="\n".join(lines[:70]).encode())
@@ -142,6 +144,7 @@ class ConsoleTest(InBrowser, ShellTest):
         self.check_accessibility()
         self.check_phone("console-phone-events")
 
+    @tiers.second
     def test_groups_and_tables_have_pages(self):
         self.lines("group", "create", "s/g", "t")
         self.lines("write", "s/t", "--key", "k", stdin=b"x" * (2048 - 8))
@@ -350,6 +353,7 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.see("go from 1 segment to 2", "dialog")
 
 
+@tiers.second
 class DefaultPortsTest(InBrowser, SystemTest):
     def test_the_logged_address_opens(self):
         # With a loopback address of its own, the server can have the default ports beside other tests.
@@ -418,4 +422,4 @@ class LoginTest(InBrowser, SecureTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

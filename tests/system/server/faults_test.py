@@ -15,6 +15,7 @@ import threading
 import unittest
 import urllib.error
 
+from lib import tiers
 from lib.harness import SegmentStore, SystemTest, bytes_below, run, wait_for
 from lib.raw_frames import (
     DATA_APPENDED,
@@ -448,6 +449,7 @@ class FileSystemTest(FaultTest):
         for part in ("long-term storage: ", *parts):
             self.assertIn(part, health["reasons"][0])
 
+    @tiers.second
     def test_long_term_storage_that_is_read_only_or_full(self):
         store, place = self.storage_store()
         events = 20
@@ -543,6 +545,7 @@ class FailingDiskTest(FaultTest):
         self.assertTrue(connection.read_all(SEGMENTS[0], last * len(WHOLE)) == WHOLE * last)
         self.assertEqual(store.terminate(), 0)
 
+    @tiers.second
     def test_under_long_term_storage(self):
         image, path = self.disk("lts")
         store = self.store(*MOVED, "--storage-dir", os.path.join(path, "storage"))
@@ -566,6 +569,7 @@ class FailingDiskTest(FaultTest):
         )
 
 
+@tiers.second
 class HangingStorageTest(FaultTest):
     """Opening a FIFO without a writer hangs, like an unreachable file system."""
 
@@ -604,6 +608,7 @@ class HangingStorageTest(FaultTest):
         self.assert_has(store, 30)
 
 
+@tiers.second
 @unittest.skipUnless(os.environ.get("SLOW_DISK"), "SLOW_DISK names no library that makes disks slow")
 class SlowStorageTest(FaultTest):
     """Long-term storage works, but accepts only a tenth of the incoming data rate."""
@@ -654,4 +659,4 @@ class SlowStorageTest(FaultTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

@@ -9,7 +9,7 @@ import tarfile
 import time
 import unittest
 
-from lib import ROOT
+from lib import ROOT, tiers
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
 from lib.nodes import ClusterCase
 from lib.raw_frames import DATA_APPENDED, Connection, append_block, event
@@ -110,6 +110,7 @@ class OnSmallDisk(SystemTest):
         self.serving_again()
 
 
+@tiers.second
 class FullDiskTest(OnSmallDisk):
     def test_a_deletion_frees_a_storage_whose_objects_are_shared(self):
         storage = ("--storage-dir", self.disk("128m"))
@@ -136,6 +137,7 @@ class FullDiskTest(OnSmallDisk):
         said = writer.communicate(timeout=PATIENCE_S)[1]
         self.assertEqual(writer.returncode, 0, said)
 
+    @tiers.first
     def test_of_others_files(self):
         self.disk("96m")
         self.at = self.server(*SMALL, name="disk/data")
@@ -227,6 +229,7 @@ class FullDiskTest(OnSmallDisk):
         self.assertEqual(self.at.terminate(), 0)
         self.done(run("admin", "verify", self.at.directory))
 
+    @tiers.first
     def test_of_events(self):
         """One stream, default settings, a disk of 400 MB: writers wait, and resume after a truncation."""
         self.disk("400m")
@@ -290,4 +293,4 @@ class SharedDirectoryTest(OnSmallDisk, ClusterCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

@@ -4,8 +4,8 @@
 import os
 import re
 import struct
-import unittest
 
+from lib import tiers
 from lib.harness import THREE_LOOPS, SegmentStore, run, wait_for
 from lib.nodes import needs_zookeeper
 from lib.raw_frames import NONE, SEGMENT_READ, Connection, event
@@ -72,6 +72,7 @@ class LoopsTest(SecureTest):
         store = self.store(*THREE_LOOPS)
         self.check_writers_and_readers(store, lambda: Connection(store.segmentstore))
 
+    @tiers.second
     def test_with_security(self):
         store = self.store(*THREE_LOOPS, *self.secrets.options)
         store.secrets = self.secrets
@@ -82,6 +83,7 @@ class LoopsTest(SecureTest):
         )
         self.check_writers_and_readers(store, lambda: Connection(store.segmentstore, tls=tls, token=token))
 
+    @tiers.second
     def test_each_start_may_have_another_number_of_loops(self):
         """Events and rows lie in every container, partly in the journal and partly in long-term storage."""
         small = ("--cache-bytes", "8MiB", "--tiering-window-bytes", "128KiB")
@@ -126,6 +128,7 @@ class LoopsTest(SecureTest):
             "cannot start 256 event loops: .*Too many open files.*--event-loops",
         )
 
+    @tiers.second
     @needs_zookeeper
     def test_a_secure_cluster(self):
         nodes = self.secure_cluster(*THREE_LOOPS, count=2)
@@ -139,4 +142,4 @@ class LoopsTest(SecureTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

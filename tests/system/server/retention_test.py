@@ -5,6 +5,7 @@ import json
 import os
 import unittest
 
+from lib import tiers
 from lib.harness import SystemTest, bytes_below, run, wait_for
 
 KIB = 1024
@@ -80,6 +81,7 @@ class RetentionTest(SystemTest):
         self.assertEqual(self.numbers("s/kept")[-1], written - 1)
         self.assertEqual(self.numbers("s/whole"), list(range(8000)))
 
+    @tiers.second
     def test_a_burst_loses_only_its_oldest_events(self):
         self.cli("stream", "create", "s/size", "--retention", "size", "--keep-at-most", "10KB")
         wait_for(lambda: self.metric("cuts_total") >= 1, "a cut before the events")
@@ -111,6 +113,7 @@ class RetentionTest(SystemTest):
         wait_for(lambda: self.left("s/short") == 0, "the other stream's to be too old")
         self.assertEqual(self.numbers("s/kept"), list(range(100, 110)), "they are younger than that")
 
+    @tiers.second
     @unittest.skipUnless(os.environ.get("SHIFTED_CLOCK"), "SHIFTED_CLOCK names no library that makes clocks wrong")
     def test_a_wall_clock_that_is_wrong_for_a_moment(self):
         def shift(seconds):
@@ -138,4 +141,4 @@ class RetentionTest(SystemTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

@@ -14,6 +14,7 @@ import tempfile
 import unittest
 import urllib.parse
 
+from lib import tiers
 from lib.harness import PATIENCE_S, Server, SystemTest, bytes_below, run, spawn, wait_for
 from lib.nodes import ClusterCase
 from lib.secure import Authority
@@ -80,7 +81,9 @@ class OneServer(OnS3):
         self.assertTrue(read == self.lines, f"read {len(read)} bytes, wrote {len(self.lines)}")
 
 
+@tiers.second
 class StandaloneTest(OneServer):
+    @tiers.first
     def test_more_than_the_journal_holds_survives_an_outage_and_a_kill(self):
         server = self.start(*SMALL_JOURNAL)
         file = self.make_stream(server, int(os.environ.get("S3_MIB", "24")))
@@ -168,6 +171,7 @@ class StandaloneTest(OneServer):
         cli("storage", "erase")
         self.assertTrue(any(line.startswith(f"DELETE {path} ") for line in self.proxy.seen))
 
+    @tiers.first
     def test_a_prefix_has_one_server(self):
         server = self.start()
         server.freeze()
@@ -187,6 +191,7 @@ class StandaloneTest(OneServer):
         self.assertIn("AWS_CA_BUNDLE", self.refusal())
         self.start(AWS_CA_BUNDLE=certificate)
 
+    @tiers.first
     def test_a_private_authority_vouches_for_the_server(self):
         ours, other = Authority(self.path("ours")), Authority(self.path("other"))
         for certificate, bundle, cause in (
@@ -217,6 +222,7 @@ class StandaloneTest(OneServer):
         server = self.start(LD_PRELOAD=os.environ["SHIFTED_CLOCK"], WALL_SHIFT=shift.name)
         self.assertRegex(server.log_tail(), r"this machine's clock is 86\d\d\d s behind the S3 server's")
 
+    @tiers.first
     def test_a_wrong_place_is_a_usage_error(self):
         for options, said in (
             (("--storage", "/mnt"), "file:DIR or s3://BUCKET/PREFIX"),
@@ -289,4 +295,4 @@ class ClusterTest(OnS3, ClusterCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

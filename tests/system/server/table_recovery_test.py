@@ -9,8 +9,8 @@ import os
 import random
 import shutil
 import subprocess
-import unittest
 
+from lib import tiers
 from lib.erasure import files_with
 from lib.harness import SegmentStore, SystemTest, bytes_below, run, wait_for
 from lib.raw_frames import ERROR_MESSAGE, Connection, Refused
@@ -25,6 +25,7 @@ SMALL = {
 }
 
 
+@tiers.second
 class TableRecoveryTest(SystemTest):
     def begin(self, window="1MiB", age="300s", name="data", more=()):
         settings = {
@@ -76,6 +77,7 @@ class TableRecoveryTest(SystemTest):
         )
         self.assertEqual(self.table.info()[2], len(self.expected))
 
+    @tiers.first
     def test_kills_keep_acknowledged_batches_and_split_none(self):
         self.begin(window="128KiB")
         for _ in range(int(os.environ.get("TABLE_KILLS", "6"))):
@@ -104,6 +106,7 @@ class TableRecoveryTest(SystemTest):
             rb"s/t .* table",
         )
 
+    @tiers.first
     def test_recovery_replays_only_the_tail_and_repairs_local_files(self):
         self.begin()
         self.assertFalse(os.path.exists(self.local), "no store opens before a table is used")
@@ -205,6 +208,7 @@ class TableRecoveryTest(SystemTest):
         self.write_checkpoint(range(10))
         return self.lose_object_of(b"CURRENT")
 
+    @tiers.first
     def test_the_local_store_replaces_a_lost_checkpoint(self):
         self.begin_and_lose_the_checkpoint()
         self.start()
@@ -307,4 +311,4 @@ class TableRecoveryTest(SystemTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()
