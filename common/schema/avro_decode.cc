@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Turns Avro's binary encoding into JSON text, in one pass along a plan.
+#include <algorithm>
 #include <bit>
 
 #include "common/schema/avro_plan.h"
@@ -8,9 +9,21 @@
 namespace millrace::schema::avro {
 namespace {
 
+// Gives each byte the character of its number.
+std::string latin1_text(std::string_view bytes) {
+    std::string text;
+    for (const char byte : bytes) {
+        const auto code = static_cast<unsigned char>(byte);
+        if (code >= 0x80) text += static_cast<char>(0xC0 | code >> 6);
+        text += code < 0x80 ? byte : static_cast<char>(code & 0xBF);
+    }
+    return text;
+}
+
 class BodyReader {
 public:
-    BodyReader(std::string_view body, Walk& walk, std::string& out) : rest_{body}, walk_{walk}, out_{out} {}
+    BodyReader(Style style, std::string_view body, Walk& walk, Walk& checks, std::string& out)
+        : style_{style}, rest_{body}, walk_{walk}, checks_{checks}, out_{out} {}
 
     bool read_all(const Step& step) {
         if (!read(step)) return false;
@@ -22,6 +35,7 @@ private:
         const Type& writer = *step.writer;
         if (!step.conflict.empty() && step.parts.empty()) [[unlikely]]
             return walk_.fail(step.conflict);
+        if (step.branch) return read_branch(step);
         switch (writer.kind) {
             case Kind::kNull:
                 return put("null");
@@ -48,7 +62,7 @@ private:
             }
             case Kind::kUnion: {
                 const Step::Part* const branch = take_choice(step);
-                return branch != nullptr && walk_.descend([&] { return read(*branch->step); });
+                return branch != nullptr && walk_.spend(1) && read(*branch->step);
             }
             case Kind::kArray:
             case Kind::kMap:
@@ -57,6 +71,31 @@ private:
                 return walk_.descend([&] { return read_record(step); });
         }
         return false;
+    }
+
+    bool read_branch(const Step& step) {
+        const std::size_t start = out_.size();
+        if (!read(*step.parts.front().step)) return false;
+        if (!needs_name(*step.reader, *step.branch, std::string_view{out_}.substr(start))) return true;
+        const std::string& title = step.reader->inner[*step.branch]->title();
+        out_.insert(start, "{\"" + title + "\":");
+        // Moving a byte takes a small part of a step.
+        return walk_.spend(title.size() + 4 + (out_.size() - start) / 256) && put("}");
+    }
+
+    bool needs_name(const Type& type, std::size_t branch, std::string_view printed) {
+        const Kind kind = type.inner[branch]->kind;
+        if (style_ != Style::kPlain) return style_ == Style::kNative && kind != Kind::kNull;
+        if (!type.may_clash[branch]) {
+            if (kind != Kind::kMap || printed == "{}") return false;
+            const std::string_view first_key = printed.substr(2, printed.find('"', 2) - 2);
+            if (!checks_.spend(type.inner.size())) return true;
+            if (std::ranges::find(type.inner, first_key, &Type::title) == type.inner.end()) return false;
+        }
+        // The encoder decides, so that it gives every printed value back to its branch.
+        if (!checks_.spend(printed.size())) return true;
+        const Result<Json> value = Json::parse(printed, Json::Syntax::kEvent);
+        return !value || !means_branch(type, branch, *value, checks_);
     }
 
     // Text that comes from the schema counts as work, because the event's size does not bound it.
@@ -103,7 +142,8 @@ private:
             append_real(out_, static_cast<float>(number));
         } else if (step.reader->kind == Kind::kDouble) {
             append_real(out_, static_cast<double>(number));
-        } else if (step.reader->time.kind == TimeForm::Kind::kNone || !append_time(out_, time, number)) {
+        } else if (style_ == Style::kNative || step.reader->time.kind == TimeForm::Kind::kNone ||
+                   !append_time(out_, time, number)) {
             append_integer(out_, number);
         }
         return walk_.spend(out_.size() - before);
@@ -129,6 +169,7 @@ private:
         std::string_view bytes;
         if (!(step.writer->kind == Kind::kFixed ? take(step.writer->size, bytes) : take_counted(bytes))) return false;
         if (step.reader->kind == Kind::kString) return put_string(bytes);
+        if (style_ == Style::kNative) return put_string(latin1_text(bytes)) && walk_.spend(2);
         if (step.reader->precision == 0) {
             append_base64(out_, bytes);
             return walk_.spend(2);
@@ -169,15 +210,17 @@ private:
         }
     }
 
+    const Style style_;
     std::string_view rest_;
     Walk& walk_;
+    Walk& checks_;
     std::string& out_;
 };
 
 }  // namespace
 
-bool decode(const Step& step, std::string_view body, Walk& walk, std::string& out) {
-    return BodyReader{body, walk, out}.read_all(step);
+bool read_body(const Step& step, Style style, std::string_view body, Walk& walk, Walk& checks, std::string& out) {
+    return BodyReader{style, body, walk, checks, out}.read_all(step);
 }
 
 }  // namespace millrace::schema::avro

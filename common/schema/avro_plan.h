@@ -14,6 +14,10 @@
 
 namespace millrace::schema::avro {
 
+// kPlain names the branch of a union only if the value alone would mean another one. kNative is Avro's own JSON.
+// kUnnamed is like kPlain, but never names a branch.
+enum class Style : std::uint8_t { kPlain, kNative, kUnnamed };
+
 // Reads one value of the writer's type.
 struct Step {
     struct Part {
@@ -25,8 +29,11 @@ struct Step {
     const Type* reader = nullptr;
     // One for each field or branch of the writer, or for its items. An enum's prefixes are its quoted symbols.
     std::vector<Part> parts{};
-    std::string suffix{};    // ends a record, with the defaults of the fields that the writer lacks
-    std::string conflict{};  // an enum fails only at the symbols that the reader lacks, and other types always
+    std::string suffix{};     // ends a record, with the defaults of the fields that the writer lacks
+    std::string conflict{};   // an enum fails only at the symbols that the reader lacks, and other types always
+    std::string objection{};  // the value decodes, but a program would take it for something else
+    // If the reader is a union and the writer is not: the reader's branch. The one part reads the value for it.
+    std::optional<std::size_t> branch{};
     // The first way in which the plan reached this step.
     const Step* parent = nullptr;
     std::string_view field{};
@@ -35,17 +42,19 @@ struct Step {
 class Plan {
 public:
     // The plan is unusable if the walk gives up.
-    Plan(const Type& writer, const Type& reader, Walk& walk);
+    Plan(const Type& writer, const Type& reader, Style style, Walk& walk);
     Plan(const Plan&) = delete;
     Plan& operator=(const Plan&) = delete;
 
     std::vector<std::string> conflicts(std::size_t most) const;
-    const Step& first() const { return steps_.front(); }
+    // Appends the JSON of the one value in `body`.
+    bool decode(std::string_view body, Walk& walk, std::string& out) const;
 
 private:
     const Step* step_for(const Type& writer, const Type& reader, const Step* parent, std::string_view field,
                          Walk& walk);
     void fill(Step& step, Walk& walk);
+    void fill_branch(Step& step, Walk& walk);
     void fill_record(Step& step, Walk& walk);
 
     struct Default {
@@ -53,12 +62,13 @@ private:
         const Field* field;
         const Step* step;
     };
+    const Style style_;
     std::deque<Step> steps_;
     std::map<std::pair<const Type*, const Type*>, const Step*> known_;
     std::vector<Default> defaults_;
 };
 
-// Appends the JSON of the one value in `body`.
-bool decode(const Step& step, std::string_view body, Walk& walk, std::string& out);
+// `checks` pays for finding out whether a branch needs its name. Once it is used up, every such branch gets its name.
+bool read_body(const Step& step, Style style, std::string_view body, Walk& walk, Walk& checks, std::string& out);
 
 }  // namespace millrace::schema::avro

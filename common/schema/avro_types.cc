@@ -74,12 +74,20 @@ void set_logical_type(Type& type, const Json& json) {
     };
     const std::string_view name = json.string_at("logicalType");
     for (const Row& row : kTimes) {
-        if (row.name == name && row.base == type.kind) type.time = row.form;
+        if (row.name != name || row.base != type.kind) continue;
+        type.time = row.form;
+        type.logical = name;
+    }
+    if ((name == "duration" && type.size == 12) || (name == "big-decimal" && type.kind == Kind::kBytes)) {
+        type.logical = name;
     }
     const bool has_bytes = type.kind == Kind::kBytes || (type.size > 0 && type.size <= kDecimalDigitsMax);
     const std::size_t precision = count_at(json, "precision").value_or(0);
     const std::size_t scale = count_at(json, "scale").value_or(0);
-    if (name != "decimal" || !has_bytes || precision > kDecimalDigitsMax || scale > precision) return;
+    if (name != "decimal" || (type.kind != Kind::kBytes && type.size == 0) || precision == 0 || scale > precision)
+        return;
+    type.logical = "decimal of scale " + std::to_string(scale);
+    if (!has_bytes || precision > kDecimalDigitsMax) return;
     type.precision = precision;
     type.scale = scale;
 }
@@ -101,9 +109,12 @@ Result<void> parse_symbols(Type& type, const Json& json) {
 const std::string& Type::title() const { return name.empty() ? kind_names()[static_cast<std::size_t>(kind)] : name; }
 
 Result<const Type*> Types::add(std::string_view text) {
-    MR_TRY(documents_.emplace_back(), Json::parse(text));
+    MR_TRY(documents_.emplace_back(), Json::parse(without_comments(text)));
     const std::size_t first_new = types_.size();
     MR_TRY(const Type* const root, parse(documents_.back(), ""));
+    for (std::size_t i = first_new; i < types_.size(); ++i) {
+        if (types_[i].kind == Kind::kUnion) mark_clashes(types_[i]);
+    }
     // A default can have a type whose parsing had not ended at its field.
     for (std::size_t i = first_new; i < types_.size(); ++i) {
         for (const Field& field : types_[i].fields) {
@@ -113,6 +124,40 @@ Result<const Type*> Types::add(std::string_view text) {
         }
     }
     return root;
+}
+
+void Types::mark_clashes(Type& type) {
+    const auto shape = [this](const Type& record) {
+        const auto [known, is_new] = shape_of_.try_emplace(&record);
+        if (!is_new) return known->second;
+        std::string names;
+        for (const auto& field : record.index) names += field.first + ' ';
+        return known->second = shapes_.emplace(names, shapes_.size()).first->second;
+    };
+    const auto is_scalar = [](const Type* one) {
+        return one->kind > Kind::kBoolean && one->kind <= Kind::kFixed && one->kind != Kind::kRecord;
+    };
+    const auto rivals_string = [](const Type* one) {
+        return one->kind == Kind::kEnum || one->time.kind != TimeForm::Kind::kNone;
+    };
+    std::map<std::size_t, std::size_t> records;  // by shape
+    std::set<std::string_view> titles;
+    for (const Type* const branch : type.inner) {
+        titles.insert(branch->title());
+        if (branch->kind == Kind::kRecord) ++records[shape(*branch)];
+    }
+    const bool has_scalars = std::ranges::count_if(type.inner, is_scalar) > 1;
+    for (const Type* const branch : type.inner) {
+        bool clashes = has_scalars && is_scalar(branch);
+        if (branch->kind == Kind::kString) clashes = std::ranges::any_of(type.inner, rivals_string);
+        if (branch->kind == Kind::kMap) clashes = !records.empty();
+        if (branch->kind == Kind::kRecord) {
+            // A record prints all its fields, so it wins over a map, and over a record with more fields.
+            clashes = records[shape(*branch)] > 1 ||
+                      (branch->fields.size() == 1 && titles.contains(branch->fields.front().name));
+        }
+        type.may_clash.push_back(clashes);
+    }
 }
 
 Type& Types::make(Kind kind) {
@@ -138,6 +183,7 @@ Result<const Type*> Types::parse(const Json& json, const std::string& space) {
     if (kind == Kind::kUnion) return find(name, space);
     if (kind == Kind::kRecord || kind == Kind::kEnum || kind == Kind::kFixed) return parse_named(kind, json, space);
     Type& type = make(kind);
+    type.source = &json;
     set_logical_type(type, json);
     if (kind <= Kind::kString) return &type;
     const Json* const inner = json.find(kind == Kind::kArray ? "items" : "values");
@@ -161,6 +207,7 @@ Result<const Type*> Types::parse_union(const Json& json, const std::string& spac
 
 Result<const Type*> Types::parse_named(Kind kind, const Json& json, const std::string& space) {
     Type& type = make(kind);
+    type.source = &json;
     const std::string what = type.title();
     const std::string given{json.string_at("name")};
     type.name = qualified(given, json.find("namespace") ? std::string{json.string_at("namespace")} : space);
@@ -202,6 +249,7 @@ Result<void> Types::parse_field(Type& record, const Json& json, const std::strin
     if (!parsed) return std::move(parsed).error().while_doing("field " + field.name);
     field.type = *parsed;
     MR_TRY(field.aliases, strings_at(json, "aliases"));
+    field.source = &json;
     field.fallback = json.find("default");
     record.fields.push_back(std::move(field));
     return ok();

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -40,6 +41,7 @@ struct Field {
     std::vector<std::string> aliases;
     const Type* type = nullptr;
     const Json* fallback = nullptr;  // the default value, if there is one
+    const Json* source = nullptr;
 };
 
 struct Type {
@@ -59,6 +61,11 @@ struct Type {
     TimeForm time;
     std::size_t precision = 0;  // above 0 for a decimal
     std::size_t scale = 0;
+    std::string logical;           // the logical type, if it gives the stored value another meaning
+    const Json* source = nullptr;  // the object that defines the type, if there is one
+    // For each branch of a union: whether another branch might take its value from plain JSON. The keys of a map can
+    // also look like the name of a branch, which this does not cover.
+    std::vector<bool> may_clash;
 };
 
 class Types {
@@ -74,16 +81,32 @@ private:
     Result<const Type*> parse_named(Kind kind, const Json& json, const std::string& space);
     Result<void> parse_field(Type& record, const Json& json, const std::string& space);
     Type& make(Kind kind);
+    void mark_clashes(Type& type);
 
     std::deque<Json> documents_;
     std::deque<Type> types_;
     std::map<std::string, const Type*> named_;
+    // Records with the same field names share a number.
+    std::map<std::string, std::size_t> shapes_;
+    std::map<const Type*, std::size_t> shape_of_;
     Walk defaults_{kSchemaStepsMax};
 };
 
-// A schema writes default values in its own way: bytes as characters up to U+00FF, and logical types as their base.
-enum class Notation : std::uint8_t { kEvent, kDefault };
-// Appends the binary encoding of the value.
-bool encode(const Type& type, const Json& value, Notation notation, Walk& walk, std::string& out);
+// kNative is Avro's own JSON: bytes as characters up to U+00FF, logical types as their base, and named branches.
+// A schema writes its default values so too, but without the names.
+enum class Notation : std::uint8_t { kPlain, kNative, kDefault };
+
+struct Notes {
+    std::size_t values = 0;  // at least the number of values in the body
+    std::string doubt;       // if the JSON has a second reading, a sentence about it
+};
+// Appends the binary encoding of the value. Returns nothing after a fault.
+std::optional<Notes> encode(const Type& type, const Json& value, Notation notation, Walk& walk, std::string& out);
+
+// Whether encode() would give the plain value, which fits this branch of the union, to this branch.
+bool means_branch(const Type& type, std::size_t branch, const Json& value, Walk& walk);
+
+// See Schema::meaning().
+std::string meaning_of(const Type& root);
 
 }  // namespace millrace::schema::avro

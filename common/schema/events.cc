@@ -6,7 +6,7 @@
 namespace millrace::schema {
 namespace {
 
-constexpr std::size_t kSchemaHeaderBytes = 5;
+constexpr std::string_view kWrapperKey = "value";
 
 }  // namespace
 
@@ -17,11 +17,28 @@ std::optional<SchemaId> schema_id_of(std::string_view event) {
     return id;
 }
 
-Result<void> EventEncoder::encode(const Json& value, std::string& out) const {
+Result<Json> EventEncoder::parse(std::string_view text) const {
+    return Json::parse(text, schema_->format() == Format::kJson ? Json::Syntax::kStrict : Json::Syntax::kEvent);
+}
+
+Result<void> EventEncoder::encode(const Json& value, std::string& out, std::string* doubt) const {
     const std::size_t before = out.size();
     out += '\0';
     for (int shift = 24; shift >= 0; shift -= 8) out += static_cast<char>(id_ >> shift);
-    Result<void> encoded = schema_->encode(value, message_, out, dialect_);
+    std::string ignored;
+    const auto encode_body = [&](const Json& body) {
+        out.resize(before + kSchemaHeaderBytes);
+        return schema_->encode_noting(body, message_, out, dialect_, doubt != nullptr ? *doubt : ignored);
+    };
+    const Json* const wrapped =
+        value.by_key.size() == 1 && dialect_ == Dialect::kPlain ? value.find(kWrapperKey) : nullptr;
+    const bool may_be_wrapper = wrapped != nullptr && !wrapped->is(Json::Kind::kObject);
+    const bool is_wrapper = may_be_wrapper && !schema_->may_take_member(kWrapperKey);
+    Result<void> encoded = encode_body(is_wrapper ? *wrapped : value);
+    if (!encoded && may_be_wrapper && !is_wrapper && encoded.error().is(ErrorCode::kInvalidArgument) &&
+        encode_body(*wrapped)) {
+        encoded = ok();
+    }
     if (encoded && out.size() - before > kEncodedEventBytesMax) {
         encoded = Error{ErrorCode::kTooLarge, "its event has over " + with_commas(kEncodedEventBytesMax) + " bytes"};
     }
@@ -29,7 +46,7 @@ Result<void> EventEncoder::encode(const Json& value, std::string& out) const {
     return encoded;
 }
 
-const Result<Decoder>* EventDecoder::find(SchemaId id) {
+const Result<EventDecoder::Learned>* EventDecoder::find(SchemaId id) {
     if (last_ == nullptr || last_id_ != id) last_ = decoders_.find(id);
     last_id_ = id;
     return last_;
@@ -42,14 +59,16 @@ std::optional<SchemaId> EventDecoder::missing(std::string_view event) {
 
 void EventDecoder::learn(SchemaId id, const Result<Source>& source) {
     std::size_t weight = 256;
-    const auto make = [&]() -> Result<Decoder> {
+    const auto make = [&]() -> Result<Learned> {
         if (!source) return source.error();
         weight += source->text.size();
         for (const Source::Import& import : source->imports) weight += import.text.size();
         MR_TRY(const auto writer, Schema::parse(*source));
-        return (reader_ ? reader_ : writer)->decoder_for(*writer, dialect_);
+        const std::shared_ptr<const Schema>& shape = reader_ ? reader_ : writer;
+        MR_TRY(Decoder decoder, shape->decoder_for(*writer, dialect_));
+        return Learned{std::move(decoder), shape};
     };
-    Result<Decoder> decoder = make();
+    Result<Learned> decoder = make();
     last_ = nullptr;
     decoders_.put(id, std::move(decoder), weight);
 }
@@ -57,13 +76,26 @@ void EventDecoder::learn(SchemaId id, const Result<Source>& source) {
 Result<void> EventDecoder::decode(std::string_view event, std::string& out) {
     const std::optional<SchemaId> id = schema_id_of(event);
     if (!id) return invalid("it does not begin with the id of a schema");
-    const Result<Decoder>* const decoder = find(*id);
+    const Result<Learned>* const decoder = find(*id);
     if (decoder == nullptr) return Error{ErrorCode::kNotFound, "the schema " + std::to_string(*id) + " is not loaded"};
     if (!*decoder) return decoder->error();
     const std::size_t before = out.size();
-    Result<void> decoded = (**decoder)(event.substr(kSchemaHeaderBytes), out);
+    Result<void> decoded = (*decoder)->decoder(event.substr(kSchemaHeaderBytes), out);
     if (!decoded) out.resize(before);
     return decoded;
+}
+
+Result<void> EventDecoder::decode_line(std::string_view event, std::string& out) {
+    const std::size_t start = out.size();
+    MR_TRY_VOID(decode(event, out));
+    if (dialect_ == Dialect::kNative || out[start] == '{') return ok();
+    const std::string opening = "{\"" + std::string{kWrapperKey} + "\":";
+    if (const Schema& shape = *(*last_)->shape; shape.may_take_member(kWrapperKey)) {
+        const Result<Json> wrapper = Json::parse(opening + out.substr(start) + '}');
+        if (std::string scratch; wrapper && shape.encode(*wrapper, "", scratch)) return ok();
+    }
+    out.insert(start, opening) += '}';
+    return ok();
 }
 
 }  // namespace millrace::schema

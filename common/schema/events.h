@@ -18,6 +18,8 @@ namespace millrace::schema {
 
 using SchemaId = std::uint32_t;
 
+inline constexpr std::size_t kSchemaHeaderBytes = 5;
+
 // Returns nothing if the event does not begin like one with a schema.
 std::optional<SchemaId> schema_id_of(std::string_view event);
 
@@ -28,8 +30,13 @@ public:
                  Dialect dialect = Dialect::kPlain)
         : id_{id}, schema_{std::move(schema)}, message_{std::move(message)}, dialect_{dialect} {}
 
-    // Appends one event. Errors: those of Schema::encode(); `out` is then unchanged.
-    Result<void> encode(const Json& value, std::string& out) const;
+    // Like Json::parse(), but takes a bare NaN or Infinity if the schema's format can store them.
+    Result<Json> parse(std::string_view text) const;
+    // Appends one event. It takes all that EventDecoder::decode_line() prints. See Schema::encode_noting() for `doubt`.
+    // Errors: those of Schema::encode(); `out` is then unchanged.
+    Result<void> encode(const Json& value, std::string& out, std::string* doubt = nullptr) const;
+
+    const Schema& schema() const { return *schema_; }
 
 private:
     SchemaId id_;
@@ -52,19 +59,26 @@ public:
     void learn(SchemaId id, const Result<Source>& source);
     // Appends the event as JSON. The error says why the event does not decode; `out` is then unchanged.
     Result<void> decode(std::string_view event, std::string& out);
+    // Like decode(), for programs that want an object in each line. In the plain dialect, any other value becomes
+    // {"value": ...}, unless the schema also has such an object.
+    Result<void> decode_line(std::string_view event, std::string& out);
 
 private:
     // Counts bytes of source text. A parsed schema takes up to a hundred times as much.
     static constexpr std::size_t kKeptBytes = 2 * 1024 * 1024;
 
-    const Result<Decoder>* find(SchemaId id);
+    struct Learned {
+        Decoder decoder;
+        std::shared_ptr<const Schema> shape;  // the schema whose fields the values get
+    };
+    const Result<Learned>* find(SchemaId id);
 
     const std::shared_ptr<const Schema> reader_;
     const Dialect dialect_;
-    Recent<SchemaId, Result<Decoder>> decoders_{kKeptBytes};
+    Recent<SchemaId, Result<Learned>> decoders_{kKeptBytes};
     // Most events have the same schema as the one before.
     SchemaId last_id_ = 0;
-    const Result<Decoder>* last_ = nullptr;
+    const Result<Learned>* last_ = nullptr;
 };
 
 }  // namespace millrace::schema

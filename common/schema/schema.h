@@ -68,6 +68,15 @@ public:
     // kInvalidArgument names the field that does not fit. Other errors: kTooLarge, kUnsupported.
     virtual Result<void> encode(const Json& value, std::string_view message, std::string& out,
                                 Dialect dialect = Dialect::kPlain) const = 0;
+    // Like encode(). If the value has a second reading, `doubt` becomes a sentence about it.
+    virtual Result<void> encode_noting(const Json& value, std::string_view message, std::string& out, Dialect dialect,
+                                       std::string& /*doubt*/) const {
+        return encode(value, message, out, dialect);
+    }
+    // False only if encode() refuses every object with just this key.
+    virtual bool may_take_member(std::string_view /*key*/) const { return true; }
+    // Like decoder_for(*this), but prints no name of a union's branch. Lifetime: the schema outlives the decoder.
+    virtual Result<Decoder> key_decoder() const { return decoder_for(*this); }
 
     // Returns a decoder for bodies of the `writer` schema, which gives values the fields of this schema.
     // The decoder keeps both schemas alive.

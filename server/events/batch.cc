@@ -13,14 +13,14 @@ namespace {
 Error bad_event(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
 Result<void> encode_text(std::string_view text, const schema::EventEncoder& encoder, std::string& out) {
-    MR_TRY(const schema::Json value, schema::Json::parse(text));
+    MR_TRY(const schema::Json value, encoder.parse(text));
     return encoder.encode(value, out);
 }
 
 // Appends the event that a JSON line describes, and sets `key` if the line has one.
 Result<void> unwrap_line(std::string_view line, const schema::EventEncoder* encoder, double& key, std::string& out) {
     using Kind = schema::Json::Kind;
-    MR_TRY(const schema::Json object, schema::Json::parse(line));
+    MR_TRY(const schema::Json object, encoder != nullptr ? encoder->parse(line) : schema::Json::parse(line));
     const auto misshapen = [] {
         return bad_event("it must be an object with an optional key, and with one of text, json and data");
     };

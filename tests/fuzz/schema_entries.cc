@@ -21,6 +21,17 @@ bool decodes(const schema::Schema& reader, const schema::Schema& writer, std::st
     return true;
 }
 
+// Whatever the encoder makes of a printed value must print the same.
+void check_copy(const schema::Schema& avro, std::string_view body, schema::Dialect dialect) {
+    const Result<schema::Decoder> decoder = avro.decoder_for(avro, dialect);
+    std::string text;
+    if (!decoder || !(*decoder)(body, text)) return;
+    const Result<schema::Json> json = schema::Json::parse(text, schema::Json::Syntax::kEvent);
+    std::string copy;
+    std::string again;
+    if (json && avro.encode(*json, "", copy, dialect) && (*decoder)(copy, again)) MR_CHECK(again == text);
+}
+
 bool may_conflict(const schema::Schema& reader, const schema::Schema& writer) {
     schema::Walk walk{schema::kSchemaStepsMax};
     const auto conflicts = reader.conflicts_with(writer, walk);
@@ -34,7 +45,8 @@ void schemas(ByteView input) {
     const schema::Format format = schema::parse_format(take_until(rest, '~')).value_or(schema::Format::kAvro);
     const auto writer = schema::Schema::parse({format, std::string{take_until(rest, '~')}});
     const auto reader = schema::Schema::parse({format, std::string{take_until(rest, '~')}});
-    const auto value = schema::Json::parse(take_until(rest, '~'));
+    const auto syntax = format == schema::Format::kJson ? schema::Json::Syntax::kStrict : schema::Json::Syntax::kEvent;
+    const auto value = schema::Json::parse(take_until(rest, '~'), syntax);
     if (!writer) return;
     MR_CHECK(!may_conflict(**writer, **writer) || format == schema::Format::kJson);
     MR_CHECK(schema::Schema::parse({format, (*writer)->text()}).ok());
@@ -42,6 +54,11 @@ void schemas(ByteView input) {
     std::string body;
     if (value && (*writer)->encode(*value, "", body)) {
         MR_CHECK(decodes(**writer, **writer, body) || format == schema::Format::kProtobuf);
+    }
+    if (format == schema::Format::kAvro) {
+        MR_CHECK(!(*writer)->meaning(false).empty());
+        for (const auto dialect : {schema::Dialect::kPlain, schema::Dialect::kNative})
+            check_copy(**writer, body, dialect);
     }
     for (std::size_t at = 0; at <= body.size() && at < 64; ++at) {
         std::string changed = body;
