@@ -15,8 +15,8 @@ millrace_library(cli
     commands/table.cc commands/top_command.cc commands/transaction.cc commands/user_command.cc
     commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc commands/write.cc completion.cc
     controller_call.cc flink/flink_rest.cc flink/follower.cc help_format.cc
-    input/arguments.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc
-    input/secret_file.cc input/stream_place.cc input/table_input.cc input/table_text.cc input/wire_capture.cc
+    input/arguments.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc input/row_reader.cc
+    input/secret_file.cc input/stored_key.cc input/stream_place.cc input/table_input.cc input/table_text.cc input/wire_capture.cc
     input/wire_stream.cc reference_page.cc registry_call.cc
     render/admin_table.cc render/cluster_status.cc render/decoded_events.cc render/epoch_picture.cc
     render/event_printer.cc render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc

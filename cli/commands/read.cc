@@ -6,6 +6,7 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
+#include "cli/dialect_option.h"
 #include "cli/settings_options.h"
 #include "cli/transfer/stream_read.h"
 
@@ -53,6 +54,7 @@ void add_read_command(CLI::App& root, CommandLine& line) {
                     "With --decode: give all events the fields of this version of the stream's schema")
         ->type_name("N|latest")
         ->needs(decode);
+    add_dialect_option(*read, arguments->dialect, "With --decode: the JSON to print")->needs(decode);
     CLI::Option* group = add_text_option(*read, "-g,--group", arguments->group,
                                          "Share the stream with the other readers of this group, and continue at the "
                                          "group's position; a missing group is created at --from")

@@ -6,6 +6,7 @@
 #include <CLI/CLI.hpp>
 
 #include "cli/commands.h"
+#include "cli/dialect_option.h"
 #include "cli/transfer/stream_write.h"
 
 namespace millrace::cli {
@@ -30,11 +31,27 @@ void add_write_command(CLI::App& root, CommandLine& line) {
         write->add_option("-k,--key", arguments->key, "Use this routing key for all lines")->type_name("KEY");
     field->excludes(regex)->excludes(key);
     regex->excludes(key);
+    CLI::Option* column = add_text_option(*write, "--key-column", arguments->key_column,
+                                          "Take the input as CSV or TSV, and use this column as the routing key: its "
+                                          "number (from 1), or its name in the header")
+                              ->type_name("N|NAME")
+                              ->excludes(field, regex, key);
+    write
+        ->add_option("--separator", arguments->separator,
+                     "With --key-column: the character between cells; by default, the tab, comma, semicolon or bar "
+                     "that the first row has")
+        ->type_name("CHAR|tab")
+        ->needs(column);
+    write
+        ->add_flag("--header", arguments->header,
+                   "With --key-column N: the first row is a header, and becomes no event; a NAME implies this")
+        ->needs(column);
     CLI::Option* number =
         write->add_flag("--number", arguments->number, "Prefix each event with its line number (from 1) and a space");
     CLI::Option* with_schema =
         write->add_flag("--schema", arguments->schema, "Take each line as JSON, and encode it with the stream's schema")
-            ->excludes(number);
+            ->excludes(number, column);
+    add_dialect_option(*write, arguments->dialect, "With --schema: the JSON of the input")->needs(with_schema);
     write->add_option("--schema-version", arguments->schema_version, "With --schema: the version to use")
         ->type_name("N|latest")
         ->capture_default_str()
@@ -44,7 +61,9 @@ void add_write_command(CLI::App& root, CommandLine& line) {
                      "With --schema: the Protobuf message; the file's first by default")
         ->type_name("NAME")
         ->needs(with_schema);
-    add_text_option(*write, "--key-name", arguments->key_name, "With --schema: use this JSON field as the routing key")
+    add_text_option(*write, "--key-name", arguments->key_name,
+                    "With --schema: use the stored value of this field as the routing key; after.id,before.id takes "
+                    "the first of two nested fields that has a value")
         ->type_name("FIELD")
         ->needs(with_schema)
         ->excludes(field, regex, key);
@@ -83,6 +102,7 @@ void add_write_command(CLI::App& root, CommandLine& line) {
         "  millrace write logs/dpkg /var/log/dpkg.log --key-field 5 --number\n"
         "  millrace write logs/dpkg /var/log/dpkg.log --atomic\n"
         "  journalctl -f | millrace write logs/journal --key-regex ' (\\w+)\\[\\d+\\]:'\n"
+        "  millrace write shop/sales sales.csv --key-column customer\n"
         "  millrace write shop/orders orders.json --schema --key-name customer\n"
         "  echo hello | millrace write logs/greetings --key me\n"
         "  millrace read logs/dpkg --framing length | millrace write logs/copy --framing length");

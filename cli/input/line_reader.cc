@@ -14,8 +14,8 @@ constexpr std::size_t kReadBytes = 1024 * 1024;
 
 }  // namespace
 
-LineReader::LineReader(Source source, std::size_t line_bytes_max)
-    : source_{std::move(source)}, line_bytes_max_{line_bytes_max}, buffer_(kReadBytes) {}
+LineReader::LineReader(Source source, std::size_t line_bytes_max, const char* limited)
+    : source_{std::move(source)}, line_bytes_max_{line_bytes_max}, limited_{limited}, buffer_(kReadBytes) {}
 
 Result<EventInput::Item> LineReader::next() {
     while (true) {
@@ -45,7 +45,8 @@ Result<EventInput::Item> LineReader::next() {
         }
     }
     return Error{ErrorCode::kTooLarge, "line " + std::to_string(number_) + " is longer than " +
-                                           std::to_string(line_bytes_max_) + " bytes, the most an event may have"};
+                                           std::to_string(line_bytes_max_) + " bytes, the most " + limited_ +
+                                           " may have"};
 }
 
 Result<bool> LineReader::skip() {

@@ -14,7 +14,8 @@ namespace millrace::cli {
 
 class LineReader final : public EventInput {
 public:
-    LineReader(Source source, std::size_t line_bytes_max);
+    // `limited` tells in a message what the limit is for.
+    LineReader(Source source, std::size_t line_bytes_max, const char* limited = "an event");
 
     // kTooLarge names the line's number. kInvalidArgument: UTF-16. Otherwise the source's errors.
     Result<Item> next() override;
@@ -27,6 +28,7 @@ private:
 
     Source source_;
     const std::size_t line_bytes_max_;
+    const char* const limited_;
     std::vector<char> buffer_;
     std::size_t begin_ = 0;    // the first byte not yet returned
     std::size_t scanned_ = 0;  // no '\n' in [begin_, scanned_)

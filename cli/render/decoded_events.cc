@@ -36,7 +36,8 @@ Result<void> DecodedEvents::learn(schema::EventDecoder& decoder, const std::stri
 
 Result<void> DecodedEvents::append(std::string& text, const Event& event, const StreamName* stream) {
     const bool is_other = stream != nullptr && *stream != stream_;
-    schema::EventDecoder& decoder = is_other ? of_other_streams_[stream->scope] : decoder_;
+    schema::EventDecoder& decoder =
+        is_other ? of_other_streams_.try_emplace(stream->scope, nullptr, dialect_).first->second : decoder_;
     const std::string_view payload = as_text(event.payload);
     if (const auto id = decoder.missing(payload))
         MR_TRY_VOID(learn(decoder, (is_other ? *stream : stream_).scope, *id));
@@ -47,12 +48,9 @@ Result<void> DecodedEvents::append(std::string& text, const Event& event, const 
         schema::append_integer(text += ",\"schema_id\":", schema::schema_id_of(payload).value_or(0));
         text += ",\"value\":";
     }
-    const Result<void> decoded = decoder.decode(payload, text);
+    const Result<void> decoded = with_positions_ ? decoder.decode(payload, text) : decoder.decode_line(payload, text);
     if (decoded) {
-        const bool needs_object = text[start] != '{';
-        if (needs_object) text.insert(start, "{\"value\":");
-        if (needs_object || with_positions_) text += '}';
-        text += '\n';
+        text += with_positions_ ? "}\n" : "\n";
         return ok();
     }
     ++undecoded_;

@@ -17,8 +17,13 @@ namespace millrace::cli {
 class DecodedEvents {
 public:
     // With a `reader`, the events of `stream` get its fields.
-    DecodedEvents(const CommandLine& line, StreamName stream, std::shared_ptr<const schema::Schema> reader)
-        : line_{line}, with_positions_{line.json()}, stream_{std::move(stream)}, decoder_{std::move(reader)} {}
+    DecodedEvents(const CommandLine& line, StreamName stream, std::shared_ptr<const schema::Schema> reader,
+                  schema::Dialect dialect)
+        : line_{line},
+          with_positions_{line.json()},
+          stream_{std::move(stream)},
+          dialect_{dialect},
+          decoder_{std::move(reader), dialect} {}
 
     // Appends one line, also for an event that does not decode. A group passes the event's `stream`.
     // Fails, and appends nothing, only if the registry does not answer.
@@ -32,6 +37,7 @@ private:
     const CommandLine& line_;
     const bool with_positions_;
     const StreamName stream_;
+    const schema::Dialect dialect_;
     schema::EventDecoder decoder_;
     std::map<std::string, schema::EventDecoder> of_other_streams_;  // by scope
     std::uint64_t undecoded_ = 0;

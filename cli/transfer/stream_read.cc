@@ -189,7 +189,7 @@ int read_command(const CommandLine& line, const ReadArguments& arguments) {
         reader = fetch_stream_schema(line, span->stream, *version);
         if (!reader) return fail(line, reader.error());
     }
-    DecodedEvents decoded{line, span->stream, reader->parsed};
+    DecodedEvents decoded{line, span->stream, reader->parsed, arguments.dialect};
     const int code = read_span(line, arguments, *span, &decoded);
     decoded.report();
     return code;

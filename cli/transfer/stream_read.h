@@ -8,6 +8,7 @@
 #include <string>
 
 #include "cli/command.h"
+#include "common/schema/schema.h"
 
 namespace millrace::cli {
 
@@ -25,6 +26,7 @@ struct ReadArguments {
     std::string reader;
     bool decode = false;
     std::optional<std::string> schema_version;
+    schema::Dialect dialect = schema::Dialect::kPlain;
 };
 
 // Returns the exit code.

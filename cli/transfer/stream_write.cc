@@ -20,10 +20,20 @@
 namespace millrace::cli {
 namespace {
 
-std::unique_ptr<EventInput> make_input(const WriteArguments& arguments, const Descriptor& from) {
+Result<std::unique_ptr<EventInput>> make_input(const WriteArguments& arguments, const Descriptor& from) {
+    using Input = std::unique_ptr<EventInput>;
     EventInput::Source source = [&from](char* into, std::size_t size) { return read_some(from.number(), into, size); };
-    if (arguments.framing == "length") return std::make_unique<LengthReader>(std::move(source), kMaxEventBytes);
-    return std::make_unique<LineReader>(std::move(source), kMaxEventBytes);
+    const std::size_t most = arguments.schema ? WriteRun::kJsonLineBytesMax : kMaxEventBytes;
+    if (arguments.framing == "length") {
+        if (arguments.key_column) return schema::invalid("--framing length and --key-column exclude each other");
+        return Input{std::make_unique<LengthReader>(std::move(source), most)};
+    }
+    if (!arguments.key_column) {
+        return Input{
+            std::make_unique<LineReader>(std::move(source), most, arguments.schema ? "a line of JSON" : "an event")};
+    }
+    MR_TRY(KeyColumn column, KeyColumn::parse(*arguments.key_column, arguments.separator, arguments.header));
+    return Input{std::make_unique<RowReader>(std::move(source), std::move(column))};
 }
 
 Result<std::unique_ptr<KeyRule>> make_rule(const WriteArguments& arguments) {
@@ -103,6 +113,9 @@ int write_command(const CommandLine& line, const WriteArguments& arguments) {
     const auto version = parse_schema_version(arguments.schema_version);
     if (!version) return fail_usage(line, version.error());
     Descriptor from{kStandardInput, false};
+    const auto made = make_input(arguments, from);
+    if (!made) return fail_usage(line, made.error());
+    EventInput& input = **made;
     if (arguments.file != "-") {
         auto opened = open_for_reading(arguments.file);
         if (!opened) return fail(line, opened.error());
@@ -115,29 +128,33 @@ int write_command(const CommandLine& line, const WriteArguments& arguments) {
     if (arguments.schema) {
         const auto found = fetch_stream_schema(line, *name, *version);
         if (!found) return fail(line, found.error());
-        encoder.emplace(found->id, found->parsed, arguments.message);
+        encoder.emplace(found->id, found->parsed, arguments.message, arguments.dialect);
     }
+    Result<StoredKey> stored_key = StoredKey{};
+    if (encoder && arguments.key_name) stored_key = StoredKey::make(encoder->schema(), *arguments.key_name);
+    if (!stored_key) return fail(line, stored_key.error());
     auto target =
         open_write_target(**client, *name, arguments.atomic, std::chrono::ceil<std::chrono::milliseconds>(*lease));
     if (!target) return fail(line, target.error());
     catch_stop_signals();
     if (arguments.atomic) std::cerr << "transaction " << target->transaction->id().to_string() << std::endl;
 
-    const auto input = make_input(arguments, from);
     WriteRun run{line,
                  arguments,
-                 *input,
+                 input,
                  rule->get(),
                  encoder ? &*encoder : nullptr,
+                 arguments.key_name ? &*stored_key : nullptr,
                  arguments.atomic ? target->transaction->events() : *target->writer};
     const std::int64_t begin = now_ns();
     const WriteReport report = arguments.atomic ? write_atomically(line, *name, run, std::move(target->transaction))
                                                 : write_directly(line, run, std::move(target->writer));
     int code = report.code;
     if (run.totals().without_field > 0 && report.known.acknowledged > 0) {
-        std::cerr << "millrace write: " << run.totals().without_field << " " << input->noun() << "s have no field "
+        std::cerr << "millrace write: " << run.totals().without_field << " " << input.noun() << "s have no field "
                   << arguments.key_field << " and were written with an empty key" << std::endl;
     }
+    if (const std::string doubt = input.remark(); !doubt.empty()) remark(line, doubt);
     if (line.json()) {
         nlohmann::ordered_json json{{"acknowledged_events", report.known.acknowledged},
                                     {"all_up_to", report.known.all_up_to},

@@ -2,6 +2,7 @@
 #include "cli/transfer/write_run.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/base/lines.h"
 #include "server/os/clocks.h"
@@ -22,6 +23,22 @@ constexpr std::chrono::milliseconds kStopCheckEvery{50};
 // The run continues once this fraction of the outstanding events is acknowledged.
 constexpr std::uint64_t kRoomPart = 16;
 
+// Returns advice for a text that is only a part of an indented JSON file, or that holds all its rows.
+std::string layout_advice(std::string_view text, bool is_json) {
+    text = trimmed(without_byte_order_mark(text));
+    const bool is_part = text.ends_with('{') || text.ends_with('[') || text.ends_with(',');
+    if (text.starts_with('[') && (is_json ? text.find('{') != text.npos : is_part)) {
+        return ". Each line must hold one event; jq -c '.[]' makes such lines from an array";
+    }
+    return is_part ? ". Each line must hold one event; jq -c . makes such lines from indented JSON" : "";
+}
+
+// A schema that allows any object would store such a line as an event.
+bool stands_for_undecoded_event(const schema::Json& value) {
+    const schema::Json* const report = value.by_key.size() == 1 ? value.find("_undecoded") : nullptr;
+    return report != nullptr && report->find("segment") && report->find("offset") && report->find("error");
+}
+
 }  // namespace
 
 Result<void> WriteRun::write_all_events() {
@@ -36,13 +53,16 @@ Result<void> WriteRun::write_all_events() {
     std::uint64_t next_check_at = kBytesPerCheck;
     while (true) {
         MR_TRY(const EventInput::Item item, input_.next());
-        if (item.end) return ok();
-        if (encoder_ != nullptr && trimmed(without_byte_order_mark(item.text)).empty()) {
+        if (item.end) {
+            say(suspicion_.take_remark(true));
+            return ok();
+        }
+        if (!item.is_event || (encoder_ != nullptr && trimmed(without_byte_order_mark(item.text)).empty())) {
             ++totals_.blank_lines;
             acknowledgements_.pass_over(input_.number());
             continue;
         }
-        MR_TRY_VOID(write_one(item.text));
+        MR_TRY_VOID(write_one(item));
         ++totals_.events;
         totals_.bytes += item.text.size() + 1;
         if (totals_.bytes < next_check_at && totals_.events % kEventsPerCheck != 0) continue;
@@ -52,22 +72,32 @@ Result<void> WriteRun::write_all_events() {
     }
 }
 
+void WriteRun::say(const std::string& sentence) {
+    if (sentence.empty()) return;
+    progress_.wipe();
+    remark(line_, sentence);
+}
+
 Result<void> WriteRun::encode(std::string_view text) {
-    if (text.size() > 4 * schema::kEncodedEventBytesMax) {
-        return Error{ErrorCode::kTooLarge, "it has over " + with_commas(4 * schema::kEncodedEventBytesMax) + " bytes"};
+    const Result<schema::Json> value = encoder_->parse(text);
+    if (value && stands_for_undecoded_event(*value)) {
+        return schema::invalid("it stands for an event that did not decode. Copy such events with --framing length");
     }
-    MR_TRY(const schema::Json value, schema::Json::parse(text));
     payload_.clear();
-    MR_TRY_VOID(encoder_->encode(value, payload_));
-    if (!arguments_.key_name) return ok();
-    const schema::Json* const key = value.find(*arguments_.key_name);
-    if (key == nullptr)
-        return schema::invalid("it lacks the field " + schema::shown(*arguments_.key_name) + " of --key-name");
-    key_ = key->is(schema::Json::Kind::kString) ? key->text : key->dump();
+    std::string doubt;
+    if (const Result<void> encoded = value ? encoder_->encode(*value, payload_, &doubt) : value.error(); !encoded) {
+        return Error{encoded.error().code(), encoded.error().detail() + layout_advice(text, value.ok())};
+    }
+    if (!doubt.empty() && !std::exchange(has_doubted_, true)) {
+        say(std::string{input_.noun()} + " " + std::to_string(input_.number()) + ", and perhaps later ones: " + doubt);
+    }
+    if (stored_key_ == nullptr) return ok();
+    MR_TRY(key_, stored_key_->of(payload_, *value));
     return ok();
 }
 
-Result<void> WriteRun::write_one(std::string_view text) {
+Result<void> WriteRun::write_one(const EventInput::Item& item) {
+    const std::string_view text = item.text;
     const std::uint64_t number = input_.number();
     std::string_view payload = text;
     if (arguments_.number) {
@@ -87,10 +117,15 @@ Result<void> WriteRun::write_one(std::string_view text) {
     }
     progress_.note_event(payload.size());
     const auto ended = [this, number](const Result<void>& result) { acknowledgements_.ended(number, result.ok()); };
-    if (arguments_.key_name) return writer_.write(key_, payload, ended);
+    if (stored_key_ != nullptr) return writer_.write(key_, payload, ended);
+    if (item.key) return writer_.write(*item.key, payload, ended);
     if (rule_ == nullptr) return writer_.write_unkeyed(payload, ended);
 
     std::optional<std::string_view> key = rule_->key_of(text);
+    if (arguments_.key_field > 0) {
+        suspicion_.note(text, key);
+        say(suspicion_.take_remark(false));
+    }
     if (!key && arguments_.has_key_regex) {
         return Error{ErrorCode::kInvalidArgument,
                      which() + " does not match the --key-regex '" + arguments_.key_regex + "'"};

@@ -9,6 +9,8 @@
 #include "cli/command.h"
 #include "cli/input/event_input.h"
 #include "cli/input/key_rule.h"
+#include "cli/input/row_reader.h"
+#include "cli/input/stored_key.h"
 #include "cli/render/write_progress.h"
 #include "cli/transfer/acknowledgements.h"
 #include "common/schema/events.h"
@@ -32,30 +34,38 @@ struct WriteArguments {
     std::string schema_version = "latest";
     std::string message;
     std::optional<std::string> key_name;
+    schema::Dialect dialect = schema::Dialect::kPlain;
+    std::optional<std::string> key_column;
+    std::string separator;
+    bool header = false;
 };
 
 struct WriteTotals {
     std::uint64_t events = 0;
     std::uint64_t bytes = 0;
     std::uint64_t without_field = 0;
-    std::uint64_t blank_lines = 0;  // skipped, with --schema
+    std::uint64_t blank_lines = 0;  // skipped, with --schema or --key-column; a header counts too
 };
 
 class WriteRun {
 public:
     static constexpr std::size_t kWriterMemoryBytes = 96 * 1024 * 1024;
+    static constexpr std::size_t kJsonLineBytesMax = 4 * schema::kEncodedEventBytesMax;
 
     WriteRun(const CommandLine& line, const WriteArguments& arguments, EventInput& input, KeyRule* rule,
-             const schema::EventEncoder* encoder, EventWriter& writer)
-        : arguments_{arguments},
+             const schema::EventEncoder* encoder, StoredKey* stored_key, EventWriter& writer)
+        : line_{line},
+          arguments_{arguments},
           input_{input},
           rule_{rule},
           encoder_{encoder},
+          stored_key_{stored_key},
           writer_{writer},
           progress_{writer, input.noun(), *line.client.timeout},
           max_wait_{*line.client.timeout},
           retry_{*line.client.retry_timeout},
-          acknowledgements_{arguments.skip} {}
+          acknowledgements_{arguments.skip},
+          suspicion_{arguments.key_field} {}
 
     Result<void> write_all_events();
     // Waits for the written events, and closes the writer. Fails unless all were acknowledged.
@@ -69,20 +79,25 @@ public:
     Acknowledgements::Totals acknowledged() const { return acknowledgements_.totals(); }
 
 private:
-    Result<void> write_one(std::string_view text);
+    Result<void> write_one(const EventInput::Item& item);
     Result<void> encode(std::string_view text);
+    void say(const std::string& sentence);
     Result<void> wait_for_room();
     Result<void> check_stall();
 
+    const CommandLine& line_;
     const WriteArguments& arguments_;
     EventInput& input_;
     KeyRule* const rule_;
     const schema::EventEncoder* const encoder_;  // null without --schema
+    StoredKey* const stored_key_;                // null without --key-name
     EventWriter& writer_;
     WriteProgress progress_;
     const std::chrono::nanoseconds max_wait_;
     const std::chrono::nanoseconds retry_;  // 0 means no limit
     Acknowledgements acknowledgements_;
+    TableSuspicion suspicion_;
+    bool has_doubted_ = false;
     WriteTotals totals_;
     std::string payload_;  // with --number or --schema
     std::string key_;      // with --key-name

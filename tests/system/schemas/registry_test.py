@@ -29,9 +29,9 @@ class CommandsTest(SchemaTest):
         self.register("\ufeff" + json.dumps(FIRST, indent=2).replace("\n", "\r\n"))
         clean = [b'{"id":9007199254740993,"name":"a"}', b'{"id":-1,"name":"\xc3\xa9"}']
         self.lines("write", "s/t", "--schema", stdin=b"\n".join(clean))
-        saved = b"\xef\xbb\xbf" + clean[0] + b"\r\n\r\n  \r\n" + clean[1] + b'\r\n{"id":"7","name":""}\r\n' + clean[0]
+        saved = b"\xef\xbb\xbf" + clean[0] + b"\r\n\r\n  \r\n" + clean[1] + b'\r\n{"id":"x","name":""}\r\n' + clean[0]
         failed = self.cli("write", "s/t", "--schema", "--key-name", "name", stdin=saved)
-        self.refused(failed, 1, "line 5: field id: expected long, found the string '7'", "resume with --skip 4\n")
+        self.refused(failed, 1, "line 5: field id: expected long, found the string 'x'", "resume with --skip 4\n")
         self.refused(self.cli("write", "s/t", "--schema", "--atomic", stdin=saved), 1, "nothing was written")
         events = self.events()
         self.assertEqual(events[:2], events[2:])
