@@ -14,12 +14,10 @@ function(millrace_bench name)
   endforeach()
   target_link_libraries(${target} PRIVATE ${BENCH_LIBRARIES})
   millrace_compile(${target} speed)
-  # No test runs them, but they must keep compiling.
+  # No test runs them, but the second tier compiles them.
   add_dependencies(millrace_tests ${target})
 endfunction()
 
-millrace_bench(store SOURCES appenders.cc frame_call.cc load.cc segment_retention.cc store_bench.cc tail_reader.cc
-  USES wire base LIBRARIES nlohmann_json::nlohmann_json)
 millrace_bench(transaction SOURCES transaction_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
 millrace_bench(table_puts SOURCES table_puts_bench.cc USES client rpc_grpc rpc runtime_asio runtime base)
 millrace_bench(controller SOURCES controller_bench.cc USES proto rpc_grpc rpc runtime_asio base)

@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 from types import SimpleNamespace
 
+from lib import ROOT, maven
 from lib.harness import MILLRACE, Server, reserve_port, run, wait_for
 
 COMMAND_S = 1800
@@ -20,7 +21,10 @@ def load_program(name):
     return os.path.join(build, "tests", "bench", f"millrace_{name}_bench")
 
 
-STORE_BENCH = os.environ.get("STORE_BENCH", load_program("store"))
+def pravega_classpath():
+    """Builds the programs that use Pravega's Java client, and returns their class path."""
+    build = os.path.dirname(os.path.dirname(os.path.abspath(MILLRACE)))
+    return maven.build(ROOT / "tests/bench/java", os.environ.get("JAVA_BENCH_BUILD", f"{build}/java-bench"))
 
 
 def measured(*arguments, controller=None, executable=MILLRACE):
@@ -56,11 +60,10 @@ class BenchServer(Server):
 class NullServer:
     """A server that acknowledges writes and stores nothing. Every stream exists, with one segment."""
 
-    def __init__(self, *options, controller=True):
-        command = [MILLRACE, "bench", "null-server", *(("--controller-port", "0") if controller else ()), *options]
+    def __init__(self):
+        command = [MILLRACE, "bench", "null-server", "--controller-port", "0"]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
-        addresses = dict(word.split("=") for word in self.process.stdout.readline().split()[1:])
-        self.controller, self.segmentstore = addresses.get("controller"), addresses["segmentstore"]
+        self.controller = dict(word.split("=") for word in self.process.stdout.readline().split()[1:])["controller"]
 
     def stream(self, name, _segments):
         return f"bench/{name}"
@@ -108,8 +111,8 @@ def version(executable=MILLRACE):
     return subprocess.run([executable, "version"], capture_output=True, text=True, check=True).stdout.splitlines()[0]
 
 
-def machine(directory=None):
-    """With a directory, this also measures the limits of its disk."""
+def machine(directory):
+    """Describes this machine, and measures the limits of the directory's disk."""
     with open("/proc/cpuinfo", encoding="utf-8") as file:
         models = [line.split(":", 1)[1].strip() for line in file if line.startswith("model name")]
     with open("/proc/meminfo", encoding="utf-8") as file:
@@ -119,5 +122,5 @@ def machine(directory=None):
         "model": models[0] if models else platform.machine(),
         "memory_gib": round(memory_kib / 1024**2, 1),
         "kernel": platform.release(),
-        **({"limits": limits(directory)} if directory else {}),
+        "limits": limits(directory),
     }

@@ -13,22 +13,33 @@ default all:
     cost      the server's CPU per event of 100 B and per MB of 1 KB at half the rate
     tail      how much later than its acknowledgement an event is read, one at a time
     read      events of 1 KB, from the store's memory and from its disk
+    fan_out   32 readers at the tail of one segment, against loopback TCP
     lines     `millrace write` of a file of short lines
+    start     the start of a new server, and of one that was killed with --log-mib of events in its journal
+    idle      the memory of a new, idle segment store
 
 Needs some 8 GB of disk, and --bulk-gb beside its journal of 2 GiB.
 """
 
+import contextlib
 import os
 import shutil
 import tempfile
+import time
 
-from bench_server import BenchServer, NullServer, limits, measured
+from bench_server import BenchServer, NullServer, Server, limits, measured
+from compare_bench import ClientLoads
 from figures import BenchParser, Figures
-from process import cpu_seconds
+from process import cpu_seconds, status
+
+from lib.harness import SegmentStore
 
 CLOSED_WRITERS = 500
 BULK_SEGMENTS = 16
 BULK_JOURNAL = 2 * 1024**3
+MIB = 1024**2
+# These options keep all events in the journal.
+UNTIERED = ("--tiering-window-bytes", "1GiB", "--tiering-age-max-seconds", "86400")
 
 
 class ClientBench:
@@ -39,6 +50,8 @@ class ClientBench:
         self.cost_seconds = arguments.cost_seconds
         self.lines_mb = arguments.lines_mb
         self.old_events = arguments.old_events
+        self.fan_out_scale = arguments.fan_out_scale
+        self.log_mib = arguments.log_mib
         self.directory = directory
         self.figures = figures
         self.server = BenchServer(os.path.join(directory, "data")).start()
@@ -258,6 +271,46 @@ class ClientBench:
             at_least=0.7,
         )
 
+    @contextlib.contextmanager
+    def new_server(self, kind, *options):
+        with (
+            tempfile.TemporaryDirectory(dir=self.directory) as directory,
+            contextlib.closing(kind(os.path.join(directory, "data"), *options)) as server,
+        ):
+            yield server
+
+    def fan_out(self, _):
+        loopback = limits(self.directory)["loopback_mb_s"]
+        with self.new_server(Server) as server:
+            rate, _cpu = ClientLoads(server.start(), self.fan_out_scale).fan_out()
+        self.figures.add("reads", "MB/s to 32 readers", rate)
+        self.figures.add("reads", "MB/s to 32 readers, of loopback's", rate / loopback, at_least=0.8)
+
+    def start(self, _):
+        add, disk = self.figures.adder("start"), limits(self.directory)["direct_read_mb_s"]
+        with self.new_server(BenchServer, *UNTIERED) as server:
+            begin = time.monotonic()
+            server.launch()
+            server.wait_until_ready()
+            add("s until a new directory is ready", time.monotonic() - begin, at_most=0.7)
+            measured("scope", "create", "bench", controller=server.controller)
+            stream = server.stream("start", BULK_SEGMENTS)
+            self.written(server, stream, self.log_mib * MIB, 10_000)
+            server.kill()
+            begin = time.monotonic()
+            # These events have random keys, so they reach every segment.
+            self.written(server.start(), stream, 20_000, 100)
+            took = time.monotonic() - begin
+        add("s from kill -9 to acknowledged events", took, at_most=2.5 * max(1, self.log_mib / 1024))
+        add("that time, of a direct read of the journal", took / (self.log_mib * MIB / 1e6 / disk), at_most=1.5)
+
+    def idle(self, _):
+        with self.new_server(SegmentStore, "--log-level", "warn") as server:
+            server.start()
+            # Let deferred startup work finish, such as preparing the next journal file.
+            time.sleep(2)
+            self.figures.add("idle", "resident MiB", status(server.process.pid)["resident_bytes"] / MIB, at_most=60)
+
     def prepare_lines(self):
         block = "".join(f"{i % 1000} the quick brown fox jumps over {i}\n" for i in range(100_000))
         with open(self.lines_path, "w", encoding="ascii") as file:
@@ -277,7 +330,7 @@ class ClientBench:
 
 
 def main():
-    scenarios = ("rate", "lone", "closed", "bulk", "cost", "tail", "read", "lines")
+    scenarios = ("rate", "lone", "closed", "bulk", "cost", "tail", "read", "fan_out", "lines", "start", "idle")
     parser = BenchParser(__doc__, scenarios)
     parser.add_argument("--events", type=int, default=6_000_000, help="of rate")
     parser.add_argument("--closed-events", type=int, default=300_000)
@@ -285,6 +338,8 @@ def main():
     parser.add_argument("--cost-seconds", type=float, default=3)
     parser.add_argument("--old-events", type=int, default=1_000_000, help="of 1 KB, that read finds on disk")
     parser.add_argument("--lines-mb", type=int, default=1000)
+    parser.add_argument("--fan-out-scale", type=float, default=3, help="times 100 MB for each reader")
+    parser.add_argument("--log-mib", type=int, default=1024, help="that start replays")
     arguments = parser.parse()
     wanted = [name for name in scenarios if name in arguments.scenarios]
     figures = Figures(arguments.json)

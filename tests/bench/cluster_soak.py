@@ -21,7 +21,6 @@ import sys
 import time
 
 import process
-from soak import slope
 
 from lib.kills import run_seeded
 from lib.loads import SteadyLoad
@@ -120,7 +119,8 @@ class Soak:
             early, late = statistics.median(values[quarter : 2 * quarter]), statistics.median(values[-quarter:])
             limit = 1.1 * early + allowance
             unit, shown = (MIB, name.replace("_bytes", " MiB")) if name.endswith("_bytes") else (1, name)
-            climb = slope(values[quarter:]) / minutes_per_row / unit
+            slope = statistics.linear_regression(range(quarter, len(values)), values[quarter:]).slope
+            climb = slope / minutes_per_row / unit
             verdict = ("flat" if late <= limit else "GROWS") if judged else "not judged"
             print(f"{shown}: from {early / unit:.0f} to {late / unit:.0f}, {climb:+.2f} a minute: {verdict}")
             if judged:

@@ -8,8 +8,7 @@ is a Markdown table with the ratio new / old of each figure. Five rounds take th
     compare_bench.py DIRECTORY older/millrace build/release/bin/millrace
     compare_bench.py DIRECTORY millrace millrace --new-options='--containers 4' closed fan_out
 
-Both sides get the same clients: MILLRACE names the C++ client (default: this tree's build), and STORE_BENCH the raw
-client (default: millrace_store_bench of the same build).
+Both sides get the same client, which MILLRACE names; the default is this tree's build.
 """
 
 import argparse
@@ -17,14 +16,16 @@ import contextlib
 import os
 import shlex
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
 
-from bench_server import MILLRACE, STORE_BENCH, Server, measured, version
+from bench_server import MILLRACE, Server, measured, version
 from figures import Figures, number, spread, table
 from process import cpu_seconds
-from store_bench import closed_loop, tail_readers
+
+from lib.harness import wait_for
 
 # Smaller differences do not count as a change.
 TOLERANCE = 0.03
@@ -32,6 +33,8 @@ ROUNDS_MIN = 3
 # Tiering pauses for at most 0.1 s.
 QUIET_S = 0.25
 HIGHER, LOWER = 1, -1
+WRITERS = 500
+READERS = 32
 
 # Each load has figures, and each figure is better in one direction.
 FIGURES = {
@@ -44,14 +47,8 @@ FIGURES = {
         "MB/s read": HIGHER,
         "server CPU, ms per MB read": LOWER,
     },
-    "fan_out": {
-        "MB/s to 1 reader": HIGHER,
-        "server CPU with 1 reader, ms per MB": LOWER,
-        "MB/s to 100 readers": HIGHER,
-        "server CPU with 100 readers, ms per MB": LOWER,
-    },
+    "fan_out": {"MB/s to all readers": HIGHER, "server CPU, ms per MB read": LOWER},
 }
-CLIENT_LOADS = ("rate", "lone", "bulk")
 
 
 class ClientLoads:
@@ -96,6 +93,31 @@ class ClientLoads:
         report, cpu = self.bench("latency", "bench/lone", *self.events(3_000))
         return report["latency_us"]["p50"], report["latency_us"]["p99"], cpu * 1e6 / report["events"]
 
+    def closed(self):
+        self.ask("stream", "create", "bench/closed")
+        report, cpu = self.bench("latency", "bench/closed", "--writers", str(WRITERS), *self.events(150_000))
+        return report["events_per_second"] / 1e3, report["latency_us"]["p99"], cpu * 1e6 / report["events"]
+
+    def fan_out(self):
+        """Counts from the start of the writer until each reader has all events."""
+        self.ask("stream", "create", "bench/fan")
+        events, size = self.events(10_000), 10_000
+        command = [self.client, "read", "bench/fan", "--follow", "--count", events[1], "--framing", "length"]
+        command += ["--controller", self.server.controller, *self.login]
+        with contextlib.ExitStack() as stack:
+            readers = []
+            for _ in range(READERS):
+                readers.append(stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL)))
+                stack.callback(readers[-1].kill)
+            waiting = "millrace_segmentstore_waiting_reads_count"
+            wait_for(lambda: self.server.metrics()[waiting] >= READERS, "the readers to reach the tail", pause_s=0.1)
+            begin, before = time.monotonic(), cpu_seconds(self.server.process.pid)
+            self.ask("bench", "write", "bench/fan", "--size", str(size), *events)
+            if any(reader.wait() for reader in readers):
+                raise SystemExit("a reader failed")
+        megabytes = READERS * int(events[1]) * size / 1e6
+        return megabytes / (time.monotonic() - begin), (cpu_seconds(self.server.process.pid) - before) * 1e3 / megabytes
+
     def bulk(self):
         self.ask("stream", "create", "bench/bulk", "--segments", "16")
         written = self.throughput("write", "bench/bulk", "--size", "10000", *self.events(30_000))
@@ -114,31 +136,15 @@ class Side:
     def __str__(self):
         return shlex.join([self.executable, *self.options]) + f" ({version(self.executable)})"
 
-    @contextlib.contextmanager
-    def server(self, parent, *options):
-        with tempfile.TemporaryDirectory(dir=parent, prefix="compare-") as directory:
-            server = Server(os.path.join(directory, "data"), *options, *self.options)
-            server.executable = self.executable
-            with contextlib.closing(server):
-                yield server.start()
-
     def measure(self, load, parent):
         # The previous turn may have left data to write or to delete.
         os.sync()
-        if load in CLIENT_LOADS:
-            with self.server(parent) as server:
-                return getattr(ClientLoads(server, self.scale, self.client), load)()
-        seconds = max(1, round(self.scale))
-        if load == "closed":
-            with self.server(parent, "--log-level", "warn") as server:
-                done = closed_loop(server, seconds)
-            return done.events_per_second / 1e3, done.p99_us, done.server_us
-        values = []
-        for readers in (1, 100):
-            with self.server(parent, "--log-level", "warn") as server:
-                done = tail_readers(server, readers, seconds)
-            values += [done.mb_per_second, done.server_ms_per_mb]
-        return values
+        with (
+            tempfile.TemporaryDirectory(dir=parent, prefix="compare-") as directory,
+            contextlib.closing(Server(os.path.join(directory, "data"), *self.options)) as server,
+        ):
+            server.executable = self.executable
+            return getattr(ClientLoads(server.start(), self.scale, self.client), load)()
 
 
 def change(ratios, direction):
@@ -173,7 +179,7 @@ def parse():
         nargs="*",
         metavar="LOAD",
         help="rate: one writer, 100 B; lone: one event at a time; closed: 500 writers with one event each; "
-        "bulk: 10 KB to 16 segments, then read them; fan_out: readers at the tail; default: all",
+        "bulk: 10 KB to 16 segments, then read them; fan_out: 32 readers at the tail; default: all",
     )
     for side in ("old", "new"):
         parser.add_argument(f"--{side}-options", default="", metavar="OPTIONS", help=f"for the {side} server only")
@@ -189,8 +195,7 @@ def parse():
         parser.error("--rounds and --scale must be above 0")
     if not os.path.isdir(arguments.directory):
         parser.error(f"'{arguments.directory}' is not a directory")
-    raw = [STORE_BENCH] if set(arguments.loads) - set(CLIENT_LOADS) else []
-    for program in (arguments.old, arguments.new, MILLRACE, *raw):
+    for program in (arguments.old, arguments.new, MILLRACE):
         if not os.path.isfile(program) or not os.access(program, os.X_OK):
             parser.error(f"there is no program {os.path.normpath(program)}")
     return arguments

@@ -27,10 +27,10 @@ import threading
 import time
 from collections.abc import Callable
 
+from bench_server import pravega_classpath
 from figures import BenchParser, Figures, positive
-from java_bench import BUILD, HERE
 
-from lib import maven, namespaces
+from lib import namespaces
 from lib.harness import PATIENCE_S, spawn, wait_for
 from lib.loads import Reader, SteadyLoad
 from lib.machines import Machines
@@ -148,7 +148,7 @@ class Bench:
     def java_writer(self, mode: str) -> subprocess.Popen:
         """Writes to s/timed until it gets a line, and then prints its longest wait."""
         java = ("java", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", os.environ["BENCH_CLASSPATH"])
-        command = [*java, "millrace.bench.Main", f"tcp://{self.nodes.controllers}", mode, "s", "timed", "0"]
+        command = [*java, "millrace.bench.Main", f"tcp://{self.nodes.controllers}", mode, "s", "timed"]
         writer = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.stack.callback(writer.kill)
         if writer.stdout.readline() != "running\n":
@@ -186,7 +186,7 @@ def main() -> int:
             return 0
         # The namespaces cannot reach Maven's repository.
         if set(PRAVEGA) & set(arguments.scenarios):
-            os.environ["BENCH_CLASSPATH"] = maven.build(os.path.join(HERE, "java"), BUILD)
+            os.environ["BENCH_CLASSPATH"] = pravega_classpath()
         return namespaces.run_isolated()
     # The first process of a namespace ignores signals that it does not handle.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))

@@ -151,8 +151,4 @@ def summed_up(samples):
                 "met": judge(median, target),
             }
         )
-    return sorted(records, key=lambda record: scenario_order(record["scenario"]))
-
-
-def scenario_order(name):
-    return (0, int(name[1:]), name) if name[1:].isdigit() else (1, 0, name)
+    return records

@@ -16,13 +16,11 @@ larger counts use several streams.
 import argparse
 import contextlib
 import json
-import statistics
 import subprocess
 import tempfile
 import time
 from pathlib import Path
 
-import plots
 import process
 from bench_server import BenchServer, measured
 from figures import BenchParser, Figures, rotated
@@ -94,14 +92,6 @@ def curve(directory: Path, arguments: argparse.Namespace, figures: Figures) -> N
             figures.add(
                 "B5", f"MB moved to long-term storage, {n:,} segments", metric_sum(server, "tiered_bytes") / 1e6
             )
-    if arguments.plot:
-
-        def spread(what: str, rate: int, segments: int) -> tuple[float, float, float]:
-            samples = figures.samples["B5", figure_name(what, rate, segments)]
-            return statistics.median(samples), min(samples), max(samples)
-
-        if not plots.plot_segments(arguments.plot, counts, arguments.rates, spread):
-            print("no plot, because gnuplot is not installed")
 
 
 def highest_rate(directory: Path, segments: int, arguments: argparse.Namespace, figures: Figures) -> float:
@@ -180,7 +170,6 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=5, help="of each load, for curve")
     parser.add_argument("--gigabytes", type=float, default=1.5, help="of each load, for capacity")
     parser.add_argument("--cold", action="store_true", help="also measure the writer's set-up on each segment")
-    parser.add_argument("--plot", metavar="FILE", help="draw the curve into this SVG file; needs gnuplot")
     arguments = parser.parse()
     figures = Figures(arguments.json)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:

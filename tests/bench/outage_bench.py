@@ -20,11 +20,10 @@ import tempfile
 import threading
 import time
 
+from bench_server import pravega_classpath
 from failover_bench import JAVA_KEEPS_ADDRESSES_S
 from figures import BenchParser, Figures, positive
-from java_bench import BUILD, HERE
 
-from lib import maven
 from lib.harness import spawn, succeed, wait_for
 from lib.nodes import NUMBERS, Nodes
 
@@ -105,7 +104,7 @@ class SteadyWriter(threading.Thread):
 def java_writer(nodes: Nodes, classpath: str, stack: contextlib.ExitStack) -> subprocess.Popen:
     """Writes until it gets a line, and then prints its longest wait."""
     java = ("java", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", classpath, "millrace.bench.Main")
-    command = [*java, f"tcp://{nodes.controllers}", "pause", *STREAM.split("/"), "0"]
+    command = [*java, f"tcp://{nodes.controllers}", "pause", *STREAM.split("/")]
     writer = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     stack.callback(writer.kill)
     if writer.stdout.readline() != "running\n":
@@ -114,7 +113,7 @@ def java_writer(nodes: Nodes, classpath: str, stack: contextlib.ExitStack) -> su
 
 
 def restart(nodes, stack, figures, arguments):
-    classpath = maven.build(os.path.join(HERE, "java"), BUILD)
+    classpath = pravega_classpath()
     writer = SteadyWriter(nodes, stack)
     for _ in range(arguments.rounds):
         java = java_writer(nodes, classpath, stack)

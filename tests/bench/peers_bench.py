@@ -1,14 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Measures Millrace, durable Pravega and Kafka in turns, and writes peers.md and peers.json.
+"""Measures Millrace, durable Pravega and Kafka in turns, on one node each.
 
 docs/peers.md explains the method. The benchmark needs root for a network namespace, Java, Maven, 12 GB of memory, and
 about 10 GB of disk below DIRECTORY. MILLRACE names the executable. With the defaults, a run takes about eight minutes.
 """
 
-import argparse
 import contextlib
-import datetime
 import json
 import math
 import os
@@ -21,18 +19,18 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import peers_page
-from bench_server import MILLRACE, machine, measured, version
-from figures import Figures
-from peers_loads import CPP, JAVA, KAFKA_DEFAULT, KAFKA_SYNCED, LOADS, NULL, OURS, PRAVEGA
-from peers_servers import BUILD, PROJECTS, JavaProcesses, Kafka, Millrace, Null, Pravega, jars, properties
-from process import cpu_seconds, machine_cpu_seconds, machine_written_bytes, status
+from bench_server import MILLRACE, measured
+from figures import BenchParser, Figures, rotated
+from peers_loads import CPP, JAVA, KAFKA_DEFAULT, KAFKA_SYNCED, LOADS, OURS, PEERS, PRAVEGA
+from peers_servers import BUILD, PROJECTS, JavaProcesses, Kafka, Millrace, Pravega, jars, properties
+from process import cpu_seconds, machine_cpu_seconds, status
 
 from lib import maven, namespaces
 from lib.harness import wait_for
 
 from local_cluster import ClusterError
 
+SCENARIO = "B17"
 KEYS = 1_000_000
 CLASSPATH = "PEERS_CLIENT_CLASSPATH"
 # The machine counts as idle when it uses less than this share of a core during one step.
@@ -107,29 +105,14 @@ class Turn:
         return sum(map(cpu_seconds, self.server.pids()))
 
     def measure(self, seconds, settle_seconds):
-        server, busy, written = self.server_cpu_seconds(), machine_cpu_seconds(), machine_written_bytes()
-        begin = time.monotonic()
+        before = self.server_cpu_seconds()
         done = self.write(seconds)
-        capacity = (time.monotonic() - begin) * os.cpu_count()
-        busy, written = machine_cpu_seconds() - busy, machine_written_bytes() - written
-        during = self.server_cpu_seconds() - server
         settle(settle_seconds)
-        events, client = done["events"], done["client_cpu_seconds"]
         return {
-            "load": self.load.name,
-            "system": self.system,
-            "events": events,
-            "events_per_second": events / done["seconds"],
-            "p50_ms": done["latency_us"]["p50"] / 1e3,
-            "p99_ms": done["latency_us"]["p99"] / 1e3,
+            "events/s": done["events"] / done["seconds"],
+            "p50 in ms": done["latency_us"]["p50"] / 1e3,
             # Work that a server does shortly after its last acknowledgement counts too.
-            "server_us": (self.server_cpu_seconds() - server) / events * 1e6,
-            "client_us": client / events * 1e6,
-            "server_cores": during / done["seconds"],
-            "client_cores": client / done["seconds"],
-            "others_share": max(0, busy - during - client) / capacity,
-            "disk_mb_per_second": written / done["seconds"] / 1e6,
-            "disk_bytes_per_event": written / events,
+            "server_us": (self.server_cpu_seconds() - before) / done["events"] * 1e6,
         }
 
 
@@ -164,21 +147,20 @@ def start(arguments, directory, stack):
         return stack.enter_context(contextlib.closing(kind(os.path.join(directory, name), *options)))
 
     ours = make(Millrace, "millrace", *shlex.split(arguments.options))
-    pravega, kafka, null = make(Pravega, "pravega"), make(Kafka, "kafka"), make(Null, "null")
-    at_once(lambda server: server.start(), (ours, pravega, kafka, null))
-    # Millrace, Pravega and the null server share one client, and so the same compiled code.
+    pravega, kafka = make(Pravega, "pravega"), make(Kafka, "kafka")
+    at_once(lambda server: server.start(), (ours, pravega, kafka))
+    # Millrace and Pravega share one client, and so the same compiled code.
     client, producer = make(JavaClient, "pravega-client"), make(JavaClient, "kafka-client")
     systems = {
         OURS: (ours, client),
         PRAVEGA: (pravega, client),
         KAFKA_SYNCED: (kafka, producer),
         KAFKA_DEFAULT: (kafka, producer),
-        NULL: (null, client),
     }
     turns = [
-        [Turn(load, name, *systems[name]) for name in ((OURS, PRAVEGA, NULL) if load.client == CPP else systems)]
+        [Turn(load, name, *systems[name]) for name in ((OURS, PRAVEGA) if load.client == CPP else systems)]
         for load in LOADS
-        if not arguments.loads or load.name in arguments.loads
+        if load.name in arguments.scenarios
     ]
     return {OURS: ours, PRAVEGA: pravega, "Kafka": kafka}, turns
 
@@ -209,11 +191,28 @@ def warm_up(turns, arguments, progress):
     settle(5 * arguments.settle_seconds)
 
 
-def save(report, directory):
-    with open(os.path.join(directory, "peers.json"), "w", encoding="utf-8") as file:
-        json.dump(report, file, indent=1)
-    with open(os.path.join(directory, "peers.md"), "w", encoding="utf-8") as file:
-        file.write(peers_page.markdown(report))
+def add_round(figures, samples):
+    """`samples` has a measurement for each pair of a load and a system. Above 1, a ratio favours Millrace."""
+    for load in (load for load in LOADS if (load, OURS) in samples):
+        add, ours = figures.adder(SCENARIO, f"; {load.title}"), samples[load, OURS]
+        for system in (OURS, *PEERS):
+            if (load, system) in samples:
+                add(f"{load.unit}, {system}", samples[load, system][load.unit])
+        for peer in PEERS:
+            # Kafka always runs with its own Java client, also where it is compared with Millrace's C++ client.
+            if not (theirs := samples.get((load if peer == PRAVEGA else load.in_java, peer))):
+                continue
+            ratio = ours[load.unit] / theirs[load.unit]
+            target = {"at_least": 1} if peer == KAFKA_DEFAULT else {"at_least": 3} if load.lone else {}
+            add(f"speed relative to {peer}", 1 / ratio if load.lone else ratio, **target)
+            # A short turn can use less CPU than the kernel counts.
+            if ours["server_us"]:
+                add(f"server CPU of {peer} / Millrace's", theirs["server_us"] / ours["server_us"])
+
+
+def add_memory(figures, when, sizes):
+    for product, size in sizes.items():
+        figures.add(SCENARIO, f"resident MB {when}, {product}", size / 1e6)
 
 
 def benchmark(arguments, directory, stack):
@@ -223,32 +222,18 @@ def benchmark(arguments, directory, stack):
         print(f"{time.monotonic() - begin:4.0f} s: {text}\n", end="", flush=True)
 
     products, turns = start(arguments, directory, stack)
-    resident = {"after the start": resident_bytes(products)}
+    figures = Figures(arguments.json)
+    add_memory(figures, "after the start", resident_bytes(products))
     progress("the servers have started")
     warm_up(turns, arguments, progress)
-    report = {
-        "version": version(),
-        "options": arguments.options,
-        "date": datetime.date.today().isoformat(),
-        "seconds": arguments.seconds,
-        "machine": machine(directory),
-        "resident_bytes": resident,
-        "rounds": [],
-    }
     for number in range(arguments.rounds):
-        samples = []
-        for of_load in turns:
-            first = number % len(of_load)
-            for turn in of_load[first:] + of_load[:first]:
-                samples.append(turn.measure(arguments.seconds, arguments.settle_seconds))
-                progress(f"{turn.load.title}, {turn.system}: {samples[-1]['events_per_second']:,.0f} events/s")
-        report["rounds"].append(samples)
-        resident["after the last round"] = resident_bytes(products)
-        # An interrupted run keeps its complete rounds.
-        save(report, arguments.out)
-        progress(f"round {number + 1} is in {os.path.join(arguments.out, 'peers.md')}")
-    figures = Figures(arguments.json)
-    peers_page.add_figures(report, figures)
+        order = [turn for of_load in turns for turn in rotated(of_load, number)]
+        samples = {
+            (turn.load, turn.system): turn.measure(arguments.seconds, arguments.settle_seconds) for turn in order
+        }
+        progress(f"round {number + 1}")
+        add_round(figures, samples)
+    add_memory(figures, "after the last round", resident_bytes(products))
     figures.summary()
 
 
@@ -261,12 +246,7 @@ def obstacle():
 
 
 def parse():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    names = [load.name for load in LOADS]
-    parser.add_argument("directory", metavar="DIRECTORY", help="on the disk to measure")
-    parser.add_argument("loads", nargs="*", metavar="LOAD", help=f"{', '.join(names)}; default: all")
-    parser.add_argument("--out", metavar="DIRECTORY", help="for peers.md and peers.json; default: DIRECTORY")
-    parser.add_argument("--rounds", type=int, default=5, help="default: 5")
+    parser = BenchParser(__doc__, [load.name for load in LOADS])
     parser.add_argument("--seconds", type=float, default=1.0, help="length of one measurement; default: 1")
     parser.add_argument("--warm-ups", type=int, default=2, help="rounds that do not count; default: 2")
     parser.add_argument(
@@ -276,16 +256,11 @@ def parse():
         "--wait-for", metavar="FILE", help="start and warm up at once, but measure only when this file exists"
     )
     parser.add_argument("--options", default="", help="for Millrace's server, such as --options='--containers 4'")
-    parser.add_argument("--json", metavar="FILE", help="append each round's ratios to this file, for report.py")
-    arguments = parser.parse_intermixed_args()
-    arguments.out = arguments.out or arguments.directory
-    if unknown := set(arguments.loads) - set(names):
-        parser.error(f"no load '{unknown.pop()}'; there are {', '.join(names)}")
-    if arguments.rounds < 1 or arguments.seconds <= 0:
-        parser.error("--rounds and --seconds must be above 0")
-    for path in (arguments.directory, arguments.out):
-        if not os.path.isdir(path):
-            parser.error(f"'{path}' is not a directory")
+    arguments = parser.parse()
+    if arguments.seconds <= 0:
+        parser.error("--seconds must be above 0")
+    if not os.path.isdir(arguments.directory):
+        parser.error(f"'{arguments.directory}' is not a directory")
     if not os.access(MILLRACE, os.X_OK):
         parser.error(f"there is no program {os.path.normpath(MILLRACE)}; build it, or set MILLRACE")
     if not namespaces.is_isolated() and (reason := obstacle()):

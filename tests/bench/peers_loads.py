@@ -7,7 +7,6 @@ OURS = "Millrace"
 PRAVEGA = "Pravega"
 KAFKA_SYNCED = "Kafka, synced"
 KAFKA_DEFAULT = "Kafka, default"
-NULL = "null server"
 PEERS = (PRAVEGA, KAFKA_SYNCED, KAFKA_DEFAULT)
 
 JAVA = "Java"

@@ -12,10 +12,10 @@ import subprocess
 import uuid
 from pathlib import Path
 
-from bench_server import MILLRACE, BenchServer, NullServer, measured
+from bench_server import MILLRACE, BenchServer
 
 from lib import namespaces
-from lib.harness import reserve_port, run, wait_for
+from lib.harness import run, wait_for
 
 from local_cluster import apache
 from local_cluster.maven import libraries
@@ -227,30 +227,3 @@ class Millrace(BenchServer):
         if self.process.poll() is not None:
             raise SystemExit(f"{MILLRACE} failed. Its log ends with:\n{self.log_tail()}")
         return [self.process.pid]
-
-
-class Null(Millrace):
-    """The null server, for streams with any number of segments.
-
-    The null server's own controller gives every stream one segment. So a standalone server on another address keeps
-    the streams, and advertises the null server's address as its own.
-    """
-
-    def __init__(self, directory):
-        super().__init__(directory, "--bind", "127.0.0.2", "--advertise", HOST, ports=(0, reserve_port(), 0))
-        self.null = None
-
-    def start(self):
-        self.null = NullServer("--port", str(self.ports[1]))
-        self.launch()
-        self.wait_until_ready()
-        self.controller = f"127.0.0.2:{self.ports[0]}"
-        measured("scope", "create", "bench", controller=self.controller)
-
-    def pids(self):
-        return [*super().pids(), self.null.process.pid]
-
-    def close(self):
-        super().close()
-        if self.null:
-            self.null.close()

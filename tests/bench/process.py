@@ -21,12 +21,6 @@ def machine_cpu_seconds():
     return (user + nice + system + interrupts + soft_interrupts) / TICKS_PER_SECOND
 
 
-def machine_written_bytes():
-    """The bytes that the kernel has sent to all disks. Data that only lies in the page cache does not count."""
-    with open("/proc/vmstat", encoding="utf-8") as file:
-        return int(dict(line.split() for line in file)["pgpgout"]) * 1024
-
-
 def status(pid):
     """Resident bytes, threads and open descriptors."""
     with open(f"/proc/{pid}/status", encoding="utf-8") as file:

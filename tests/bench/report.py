@@ -1,25 +1,21 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""report.py OUT_DIRECTORY [SCENARIO...]: one run of the scenarios of docs/performance.md, as tables and plots.
+"""report.py OUT_DIRECTORY [PART...]: runs the benchmarks of docs/performance.md and docs/peers.md.
 
-Runs the benchmarks one after the other, and writes these files into OUT_DIRECTORY:
+Runs the parts one after the other, by default all, and writes these files into OUT_DIRECTORY:
 
     figures.md      scenario, figure, median, spread, target, whether it is met
-    figures.json    the same for programs, with the machine and the version
     samples.jsonl   every round's value, as it came
-    peers.md        Millrace beside Pravega and Kafka (B17); peers.json has the same for programs
-    *.svg           plots, where gnuplot is installed
-    NAME.log        what each program printed
+    PART.log        what each program printed
 
-SCENARIO is a label such as B1, or the name of one part such as cluster; the default is all parts. --quick runs short
-versions that test the report itself, and their figures mean nothing. The benchmarks need 30 GB of disk (8 with --quick)
-below OUT_DIRECTORY or --work, and remove their data at the end. A whole run takes about three hours on two
-cores. Run it through report.sh, which builds first, or set MILLRACE to an executable in a build directory.
+--quick runs short versions that test the report itself, and their figures mean nothing. The benchmarks need 30 GB of
+disk (8 with --quick) below OUT_DIRECTORY or --work, and remove their data at the end. A whole run takes over two hours
+on two cores. Run it through report.sh, which builds first, or set MILLRACE to an executable in a build directory.
 
 With --publish, each finished part also goes into docs/figures/data, and from there into the README and the manual.
 It does not start if the machine cannot run a chosen part, and fails if a part lacks a figure that the pages show.
---resume may use the same OUT_DIRECTORY again, and replaces its files. --import and --pages measure nothing, and
-take no OUT_DIRECTORY.
+--resume may use the same OUT_DIRECTORY again, and replaces its files. --pages measures nothing, and takes no
+OUT_DIRECTORY.
 """
 
 import argparse
@@ -37,12 +33,10 @@ from pathlib import Path
 import contained
 import peers_bench
 import peers_clusters
-import plots
+import postgres
 import report_data
 import report_pages
-import soak
-import transaction_bench
-from bench_server import MILLRACE, STORE_BENCH, load_program, machine, version
+from bench_server import MILLRACE, load_program, machine, version
 from figures import machine_text, number, read_samples, summed_up, target_text, verdict
 from process import machine_cpu_seconds
 from report_data import Refusal
@@ -55,8 +49,6 @@ GIGABYTE = 10**9
 DISK_BYTES = 30 * GIGABYTE
 QUICK_DISK_BYTES = 8 * GIGABYTE
 ROUNDS_MIN = 5
-# Several benchmarks have three rounds by default, and a quick run has one.
-IMPORTED_ROUNDS_MIN = 3
 # The machine is busy if other work takes this share of a core in each of some seconds.
 BUSY_CORES = 0.2
 BUSY_SECONDS = 10
@@ -66,14 +58,13 @@ JAVA = ("java", "mvn")
 
 
 class Part:
-    """One run of a measuring program. `scenarios` are the labels of docs/performance.md that it measures.
+    """One run of a measuring program.
 
     `rounds` is the number of the program's rounds for each round of the report, or 0 if it has no such option.
     """
 
-    def __init__(self, name, scenarios, program, whole=(), quick=(), rounds=1, needs=()):
+    def __init__(self, name, program, whole=(), quick=(), rounds=1, needs=()):
         self.name = name
-        self.scenarios = scenarios
         self.program = program
         self.whole = whole
         self.quick = quick
@@ -92,7 +83,7 @@ class Part:
 
     def labelled(self, sample):
         """Several programs have a scenario such as `rate`, so the report puts the part's name before it."""
-        if sample["scenario"] in (*self.scenarios, self.name):
+        if sample["scenario"] == self.name:
             return sample
         return {**sample, "scenario": f"{self.name}: {sample['scenario']}"}
 
@@ -104,144 +95,101 @@ class Isolated(Part):
         return super().obstacle(directory) or peers_bench.obstacle()
 
 
-class Peers(Isolated):
-    """Also writes a page of its own."""
-
-    def command(self, directory, samples, arguments):
-        return [*super().command(directory, samples, arguments), "--out", os.path.abspath(arguments.out)]
-
-
 class ClusterPeers(Isolated):
     def obstacle(self, directory: str) -> str | None:
         return super().obstacle(directory) or peers_clusters.obstacle()
 
 
-class Transactions(Part):
-    def obstacle(self, directory):
-        if not shutil.which(transaction_bench.LOAD):
-            return f"this machine lacks {transaction_bench.LOAD}"
-        return transaction_bench.obstacle(directory)
-
-
-class TransactionPeers(Transactions):
+class TransactionPeers(Isolated):
     def obstacle(self, directory: str) -> str | None:
-        return peers_bench.obstacle() or super().obstacle(directory)
+        return super().obstacle(directory) or postgres.obstacle(directory)
 
 
-class Soak(Part):
-    def obstacle(self, directory: str) -> str | None:
-        has_room = shutil.disk_usage(directory).free >= soak.DISK_BYTES
-        return None if has_room else f"it needs {soak.DISK_BYTES // GIGABYTE} GB of free disk"
-
-
-def store(name, scenario, whole=(), quick=()):
-    return Part(
-        name,
-        [scenario],
-        "store_bench",
-        (*whole, name),
-        ("--seconds", "1", "--bulk-seconds", "2", "--journal-mib", "256", *quick, name),
-    )
-
-
-def client(name, scenario, whole=(), quick=()):
-    return Part("client-" + name, [scenario], "client_bench", (*whole, name), (*quick, name))
+def client(name, whole=(), quick=()):
+    return Part("client-" + name, "client_bench", (*whole, name), (*quick, name))
 
 
 PARTS = [
-    store("rate", "B1", quick=("--shape", "one event")),
-    client("rate", "B1", quick=("--events", "500000")),
-    store("lone", "B2"),
-    client("lone", "B2"),
-    Part(
-        "java",
-        ["B1", "B2", "B8"],
-        "java_bench",
-        (),
-        ("--events", "200000", "--lone-events", "1000"),
-        needs=JAVA,
-    ),
-    store("closed", "B3"),
-    client("closed", "B3", whole=("--closed-events", "150000"), quick=("--closed-events", "50000")),
-    store("bulk", "B4", whole=("--bulk-seconds", "30")),
-    client("bulk", "B4", quick=("--bulk-gb", "0.5")),
-    Part("segments", ["B5"], "segments_bench", ("many",), ("--seconds", "2", "many")),
+    client("rate", quick=("--events", "500000")),
+    client("lone"),
+    client("closed", whole=("--closed-events", "150000"), quick=("--closed-events", "50000")),
+    client("bulk", quick=("--bulk-gb", "0.5")),
+    client("cost", quick=("--events", "500000", "--cost-seconds", "1")),
+    client("tail"),
+    client("read", quick=("--events", "500000", "--old-events", "50000")),
+    client("fan_out", quick=("--fan-out-scale", "0.1")),
+    client("lines", whole=("--lines-mb", "400"), quick=("--lines-mb", "20")),
+    client("start", quick=("--log-mib", "64")),
+    Part("idle", "client_bench", ("idle",), ("idle",)),
     Part(
         "segments-curve",
-        ["B5"],
         "many_segments_bench",
         ("curve",),
         ("curve", "--seconds", "1", "--segments", "10", "1000"),
     ),
     Part(
         "segments-capacity",
-        ["B20"],
         "many_segments_bench",
         ("capacity", "--gigabytes", "1"),
         ("capacity", "--gigabytes", "0.1", "--segments", "10", "1000"),
     ),
-    Part("segments-idle", ["B6"], "many_segments_bench", ("idle",), ("idle", "--segments", "1000")),
-    store("connections", "B7", whole=("--seconds", "5", "--published")),
-    client("tail", "B8"),
-    store("fan_out", "B8"),
-    Part("catch_up", ["B9"], "catch_up_bench", (), ("--gigabytes", "0.5", "--alone-seconds", "2")),
-    Part("compaction", [], "compaction_bench", (), ("--megabytes", "200", "--alone-seconds", "2")),
-    Part("scale-pause", ["B10"], "segments_bench", ("pause",), ("--scales", "3", "pause")),
-    Part("scaling", ["B10"], "scaling_bench"),
-    Part("java-scale-pause", [], "java_scale_pause", (), ("--rates", "250"), rounds=0, needs=JAVA),
-    Transactions("transactions", ["B11"], "transaction_bench", (), ("--seconds", "1")),
+    Part("segments-idle", "many_segments_bench", ("idle",), ("idle", "--segments", "1000")),
+    Part("catch_up", "catch_up_bench", (), ("--gigabytes", "0.5", "--alone-seconds", "2")),
+    Part("compaction", "compaction_bench", (), ("--megabytes", "200", "--alone-seconds", "2")),
+    Part("scale-pause", "scale_pause_bench", (), ("--scales", "3")),
+    Part("scaling", "scaling_bench"),
+    Part("java-scale-pause", "java_scale_pause", (), ("--rates", "250"), rounds=0, needs=JAVA),
+    Part(
+        "transactions",
+        "transaction_bench",
+        ("costs",),
+        ("--seconds", "1", "costs"),
+        needs=[load_program("transaction")],
+    ),
     TransactionPeers(
-        "transaction-peers", ["B11"], "transaction_peers_bench", (), ("--seconds", "1", "--warm-ups", "0", "postgresql")
+        "transaction-peers",
+        "transaction_bench",
+        ("kafka", "pravega", "postgresql"),
+        ("--seconds", "1", "--warm-ups", "0", "postgresql"),
+        needs=[load_program("transaction")],
     ),
     Part(
         "kills",
-        ["B12"],
         "kills_bench",
         (),
         ("--client-kills", "1", "--raw-kills", "2"),
         rounds=0,
         needs=[CHECK_HISTORY],
     ),
-    store("ready", "B12", whole=("--log-mib", "1024"), quick=("--log-mib", "64")),
-    store("cost", "B13", whole=("--bulk-seconds", "30")),
-    client("cost", "B13", quick=("--events", "500000", "--cost-seconds", "1")),
-    store("loops", "B16", whole=("--published",), quick=("--shape", "500 writers")),
-    Peers("peers", ["B17"], "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
+    Isolated("peers", "peers_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "java-1", "cpp-lone")),
     ClusterPeers(
         "cluster-peers",
-        ["B18"],
         "cluster_peers_bench",
         ("--warm-ups", "2"),
         ("--seconds", "0.2", "--warm-ups", "0", "steady"),
     ),
-    Isolated("java-client", [], "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "lone", "read")),
-    Isolated("elastic", [], "flink_bench", ("follow",), ("follow",), rounds=0),
+    Isolated("java-client", "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "lone", "read")),
+    Isolated("elastic", "flink_bench", ("follow",), ("follow",), rounds=0),
     Isolated(
         "flink",
-        [],
         "flink_bench",
         ("--events", "3000000", "history", "copy", "failover"),
         ("--epochs", "50", "history"),
     ),
-    Part("idle", [], "store_bench", ("idle",), ("idle",)),
-    Part("client-read", [], "client_bench", ("read",), ("--events", "500000", "--old-events", "50000", "read")),
-    Part("client-lines", [], "client_bench", ("--lines-mb", "400", "lines"), ("--lines-mb", "20", "lines")),
-    Part("controller", [], "controller_bench", (), ("--streams", "200"), needs=[load_program("controller")]),
+    Part("controller", "controller_bench", (), ("--streams", "200"), needs=[load_program("controller")]),
     Part(
         "tables",
-        [],
         "table_bench",
         ("--keys", "0"),
         ("--keys", "0", "--seconds", "0.5"),
         needs=("etcd", "redis-server", "redis-benchmark", load_program("table_puts")),
     ),
-    Part("table-keys", [], "table_bench", ("--rounds", "0"), ("--rounds", "0", "--keys", "10000"), rounds=0),
-    Part("schemas", [], "decode_bench", (), ("--events", "50000")),
-    Part("http", [], "http_bench", (), ("--events", "400000")),
-    Part("security", [], "security_bench", ("--scale", "2"), ("--scale", "0.1")),
+    Part("table-keys", "table_bench", ("--rounds", "0"), ("--rounds", "0", "--keys", "10000"), rounds=0),
+    Part("schemas", "decode_bench", (), ("--events", "50000")),
+    Part("http", "http_bench", (), ("--events", "400000")),
+    Part("security", "security_bench", ("--scale", "2"), ("--scale", "0.1")),
     Part(
         "cluster",
-        [],
         "cluster_bench",
         ("--events", "3000000", "--seconds", "10", "--published"),
         ("--events", "200000", "--untiered-mb", "8", "--seconds", "2"),
@@ -249,7 +197,6 @@ PARTS = [
     ),
     Part(
         "year",
-        [],
         "year_bench",
         (),
         ("--days", "30", "--windows", "1", "--streams", "20"),
@@ -257,25 +204,10 @@ PARTS = [
         needs=[load_program("year")],
     ),
     # The targets of failover hold for the median of ten faults.
-    Isolated("failover", ["B19"], "failover_bench", ("--pravega-rounds", "3"), rounds=2, needs=[CHECK_HISTORY]),
-    Part("outage", [], "outage_bench", (), ("--outage-seconds", "15"), needs=JAVA),
-    Soak("soak", [], "soak", ("--minutes", "10"), ("--minutes", "0.2", "--calibration-seconds", "1"), rounds=0),
+    Isolated("failover", "failover_bench", ("--pravega-rounds", "3"), rounds=2, needs=[CHECK_HISTORY]),
+    Part("outage", "outage_bench", (), ("--outage-seconds", "15"), needs=JAVA),
 ]
-SCENARIOS = sorted({scenario for part in PARTS for scenario in part.scenarios}, key=lambda name: int(name[1:]))
-NAMES = [*SCENARIOS, *(part.name for part in PARTS)]
-
-
-def chosen_parts(names):
-    return [part for part in PARTS if not names or {part.name, *part.scenarios} & set(names)]
-
-
-def is_whole(part: Part, names: list[str]) -> bool:
-    """A part can measure several scenarios. If only a label chose it, the report has only that scenario's figures."""
-    return not names or part.name in names or set(part.scenarios) <= set(names)
-
-
-def chosen_samples(part, samples, names):
-    return [part.labelled(sample) for sample in samples if is_whole(part, names) or sample["scenario"] in names]
+NAMES = [part.name for part in PARTS]
 
 
 def parse(words=None):
@@ -283,7 +215,7 @@ def parse(words=None):
         prog="report.sh", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("out", nargs="?", metavar="OUT_DIRECTORY", help="new or empty, unless --resume")
-    parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help=" ".join(NAMES))
+    parser.add_argument("parts", nargs="*", metavar="PART", help=" ".join(NAMES))
     parser.add_argument(
         "--rounds", type=int, help=f"at least {ROUNDS_MIN}, unless --quick; default {ROUNDS_MIN}, with --quick 1"
     )
@@ -292,32 +224,20 @@ def parse(words=None):
     parser.add_argument("--check", action="store_true", help="only look whether arguments and disk are right")
     parser.add_argument("--publish", action="store_true", help="write the figures into the README and the manual")
     parser.add_argument("--resume", action="store_true", help="with --publish: skip what this commit has measured")
-    parser.add_argument(
-        "--import",
-        dest="imported",
-        nargs="+",
-        metavar=("PART COMMIT FILE", "FILE"),
-        help="publish the files that the part's benchmark wrote with --json, on this machine and at that commit",
-    )
-    parser.add_argument("--busy", action="store_true", help="with --import: the machine had other work")
     parser.add_argument("--pages", action="store_true", help="only write the pages again from their data")
     arguments = parser.parse_intermixed_args(words)
-    if arguments.quick and (arguments.publish or arguments.imported):
+    if arguments.quick and arguments.publish:
         parser.error("the figures of a --quick run mean nothing, so they cannot be published")
     if arguments.resume and not arguments.publish:
         parser.error("--resume needs --publish")
-    if arguments.busy and not arguments.imported:
-        parser.error("--busy needs --import")
-    if arguments.imported or arguments.pages:
+    if arguments.pages:
         if arguments.out:
-            parser.error("--import and --pages take no OUT_DIRECTORY")
-        if arguments.imported and len(arguments.imported) < 3:
-            parser.error("--import needs a part, a commit and at least one file")
+            parser.error("--pages takes no OUT_DIRECTORY")
         return arguments
     if not arguments.out:
         parser.error("OUT_DIRECTORY is missing")
-    if unknown := set(arguments.scenarios) - set(NAMES):
-        parser.error(f"no scenario '{unknown.pop()}'; there are {', '.join(NAMES)}")
+    if unknown := set(arguments.parts) - set(NAMES):
+        parser.error(f"no part '{unknown.pop()}'; there are {', '.join(NAMES)}")
     if arguments.rounds is None:
         arguments.rounds = 1 if arguments.quick else ROUNDS_MIN
     if arguments.rounds < (1 if arguments.quick else ROUNDS_MIN):
@@ -340,12 +260,8 @@ def parse(words=None):
     free = shutil.disk_usage(arguments.work).free
     if free < needed:
         parser.error(f"'{arguments.work}' has {free // GIGABYTE} GB free; this needs {needed // GIGABYTE} GB there")
-    if not arguments.check:
-        for program in (MILLRACE, STORE_BENCH):
-            if not os.access(program, os.X_OK):
-                parser.error(
-                    f"there is no program {os.path.normpath(program)}; build millrace and millrace_store_bench first"
-                )
+    if not arguments.check and not os.access(MILLRACE, os.X_OK):
+        parser.error(f"there is no program {os.path.normpath(MILLRACE)}; build it first")
     return arguments
 
 
@@ -369,7 +285,7 @@ def run_part(part, arguments, directory):
     if not samples:
         how = {None: f"to end in {minutes} minutes", 0: "to give any figure"}.get(code, f"with exit code {code}")
         return [], f"{part.name}: FAILED {how}, see {part.name}.log"
-    return chosen_samples(part, samples, arguments.scenarios), None
+    return list(map(part.labelled, samples)), None
 
 
 def busy_cores() -> float:
@@ -381,30 +297,6 @@ def busy_cores() -> float:
         if (cores := machine_cpu_seconds() - before) < BUSY_CORES:
             return 0
     return cores
-
-
-def import_samples(root: Path, name: str, commit: str, *paths: str, is_busy: bool = False) -> None:
-    part = next((part for part in PARTS if part.name == name), None)
-    if not part:
-        raise Refusal(f"there is no part '{name}'; there are {', '.join(part.name for part in PARTS)}")
-    report_data.check_clean(root, *paths)
-    samples = []
-    for path in paths:
-        try:
-            samples += read_samples(path)
-            records = report_data.records_of(name, samples)
-        except OSError as error:
-            raise Refusal(f"cannot read '{path}': {error.strerror}") from None
-        except (ValueError, LookupError, TypeError, AttributeError) as error:
-            raise Refusal(f"'{path}' is not a file that a benchmark wrote with --json: {error!r}") from None
-    wanted = {figure for figure in report_pages.SHOWN if figure.part == name}
-    if not records or (wanted and wanted.isdisjoint(records)):
-        raise Refusal(f"the files have no figure that the pages show for the part '{name}'")
-    if part.rounds and report_data.rounds_of(records) < IMPORTED_ROUNDS_MIN:
-        raise Refusal(f"the files have fewer than {IMPORTED_ROUNDS_MIN} rounds")
-    date = datetime.date.fromtimestamp(max(map(os.path.getmtime, paths))).isoformat()
-    run = {"commit": report_data.code_commit(root, commit), "date": date, "machine": machine(), "busy": is_busy}
-    report_pages.publish(root, name, run, records)
 
 
 def check_parts(parts: list[Part], directory: str) -> None:
@@ -422,7 +314,7 @@ def measure_parts(root: Path, arguments: argparse.Namespace, directory: str, rep
 
     commit = report_data.code_commit(root) if arguments.publish else ""
     parts = []
-    for part in chosen_parts(arguments.scenarios):
+    for part in (part for part in PARTS if part.name in (arguments.parts or NAMES)):
         if arguments.resume and report_pages.lacking(root, part.name, commit) == []:
             note(f"{part.name}: skipped, because commit {commit} has measured it")
         else:
@@ -443,8 +335,11 @@ def measure_parts(root: Path, arguments: argparse.Namespace, directory: str, rep
             date = datetime.date.today().isoformat()
             run = {"commit": commit, "date": date, "machine": report["machine"], "busy": bool(cores)}
             report_pages.publish(root, part.name, run, report_data.records_of(part.name, samples))
-            if is_whole(part, arguments.scenarios) and (lacking := report_pages.lacking(root, part.name, commit)):
+            if lacking := report_pages.lacking(root, part.name, commit):
                 note(f"{part.name}: FAILED to give {'; '.join(f'{one.scenario} {one.name}' for one in lacking)}")
+            for one in report_pages.hidden_misses(report_data.load(root)):
+                if one.part == part.name:
+                    note(f"{part.name}: FAILED to show that '{one.name}' misses its target; add it to report_tables.py")
 
 
 def markdown(report):
@@ -471,9 +366,7 @@ def markdown(report):
 
 
 def main(arguments, root=ROOT):
-    if arguments.imported or arguments.pages:
-        if arguments.imported:
-            import_samples(root, *arguments.imported, is_busy=arguments.busy)
+    if arguments.pages:
         report_pages.write_pages(root)
         return 0
     if arguments.publish:
@@ -485,9 +378,7 @@ def main(arguments, root=ROOT):
         # An interrupted run may have left the pages behind their data.
         report_pages.write_pages(root)
     samples = os.path.join(os.path.abspath(arguments.out), "samples.jsonl")
-    notes = [] if shutil.which("redis-server") else ["Redis is not installed: the figures against it are left out"]
-    for note in notes:
-        print(note, flush=True)
+    notes = []
     with (
         open(samples, "w", buffering=1, encoding="utf-8") as file,
         tempfile.TemporaryDirectory(dir=os.path.abspath(arguments.work), prefix="report-") as directory,
@@ -506,11 +397,6 @@ def main(arguments, root=ROOT):
             file.write(json.dumps(sample) + "\n")
     figures = summed_up(read_samples(samples))
     report.update(figures=figures)
-    if not plots.plot_report(report, arguments.out):
-        notes.append("gnuplot is not installed: there are no plots")
-        print(notes[-1], flush=True)
-    with open(os.path.join(arguments.out, "figures.json"), "w", encoding="utf-8") as file:
-        json.dump(report, file, indent=1)
     with open(os.path.join(arguments.out, "figures.md"), "w", encoding="utf-8") as file:
         file.write(markdown(report))
     missed = sum(1 for figure in figures if figure["met"] is False)

@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# report.sh OUT_DIRECTORY [--rounds N] [--quick] [--work DIRECTORY] [--publish [--resume]] [SCENARIO...]: measures Millrace against what bounds
-# it and against its peers on this machine, and writes figures.json, figures.md and plots (report.py says how). Builds what is measured, unless
-# MILLRACE names an executable in a build directory. Installs gnuplot; leaves out the figures that need Redis, etcd, PostgreSQL or Java if these
-# are missing. --publish installs these too, and writes the figures into the README and the manual.
-# report.sh --import PART COMMIT FILE... [--busy]: publishes the samples that a benchmark wrote with --json.
+# report.sh OUT_DIRECTORY [--rounds N] [--quick] [--work DIRECTORY] [--publish [--resume]] [PART...]: measures Millrace against what bounds
+# it and against its peers on this machine, and writes figures.md (report.py says how). Builds what is measured, unless MILLRACE names an
+# executable in a build directory. Leaves out the figures that need Redis, etcd, PostgreSQL or Java if these are missing. --publish installs
+# these and gnuplot, and writes the figures into the README and the manual.
 # report.sh --pages: writes the pages again from their data.
 set -euo pipefail
 bench=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -14,17 +13,16 @@ source "$bench/../../scripts/packages.sh"
 # Report help and bad arguments before the long build starts.
 case " $* " in
 *" -h "* | *" --help "*) exec python3 -B "$bench/report.py" --help ;;
-*" --import "* | *" --pages "*) exec python3 -B "$bench/report.py" "$@" ;;
+*" --pages "*) exec python3 -B "$bench/report.py" "$@" ;;
 esac
 python3 -B "$bench/report.py" --check "$@"
-install_packages "report packages" install-report.log gnuplot-nox
 if [[ " $* " == *" --publish "* ]]; then
     [[ -n ${MILLRACE:-} ]] || "$root/scripts/install-build.sh"
     install_packages "packages of the peers" install-peers.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven \
-        zookeeper iproute2 nftables redis-server etcd-server postgresql
+        zookeeper iproute2 nftables redis-server etcd-server postgresql gnuplot-nox
 fi
 if [[ -z ${MILLRACE:-} ]]; then
-    "$root/scripts/build.sh" release millrace millrace_check_history millrace_{store,controller,transaction,table_puts,year}_bench
+    "$root/scripts/build.sh" release millrace millrace_check_history millrace_{controller,transaction,table_puts,year}_bench
     export MILLRACE=$root/build/release/bin/millrace
 fi
 exec python3 -B "$bench/report.py" "$@"

@@ -73,6 +73,10 @@ def is_missed(record: Record) -> bool:
     return record.get("missed", False)
 
 
+def hidden_misses(data: Data) -> list[Figure]:
+    return [figure for figure, result in data.items() if figure not in SHOWN and is_missed(result.record)]
+
+
 def span(values: Iterable, text: Callable[..., str] = str) -> str:
     ordered = sorted(values)
     return " to ".join(dict.fromkeys((text(ordered[0]), text(ordered[-1]))))
@@ -85,13 +89,10 @@ def origin_of(run: Record) -> tuple[str, str, bool]:
 class Page:
     def __init__(self, path: str, text: str, data: Data) -> None:
         self.path, self.text, self.data = path, text, data
-        missed = [figure for figure, result in data.items() if figure not in SHOWN and is_missed(result.record)]
-        rows = [(f"`{figure.part}`, {figure.scenario}: {figure.name}", figure) for figure in missed]
-        self.tables = TABLES | {"other-misses": Table(("figure", "result"), *rows)}
         names = [name for _, name, _ in BLOCK.findall(text)]
-        if unknown := set(names) - {*self.tables, *PLOTS, "origins", "headlines"}:
+        if unknown := set(names) - {*TABLES, *PLOTS, "origins", "headlines"}:
             raise Refusal(f"{path} asks for the figures '{unknown.pop()}', which report_tables.py does not define")
-        figures = [figure for name in names if name in self.tables for figure in self.tables[name].figures]
+        figures = [figure for name in names if name in TABLES for figure in TABLES[name].figures]
         figures += [line.ours for line in HEADLINES if "headlines" in names]
         self.origins: dict[tuple[str, str, bool], list[Record]] = {}
         for run in sorted((result.run for result in self.measured(figures)), key=lambda run: run["date"], reverse=True):
@@ -183,7 +184,7 @@ class Page:
         if name in PLOTS:
             folder = "docs/figures" if self.path == "README.md" else "figures"
             return f"![{PLOTS[name].title}]({folder}/{name})" if plot_stamp(PLOTS[name], self.data) else ""
-        return self.table(self.tables[name]) if self.tables[name].rows else "There are none."
+        return self.table(TABLES[name])
 
     def written(self) -> str:
         return BLOCK.sub(lambda found: f"{found[1]}{self.block(found[2])}\n{found[3]}", self.text)
@@ -244,6 +245,3 @@ def publish(root: Path, part: str, run: Record, records: dict[Figure, Record]) -
     report_data.add_run(root, part, run, records, SHOWN)
     write_pages(root)
     print(f"{part}: published {len(records)} figures of commit {run['commit']}", flush=True)
-    if figures := lacking(root, part, run["commit"]):
-        first = figures[0]
-        print(f"{part}: the pages need {len(figures)} more, such as '{first.scenario} {first.name}'", flush=True)

@@ -3,7 +3,6 @@
 
 import contextlib
 import io
-import json
 import shutil
 import tempfile
 import unittest
@@ -14,6 +13,7 @@ import report
 import report_data
 import report_pages
 import year_bench
+from figures import read_samples
 from report_data import Figure, Refusal, git
 from report_tables import HEADLINES, TABLES
 
@@ -39,10 +39,13 @@ class PagesTest(unittest.TestCase):
         outdated = [*report_pages.outdated_pages(ROOT, data), *report_pages.outdated_plots(ROOT, data)]
         self.assertEqual(outdated, [], "run tests/bench/report.sh --pages")
 
+    def test_a_table_shows_each_missed_target(self):
+        self.assertEqual(report_pages.hidden_misses(report_data.load(ROOT)), [])
+
     def test_each_table_and_each_figure_stands_once(self):
         text = "".join((ROOT / page).read_text() for page in report_pages.PAGES)
         names = [name for _, name, _ in report_pages.BLOCK.findall(text) if name != "origins"]
-        self.assertCountEqual(names, [*TABLES, *report_pages.PLOTS, "headlines", "other-misses"])
+        self.assertCountEqual(names, [*TABLES, *report_pages.PLOTS, "headlines"])
         figures = [figure for table in TABLES.values() for figure in table.figures]
         self.assertEqual(len(figures), len(set(figures)))
         self.assertLessEqual({figure.part for figure in figures}, {part.name for part in report.PARTS})
@@ -71,9 +74,8 @@ class PublishTest(unittest.TestCase):
         self.enterContext(mock.patch("report.run_part", self.run_part))
         self.enterContext(mock.patch("report.busy_cores", lambda: self.busy))
         self.enterContext(mock.patch("report.version", lambda: f"millrace 0 (commit {self.built})"))
-        self.enterContext(mock.patch("report.machine", lambda *disk: MACHINE | ({"limits": LIMITS} if disk else {})))
-        self.enterContext(mock.patch("plots.plot_report"))
-        self.enterContext(mock.patch.multiple(report, DISK_BYTES=0, MILLRACE="/bin/sh", STORE_BENCH="/bin/sh"))
+        self.enterContext(mock.patch("report.machine", lambda _disk: MACHINE | {"limits": LIMITS}))
+        self.enterContext(mock.patch.multiple(report, DISK_BYTES=0, MILLRACE="/bin/sh"))
 
     def commit(self, path):
         with (self.root / path).open("a") as file:
@@ -94,10 +96,6 @@ class PublishTest(unittest.TestCase):
     def publish(self, *words):
         return self.report(tempfile.mkdtemp(dir=self.directory), "--publish", *words)
 
-    def file_of(self, samples, name="samples"):
-        (self.directory / name).write_text("".join(json.dumps(sample) + "\n" for sample in samples))
-        return self.directory / name
-
     def page(self, path="docs/performance.md"):
         return (self.root / path).read_text()
 
@@ -106,7 +104,7 @@ class PublishTest(unittest.TestCase):
         ((run, record),) = report_data.load(self.root).values()
         self.assertEqual((run["commit"], run["rounds"], record["values"]), (self.first, 3, [70, 50, 61]))
         self.assertIn("idle store | 61 (50 to 70) **missed** | at most 60 |\n", self.page())
-        self.assertIn("Parts: `cost` (not measured), `idle` (3 rounds).", self.page())
+        self.assertIn("Parts: `client-cost` (not measured), `idle` (3 rounds).", self.page())
         self.assertIn(f"All figures come from commit {self.first}, {run['date']}, on 2 processors (m)", self.page())
         self.assertIn("| puts/s | not measured |", self.page())
 
@@ -160,7 +158,7 @@ class PublishTest(unittest.TestCase):
 
     def test_a_part_that_cannot_run_stops_the_run_at_its_start(self):
         self.obstacle.return_value = "no root"
-        self.assertRaisesRegex(Refusal, "elastic: no root\n  flink: no root", self.publish, "rate", "elastic", "flink")
+        self.assertRaisesRegex(Refusal, "elastic: no root\n  flink: no root", self.publish, "idle", "elastic", "flink")
         self.assertEqual(self.ran, [])
 
     def test_a_run_resumes_on_another_day_while_the_manual_changes(self):
@@ -193,33 +191,10 @@ class PublishTest(unittest.TestCase):
             self.publish("--quick")
         self.assertIn("cannot be published", said.getvalue())
 
-    def test_imports_add_up_and_hide_no_miss(self):
-        kill = samples_of("kill", "s, C++ writer", 1, 1.5, 3, at_most=2) + samples_of("kill", "new", 2, 2, 2, at_most=1)
-        self.report("--import", "failover", self.first, self.file_of(kill))
-        self.assertIn("| `failover`, kill: new | 2 (2 to 2) **missed** | at most 1 |", self.page())
-        second = self.commit("server.cc")
-        self.report("--import", "failover", "HEAD", self.file_of(samples_of("silent", "s, C++ writer", 3, 3, 3, 3)))
-        commits = {figure: run["commit"] for figure, (run, _) in report_data.load(self.root).items()}
-        self.assertEqual(commits[Figure("failover", "kill", "s, C++ writer")], self.first)
-        self.assertEqual(commits[Figure("failover", "silent", "s, C++ writer")], second)
-        self.assertIn("| `kill -9` of a node | 1.5 (1 to 3) | not measured |", self.page())
-        self.assertIn("Part: `failover` (3 to 4 rounds, run 1, run 2).", self.page())
-        # The part is incomplete, so a resumed run measures it.
-        self.assertTrue(report_pages.lacking(self.root, "failover", second))
-
-    def test_bad_imports_are_refused(self):
-        good = self.file_of(SAMPLES["idle"])
-        (self.directory / "torn").write_text(good.read_text()[:-9])
-        for words, error in (
-            (("lazy", "HEAD", good), "no part 'lazy'"),
-            (("idle", "0123456789", good), "0123456789"),
-            (("failover", "HEAD", good), "no figure that the pages show"),
-            (("idle", "HEAD", self.directory / "absent"), "cannot read"),
-            (("idle", "HEAD", good, self.directory / "torn"), "torn' is not a file that a benchmark wrote"),
-            (("idle", "HEAD", self.file_of(SAMPLES["idle"][:1], "quick")), "fewer than 3 rounds"),
-        ):
-            self.assertRaisesRegex(Refusal, error, self.report, "--import", *words)
-        self.assertEqual(report_data.load(self.root), {})
+    def test_a_miss_that_no_table_shows_fails_the_run(self):
+        self.samples["idle"] = SAMPLES["idle"] + samples_of("idle", "threads", 9, 9, 9, at_most=8)
+        self.assertEqual(self.publish("idle"), 1)
+        self.assertIn("idle: FAILED to show that 'threads' misses its target", self.complaints.getvalue())
 
     def test_the_readme_has_a_figure_with_its_baseline_and_its_plot(self):
         samples = samples_of("flink", "seconds until the parallelism rises", 50, at_most=45)
@@ -245,7 +220,9 @@ class PublishTest(unittest.TestCase):
             contextlib.redirect_stderr(io.StringIO()),
         ):
             self.assertEqual(year_bench.main(), 0)
-        self.report("--import", "year", "HEAD", path)
+        self.samples["year"] = read_samples(path)
+        with mock.patch("report.Part.obstacle", return_value=None):
+            self.publish("year")
         self.assertEqual(report_pages.lacking(self.root, "year", self.first), [])
         self.assertIn("| znodes | 30 | 365 | 12.2 **missed** | at most 2 |", self.page())
         self.assertIn("znodes", self.page("docs/figures/year.svg"))

@@ -9,7 +9,6 @@ from typing import NamedTuple
 
 from peers_loads import KAFKA_DEFAULT, KAFKA_SYNCED, LOADS, OURS, PEERS, PRAVEGA, Load
 from report_data import Figure
-from store_bench import LOOPS_SHAPES, PUBLISHED_LOOPS_SHAPES, RATE_SHAPES
 from year_bench import FIGURES as YEAR_FIGURES
 
 
@@ -37,6 +36,10 @@ def of(part: str, scenario: str = "") -> Callable[[str], Figure]:
     return lambda name: Figure(part, scenario or part, name)
 
 
+def of_cpp(part: str, scenario: str) -> Callable[[str], Figure]:
+    return lambda name: Figure(f"client-{part}", scenario, f"{name}, {CPP}")
+
+
 def listing(*rows: tuple[str, Figure]) -> Table:
     return Table(("measurement", "result"), *rows)
 
@@ -46,7 +49,7 @@ def variants(title: str, source: Callable[[str], Figure], pattern: str, *words: 
     return (title, *(source(pattern.format(word)) for word in words))
 
 
-CPP, JAVA, RAW = "C++ client", "Pravega's Java client", "raw client"
+CPP, JAVA = "C++ client", "Pravega's Java client"
 COUNTS = (10, 1_000, 10_000, 100_000)
 RATES = (10_000, 25_000)
 THREE_PEERS = (KAFKA_DEFAULT, KAFKA_SYNCED, "NATS")
@@ -57,72 +60,37 @@ year, elastic = of("year"), of("elastic", "flink")
 
 
 def writes() -> dict[str, Table]:
-    rates = [(CPP, of("client-rate", "B1"), CPP), (JAVA, of("java", "B1"), "Java client")]
-    rates += [(f"{RAW}, {shape}", of("rate", "B1"), shape) for shape in RATE_SHAPES]
-    lone, cpp_lone, java_lone = of("lone", "B2"), of("client-lone", "B2"), of("java", "B2")
-    closed, connections, cost = of("closed", "B3"), of("connections", "B7"), of("cost", "B13")
-    p99 = "append p99 of sync and ping-pong"
+    rate, lone, closed = of_cpp("rate", "B1"), of_cpp("lone", "B2"), of_cpp("closed", "B3")
+    bulk, cost, lines = of_cpp("bulk", "B4"), of_cpp("cost", "B13"), of("client-lines", "lines")
     return {
-        "one-writer": Table(
-            ("client", "million events/s", "÷ the null server", "÷ Redis"),
-            *(
-                (
-                    title,
-                    source(f"million e/s, {name}"),
-                    source(f"e/s of the null server's, {name}"),
-                    source(f"e/s of Redis', {name}") if name in RATE_SHAPES else None,
-                )
-                for title, source, name in rates
-            ),
+        "one-writer": listing(
+            ("million events/s", rate("million e/s")),
+            ("that rate ÷ the null server's", rate("e/s of the null server's")),
+            ("MB/s of `millrace write` from a file of short lines", lines("MB/s of a file of short lines")),
+            ("the same with `--key-field` and `--number`", lines("MB/s of a file of short lines, keyed and numbered")),
         ),
         "lone-event": listing(
-            (f"p50 in us, {RAW}", lone("append p50, us")),
-            (f"p50 in us, {CPP}", cpp_lone("append p50, us, C++ client")),
-            (f"p50 in us, {JAVA}", java_lone("append p50, us, Java client")),
-            (f"p50 ÷ the baseline, {RAW}", lone("append p50 of sync and ping-pong")),
-            (f"p50 ÷ the baseline, {CPP}", cpp_lone("append p50 of sync and ping-pong, C++ client")),
-            (f"p99 ÷ the baseline, {CPP}", cpp_lone(f"{p99}, C++ client")),
-            (f"p99 ÷ the baseline, {RAW}, a new server", lone(p99)),
-            ("the same while the journal grows by a file", lone(f"{p99}, while the journal grows by a file")),
-            ("the same once the journal reuses its files", lone(f"{p99}, journal files reused")),
+            ("p50 in us", lone("append p50, us")),
+            ("p50 ÷ the baseline", lone("append p50 of sync and ping-pong")),
+            ("p99 ÷ the baseline", lone("append p99 of sync and ping-pong")),
         ),
         "many-writers": listing(
-            ("500 writers: thousand events/s", closed("thousand e/s")),
+            ("thousand events/s", closed("thousand e/s")),
+            ("p50 in us", closed("append p50, us")),
             ("that rate ÷ the null server's", closed("e/s of the null server's")),
-            (f"the same with the {CPP}", of("client-closed", "B3")("e/s of the null server's, C++ client")),
-            ("that rate ÷ Redis's", closed("e/s of Redis'")),
-            ("p50 ÷ the null server's", closed("append p50, times the null server's")),
-            ("25 MB/s: p99 in us, 10 connections", connections("append p99, us, 10 connections")),
-            ("p99 with 500 connections ÷ with 10", connections("append p99, 500 connections to 10")),
-            ("server CPU, likewise", connections("server CPU per MB, 500 connections to 10")),
+            ("that p50 ÷ the null server's", closed("append p50, times the null server's")),
         ),
         "bulk": Table(
             ("load", "MB/s", "÷ the baseline"),
             *(
-                variants(
-                    f"{client}, {size}", of(part, "B4"), f"{{}}, {size}{suffix}", "MB/s", "MB/s of half the disk's"
-                )
-                for client, part, suffix in ((RAW, "bulk", ""), (CPP, "client-bulk", f", {CPP}"))
+                variants(size, bulk, f"{{}}, {size}", "MB/s", "MB/s of half the disk's")
                 for size in ("events of 10 KB", "events of 1 MB")
             ),
         ),
         "cost": listing(
             ("server CPU in us for an event of 100 B", cost("us of server CPU per event of 100 B")),
             ("server CPU in ms for a MB, events of 1 KB", cost("ms of server CPU per MB, events of 1 KB")),
-            ("bytes written to disk for each byte received", cost("bytes written to disk per byte taken")),
             ("resident MiB of a new, idle store", of("idle")("resident MiB")),
-        ),
-        "loops": Table(
-            ("load", "two loops ÷ one", "the main thread's CPU for the same work, likewise"),
-            *(
-                (
-                    f"{shape}, {unit.replace('thousand e/s', 'events/s')}",
-                    of("loops", "B16")(f"{shape}, {unit}, 2 loops to 1"),
-                    None if "lone" in shape else of("loops", "B16")(f"{shape}, main loop's CPU per unit, 2 loops to 1"),
-                )
-                for shape, (unit, *_) in LOOPS_SHAPES.items()
-                if shape in PUBLISHED_LOOPS_SHAPES
-            ),
         ),
         "security": Table(
             ("load", "on ÷ off", "server CPU, likewise"),
@@ -140,15 +108,14 @@ def writes() -> dict[str, Table]:
 
 
 def reads() -> dict[str, Table]:
-    tail, old, read = of("fan_out", "B8"), of("catch_up", "B9"), of("client-read", "reads")
-    delay = "end to end p50 less acknowledgement p50, in ping-pongs"
+    tail, fan_out = of_cpp("tail", "B8"), of("client-fan_out", "reads")
+    old, read = of("catch_up", "B9"), of("client-read", "reads")
     return {
         "reads": listing(
-            ("delay in round trips, 1 reader", tail(f"{delay}, 1 reader")),
-            ("delay in round trips, 100 readers", tail(f"{delay}, 100 readers")),
-            ("MB/s to 100 readers", tail("fan-out MB/s, 100 readers")),
-            ("that rate ÷ loopback TCP", tail("fan-out MB/s of loopback's, 100 readers")),
-            (f"MB/s from the cache, {CPP}", read("MB/s from memory")),
+            ("delay in round trips", tail("end to end p50 less acknowledgement p50, in ping-pongs")),
+            ("MB/s to 32 readers at the tail", fan_out("MB/s to 32 readers")),
+            ("that rate ÷ loopback TCP", fan_out("MB/s to 32 readers, of loopback's")),
+            ("MB/s from the cache", read("MB/s from memory")),
             ("MB/s of old events, beside the writer", old("catch-up MB/s")),
             ("that rate ÷ a direct read of the disk", old("catch-up MB/s of a direct sequential read")),
             ("the writer's p99 during that read ÷ before", old("write p99 while reading to before")),
@@ -164,7 +131,7 @@ def curve_figure(what: str, rate: int, segments: int) -> Figure:
 def segments() -> dict[str, Table]:
     idle, scaling, pause = of("segments-idle", "B6"), of("scaling", "B10"), of("scale-pause", "B10")
     java, start = of("java-scale-pause", "scaling"), "s from the start to acknowledged events"
-    java_pause = "longest pause, ms, Java client, 250 e/s"
+    java_pause = "longest pause, ms, Java client"
     return {
         "segments": Table(
             ("segments", "highest events/s", *(f"p99 in ms at {rate:,} events/s" for rate in RATES)),
@@ -197,8 +164,12 @@ def segments() -> dict[str, Table]:
             (f"pause in a split, in syncs, {CPP}", pause("longest pause in syncs, split, median")),
             ("the same in a merge", pause("longest pause in syncs, merge, median")),
             ("the same without a scale", pause("longest pause in syncs, no scale, median")),
-            (f"pause during splits in ms, {JAVA}", java(f"{java_pause}, splits")),
-            ("the same during merges", java(f"{java_pause}, merges")),
+            ("the worst pause in a split", pause("longest pause in syncs, split, worst")),
+            ("the worst in a merge", pause("longest pause in syncs, merge, worst")),
+            (f"pause during splits in ms, {JAVA}, from 250 events/s", java(f"{java_pause}, 250 e/s, splits")),
+            ("the same during merges", java(f"{java_pause}, 250 e/s, merges")),
+            ("the same during splits, from 1,000 events/s", java(f"{java_pause}, 1000 e/s, splits")),
+            ("the same during merges", java(f"{java_pause}, 1000 e/s, merges")),
         ),
     }
 
@@ -275,8 +246,7 @@ def cluster() -> dict[str, Table]:
     clients = ("C++ writer", "tailing reader", "reader of a group", "table put", "transaction")
     writers = ("writer that has run for long", "writer that has just started", "transactional writer")
     idle, restart, away = of("cluster", "idle"), of("outage", "restart"), of("outage", "zookeeper")
-    steady, ready, kills = of("cluster", "steady"), of("ready", "B12"), of("kills", "B12")
-    first_answer = "kill -9 with 1024 MiB of log to the first acknowledgement"
+    steady, start, kills = of("cluster", "steady"), of("client-start", "start"), of("kills", "B12")
     return {
         "cluster": Table(
             ("measurement", "built-in bookies", "÷ BookKeeper", "÷ standalone"),
@@ -331,15 +301,18 @@ def cluster() -> dict[str, Table]:
                     "lost, doubled and reordered in 70 kills, raw frames",
                 )
             ),
-            ("seconds from `kill -9` to an acknowledgement, with 1 GiB of journal", ready(f"{first_answer}, s")),
-            ("that time ÷ a direct read of the journal", ready(f"{first_answer}, of reading it")),
-            ("seconds until a new data directory is ready", ready("new directory to ready, s")),
+            (
+                "seconds from `kill -9` to an acknowledgement, with 1 GiB of journal",
+                start("s from kill -9 to acknowledged events"),
+            ),
+            ("that time ÷ a direct read of the journal", start("that time, of a direct read of the journal")),
+            ("seconds until a new data directory is ready", start("s until a new directory is ready")),
         ),
     }
 
 
 def growth() -> dict[str, Table]:
-    soak, compaction = of("soak"), of("compaction")
+    compaction = of("compaction")
     days = ("day 30", "day 365", "day 365 / day 30")
     return {
         "year": Table(
@@ -349,20 +322,6 @@ def growth() -> dict[str, Table]:
                 for figure in YEAR_FIGURES
                 if figure.bounded or figure.key == "live"
             ),
-        ),
-        "soak": listing(
-            *(
-                (name, soak(name))
-                for name in (
-                    "events/s",
-                    "seconds without an acknowledgement",
-                    "resident MB",
-                    "resident MB, growth in a minute",
-                    "MB of journal and metadata",
-                    "p99.9 in ms, first quarter",
-                    "p99.9 in ms, last quarter",
-                )
-            )
         ),
         "compaction": listing(
             ("MB/s that compaction copies", compaction("MB/s copied")),
@@ -444,15 +403,6 @@ def peers() -> dict[str, Table]:
             *(
                 variants(when, one_node, f"resident MB {when}, {{}}", OURS, PRAVEGA, "Kafka")
                 for when in ("after the start", "after the last round")
-            ),
-        ),
-        "one-node-bounds": Table(
-            ("load", "speed ÷ the null server's", "share of the disk"),
-            *(
-                variants(
-                    load.title, one_node, f"{{}}; {load.title}", "speed relative to null server", "share of the disk"
-                )
-                for load in LOADS
             ),
         ),
         "java-writer": Table(

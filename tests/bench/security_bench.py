@@ -7,7 +7,7 @@ import os
 import tempfile
 
 from bench_server import Server
-from compare_bench import CLIENT_LOADS, FIGURES, ClientLoads
+from compare_bench import FIGURES, ClientLoads
 from figures import BenchParser, Figures
 
 
@@ -21,7 +21,7 @@ def measure(secure, directory, scale):
             loads = ClientLoads(server, scale, login=login)
             return {
                 f"{load}: {figure}": value
-                for load in CLIENT_LOADS
+                for load in ("rate", "lone", "bulk")
                 for figure, value in zip(FIGURES[load], getattr(loads, load)(), strict=True)
             }
 

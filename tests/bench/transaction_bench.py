@@ -1,78 +1,52 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Transactions of 1 and 10 events of 100 bytes over 10 segments, against PostgreSQL and fdatasync on the same disk.
+"""Transactions of 1 and 10 events of 100 bytes over 10 segments, 32 in flight. The peers need root.
 
-It also compares the CPU time of a transaction on 1,000 segments with that on one.
-PostgreSQL runs BEGIN, one prepared INSERT per event into a table with a primary key, and COMMIT, over a Unix socket and
-with its default durability. Needs Debian's package postgresql, and the targets millrace and millrace_transaction_bench.
-If you are root, user postgres must be able to enter the directory.
+kafka       our C++ and Java clients against 32 producers on a Kafka that does not sync
+pravega     Pravega's client on Millrace against the same client on durable Pravega
+postgresql  our C++ and Java clients against pgbench
+costs       the C++ client alone: the latency of one transaction, and its CPU time on 1,000 segments and on one
+
+The servers are those of peers_bench.py. A rate includes the wait until the last commits are visible.
 """
 
+import argparse
 import contextlib
-import glob
 import json
 import os
-import re
-import shutil
+import signal
 import subprocess
+import sys
 import tempfile
+from collections.abc import Callable
+from typing import Any
 
-from bench_server import BenchServer, limits, load_program
-from figures import BenchParser, Figures
+import postgres
+from bench_server import BenchServer, load_program, measured
+from figures import BenchParser, Figures, rotated
+from java_client_bench import OUR_BUILD, OUR_CLASSPATH
+from lib import ROOT, maven, namespaces
+from peers_bench import CLASSPATH, JavaClient, obstacle, settle
+from peers_servers import BUILD, PROJECTS, JavaProcesses, Kafka, Millrace, Pravega, jars
 from process import cpu_seconds
 
 LOAD = load_program("transaction")
-IN_FLIGHT = 32
 SCENARIO = "B11"
-PGBENCH = "/usr/lib/postgresql/*/bin/pgbench"
+IN_FLIGHT = 32
+SEGMENTS = 10
+OURS = ("our C++ client", "our Java client")
+ON_MILLRACE = "Pravega's client on Millrace"
+# For each peer: its name, the contenders that it is compared with, and the least ratio for each number of events.
+TARGETS = {
+    "kafka": ("Kafka", OURS, {1: 2, 10: 2}),
+    "pravega": ("Pravega", (ON_MILLRACE,), {1: 5, 10: 5}),
+    "postgresql": ("PostgreSQL", OURS, {10: 1}),
+}
+NOT_JAVA = (OURS[0], "PostgreSQL")
+ONE_BROKER = {"transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1}
 
-
-def obstacle(directory):
-    """Returns why the benchmark cannot run in this directory, or None."""
-    if not glob.glob(PGBENCH):
-        return "PostgreSQL is not installed: apt-get install postgresql"
-    if os.geteuid() == 0 and subprocess.run(["test", "-x", directory], user="postgres", check=False).returncode != 0:
-        return f"user postgres cannot enter '{directory}'"
-    return None
-
-
-class Postgres:
-    """A server of its own in an empty directory."""
-
-    def __init__(self, directory):
-        self.programs = os.path.dirname(max(glob.glob(PGBENCH)))
-        self.directory = os.path.abspath(directory)
-        # PostgreSQL refuses to run as root.
-        self.user = "postgres" if os.geteuid() == 0 else None
-        if self.user:
-            shutil.chown(directory, self.user)
-        self.run("initdb", "--no-sync")
-        self.run("pg_ctl", "start", "--log", "log", "-o", f"-h '' -k '{self.directory}'")
-
-    def run(self, program, *arguments, script=None):
-        environment = {"PGDATA": self.directory + "/data", "PGHOST": self.directory, "PGDATABASE": "postgres"}
-        command = [os.path.join(self.programs, program), *arguments]
-        done = subprocess.run(
-            command, input=script, capture_output=True, text=True, user=self.user, cwd=self.directory, env=environment
-        )
-        if done.returncode != 0:
-            raise SystemExit(f"{program} failed: {done.stderr}")
-        return done.stdout
-
-    def commits_per_second(self, events, seconds):
-        self.run(
-            "psql", "-c", "DROP TABLE IF EXISTS events; CREATE TABLE events (id bigserial PRIMARY KEY, payload text)"
-        )
-        script = "BEGIN;\n" + f"INSERT INTO events (payload) VALUES ('{'x' * 100}');\n" * events + "COMMIT;\n"
-        said = self.run(
-            "pgbench", "-n", "-M", "prepared", "-c", str(IN_FLIGHT), "-T", str(seconds), "-f", "-", script=script
-        )
-        # Otherwise its dirty pages would reach the disk during the next measurement.
-        self.run("psql", "-c", "CHECKPOINT")
-        return float(re.search(r"tps = ([\d.]+)", said).group(1))
-
-    def close(self):
-        self.run("pg_ctl", "stop", "--mode", "immediate")
+# Takes the events of each transaction and the seconds. Returns the commits per second.
+Contender = Callable[[int, int], float]
 
 
 def load(server: BenchServer, stream: str, events: int, in_flight: int, seconds: float) -> dict[str, float]:
@@ -84,8 +58,8 @@ def rate(result: dict[str, float]) -> float:
     return result["commits"] / result["seconds"]
 
 
-def measure_width(server: BenchServer, figures: Figures, seconds: int) -> None:
-    """The CPU time of a transaction of one event, in the server and in the client together."""
+def costs(server: BenchServer, figures: Figures, seconds: int) -> None:
+    """Each transaction has one event. The CPU time is that of the server and the client together."""
 
     def cpu_us(stream: str, in_flight: int) -> float:
         def used() -> float:
@@ -96,6 +70,8 @@ def measure_width(server: BenchServer, figures: Figures, seconds: int) -> None:
         commits = load(server, stream, 1, in_flight, seconds)["commits"]
         return (used() - before) / commits * 1e6
 
+    lone = load(server, server.stream("lone", SEGMENTS), 1, 1, seconds / 3)
+    figures.add(SCENARIO, "1 events: begin to commit p50 in ms, 1 in flight", lone["whole_p50_us"] / 1000)
     streams = [server.stream(f"width-{segments}", segments) for segments in (1, 1000)]
     for in_flight in (IN_FLIGHT, 1):
         narrow, wide = (cpu_us(stream, in_flight) for stream in streams)
@@ -103,41 +79,112 @@ def measure_width(server: BenchServer, figures: Figures, seconds: int) -> None:
         figures.add(SCENARIO, f"CPU on 1,000 segments / on 1, {in_flight} in flight", wide / narrow, at_most=2)
 
 
-def measure(server, postgres, figures, sync_us, events, seconds):
-    def add(name, value, **target):
-        figures.add(SCENARIO, f"{events} events: {name}", value, **target)
+class Loops(JavaProcesses):
+    """A running TransactionLoops.java."""
 
-    theirs = postgres.commits_per_second(events, seconds)
-    busy = load(server, server.stream("transactions", 10), events, IN_FLIGHT, seconds)
-    lone = load(server, server.stream("transactions", 10), events, 1, seconds / 3)
-    ours = rate(busy)
-    add("commits/s", ours)
-    add("commits/s of PostgreSQL", theirs)
-    add("commits/s / PostgreSQL's", ours / theirs, **({"at_least": 1} if events == 10 else {}))
-    for in_flight, result in ((IN_FLIGHT, busy), (1, lone)):
-        add(f"commit p50 / fdatasync p50, {in_flight} in flight", result["commit_p50_us"] / sync_us)
-        add(f"begin to commit p50 in ms, {in_flight} in flight", result["whole_p50_us"] / 1000)
+    ask = JavaClient.ask
+
+    def __init__(self, directory: str, classpath: str, program: str, *arguments: object) -> None:
+        options = ("-Xms1g", "-Xmx1g", "-XX:+UseParallelGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error")
+        super().__init__(directory, classpath, *options)
+        self.process = self.launch(
+            "client", f"millrace.bench.{program}", *map(str, (IN_FLIGHT, *arguments)), talks=True
+        )
+
+    def rate(self, events: int, seconds: int) -> float:
+        return rate(self.ask(events, seconds))
 
 
-def main():
-    parser = BenchParser(__doc__, rounds=3)
-    parser.add_argument("--seconds", type=int, default=3)
+def start(peers: list[str], directory: str, stack: contextlib.ExitStack) -> dict[str, Contender]:
+    def make(kind: Any, name: str, *options: object) -> Any:
+        return stack.enter_context(contextlib.closing(kind(os.path.join(directory, name), *options)))
+
+    def peer_client(name: str, *arguments: object) -> Contender:
+        return make(Loops, name, os.environ[CLASSPATH], "PeerTransactions", *arguments).rate
+
+    ours = make(Millrace, "millrace").start()
+    contenders: dict[str, Contender] = {}
+    if peers != ["pravega"]:
+        stream = ours.stream("cpp", SEGMENTS)
+        contenders[OURS[0]] = lambda events, seconds: rate(load(ours, stream, events, IN_FLIGHT, seconds))
+        java = make(Loops, "java", OUR_CLASSPATH, "OurTransactions", ours.controller, ours.stream("java", SEGMENTS))
+        contenders[OURS[1]] = java.rate
+    if "kafka" in peers:
+        make(Kafka, "kafka").start(**ONE_BROKER)
+        contenders["Kafka"] = peer_client("producers", "topic", Kafka.address, SEGMENTS)
+    if "pravega" in peers:
+        pravega = make(Pravega, "pravega")
+        pravega.start()
+        for number, (name, server) in enumerate(((ON_MILLRACE, ours), ("Pravega", pravega))):
+            options = ("--segments", str(SEGMENTS), "--timeout", "120s")
+            measured("stream", "create", "bench/peer", *options, controller=server.controller)
+            contenders[name] = peer_client(f"client{number}", "stream", server.controller, "bench", "peer")
+    if "postgresql" in peers:
+        os.chmod(directory, 0o711)
+        os.mkdir(os.path.join(directory, "postgresql"))
+        contenders["PostgreSQL"] = make(postgres.Postgres, "postgresql", IN_FLIGHT).commits_per_second
+    return contenders
+
+
+def compare(
+    contenders: dict[str, Contender], peers: list[str], arguments: argparse.Namespace, figures: Figures
+) -> None:
+    for number in range(-arguments.warm_ups, arguments.rounds):
+        for events in (1, 10):
+            rates = {}
+            for name in rotated(list(contenders), number):
+                if number >= 0 or name not in NOT_JAVA:
+                    rates[name] = contenders[name](events, arguments.seconds)
+                    settle(2)
+            if number < 0:
+                continue
+            for name in contenders:
+                figures.add(SCENARIO, f"{events} events: commits/s, {name}", rates[name])
+            for peer, ours, least in (TARGETS[scenario] for scenario in peers):
+                target = {"at_least": least[events]} if events in least else {}
+                for name in ours:
+                    figures.add(SCENARIO, f"{events} events: {name} / {peer}", rates[name] / rates[peer], **target)
+
+
+def build(peers: list[str]) -> None:
+    """Runs outside the namespace, because it downloads."""
+    for product in sorted({"kafka", "pravega"} & set(peers)):
+        jars(product)
+    if peers != ["postgresql"]:
+        os.environ[CLASSPATH] = maven.build(PROJECTS.parent / "java", BUILD / "client")
+    maven.build(ROOT / "client/java", OUR_BUILD)
+    sources = ("java_client/OurTransactions.java", "java/src/main/java/millrace/bench/TransactionLoops.java")
+    javac = ["javac", "-cp", OUR_CLASSPATH, "-d", OUR_BUILD / "bench"]
+    subprocess.run([*javac, *(PROJECTS.parent / source for source in sources)], check=True)
+
+
+def main() -> int:
+    parser = BenchParser(__doc__, (*TARGETS, "costs"))
+    parser.add_argument("--seconds", type=int, default=3, help="length of one measurement; default: 3")
+    parser.add_argument("--warm-ups", type=int, default=5, help="of the Java programs; default: 5")
     arguments = parser.parse()
-    if reason := obstacle(arguments.directory):
-        parser.error(reason)
+    peers = [name for name in arguments.scenarios if name in TARGETS]
+    if peers and not namespaces.is_isolated():
+        if reason := obstacle() or ("postgresql" in peers and postgres.obstacle(arguments.directory)):
+            parser.error(reason)
+        build(peers)
+        return namespaces.run_isolated()
+    # The first process of a namespace ignores signals that it does not handle.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     figures = Figures(arguments.json)
-    with contextlib.ExitStack() as stack:
-        ours, theirs = (stack.enter_context(tempfile.TemporaryDirectory(dir=arguments.directory)) for _ in range(2))
-        sync_us = limits(ours)["fdatasync_4k_p50_us"]
-        figures.add(SCENARIO, "fdatasync p50 in ms", sync_us / 1000)
-        postgres = stack.enter_context(contextlib.closing(Postgres(theirs)))
-        server = stack.enter_context(contextlib.closing(BenchServer(os.path.join(ours, "data")))).start()
-        for events in (1, 10) * arguments.rounds:
-            measure(server, postgres, figures, sync_us, events, arguments.seconds)
-        for _ in range(arguments.rounds):
-            measure_width(server, figures, arguments.seconds)
+    with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
+        if peers:
+            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+            with contextlib.ExitStack() as stack:
+                compare(start(peers, directory, stack), peers, arguments, figures)
+        if "costs" in arguments.scenarios:
+            with contextlib.closing(BenchServer(os.path.join(directory, "costs"))) as server:
+                server.start()
+                for _ in range(arguments.rounds):
+                    costs(server, figures, arguments.seconds)
     figures.summary()
+    return 0
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

@@ -11,8 +11,8 @@ import java.lang.management.ManagementFactory;
 import java.net.URI;
 
 /**
- * Main CONTROLLER_URI rate|lone|tail|pause|transaction-pause SCOPE STREAM EVENTS: what `millrace bench` measures of the C++ client, of this one. The stream exists.
- * Events have 100 bytes, and only those of pause have keys. A part as long as a fifth of the events comes before, for the compiler. Prints one line of JSON.
+ * Main CONTROLLER_URI pause|transaction-pause SCOPE STREAM: measures how long a writer of Pravega's client waits. The stream exists.
+ * Events have 100 bytes. Prints one line of JSON.
  */
 public final class Main {
     static final int EVENT_BYTES = 100;
@@ -20,34 +20,18 @@ public final class Main {
     private Main() {}
 
     public static void main(String[] arguments) throws Exception {
-        if (arguments.length != 5) {
-            System.err.println("Main CONTROLLER_URI rate|lone|tail|pause|transaction-pause SCOPE STREAM EVENTS");
+        if (arguments.length != 4) {
+            System.err.println("Main CONTROLLER_URI pause|transaction-pause SCOPE STREAM");
             System.exit(2);
         }
         ClientConfig config = ClientConfig.builder().controllerURI(URI.create(arguments[0])).build();
         String scope = arguments[2];
         String stream = arguments[3];
-        int events = Integer.parseInt(arguments[4]);
-        int warmUp = Math.max(1, events / 5);
         String report;
         try (EventStreamClientFactory factory = EventStreamClientFactory.withScope(scope, config);
              EventStreamWriter<byte[]> writer = factory.createEventWriter(
                      stream, new ByteArraySerializer(), EventWriterConfig.builder().build())) {
             switch (arguments[1]) {
-                case "rate":
-                    Rate.measure(writer, warmUp);
-                    report = Rate.measure(writer, events);
-                    break;
-                case "lone":
-                    Lone.measure(writer, warmUp);
-                    report = Lone.measure(writer, events);
-                    break;
-                case "tail":
-                    try (Tail tail = new Tail(config, scope, stream, factory)) {
-                        tail.measure(writer, warmUp);
-                        report = tail.measure(writer, events);
-                    }
-                    break;
                 case "pause":
                     report = Pause.measure(writer);
                     break;

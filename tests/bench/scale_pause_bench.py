@@ -1,13 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""segments_bench.py DIRECTORY [SCENARIO...]: what many segments and scaling cost the C++ writer, as ratios in one run.
+"""scale_pause_bench.py DIRECTORY: the slowest event of the C++ writer while its stream scales, against fdatasync.
 
 Runs `millrace bench write` (MILLRACE names the executable) against a new standalone server with its data below
-DIRECTORY. Events have 1 KB and follow a fixed schedule; an event's latency counts from its scheduled time.
-
-    many    10,000 segments against 10, from the writer's first event on
-    pause   the slowest event while the stream splits from 1 segment to 8 or merges back, against fdatasync.
-            The slowest event of a similar period without a scale shows the machine's noise.
+DIRECTORY. Events have 1 KB and follow a fixed schedule; an event's latency counts from its scheduled time. The stream
+splits from 1 segment to 8 and merges back. A similar period without a scale shows the machine's noise.
 """
 
 import argparse
@@ -19,11 +16,10 @@ import tempfile
 import time
 from pathlib import Path
 
-from bench_server import MILLRACE, BenchServer, limits, measured
+from bench_server import MILLRACE, BenchServer, limits
 from figures import BenchParser, Figures
 from scale_calls import Scaler
 
-FEW, MANY = 10, 10_000
 SPLIT_INTO = 8
 PAUSE_RATE = 5_000
 INTERVAL_MS = 10
@@ -33,19 +29,6 @@ REST_INTERVALS = 10
 def write_command(stream: str, rate: int, seconds: float) -> list[str]:
     events = str(int(rate * seconds))
     return ["bench", "write", stream, "--size", "1000", "--keys", "200000", "--rate", str(rate), "--events", events]
-
-
-def many(server: BenchServer, arguments: argparse.Namespace, figures: Figures) -> None:
-    reports = {}
-    for segments in (FEW, MANY):
-        command = write_command(server.stream(f"many{segments}", segments), arguments.rate, arguments.seconds)
-        report = reports[segments] = measured(*command, controller=server.controller)
-        for quantile in ("p50", "p99"):
-            figures.add("B5", f"append {quantile}, us, {segments:,} segments", report["latency_us"][quantile])
-    slower = reports[MANY]["latency_us"]["p99"] / reports[FEW]["latency_us"]["p99"]
-    figures.add("B5", f"p99 over {MANY:,} segments, times that over {FEW}", slower, at_most=10)
-    kept = reports[MANY]["events_per_second"] / reports[FEW]["events_per_second"]
-    figures.add("B5", f"e/s over {MANY:,} segments, of those over {FEW}", kept, at_least=0.95)
 
 
 def slowest_during_scale(scaler: Scaler, parts: int | None, writer: subprocess.Popen) -> float:
@@ -95,26 +78,19 @@ def pause(server: BenchServer, arguments: argparse.Namespace, figures: Figures) 
 
 
 def main() -> None:
-    scenarios = {"many": many, "pause": pause}
-    parser = BenchParser(__doc__, scenarios)
-    parser.add_argument("--rate", type=int, default=25_000, help="events a second, for many")
-    parser.add_argument("--seconds", type=float, default=15, help="of each load, for many")
-    parser.add_argument("--scales", type=int, default=20, help="splits, and as many merges, for pause")
+    parser = BenchParser(__doc__)
+    parser.add_argument("--scales", type=int, default=20, help="splits, and as many merges")
     parser.add_argument("--storage", metavar="DIRECTORY", help="keep long-term storage there, on another disk")
     arguments = parser.parse()
     figures = Figures(arguments.json)
     for number in range(1, arguments.rounds + 1):
         print(f"round {number}", flush=True)
-        for name in arguments.scenarios:
-            with (
-                tempfile.TemporaryDirectory(dir=arguments.directory) as directory,
-                tempfile.TemporaryDirectory(dir=arguments.storage or directory) as storage,
-            ):
-                server = BenchServer(str(Path(directory, "data")), "--storage-dir", storage)
-                try:
-                    scenarios[name](server.start(), arguments, figures)
-                finally:
-                    server.close()
+        with (
+            tempfile.TemporaryDirectory(dir=arguments.directory) as directory,
+            tempfile.TemporaryDirectory(dir=arguments.storage or directory) as storage,
+            contextlib.closing(BenchServer(str(Path(directory, "data")), "--storage-dir", storage)) as server,
+        ):
+            pause(server.start(), arguments, figures)
     figures.summary()
 
 
