@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <numeric>
 #include <optional>
 #include <string_view>
 
@@ -48,16 +49,24 @@ private:
         return same;
     }
 
+    // Only a successor contradicts an entry, only after its takeover has succeeded, and never a committed one.
+    bool may_contradict(std::size_t at) const {
+        return next_.epoch > stretch_at(at).epoch && links_[at].entry >= stretch_at(at).committed;
+    }
+
     // A ledger begins with copies of the entries that were unconfirmed in the one before.
     void add_overlaps() {
-        for (std::size_t at = links_.size() - std::min(links_.size(), kOverlapMax); at < links_.size(); ++at) {
+        std::vector<std::size_t> places(std::min(links_.size(), kOverlapMax));
+        std::iota(places.begin(), places.end(), links_.size() - places.size());
+        // The entries in the middle of a large event may be alike, so the longest match is the likeliest.
+        std::ranges::sort(places, {}, [this](std::size_t at) { return std::pair{SIZE_MAX - common_from(at), at}; });
+        for (const std::size_t at : places) {
             const std::size_t same = common_from(at);
             if (same == next_.entries.size()) {
                 // Its takeover may have failed, so the end of the copies proves nothing.
                 if (std::ranges::count(ways_, Way{}) > 0) continue;
                 ways_.push_back(MR_MUTANT("recover.copies_end_the_log") ? Way{at} : Way{});
-            } else if (same > 0 && (at + same == links_.size() || next_.epoch > stretch_at(at + same).epoch)) {
-                // Only a successor contradicts an entry, and only after its takeover has succeeded.
+            } else if (same > 0 && (at + same == links_.size() || may_contradict(at + same))) {
                 ways_.emplace_back(at);
             }
         }

@@ -304,6 +304,17 @@ TEST(OldLogsWithATail, CopyOnlyTheAppendsThatTheReplayHasUsed) {
     }
 }
 
+// A takeover has copied an entry that is like earlier ones, of the same event or of the one before it.
+TEST(OldLogsWithLargeEvents, JoinAtTheRightOfSeveralMatches) {
+    log_line::set_level(log_line::Level::kError);
+    for (const std::uint64_t seed : {5505, 9252}) {
+        SCOPED_TRACE(seed);
+        LostLogs logs{seed};
+        logs.run();
+        logs.check();
+    }
+}
+
 // One disk has a deposed owner's tail, and nothing of its successor.
 TEST(OldLogsOfOneDisk, TakeNoBytesFromBeforeAMissingOwner) {
     log_line::set_level(log_line::Level::kError);
