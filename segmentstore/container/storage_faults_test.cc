@@ -210,6 +210,8 @@ protected:
     }
     // Waiting writers make every window urgent, and leave a backlog in the log.
     void fill(std::uint64_t reserve) {
+        options.tiering.storage_has_reserve = reserve > 0;
+        ASSERT_TRUE(crash().ok());
         bucket.set_capacity(kCapacity, reserve);
         do write_round();
         while (completes(container->flush(), 5s));
@@ -243,21 +245,41 @@ TEST_P(FullStorage, TieringGoesOnWithinAMinuteOfATruncation) {
     EXPECT_EQ(backlog_drains(), !GetParam());
 }
 
-TEST_P(FullStorage, ABucketWithAQuotaBeginsWithItsSmallestObject) {
-    plant("container.windows_take_all_room");
-    options.tiering.fan_in = 1000;  // nothing joins the small objects
-    ASSERT_TRUE(crash().ok());
-    // Each copy makes room for a larger one. The emptiest objects are too large at first.
-    for (std::size_t bytes = 10 * kKiB; bytes < 200 * kKiB; bytes += bytes / 4) {
-        write("a", std::string(bytes * 9 / 10, 'a'));
-        write("c", std::string(bytes, 'c'));
-        ASSERT_TRUE(completes(container->flush()));
+// A bucket with a quota has no reserve. Compaction has only the `margin` that the refused windows have left.
+class BucketWithAQuota : public FullStorage {
+protected:
+    bool drains_with(std::size_t margin) {
+        close();
+        disk = {};
+        bucket.go_back_to({});
+        bucket.set_capacity(2 * kCapacity);
+        options.tiering.fan_in = 1000;  // nothing joins the small objects
+        EXPECT_TRUE(open().ok());
+        // Each copy makes room for a larger one. The emptiest objects are too large at first.
+        for (std::size_t bytes = 10 * kKiB; bytes < 200 * kKiB; bytes += bytes / 4) {
+            write("a", std::string(bytes * 9 / 10, 'a'));
+            write("c", std::string(bytes, 'c'));
+            EXPECT_TRUE(completes(container->flush()));
+        }
+        fill(0);
+        bucket.set_capacity(bucket.used_bytes() + margin);
+        remove("a");
+        return backlog_drains();
     }
-    fill(0);
-    // With this much, no copy takes the space that the next snapshot needs. Without a reserve, nothing prevents that.
-    bucket.set_capacity(bucket.used_bytes() + 22 * kKiB);
-    remove("a");
-    EXPECT_EQ(backlog_drains(), !GetParam());
+};
+INSTANTIATE_TEST_SUITE_P(Planted, BucketWithAQuota, ::testing::Bool());
+
+// The smallest copy and a snapshot take 17 KiB.
+constexpr std::array kMargins{17 * kKiB, 22 * kKiB, 40 * kKiB, 60 * kKiB, 80 * kKiB, 300 * kKiB};
+
+TEST_P(BucketWithAQuota, DrainsIfItsSmallestCopyAndASnapshotFit) {
+    plant("compaction.copy_takes_all_room");
+    EXPECT_EQ(std::ranges::all_of(kMargins, [this](std::size_t margin) { return drains_with(margin); }), !GetParam());
+}
+
+TEST_F(BucketWithAQuota, StaysFullIfTheWindowsTakeWhatCompactionFrees) {
+    mutant.emplace("container.windows_take_all_room");
+    EXPECT_FALSE(std::ranges::all_of(kMargins, [this](std::size_t margin) { return drains_with(margin); }));
 }
 
 TEST_P(FullStorage, AllDeadObjectsGoAlthoughNoWindowFits) {

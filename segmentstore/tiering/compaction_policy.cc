@@ -88,16 +88,20 @@ void sort_emptiest_first(Candidates& dirty) {
     });
 }
 
-std::optional<CompactionJob> choose_urgent(Candidates dirty, bool lacked_space, const TieringOptions& options) {
+std::optional<CompactionJob> choose_urgent(Candidates dirty, const CompactionView& view,
+                                           const TieringOptions& options) {
     if (auto job = choose_opening(dirty)) return job;
     std::erase_if(dirty, [](const Listed* object) {
         return object->role != ListedRole::kData || object->dead_bytes() < object->live_bytes / kLivePerDeadWhenFull;
     });
     if (dirty.empty()) return std::nullopt;
     sort_emptiest_first(dirty);
+    std::uint64_t bytes_max = view.lacked_space ? 0 : options.window_bytes / kUrgentJobsPerWindow;
+    if (is_frugal(options)) bytes_max = std::min(bytes_max, view.reclaimed_bytes / 4);
     // The smallest copy is the most likely to fit, and makes room for the larger ones.
-    if (lacked_space) dirty = {*std::ranges::min_element(dirty, {}, &Listed::live_bytes)};
-    CompactionJob job = job_of(JobKind::kReclaim, dirty, options.window_bytes / kUrgentJobsPerWindow);
+    if (view.lacked_space || is_frugal(options))
+        std::ranges::sort(dirty, {}, [](const Listed* object) { return std::pair{object->live_bytes, object->id}; });
+    CompactionJob job = job_of(JobKind::kReclaim, dirty, bytes_max);
     job.is_urgent = true;
     return job;
 }
@@ -138,6 +142,10 @@ bool is_worth_joining(const Candidates& level, std::size_t segments, const Tieri
 
 }  // namespace
 
+bool is_frugal(const TieringOptions& options) {
+    return !options.storage_has_reserve && !MR_MUTANT("compaction.copy_takes_all_room");
+}
+
 std::optional<CompactionJob> choose_job(const CompactionView& view, const TieringOptions& options) {
     Candidates unmeasured;
     Candidates dirty;
@@ -158,7 +166,7 @@ std::optional<CompactionJob> choose_job(const CompactionView& view, const Tierin
     }
     if (!unmeasured.empty()) return job_of(JobKind::kMeasure, unmeasured, UINT64_MAX);
     const bool needs_space = view.needs_space && !MR_MUTANT("compaction.ignores_full_storage");
-    if (auto job = needs_space ? choose_urgent(dirty, view.lacked_space, options) : std::nullopt) return job;
+    if (auto job = needs_space ? choose_urgent(dirty, view, options) : std::nullopt) return job;
     if (auto job = choose_erasure(dirty, view.now_ms, options, needs_space)) return job;
     if (auto job = choose_opening(dirty)) return job;
     if (auto job = choose_space(dirty, live, view.now_ms, options)) return job;

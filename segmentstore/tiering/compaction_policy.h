@@ -37,9 +37,13 @@ struct CompactionView {
     std::int64_t now_ms = 0;
     // Objects for which this holds get no job.
     std::function<bool(container::ObjectId)> is_set_aside;
-    bool needs_space = false;   // the storage is short of space, so dead bytes cannot wait
-    bool lacked_space = false;  // the last job did not fit
+    bool needs_space = false;           // the storage is short of space, so dead bytes cannot wait
+    bool lacked_space = false;          // the last job did not fit
+    std::uint64_t reclaimed_bytes = 0;  // by the urgent jobs since the storage became full
 };
+// Whether urgent jobs are as small as possible, and run one at a time. Without a reserve, a copy that just fits would
+// leave no space for the snapshot that frees its sources.
+bool is_frugal(const TieringOptions& options);
 std::optional<CompactionJob> choose_job(const CompactionView& view, const TieringOptions& options);
 
 }  // namespace millrace::tiering

@@ -103,6 +103,7 @@ Task<void> Compactor::run() {
                 failure_.clear();
                 lacks_of_space_ = 0;
                 pause = first_pause;
+                if (job->is_urgent && is_frugal(options_)) co_await wait_for_removal(job->objects);
             }
             co_await turns_.rest();
             continue;
@@ -119,6 +120,15 @@ Task<void> Compactor::run() {
         while (!container.stopped() && parts_.clock.now() < (retry_soon_ ? soon : later))
             co_await wake_.wait_until(parts_.clock, retry_soon_ ? soon : later);
     }
+}
+
+// The next copy must not take the space of the snapshot that lets these objects go. The mover reports its own failures.
+Task<void> Compactor::wait_for_removal(const std::vector<ObjectId>& sources) {
+    constexpr std::chrono::milliseconds kPollEvery{20};
+    const auto is_replaced = [this](ObjectId id) { return objects().find(id) != nullptr && !is_in_use(id); };
+    const MonotonicTime latest = parts_.clock.now() + kUrgentLookRetries * options_.retry;
+    while (check_running() && parts_.clock.now() < latest && std::ranges::any_of(sources, is_replaced))
+        co_await wake_.wait_until(parts_.clock, parts_.clock.now() + kPollEvery);
 }
 
 bool Compactor::note_lack_of_space(const CompactionJob& job, const Error& error) {
@@ -143,7 +153,7 @@ std::optional<CompactionJob> Compactor::next_job() {
     looked_for_past_ = !looked_for_past_ && parts_.clock.now() >= past_due_;
     if (looked_for_past_) return CompactionJob{CompactionJob::Kind::kPast, {}};
     return choose_job({objects(), parts_.table.size(), now, [this](ObjectId id) { return is_set_aside(id); },
-                       parts_.needs_space(), lacks_of_space_ > 0},
+                       parts_.needs_space(), lacks_of_space_ > 0, reclaimed_bytes_},
                       options_);
 }
 

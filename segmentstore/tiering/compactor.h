@@ -90,6 +90,7 @@ private:
     std::optional<CompactionJob> next_job();
     // Keeps a wall clock that was set back from putting an erasure off.
     void follow_clock(std::int64_t now_ms);
+    Task<void> wait_for_removal(const std::vector<ObjectId>& sources);
     // Returns whether the failure is worth a report.
     bool note_lack_of_space(const CompactionJob& job, const Error& error);
     Task<Result<void>> do_job(const CompactionJob& job);
