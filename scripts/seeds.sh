@@ -9,7 +9,8 @@
 #   own-bookie      Millrace's bookie through crashes, full disks and damage
 #   endtoend        client, controller and segment store; 10,000 seeds take some minutes
 #   cluster         the same on three to six nodes with ZooKeeper and either kind of bookies, and changes between them
-#   timelines       a copy of a whole cluster, beside its original or after it
+#   timelines       a copy of a whole cluster, beside its original or after it; a recovery at any moment
+#   losses          a container whose storage loses objects, or goes back to an older copy
 #   old-logs        a recovery from three, two and one of a dead cluster's disks, without ZooKeeper
 #   past            seeks by time under clock jumps, compared with a plain index
 #   groups          reader groups under scales, joins, and crashes of readers and servers
@@ -33,6 +34,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [ledgers]=segmentstore/log/ledger/millrace_ledgers_sim_test
     [bookies]=segmentstore/log/ledger/millrace_ledger_test
     [own-bookie]=segmentstore/log/bookie/millrace_bookie_sim_test
+    [losses]=segmentstore/container/millrace_container_losses_test
     [old-logs]=server/migrate/millrace_old_log_test
     [past]=segmentstore/container/millrace_container_past_test
     [groups]=tests/endtoend/groups/millrace_sim_groups_test
@@ -46,7 +48,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [endtoend]=tests/endtoend/sim/millrace_sim_endtoend_test [ledger]=tests/model/ledger/millrace_ledger_model)
 # Earlier versions had a workload of this name for every fault of the simulator. The cluster meets them now.
 wanted=("${@/#echo/cluster}")
-((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster timelines old-logs past groups merges tables transactions history tls ledger)
+((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster timelines losses old-logs past groups merges tables transactions history tls ledger)
 programs=()
 for name in "${wanted[@]}"; do
     [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is not a workload. Choose from: ${!known[*]}."

@@ -11,6 +11,7 @@
 #include "segmentstore/tiering/object_writer.h"
 #include "segmentstore/tiering/snapshot_row.h"
 #include "tests/sim/scoped_mutant.h"
+#include "tests/sim/seeded_test.h"
 
 namespace millrace::container {
 namespace {
@@ -419,6 +420,71 @@ TEST_F(StorageLosses, AToolExpandsASnapshotWithLostIndexes) {
     tiering::History damaged{storage, container->id()};
     EXPECT_TRUE(expand(damaged) == expected);
     EXPECT_EQ(damaged.rebuilt().size(), 2u);
+}
+
+class LosingStorage : public StorageLosses, public ::testing::WithParamInterface<std::uint64_t> {
+protected:
+    void work(std::uint64_t steps) {
+        for (; steps > 0; --steps) {
+            const std::string name(1, static_cast<char>('a' + random.between(0, 3)));
+            if (written.contains(name) && random.one_in(15)) {
+                remove(name);
+            } else {
+                write(name, std::to_string(events) + std::string(random.between(0, 300), '.'));
+            }
+            if (random.one_in(2)) flush();
+            if (random.one_in(20)) world.run_for(20min);
+        }
+    }
+    // A read may fail, but must not return other bytes.
+    bool reads_everything() {
+        bool is_whole = true;
+        for (const auto& [name, data] : written) {
+            for (std::size_t at = 0; at < data.size() && is_whole;) {
+                const ReadOutcome outcome = read(static_cast<std::int64_t>(at), 1 << 20, name);
+                is_whole = outcome.status == ReadStatus::kData;
+                if (!is_whole) EXPECT_EQ(outcome.status, ReadStatus::kFailed) << name;
+                EXPECT_EQ(as_text(outcome.data.view()), data.substr(at, outcome.data.size())) << name;
+                at += outcome.data.size();
+            }
+        }
+        return is_whole;
+    }
+
+    SeededRandom random{GetParam()};
+};
+INSTANTIATE_TEST_SUITE_P(Seeds, LosingStorage, sim::seeds(), sim::seed_name);
+
+TEST_P(LosingStorage, NamesEachLossAndIsWholeOnceTheObjectsReturn) {
+    options.tiering.fan_in = random.between(2, 5);
+    options.tiering.large_run_bytes = random.one_in(2) ? 1 : 1 << 20;
+    restart();
+    for (int round = 0; round < 3 && !HasFailure(); ++round) {
+        work(random.between(1, 40));
+        const StoredObjects replica = storage.objects();
+        work(random.between(1, 10));
+        flush();
+        const bool goes_back = random.one_in(3);
+        const std::uint64_t loses_one_in = random.between(3, 30);
+        StoredObjects lost;
+        for (const auto& [name, bytes] : StoredObjects{storage.objects()}) {
+            if (goes_back ? !replica.contains(name) : random.one_in(loses_one_in)) lost[name] = lose(name);
+        }
+        for (const auto& [name, bytes] : goes_back ? replica : StoredObjects{}) {
+            if (!storage.objects().contains(name)) storage.put(name, bytes);
+        }
+        work(random.between(0, 10));
+        flush();
+
+        const std::string losses = settled_check().losses;
+        restart();  // empties the cache
+        EXPECT_TRUE(reads_everything() || !losses.empty());
+        if (losses.empty()) continue;
+        EXPECT_FALSE(lost.empty()) << losses;
+        for (const auto& [name, bytes] : lost) storage.put(name, bytes);
+        EXPECT_EQ(settled_check().losses, "");
+        expect_all_events();
+    }
 }
 
 }  // namespace

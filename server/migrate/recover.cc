@@ -28,13 +28,13 @@ constexpr int kSalvageAttempts = 5;
 
 class Recovery {
 public:
-    Recovery(Runtime runtime, metadata::MetadataStore* session, RecoverRequest request)
-        : runtime_{runtime}, request_{std::move(request)} {
+    Recovery(Runtime runtime, metadata::MetadataStore* session, RecoverRequest request,
+             std::unique_ptr<storage::LongTermStorage> storage)
+        : runtime_{runtime}, request_{std::move(request)}, storage_{std::move(storage)} {
         if (session != nullptr) cluster_.emplace(runtime, *session, request_.cluster.place);
     }
 
     Task<Result<void>> run() {
-        MR_CO_TRY(storage_, co_await storage::open_storage(runtime_, request_.cluster.storage_root));
         MR_CO_TRY(copies_, co_await list_copies(*storage_));
         source_ = to_hex(storage_->id());
         if (!copies_.empty()) base_ = copies_.back().generation;
@@ -212,7 +212,13 @@ private:
 }  // namespace
 
 Task<Result<void>> recover_cluster(Runtime runtime, metadata::MetadataStore* session, RecoverRequest request) {
-    Recovery recovery{runtime, session, std::move(request)};
+    MR_CO_TRY(auto storage, co_await storage::open_storage(runtime, request.cluster.storage_root));
+    co_return co_await recover_cluster(runtime, session, std::move(request), std::move(storage));
+}
+
+Task<Result<void>> recover_cluster(Runtime runtime, metadata::MetadataStore* session, RecoverRequest request,
+                                   std::unique_ptr<storage::LongTermStorage> storage) {
+    Recovery recovery{runtime, session, std::move(request), std::move(storage)};
     co_return co_await recovery.run();
 }
 

@@ -46,5 +46,8 @@ struct RecoverRequest {
 // Errors: kFailedPrecondition, kNotFound (the storage has no metadata), kUnsupported, those of the storage and of
 // ZooKeeper.
 Task<Result<void>> recover_cluster(Runtime runtime, metadata::MetadataStore* session, RecoverRequest request);
+// The same, for a storage that is open already.
+Task<Result<void>> recover_cluster(Runtime runtime, metadata::MetadataStore* session, RecoverRequest request,
+                                   std::unique_ptr<storage::LongTermStorage> storage);
 
 }  // namespace millrace::migrate

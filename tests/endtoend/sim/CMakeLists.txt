@@ -18,7 +18,7 @@ millrace_test(sim_bookies SOURCES bookies_test.cc lost_disks_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_transactions SOURCES transaction_seeds_test.cc transaction_test.cc
   USES sim_cluster sim telemetry LABELS sim SANITIZER none)
-millrace_test(sim_timelines SOURCES ownership_test.cc timelines_test.cc
-  USES sim_cluster sim storage_history telemetry LABELS sim second SANITIZER none)
+millrace_test(sim_timelines SOURCES ownership_test.cc recoveries_test.cc timelines_test.cc
+  USES sim_cluster sim migrate storage_history telemetry LABELS sim second SANITIZER none)
 millrace_test(sim_controllers SOURCES controllers_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_moves SOURCES moves_test.cc zones_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)

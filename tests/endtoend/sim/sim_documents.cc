@@ -20,8 +20,16 @@ public:
 
     const StorageId& id() const override { return id_; }
     const std::string& place() const override { return place_; }
-    Task<Result<void>> check_mark() override { co_return ok(); }
-    Task<Result<void>> change_id(StorageId) override { co_return Error{ErrorCode::kUnsupported, "not simulated"}; }
+    Task<Result<void>> check_mark() override {
+        if (id_ == documents_->id) co_return ok();
+        co_return Error{ErrorCode::kUnavailable, "another storage is in its place"};
+    }
+    Task<Result<void>> change_id(StorageId id) override {
+        ++changes_;
+        MR_CO_TRY_VOID(co_await call());
+        id_ = documents_->id = id;
+        co_return co_await call();
+    }
     Task<Result<bool>> used() override { co_return true; }
     Task<Result<bool>> claim_for_cluster(std::string) override { co_return false; }
 
@@ -43,6 +51,7 @@ public:
         co_return found->second;
     }
     Task<Result<std::vector<std::string>>> list_documents(std::string folder) override {
+        MR_CO_TRY_VOID(co_await check_mark());
         MR_CO_TRY_VOID(co_await call());
         std::vector<std::string> names;
         for (const auto& [name, contents] : documents_->contents) {
@@ -53,12 +62,14 @@ public:
     }
 
     Task<Result<std::unique_ptr<ObjectWriter>>> create(ObjectName name, Claim claim) override {
+        MR_CO_TRY_VOID(co_await check_mark());
         ++changes_;
-        return objects_->create(name, claim);
+        co_return co_await objects_->create(name, claim);
     }
     Task<Result<void>> remove(ObjectName name) override {
+        MR_CO_TRY_VOID(co_await check_mark());
         ++changes_;
-        return objects_->remove(name);
+        co_return co_await objects_->remove(name);
     }
     Task<Result<Bytes>> read(ObjectName name, std::uint64_t offset, std::size_t length) override {
         return objects_->read(name, offset, length);
@@ -77,6 +88,7 @@ private:
     }
 
     Task<Result<void>> change(std::function<void()> effect) {
+        MR_CO_TRY_VOID(co_await check_mark());
         const Result<void> called = co_await call();
         if (called) {
             effect();
@@ -93,7 +105,7 @@ private:
     const std::unique_ptr<ObjectStorage> objects_;
     const bool& is_dead_;
     std::uint64_t& changes_;
-    const StorageId id_{};
+    StorageId id_ = documents_->id;
     const std::string place_ = "/storage";
 };
 

@@ -19,6 +19,7 @@ struct SimDocuments {
 
     sim::World& world;
     SeededRandom random;
+    storage::StorageId id{};  // a process that knows another one can change nothing
     std::map<std::string, Bytes> contents;
     std::uint64_t fails_one_in = 0;  // 0: never
     bool is_full = false;

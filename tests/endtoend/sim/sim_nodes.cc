@@ -7,6 +7,7 @@
 #include <set>
 
 #include "common/base/crc32c.h"
+#include "common/base/text.h"
 #include "common/cluster/records.h"
 #include "common/model/segment_name.h"
 #include "segmentstore/log/ledger/log_record_format.h"
@@ -88,7 +89,7 @@ SimNodes::SimNodes(sim::World& world, Options options)
         const auto number = static_cast<std::uint32_t>(machines_.size() + 1);
         if (roles.id == cluster::kNoNode) roles.id = number;
         machines_.push_back({.host = &world_.add_node(host_name("node" + std::to_string(number))), .roles = roles});
-        if (options_.image == nullptr) continue;
+        if (options_.image == nullptr || options_.image->disks.empty()) continue;
         machines_.back().host->crash();
         machines_.back().host->disk().load(*options_.image->disks.at(number - 1));
     }
@@ -167,6 +168,11 @@ Task<Result<void>> SimNodes::guard_storage(std::uint32_t node, Process& process,
     co_return ok();
 }
 
+std::unique_ptr<storage::LongTermStorage> SimNodes::open_storage(Clock& clock, const bool& is_dead,
+                                                                 std::uint64_t& changes) {
+    return with_documents(documents_, clock, storage().open(clock), is_dead, changes);
+}
+
 void SimNodes::set_log(cluster::LogKind log) {
     world_.run([this, log] { return write_log(log); });
 }
@@ -183,6 +189,7 @@ Task<void> SimNodes::write_log(cluster::LogKind log) {
         settings.set_containers(options_.containers);
         settings.set_copies(3);
         settings.set_acks(2);
+        if (documents_) settings.set_storage(std::string{as_text(documents_->id)});
     }
     settings.set_log(static_cast<records::LogKind>(log));
     const std::shared_ptr<metadata::MetadataStore> session = own_sessions_->newest;
@@ -373,6 +380,12 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
     const std::string host = machine.host->name();
     MR_CO_TRY_VOID(co_await process.sessions.kept.start());
     if (process.ending) co_return ok();
+    records::ClusterSettings shared;
+    MR_CHECK(shared.ParseFromString(ensemble_.peek(std::string{cluster::kSettingsPath})->value));
+    if (documents_ && shared.storage() != as_text(documents_->id))
+        co_return Error{ErrorCode::kFailedPrecondition, "the storage belongs to another cluster"};
+    // A recovery knows the ledgers of a cluster by its id.
+    const std::string id = documents_ ? to_hex(as_bytes(shared.cluster())) : "c1";
     if (machine.roles.store && (options_.log != cluster::LogKind::kBookKeeper || options_.changes_log)) {
         process.disk.emplace(process.runtime, process.sessions.kept,
                              server::DiskGuardOptions{
@@ -391,7 +404,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
                                                     .advertise_inside = host,
                                                     .times = {kSessionTimeout, options_.rebalance_after},
                                                     .disk = process.disk ? &*process.disk : nullptr,
-                                                    .cluster = "c1",
+                                                    .cluster = id,
                                                     .zone = zone_of(node),
                                                     .store_closed = [&process]() -> Task<void> {
                                                         if (process.history) co_await process.history->record_stop();
@@ -404,8 +417,8 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         if (world_.seed() % 3 == 0)
             options.store.loops = &process.loops.emplace(world_, process.runtime, 2, world_.fork_seed()).loops();
         options.store.tiering_window_bytes = options_.tiering_window_bytes;
-        options.records = {.cluster = "c1", .owner = host, .password = "secret"};
-        options.logs.cluster = "c1";
+        options.records = {.cluster = id, .owner = host, .password = "secret"};
+        options.logs.cluster = id;
         options.logs.ledger_bytes_max = options_.ledger_bytes_max;
         auto storage = this->storage().open(process.runtime.clock);
         process.storage = storage.get();

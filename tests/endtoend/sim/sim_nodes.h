@@ -17,6 +17,7 @@
 #include "common/cluster/status.h"
 #include "common/metadata/testing/simulated_ensemble.h"
 #include "segmentstore/log/ledger/testing/fake_bookie_server.h"
+#include "segmentstore/storage/long_term_storage.h"
 #include "segmentstore/storage/testing/shared_storage.h"
 #include "server/node/cluster_node.h"
 #include "server/node/disk_records.h"
@@ -39,7 +40,7 @@ public:
     enum class Mount : std::uint8_t { kWorks, kMissing, kHangs };
     // A copy of the files gives the journal's directory a new creation time, and a snapshot of the blocks does not.
     enum class Copy : std::uint8_t { kOfFiles, kOfBlocks };
-    // All disks and the ensemble at one moment.
+    // All disks and the ensemble at one moment. Without disks, the nodes are new.
     struct Image {
         std::vector<std::shared_ptr<const sim::SimDisk::Image>> disks;
         std::map<std::string, metadata::Node> tree;
@@ -108,6 +109,8 @@ public:
     ledger::testing::FakeBookie& bookie(std::uint32_t number) { return *bookies_.at(number - 1).bookie; }
     storage::SharedStorage& storage() { return options_.original ? options_.original->storage() : storage_; }
     SimDocuments& documents() { return *documents_; }
+    // A command's view of the storage. See with_documents(). REQUIRES: `guards_storage`.
+    std::unique_ptr<storage::LongTermStorage> open_storage(Clock& clock, const bool& is_dead, std::uint64_t& changes);
     // With `guards_storage`: the writes and removals that these nodes have begun, and why nodes have refused.
     std::uint64_t storage_changes() const { return storage_changes_; }
     const std::vector<std::string>& refusals() const { return refusals_; }
