@@ -45,9 +45,9 @@ Error refusal(const std::string& path, const Reply& reply, const Json& body) {
                 "and without reactive mode"};
     }
     if (reply.status == 401 || reply.status == 403) {
-        return {ErrorCode::kPermissionDenied, "Flink's address answers " + path + " with " +
-                                                  std::to_string(reply.status) +
-                                                  ", and this command has no login for it"};
+        return {ErrorCode::kPermissionDenied,
+                "Flink's address answers " + path + " with " + std::to_string(reply.status) +
+                    ". Give a valid login with --flink-token-file, or with --flink-user and --flink-password-file"};
     }
     const bool passes = reply.status >= 500 || reply.status == 409 || reply.status == 429 || reply.status == 307;
     if (why.empty() && !passes) return strange_reply(path);
@@ -104,9 +104,12 @@ Result<Job> FlinkRest::job(const std::string& id) {
     for (const Json& one : vertices) {
         const std::string vertex_id = text_in(member(one, "id"));
         const Json& bounds = member(member(requirements, vertex_id), "parallelism");
-        const Vertex vertex{vertex_id, parallelism_in(member(one, "parallelism")),
-                            parallelism_in(member(one, "maxParallelism")), parallelism_in(member(bounds, "lowerBound")),
-                            parallelism_in(member(bounds, "upperBound"))};
+        const Vertex vertex{vertex_id,
+                            parallelism_in(member(one, "parallelism")),
+                            parallelism_in(member(one, "maxParallelism")),
+                            parallelism_in(member(bounds, "lowerBound")),
+                            parallelism_in(member(bounds, "upperBound")),
+                            storage::s3::quotable(text_in(member(one, "name")))};
         if (!is_id(vertex.id) || std::min({vertex.running, vertex.most, vertex.lower, vertex.upper}) == 0)
             return strange_reply(path);
         job.vertices.push_back(vertex);
@@ -139,6 +142,24 @@ Result<std::optional<std::uint64_t>> FlinkRest::backlog_bytes(const std::string&
         }
     }
     return total;
+}
+
+Result<std::optional<double>> FlinkRest::busy_subtasks(const std::string& id, const Vertex& vertex) {
+    const std::string path = "/jobs/" + id + "/vertices/" + vertex.id + "/subtasks/metrics";
+    MR_TRY(const Json values, ask(send_, path + "?agg=avg&get=busyTimeMsPerSecond"));
+    std::optional<double> busy;
+    for (const Json& value : values) {
+        // A subtask that has not reported yet would be missing from a sum. A source of the
+        // old kind reports the text "NaN".
+        const Json& mean = member(value, "avg");
+        busy = mean.is_number() ? std::clamp(mean.get<double>() / 1000, 0.0, 1.0) * vertex.running : 0;
+    }
+    return busy;
+}
+
+Result<int> FlinkRest::default_parallelism(const std::string& id) {
+    MR_TRY(const Json config, ask(send_, "/jobs/" + id + "/config"));
+    return parallelism_in(member(member(config, "execution-config"), "job-parallelism"));
 }
 
 Result<int> FlinkRest::free_slots() {

@@ -26,6 +26,7 @@ struct Vertex {
     int most = 0;     // its maximum parallelism, which is fixed for the job's state
     int lower = 0;    // the scheduler runs it with `lower` to `upper` subtasks
     int upper = 0;
+    std::string name = {};  // fit for a message
 };
 
 struct Job {
@@ -48,6 +49,10 @@ public:
     Result<void> set_bounds(const std::string& id, const std::vector<Vertex>& vertices);
     // Returns the sum of the sources' pendingBytes, or nothing if none reports it.
     Result<std::optional<std::uint64_t>> backlog_bytes(const std::string& id, const std::vector<Vertex>& vertices);
+    // Returns the busy time of all the vertex's subtasks, in seconds per second, or nothing if Flink has none yet.
+    Result<std::optional<double>> busy_subtasks(const std::string& id, const Vertex& vertex);
+    // Returns the parallelism that the job's program gave to operators without their own, or 0.
+    Result<int> default_parallelism(const std::string& id);
     Result<int> free_slots();
 
 private:

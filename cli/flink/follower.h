@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Decides when a Flink job gets another parallelism, and explains each decision. It remembers only how long it has
-// waited, so a restart of the command merely delays a change. One thread; the caller supplies the time.
+// Decides when a Flink job gets another parallelism, and explains each decision. It stores nothing, so a restart of the
+// command delays a change, and looks for pinned vertices again. One thread; the caller supplies the time.
 #pragma once
 
 #include <chrono>
 #include <cstddef>
+#include <set>
 
 #include "cli/flink/flink_rest.h"
 
@@ -20,7 +21,9 @@ struct FollowOptions {
     int up_after_seconds = 10;
     int down_after_seconds = 120;
     int backlog_mib = 16;
-    bool ignore_backlog = false;
+    bool ignore_backlog = false;         // and the busy time, which a backlog always raises
+    std::vector<std::string> pins = {};  // a vertex's id, or a part of its name
+    bool dry_run = false;
     // The time for the first answers. Later, the follower outlasts any outage.
     std::chrono::nanoseconds timeout = std::chrono::seconds{10};
 };
@@ -39,7 +42,12 @@ private:
     Result<bool> follow(Time now, std::size_t segments);
     Result<void> find_job();
     Result<void> rescale(Time now, const Job& job, std::size_t segments);
-    Result<std::string> reason_to_stay(const Job& job);
+    // Returns the job without its pinned vertices.
+    Result<Job> unpinned(const Job& job);
+    void pin(const Vertex& vertex, const std::string& reason);
+    Result<void> measure(Time now, const Job& job, const Job& movable);
+    int target_for(const Job& movable, std::size_t segments, std::string& facts) const;
+    std::string reason_to_stay() const;
     Result<void> explain_rest(Time now, const Job& job, const std::string& facts);
     void tell(const std::string& sentence);
 
@@ -59,6 +67,21 @@ private:
         Time since;  // of the direction
     };
     std::optional<Wish> wish_;
+
+    bool has_found_pins_ = false;
+    std::set<std::string> pinned_;
+
+    // The measurements since the job's last restart.
+    struct Load {
+        Time measured_at;
+        Time sampled_at;
+        std::optional<std::uint64_t> backlog = {};
+        std::optional<std::uint64_t> sample = {};
+        int rises = 0;                 // of the backlog, from sample to sample and in a row
+        std::optional<int> need = {};  // the subtasks for the busiest vertex
+        bool saturated = false;
+    };
+    std::optional<Load> load_;
 };
 
 }  // namespace millrace::cli::flink

@@ -38,7 +38,13 @@ protected:
             reply["state"] = state;
             for (const Vertex& one : vertices)
                 reply["vertices"].push_back(
-                    {{"id", one.id}, {"parallelism", one.running}, {"maxParallelism", one.most}});
+                    {{"id", one.id}, {"parallelism", one.running}, {"maxParallelism", one.most}, {"name", one.name}});
+        } else if (path.ends_with("/config")) {
+            reply["execution-config"]["job-parallelism"] = configured;
+        } else if (path.ends_with("busyTimeMsPerSecond")) {
+            reply = nlohmann::json::array();
+            const bool works = path.find(vertices[0].id) != path.npos;
+            if (work >= 0) reply.push_back({{"avg", works ? 1000 * std::min(1.0, work / vertices[0].running) : 0}});
         } else if (path.ends_with("requirements")) {
             for (const Vertex& one : vertices)
                 reply[one.id]["parallelism"] = {{"lowerBound", one.lower}, {"upperBound", one.upper}};
@@ -61,8 +67,10 @@ protected:
                 [this](const std::string& sentence) { said.push_back(sentence); }, std::chrono::seconds{now});
         }
         Result<bool> going = true;
-        for (int i = 0; i < seconds && going && *going; ++i)
+        for (int i = 0; i < seconds && going && *going; ++i) {
+            if (work > 0) backlog = std::max(0.0, backlog + 1000 * (work - vertices[0].running));
             going = follower->step(std::chrono::seconds{now++}, segments);
+        }
         return going;
     }
     void run(int seconds, std::size_t segments) {
@@ -77,10 +85,12 @@ protected:
     int upper() const { return vertices[0].upper; }
 
     FollowOptions options{.job = kJobId};
-    std::vector<Vertex> vertices{{std::string(32, '1'), 1, 64, 1, 1}, {std::string(32, '2'), 1, 1, 1, 1}};
+    std::vector<Vertex> vertices{{std::string(32, '1'), 1, 64, 1, 1, "in"}, {std::string(32, '2'), 1, 1, 1, 1, "out"}};
     std::string state = "RUNNING", other_state = "FAILED";
     int slots = 100;
+    int configured = -1;
     double backlog = 0;
+    double work = 0;  // the subtasks that the load keeps busy; negative: Flink has no metrics
     bool away = false;
     std::map<std::string, Reply> replies;
     std::function<void(std::string&)> damage;
@@ -103,10 +113,10 @@ TEST_F(FlinkFollower, ScalesUpSoonAndDownLateAndSaysEachThingOnce) {
     EXPECT_EQ(said, (std::vector<std::string>{
                         "1 segment: the job runs with parallelism 1",
                         "8 segments: will scale up from 1 to 8 if that lasts 10 s",
-                        "8 segments: scaling up from 1 to 8",
+                        "8 segments: scaling up from 1 to 8: 'in'",
                         "8 segments: the job runs with parallelism 8",
                         "2 segments: will scale down from 8 to 2 if that lasts 120 s",
-                        "2 segments: scaling down from 8 to 2",
+                        "2 segments: scaling down from 8 to 2: 'in'",
                     }));
 }
 
@@ -125,12 +135,12 @@ TEST_F(FlinkFollower, KeepsWithinItsLimitsAndNamesThem) {
     options = {.job = kJobId, .least = 2, .most = 100, .segments_per_task = 3, .down_after_seconds = 1};
     run(12, 10);
     EXPECT_EQ(upper(), 4);
-    EXPECT_EQ(vertices[0].lower, 2);
+    EXPECT_EQ(vertices[0].lower, 1);
     EXPECT_EQ(vertices[1].lower, 1);
     run(11, 10'000);
-    EXPECT_EQ(said.back(), "10000 segments (the job's maximum parallelism applies): scaling up from 4 to 64");
+    EXPECT_EQ(said.back(), "10000 segments (the job's maximum parallelism applies): scaling up from 4 to 64: 'in'");
     run(2, 1);
-    EXPECT_EQ(said.back(), "1 segment (--min applies): scaling down from 64 to 2");
+    EXPECT_EQ(said.back(), "1 segment (--min applies): scaling down from 64 to 2: 'in'");
 }
 
 TEST_F(FlinkFollower, ScalesDownOnlyWithASmallBacklog) {
@@ -144,6 +154,94 @@ TEST_F(FlinkFollower, ScalesDownOnlyWithASmallBacklog) {
     backlog = 16 << 20;
     run(1, 1);
     EXPECT_EQ(upper(), 1);
+}
+
+TEST_F(FlinkFollower, KeepsTheSubtasksThatTheBusyTimeNeeds) {
+    run(11, 8);
+    work = -1;
+    run(200, 1);
+    EXPECT_EQ(said.back(), "1 segment: not scaling down from 8 to 1 while Flink reports no busy time for the job");
+    work = 1.8;
+    run(600, 1);
+    EXPECT_EQ(puts.size(), 2u);
+    EXPECT_EQ(said.back(), "1 segment (the job's busy time applies): the job runs with parallelism 3");
+    work = 0.5;
+    run(130, 1);
+    EXPECT_EQ(upper(), 1);
+}
+
+TEST_F(FlinkFollower, SettlesAboveEveryLoadWithoutSwinging) {
+    for (work = 0.3; work < 40; work *= 2.6) {
+        run(500, 1);
+        const std::size_t changes = puts.size();
+        run(250, 1);
+        EXPECT_GE(upper(), work);
+        EXPECT_LE(upper(), work / 0.7 + 2);
+        EXPECT_LE(puts.size(), changes + 1) << work;
+    }
+}
+
+TEST_F(FlinkFollower, DoesNotGrowForABacklogThatShrinks) {
+    backlog = 1e9;
+    work = 0.99;
+    run(500, 1);
+    EXPECT_TRUE(puts.empty());
+}
+
+TEST_F(FlinkFollower, WarnsWhenALimitLetsTheBacklogGrow) {
+    options.most = 2;
+    work = 5;
+    run(300, 1);
+    EXPECT_EQ(puts.size(), 1u);
+    EXPECT_TRUE(
+        said.back().starts_with("1 segment (--max applies): the job runs with parallelism 2, and its backlog grows"));
+}
+
+TEST_F(FlinkFollower, LeavesAVertexWithItsOwnParallelismAlone) {
+    vertices = {{std::string(32, '1'), 3, 64, 1, 3, "in"}, {std::string(32, '2'), 1, 64, 1, 1, "out"}};
+    run(20, 3);
+    EXPECT_EQ(said, (std::vector<std::string>{"'out' keeps its own parallelism 1: the job's is 3",
+                                              "3 segments: the job runs with parallelism 3"}));
+    run(130, 1);
+    run(20, 5);
+    EXPECT_EQ(upper(), 5);
+    EXPECT_EQ(vertices[1].upper, 1);
+}
+
+TEST_F(FlinkFollower, TellsAPinnedSourceByTheJobsDefault) {
+    vertices = {{std::string(32, '1'), 8, 64, 1, 8, "in"}, {std::string(32, '2'), 2, 64, 1, 2, "out"}};
+    configured = 2;
+    run(11, 4);
+    EXPECT_EQ(said.back(), "4 segments: scaling up from 2 to 4: 'out'");
+    EXPECT_EQ(upper(), 8);
+}
+
+TEST_F(FlinkFollower, PinsByName) {
+    vertices[1].most = 64;
+    options.pins = {"ut"};
+    run(11, 4);
+    EXPECT_EQ(said.back(), "4 segments: scaling up from 1 to 4: 'in'");
+    follower.reset();
+    options.pins = {"sink"};
+    EXPECT_EQ(failure(1), "--pin sink matches no vertex; the job has 'in', 'out'");
+    options.pins = {"out", vertices[0].id};
+    EXPECT_TRUE(failure(1).starts_with("every vertex of the job is pinned"));
+}
+
+TEST_F(FlinkFollower, LeavesLowerBoundsAlone) {
+    vertices[0] = {vertices[0].id, 4, 64, 2, 4, "in"};
+    run(11, 8);
+    run(130, 1);
+    EXPECT_EQ(said.back(), "1 segment (Flink's lower bound applies): the job runs with parallelism 2");
+    EXPECT_EQ(vertices[0].lower, 2);
+}
+
+TEST_F(FlinkFollower, ChangesNothingInADryRun) {
+    options.dry_run = true;
+    run(100, 8);
+    EXPECT_TRUE(puts.empty());
+    EXPECT_EQ(said, (std::vector<std::string>{"8 segments: will scale up from 1 to 8 if that lasts 10 s",
+                                              "8 segments: would scale up from 1 to 8: 'in'"}));
 }
 
 TEST_F(FlinkFollower, ExplainsMissingSlots) {
