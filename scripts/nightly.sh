@@ -104,9 +104,9 @@ night_kills() {
     scripts/build.sh release millrace_tests
     python3 -B "$system/server/kill_loop.py" 30
     python3 -B "$system/server/raw_kill_loop.py" 200
-    REPAIR_ALL=1 SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so python3 -B "$system/cluster/repair_test.py"
-    ADDRESSES_ALL=1 python3 -B "$system/cluster/addresses_test.py"
-    COPIES_ALL=1 python3 -B "$system/cluster/copies_test.py"
+    TEST_TIER=night SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so python3 -B "$system/cluster/repair_test.py"
+    TEST_TIER=night python3 -B "$system/cluster/addresses_test.py"
+    TEST_TIER=night python3 -B "$system/cluster/copies_test.py"
     TABLE_KILLS=200 python3 -B "$system/server/table_recovery_test.py" -k kills
     python3 -B "$system/server/controller_kill_loop.py" 200
 }
@@ -115,7 +115,7 @@ night_cluster() {
     python3 -B "$system/cluster/cluster_kill_loop.py" 50
     CLUSTER_LOG=bookkeeper python3 -B "$system/cluster/cluster_kill_loop.py" 20
     CLUSTER_LOG=bookkeeper python3 -B "$system/cluster/cluster_test.py"
-    IDLE_LONG=1 python3 -B "$system/cluster/idle_test.py"
+    TEST_TIER=night python3 -B "$system/cluster/idle_test.py"
     CONTAINERS=1024 python3 -B "$system/cluster/many_containers_test.py"
 }
 night_partitions() {
@@ -126,7 +126,7 @@ night_partitions() {
 night_remedies() {
     install_packages "packages that take snapshots" install-remedies.log btrfs-progs
     scripts/build.sh release millrace millrace_slow_disk
-    export REMEDIES_ALL=1 SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so
+    export TEST_TIER=night SLOW_DISK=$root/build/release/tests/system/libmillrace_slow_disk.so
     may_skip python3 -uB "$system/remedies/recovery_test.py" -v
     may_skip python3 -uB "$system/remedies/nodes_test.py" -v
     may_skip python3 -uB "$system/remedies/damage_test.py" -v
@@ -154,8 +154,8 @@ night_soak() {
 }
 night_large() {
     scripts/build.sh release millrace
-    MERGE_LARGEST=1 python3 -B "$system/server/merge_test.py"
-    ATOMIC_LONG=1 python3 -B "$system/cli/atomic_write_test.py"
+    TEST_TIER=night python3 -B "$system/server/merge_test.py"
+    TEST_TIER=night python3 -B "$system/cli/atomic_write_test.py"
 }
 night_java() {
     scripts/build.sh release millrace millrace_check_history
@@ -196,7 +196,7 @@ night_epochs() {
 }
 night_security() {
     scripts/build.sh release millrace
-    export SECURITY_LONG=1 JAVA_CASES_BUILD=$root/build/release/java
+    export TEST_TIER=night JAVA_CASES_BUILD=$root/build/release/java
     python3 -B "$system/security/secure_clients_test.py"
     python3 -B "$system/clients/registry_test.py"
     /usr/bin/python3 -B "$system/packaging/compose_local_test.py"
@@ -204,7 +204,7 @@ night_security() {
 }
 night_console() {
     scripts/build.sh release millrace
-    CONSOLE_LONG=1 /usr/bin/python3 -B "$system/server/console_test.py"
+    TEST_TIER=night /usr/bin/python3 -B "$system/server/console_test.py"
 }
 night_http() {
     scripts/build.sh release millrace millrace_check_history millrace_events_test

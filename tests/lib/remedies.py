@@ -7,14 +7,11 @@ import json
 import os
 import re
 import subprocess
-import unittest
 import urllib.error
 
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
 from lib.loads import STREAM, Feeder, by_key
 from lib.pages import words_of
-
-at_night = unittest.skipUnless(os.environ.get("REMEDIES_ALL"), "takes long; REMEDIES_ALL=1 runs it")
 
 
 def health(server):

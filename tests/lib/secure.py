@@ -15,7 +15,6 @@ import re
 import ssl
 import subprocess
 import time
-import unittest
 from pathlib import Path
 
 from lib.harness import PATIENCE_S, Server, SystemTest, run, wait_for
@@ -26,8 +25,6 @@ from lib.raw_frames import Connection
 JWT_ISSUER, JWT_AUDIENCE = "https://issuer.example.org", "millrace"
 # StreamInfo.AccessOperation
 READ, READ_WRITE = 3, 5
-IS_LONG = bool(os.environ.get("SECURITY_LONG"))
-only_long = unittest.skipUnless(IS_LONG, "takes long, so only scripts/nightly.sh runs it")
 
 # A proxy must not get the tests' connections, and no library may trust the machine's own authorities.
 for variable in list(os.environ):

@@ -170,12 +170,12 @@ set_tests_properties(system.controllers PROPERTIES PROCESSORS 2)
 millrace_system_test(moves cluster/moves_test.py)
 set_property(TEST system.moves APPEND PROPERTY ENVIRONMENT "JAVA_CASES_BUILD=${CMAKE_BINARY_DIR}/java")
 set_tests_properties(system.moves PROPERTIES PROCESSORS 2 TIMEOUT 1200)
-# The remedies of the manual. REMEDIES_ALL=1 adds what only scripts/nightly.sh runs.
+# The remedies of the manual. TEST_TIER=night adds what only scripts/nightly.sh runs.
 millrace_system_test(remedy_list remedies/list_test.py)
 millrace_system_test(remedy_damage remedies/damage_test.py)
 millrace_system_test(remedy_restore remedies/restore_test.py)
 millrace_system_test(remedy_recovery remedies/recovery_test.py)
-# Security. SECURITY_LONG=1 adds what only scripts/nightly.sh runs.
+# Security. TEST_TIER=night adds what only scripts/nightly.sh runs.
 millrace_system_test(access security/access_test.py)
 millrace_system_test(handshakes security/handshakes_test.py)
 millrace_system_test(debian_scripts packaging/debian_scripts_test.py)

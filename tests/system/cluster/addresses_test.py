@@ -1,22 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Addresses that lead to another node than the wanted one, and nodes that have two names.
 
-The cases that wait for a bookie's probation or for a session to end run only with ADDRESSES_ALL=1.
+The cases that wait for a bookie's probation or for a session to end run only with TEST_TIER=night.
 """
 
 import ipaddress
-import os
 import unittest
 from pathlib import Path
 
-from lib import raw_zookeeper
+from lib import raw_zookeeper, tiers
 from lib.bookies import new_address
 from lib.harness import PATIENCE_S, run, spawn, wait_for
 from lib.nodes import ClusterCase
 
 EVENTS = b"".join(b"%d\n" % number for number in range(100))
-
-takes_long = unittest.skipUnless(os.environ.get("ADDRESSES_ALL"), "takes long; ADDRESSES_ALL=1 runs it")
 
 
 def findings(status):
@@ -75,7 +72,7 @@ class AddressesTest(ClusterCase):
         outside = nodes.run("read", "s/t", "--timeout", "0.5")
         self.assertTrue(any(f"{host}:12345" in outside.err for host in advertised.values()), outside)
 
-    @takes_long
+    @tiers.night
     def test_a_node_exits_if_its_next_session_finds_another_cluster(self):
         nodes = self.cluster("--containers", "1", count=2, log="built-in").start()
         zookeeper, path = nodes.zookeeper.split("/")
@@ -93,7 +90,7 @@ class AddressesTest(ClusterCase):
         self.assertEqual(nodes[1].wait(), 1)
         self.assertIn("now holds cluster abab", nodes[1].log_tail())
 
-    @takes_long
+    @tiers.night
     def test_two_nodes_swap_their_addresses(self):
         nodes = self.cluster("--containers", "3", log="built-in").start()
         self.done(nodes.run("scope", "create", "s"))

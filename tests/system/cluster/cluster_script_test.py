@@ -10,7 +10,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from lib import ROOT
+from lib import ROOT, tiers
 from lib.bookies import CAN_RUN, HAS_ZOOKEEPER
 from lib.harness import MILLRACE, Result, SystemTest, run, wait_for
 
@@ -102,7 +102,7 @@ class ClusterScriptTest(SystemTest):
         self.write_stop_and_read(controllers)
         self.assertFalse(Path(self.directory, "downloads").exists())
 
-    @unittest.skipUnless(os.environ.get("SECURITY_LONG"), "only scripts/nightly.sh runs it")
+    @tiers.night
     def test_security_stays_on_with_other_options(self) -> None:
         started = self.done(self.cluster("start", "--security", "on", *SHORT_WAITS))
         controllers = started.out.strip().partition("=")[2]

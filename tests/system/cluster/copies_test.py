@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Copies of servers, clusters and storages, and recoveries at the wrong moment, as docs/operate/copies.md has them.
 
-The cases that wait for a question or for a session to end run only with COPIES_ALL=1. OLDER_MILLRACE names the last
+The cases that wait for a question or for a session to end run only with TEST_TIER=night. OLDER_MILLRACE names the last
 release, whose nodes keep no history.
 """
 
@@ -17,8 +17,6 @@ from lib.harness import Server, SystemTest, run, wait_for
 from lib.nodes import ClusterCase
 from lib.pages import commands_of, run_commands
 from lib.storage_servers import BUCKET, KEYS, S3Server, isolate_from_aws
-
-takes_long = unittest.skipUnless(os.environ.get("COPIES_ALL"), "takes long; COPIES_ALL=1 runs it")
 
 
 def copy_files(source, target):
@@ -114,7 +112,7 @@ class StandaloneCopies(Events):
         original.start()
         self.expect_events()
 
-    @takes_long
+    @tiers.night
     def test_a_copy_replaces_a_dead_original_which_then_refuses(self):
         storage = self.path("storage")
         original = self.start(f"file:{storage}")
@@ -128,7 +126,7 @@ class StandaloneCopies(Events):
         self.at = original.start().controller
         self.expect_events()
 
-    @takes_long
+    @tiers.night
     def test_an_old_copy_refuses_a_bucket_whose_server_has_stopped(self):
         original = self.start(self.use_s3())
         copy = self.copy_of(original)
@@ -192,13 +190,13 @@ class ClusterCopies(Events, ClusterCase):
     def test_a_recovery_refuses_beside_living_nodes_and_force_ends_them(self):
         self.check_recovery_beside_living_nodes(self.start(count=2))
 
-    @takes_long
+    @tiers.night
     def test_a_recovery_finds_living_nodes_through_a_bucket(self):
         new = self.check_recovery_beside_living_nodes(self.start(count=2, storage=self.use_s3()))
         self.at = new.start().controllers
         self.expect_events()
 
-    @takes_long
+    @tiers.night
     def test_a_recovery_finds_nodes_that_have_lost_zookeeper(self):
         nodes = self.start(count=2)
         self.write(flush=True)
@@ -208,7 +206,7 @@ class ClusterCopies(Events, ClusterCase):
         nodes.ensemble.start()
         self.refused(self.recover(nodes.storage)[0], 1, "node 1 at", "node 2 at")
 
-    @takes_long
+    @tiers.night
     def test_a_drill_on_a_copy_and_a_missing_mount_stop_no_node(self):
         nodes = self.start(count=2)
         self.write(flush=True)
@@ -241,7 +239,7 @@ class ClusterCopies(Events, ClusterCase):
         save = ("cluster", "save-metadata", "--zookeeper", rolled_back.zookeeper, "--storage", nodes.storage)
         self.refused(run(*save), 1, "has moved on without this cluster")
         self.assertEqual(stored_files(self.storage), before)
-        if not os.environ.get("COPIES_ALL"):
+        if not tiers.AT_NIGHT:
             return
         recovered, new = self.recover(nodes.storage)
         self.done(recovered)
@@ -249,7 +247,7 @@ class ClusterCopies(Events, ClusterCase):
         self.expect_events()
         self.assertEqual(self.cli("table", "get", "s/table", "key"), b"value\n")
 
-    @takes_long
+    @tiers.night
     def test_a_clone_of_a_running_cluster_refuses(self):
         nodes = self.start(session_s=6)
         self.write(flush=True)
@@ -267,7 +265,7 @@ class ClusterCopies(Events, ClusterCase):
         nodes.start()
         self.expect_events()
 
-    @takes_long
+    @tiers.night
     def test_a_node_on_a_copy_of_the_storage_refuses(self):
         nodes = self.start()
         self.write(flush=True)
@@ -286,7 +284,7 @@ class ClusterCopies(Events, ClusterCase):
         self.write(flush=True)
         self.expect_events()
 
-    @takes_long
+    @tiers.night
     def test_the_operator_accepts_a_storage_that_went_back(self):
         nodes = self.start(count=2)
         self.write(flush=True)
@@ -301,7 +299,7 @@ class ClusterCopies(Events, ClusterCase):
         nodes.start()
         self.expect_events()
 
-    @takes_long
+    @tiers.night
     def test_an_import_refuses_the_storage_of_a_running_copy(self):
         storage = self.path("storage")
         original = self.server("--storage-dir", storage)
@@ -314,7 +312,7 @@ class ClusterCopies(Events, ClusterCase):
         self.begin(original.controller)
         self.write(flush=True)
 
-    @takes_long
+    @tiers.night
     def test_running_nodes_name_a_restored_zookeeper(self):
         nodes = self.start(count=2)
         data = f"{nodes.ensemble.directory}/zookeeper"
@@ -335,7 +333,7 @@ class ClusterCopies(Events, ClusterCase):
         nodes.start()
         self.expect_events()
 
-    @takes_long
+    @tiers.night
     @unittest.skipUnless(os.environ.get("OLDER_MILLRACE"), "needs OLDER_MILLRACE")
     def test_released_nodes_cause_no_refusal(self):
         older = os.environ["OLDER_MILLRACE"]

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The cost of idle streams and of transactions, measured at a real ZooKeeper.
 
-IDLE_LONG=1 runs the sizes for the night. OLDER_MILLRACE names the last release, whose open transactions must go on.
+TEST_TIER=night runs the sizes for the night. OLDER_MILLRACE names the last release, whose open transactions must go on.
 """
 
 import glob
@@ -17,7 +17,6 @@ from lib.harness import MILLRACE, SystemTest, connect, run, succeed, wait_for
 from lib.nodes import ClusterCase
 from lib.raw_calls import OK, Http2, field, fields
 
-LONG = bool(os.environ.get("IDLE_LONG"))
 OPEN, COMMITTED, ABORTED = 1, 3, 5
 BY_TIME, BY_SIZE = 1, 2
 
@@ -75,7 +74,7 @@ def log_bytes_of(ensemble):
 class ZooKeeperCostTest(ClusterCase):
     def test_idle_streams_and_transactions(self):
         periods = ("--retention-period-seconds", "1s", "--metadata-copy-seconds", "1s")
-        self.nodes = self.cluster(*periods, name="millrace", count=3 if LONG else 2, session_s=20).start()
+        self.nodes = self.cluster(*periods, name="millrace", count=3 if tiers.AT_NIGHT else 2, session_s=20).start()
         succeed("scope", "create", "orders", controller=self.nodes.controllers)
         self.calls = Calls(self, self.nodes[2].controller)
         with self.subTest("idle streams"):
@@ -105,7 +104,7 @@ class ZooKeeperCostTest(ClusterCase):
 
     def check_idle_streams(self):
         requests, streams = [], 0
-        for size in (500, 5000) if LONG else (200,):
+        for size in (500, 5000) if tiers.AT_NIGHT else (200,):
             for number in range(streams, size):
                 self.calls.create_stream(f"idle-{number}", *((BY_TIME, 60_000) if number % 2 else (BY_SIZE, 1000)))
             streams = size
@@ -125,7 +124,7 @@ class ZooKeeperCostTest(ClusterCase):
     def check_transactions(self):
         self.done(self.nodes.run("stream", "create", "orders/payments"))
         self.calls.finish(self.calls.begin())
-        for count in (600, 6000) if LONG else (100,):
+        for count in (600, 6000) if tiers.AT_NIGHT else (100,):
             before = log_bytes_of(self.nodes.ensemble)
             for number in range(count):
                 self.calls.finish(self.calls.begin(), commit=number % 10 != 0)
@@ -153,7 +152,7 @@ class RollTest(SystemTest):
         self.assertLessEqual(wait_for(scaled_back, "the roll's end")["epoch"], 5)
 
     def test_commits_one_by_one_share_a_roll(self):
-        for count in (30, 300) if LONG else (30,):
+        for count in (30, 300) if tiers.AT_NIGHT else (30,):
             server = self.server(name=f"data{count}")
             calls, transactions = self.scale_with_open_transactions(server, count)
             for transaction in transactions:

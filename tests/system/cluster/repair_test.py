@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Disks of a cluster's nodes that are lost, copied, rolled back, full or slow, handled as docs/operate/repair.md says.
 
-The cases that wait for a bookie's probation or for a session to end run only with REPAIR_ALL=1. REPAIR_MIB sets how
+The cases that wait for a bookie's probation or for a session to end run only with TEST_TIER=night. REPAIR_MIB sets how
 much data must get its copies back after the loss of a node.
 """
 
@@ -20,8 +20,6 @@ from lib.nodes import ClusterCase
 MIB = 1 << 20
 STREAM = "s/repair"
 TABLE = "s/values"
-
-takes_long = unittest.skipUnless(os.environ.get("REPAIR_ALL"), "takes long; REPAIR_ALL=1 runs it")
 
 
 def troubles(status, number):
@@ -117,7 +115,7 @@ class RepairTest(ClusterCase):
         nodes.restart(2)
         self.write()
         self.expect_events()
-        if os.environ.get("REPAIR_ALL"):
+        if tiers.AT_NIGHT:
             self.wait_for_copies()
             nodes.kill(1)
             self.expect_events()
@@ -217,7 +215,7 @@ class RepairTest(ClusterCase):
         self.expect_events()
         self.assertEqual(self.done(nodes.run("table", "get", TABLE, "key")).out.strip(), b"new")
         self.write()
-        if os.environ.get("REPAIR_ALL"):
+        if tiers.AT_NIGHT:
             self.done(nodes.run("cluster", "wait-healthy"))
             nodes.kill(3)
         self.expect_events()
@@ -238,7 +236,7 @@ class RepairTest(ClusterCase):
         nodes.launch(3)
         self.accept_the_loss([1, 2, 3])
 
-    @takes_long
+    @tiers.night
     def test_the_third_disk_brings_all_events_back_after_two_nodes_are_removed(self):
         nodes = self.lose_two_disks()
         for number in (4, 5):
@@ -248,7 +246,7 @@ class RepairTest(ClusterCase):
         self.remove(1, 2)
         self.accept_the_loss([3, 4, 5])
 
-    @takes_long
+    @tiers.night
     def test_the_third_disk_brings_all_events_back_after_one_is_replaced_and_one_removed(self):
         nodes = self.lose_two_disks()
         self.replace(1)
@@ -258,7 +256,7 @@ class RepairTest(ClusterCase):
         self.remove(2)
         self.accept_the_loss([1, 3, 4])
 
-    @takes_long
+    @tiers.night
     def test_the_operator_accepts_the_loss_when_all_disks_are_rolled_back(self):
         status = self.copy_all_disks_after_a_crash()
         nodes = self.nodes
@@ -268,7 +266,7 @@ class RepairTest(ClusterCase):
             nodes.launch(number)
         self.expect_events()
 
-    @takes_long
+    @tiers.night
     def test_only_one_of_a_directory_and_its_copy_runs(self):
         self.prepare()
         nodes = self.start()
@@ -290,7 +288,7 @@ class RepairTest(ClusterCase):
         self.wait_for_copies()
         self.expect_events()
 
-    @takes_long
+    @tiers.night
     def test_copies_return_after_a_node_is_gone_but_not_while_storage_is_away(self):
         self.prepare(count=4, containers=8)
         nodes = self.start()
@@ -310,7 +308,7 @@ class RepairTest(ClusterCase):
         self.write()
         self.expect_events()
 
-    @takes_long
+    @tiers.night
     def test_a_restored_zookeeper_is_refused(self):
         self.prepare()
         nodes = self.start()
@@ -361,7 +359,7 @@ class RepairTest(ClusterCase):
         self.write()
         self.expect_events()
 
-    @takes_long
+    @tiers.night
     @unittest.skipUnless(os.environ.get("SLOW_DISK"), "SLOW_DISK names no library that makes disks slow")
     def test_appends_do_not_wait_for_a_slow_disk(self):
         nodes = self.prepare()

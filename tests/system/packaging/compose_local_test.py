@@ -12,11 +12,11 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from lib import ROOT
+from lib import ROOT, tiers
 from lib.harness import MILLRACE, PATIENCE_S, Result, SystemTest, reserve_port, run, wait_for
 from lib.monitoring import HAS_PROMETHEUS, Prometheus
 from lib.nodes import ensemble_for, needs_apache_bookies, needs_zookeeper
-from lib.secure import only_long, write_private
+from lib.secure import write_private
 from lib.storage_servers import KEYS, S3Server, isolate_from_aws
 
 DOCKER = ROOT / "docker"
@@ -236,19 +236,19 @@ class LocalComposeTest(SystemTest):
         )
         wait_for(lambda: run(*as_shop).code == 0, "the nodes to know the new user", pause_s=0.5)
 
-    @only_long
+    @tiers.night
     def test_one_variable_turns_them_off(self):
         self.up(CLUSTER_SECURITY="off")
         self.survive_a_kill()
         self.done(self.without_credentials())
 
-    @only_long
+    @tiers.night
     @needs_apache_bookies
     def test_apaches_bookies(self):
         self.up("compose.bookkeeper.yml", log="bookkeeper")
         self.survive_a_kill()
 
-    @only_long
+    @tiers.night
     def test_s3(self):
         isolate_from_aws()
         s3 = S3Server("swift", self.directory)

@@ -8,10 +8,11 @@ import unittest
 from datetime import UTC, datetime
 from pathlib import Path
 
+from lib import tiers
 from lib.harness import PATIENCE_S, Server, bytes_below, wait_for
 from lib.loads import STREAM
 from lib.pages import commands_of, run_commands, words_of
-from lib.remedies import RemedyCase, at_night, health
+from lib.remedies import RemedyCase, health
 
 MIB = 1 << 20
 SMALL = ("--containers", "1", "--journal-file-bytes", "4MiB")
@@ -69,7 +70,7 @@ class DamagedFilesTest(RemedyCase):
         self.write()
         self.count()
 
-    @at_night
+    @tiers.night
     def test_a_scale_gets_new_writers_past_a_lost_object_of_past_writers(self):
         server = self.server(*SMALL, "--tiering-age-max-seconds", "1")
         self.begin(server.controller, segments=1)
@@ -111,7 +112,7 @@ class DamagedFilesTest(RemedyCase):
         self.count()
 
 
-@at_night
+@tiers.night
 class BadDisksTest(RemedyCase):
     def leave_free(self, free_bytes):
         """Fills the disk with another file."""

@@ -9,14 +9,14 @@ import time
 import unittest
 from pathlib import Path
 
-from lib import raw_zookeeper
+from lib import raw_zookeeper, tiers
 from lib.harness import PATIENCE_S, wait_for
 from lib.machines import Machines
 from lib.namespaces import in_own_network
 from lib.nodes import NUMBERS, ClusterCase
 from lib.pages import words_of
 from lib.raw_calls import field, fields
-from lib.remedies import RemedyCase, at_night
+from lib.remedies import RemedyCase
 
 EMPTY_DISK = ("repair.md", "An empty disk")
 STORAGE_OUTAGE_MAX_S = 300
@@ -45,7 +45,7 @@ class NodesCase(RemedyCase, ClusterCase):
         self.count()
 
 
-@at_night
+@tiers.night
 class RepairTest(NodesCase):
     def start_three(self, containers=4):
         return self.start(self.cluster("--containers", str(containers), log="built-in"))
@@ -160,7 +160,7 @@ class RepairTest(NodesCase):
         self.count_without(1)
 
 
-@at_night
+@tiers.night
 class OutagesTest(NodesCase):
     def test_a_zone_and_then_most_nodes_start_again(self):
         nodes = self.cluster("--containers", "6", count=0)

@@ -10,13 +10,14 @@ import unittest
 from datetime import datetime, timedelta
 from pathlib import Path
 
+from lib import tiers
 from lib.harness import wait_for
 from lib.loads import STREAM
 from lib.nodes import ClusterCase
 from lib.pages import commands_of, run_commands, words_of
 from lib.raw_calls import OK, Http2, field
 from lib.raw_frames import Connection, Ended, Refused
-from lib.remedies import RemedyCase, at_night
+from lib.remedies import RemedyCase
 
 RECOVER = ("backup.md", "Recover a cluster")
 KEEP_S = 15
@@ -54,7 +55,7 @@ class RecoveryTest(RemedyCase, ClusterCase):
         self.controller = nodes.start().controllers
         return report
 
-    @at_night
+    @tiers.night
     def test_a_backup_under_load_replaces_a_lost_storage(self):
         lost = self.start("--tiering-age-max-seconds", "1")
         self.begin(lost.controllers)
@@ -121,7 +122,7 @@ class RecoveryTest(RemedyCase, ClusterCase):
                 return length - start
         return None
 
-    @at_night
+    @tiers.night
     def test_changes_after_the_copy_of_the_metadata(self):
         lost = self.start("--tiering-age-max-seconds", "1", "--watermark-period-seconds", "1")
         self.begin(lost.controllers)
@@ -174,7 +175,7 @@ class RecoveryTest(RemedyCase, ClusterCase):
             wait_for(lambda: not self.cli("read", "s/aging"), "retention", pause_s=0.5)
             self.assertGreaterEqual(time.monotonic() - began, KEEP_S)
 
-    @at_night
+    @tiers.night
     def test_a_segment_keeps_its_longest_run_around_missing_and_damaged_objects(self):
         lost = self.start(containers=1)
         self.begin(lost.controllers, segments=1)

@@ -7,10 +7,11 @@ import subprocess
 import unittest
 from pathlib import Path
 
+from lib import tiers
 from lib.harness import PATIENCE_S, Server, run, wait_for
 from lib.loads import STREAM
 from lib.pages import commands_of, run_commands, words_of
-from lib.remedies import RemedyCase, at_night
+from lib.remedies import RemedyCase
 
 SMALL = ("--containers", "2", "--journal-file-bytes", "4MiB")
 
@@ -92,7 +93,7 @@ class RestoreTest(RestoreCase):
         self.write()
         self.count()
 
-    @at_night
+    @tiers.night
     def test_the_current_secrets_keep_a_removed_user_out(self):
         data = self.path("data")
         secrets = os.path.join(data, "secrets")
@@ -126,7 +127,7 @@ class RestoreTest(RestoreCase):
         self.refused(self.attempt("read", STREAM), 1, "password")
 
 
-@at_night
+@tiers.night
 @unittest.skipUnless(shutil.which("mkfs.btrfs"), "needs Debian's package btrfs-progs")
 class SnapshotTest(RestoreCase):
     def subvolume(self, name):

@@ -15,6 +15,7 @@ import unittest
 
 import pravega_client
 
+from lib import tiers
 from lib.crashes import crash
 from lib.python_client import CASE_S, read
 
@@ -81,7 +82,7 @@ async def main(controller, seconds):
     for manager, reason in ((reads, "READ_UPDATE"), (manager_of(controller, "stranger"), "READ_UPDATE")):
         with check.assertRaisesRegex(ValueError, reason):
             manager.seal_stream(SCOPE, "events")
-    if os.environ.get("SECURITY_LONG"):
+    if tiers.AT_NIGHT:
         # The client retries this for a minute.
         with check.assertRaisesRegex(ValueError, "password"):
             manager_of(controller, "writer", "wrong").seal_stream(SCOPE, "events")

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Pravega's unmodified Java and Python clients with TLS and users, while their tokens expire.
 
-SECURITY_LONG=1 makes the runs longer, and adds clusters that lose a node and more Java cases.
+TEST_TIER=night makes the runs longer, and adds clusters that lose a node and more Java cases.
 """
 
 import os
@@ -11,17 +11,18 @@ import sys
 import unittest
 from pathlib import Path
 
+from lib import tiers
 from lib.crashes import serve_crashes
 from lib.harness import PATIENCE_S
 from lib.java_cases import JavaCases
 from lib.nodes import needs_zookeeper
 from lib.python_client import PYTHON, needs_python_client
-from lib.secure import IS_LONG, Authority, SecureTest, only_long, owner_of
+from lib.secure import Authority, SecureTest, owner_of
 
 # Both clients ask for a new token when less than 5 s remain.
-TOKEN_LIFE_S = 10 if IS_LONG else 6
+TOKEN_LIFE_S = 10 if tiers.AT_NIGHT else 6
 OPTIONS = ("--token-life-seconds", str(TOKEN_LIFE_S), "--watermark-period-seconds", "1s")
-RUN_S = (4 if IS_LONG else 2) * TOKEN_LIFE_S + 1
+RUN_S = (4 if tiers.AT_NIGHT else 2) * TOKEN_LIFE_S + 1
 STREAMS = ("events", "idle", "transactions", "bytes", "state")
 
 
@@ -79,7 +80,7 @@ class JavaTest(Tenants, JavaCases):
         self.run_tenants(crash=lambda: None)
         self.assert_clean_log(server)
 
-    @only_long
+    @tiers.night
     @needs_zookeeper
     def test_a_cluster_loses_a_node(self):
         nodes = self.secure_cluster(*OPTIONS)
@@ -87,7 +88,7 @@ class JavaTest(Tenants, JavaCases):
         self.controller = nodes[1].controller
         self.run_tenants(crash=lambda: nodes.kill(2))
 
-    @only_long
+    @tiers.night
     def test_other_cases_as_the_administrator(self):
         server = self.secure_server(*OPTIONS)
         self.controller = server.controller

@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The web console in a real browser. Run it with /usr/bin/python3, which has Debian's Selenium.
 
-CONSOLE_LONG=1 adds 10,000 streams and a cluster, and takes the screenshot of a longer load for docs/use/console.md.
+TEST_TIER=night adds 10,000 streams and a cluster, and takes the screenshot of a longer load for docs/use/console.md.
 """
 
 import json
-import os
 import random
 import re
 import subprocess
@@ -25,7 +24,6 @@ from lib.schemas import record
 from lib.secure import SecureTest
 from lib.shell_user import ShellTest
 
-IS_LONG = bool(os.environ.get("CONSOLE_LONG"))
 MARKUP = '<img src=x onerror="window.injected=1"><script>window.injected=1</script>'
 
 # Counts the tiles near the left and the right edge of the map's canvas, and reads the red of a pixel in the middle.
@@ -89,7 +87,7 @@ class ConsoleTest(InBrowser, ShellTest):
     SEGMENTS = 2
 
     def server(self, *_):
-        return super().server(*(() if IS_LONG else ("--scaling-window-seconds", "1s")))
+        return super().server(*(() if tiers.AT_NIGHT else ("--scaling-window-seconds", "1s")))
 
     def visit(self, page=""):
         super().visit(f"http://{self.running.http}/{page}")
@@ -195,9 +193,9 @@ class ConsoleTest(InBrowser, ShellTest):
             return browser.script(READ_CANVAS)[1]["tiles"]
 
         browser.wait(lambda: browser.script(READ_CANVAS)[1]["red"] not in (0, IDLE_RED), "the colour of a busy segment")
-        for load.rate, segments in ((800, 2), (1800, 4), (3600, 8)) if IS_LONG else ((3000, 3),):
+        for load.rate, segments in ((800, 2), (1800, 4), (3600, 8)) if tiers.AT_NIGHT else ((3000, 3),):
             browser.wait(lambda: tiles() >= segments, f"{segments} segments in the map")
-        if IS_LONG:
+        if tiers.AT_NIGHT:
             most, load.rate = tiles(), 900
             browser.wait(lambda: tiles() < most, "a merge in the map")
             load.rate = 2400
@@ -331,7 +329,7 @@ class ConsoleTest(InBrowser, ShellTest):
         browser.script("document.querySelector('pre.schema').scrollIntoView()")
         browser.screenshot("schema")
 
-    @unittest.skipUnless(IS_LONG, "takes long, so only scripts/nightly.sh runs it")
+    @tiers.night
     def test_many_streams_and_segments(self):
         def timed(what, action, text):
             begin = time.monotonic()
@@ -363,7 +361,7 @@ class DefaultPortsTest(InBrowser, SystemTest):
 
 
 @needs_zookeeper
-@unittest.skipUnless(IS_LONG, "takes long, so only scripts/nightly.sh runs it")
+@tiers.night
 class ClusterTest(InBrowser, ClusterCase):
     def test_trouble_appears_in_a_users_words(self):
         nodes = self.cluster(count=0, log="built-in")

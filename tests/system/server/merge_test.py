@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Merges and transient segments, frame by frame (docs/protocol/wire.md). MERGE_LARGEST=1 also writes 1 GiB."""
+"""Merges and transient segments, frame by frame (docs/protocol/wire.md). TEST_TIER=night also writes 1 GiB."""
 
 import itertools
 import os
 import struct
 import unittest
 
-from lib import raw_frames as frames
+from lib import raw_frames as frames, tiers
 from lib.harness import bytes_below, run, wait_for
 from lib.raw_frames import NONE, event, utf
 from lib.store_case import SEGMENT, StoreTest, set_up
@@ -167,7 +167,7 @@ class MergeTest(StoreTest):
                 self.link.receive(frames.APPEND_SETUP)
             self.assertEqual(self.merge(source)[0], MERGED)
 
-    @unittest.skipUnless(os.environ.get("MERGE_LARGEST"), "writes 1 GiB")
+    @tiers.night
     def test_an_event_beyond_the_limit_is_refused(self):
         name = self.fill(self.transient(), b"", *[bytes((8 << 20) - 8)] * 128)
         with self.assertRaisesRegex(frames.Refused, "larger than the limit"):
