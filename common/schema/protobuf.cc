@@ -2,6 +2,8 @@
 //
 // Protobuf behind the interface of schema.h. The library parses and links .proto files. It trusts its input, so this
 // file first refuses whatever would overflow its stack or take it quadratic time.
+#include <set>
+
 #include <google/protobuf/compiler/parser.h>
 #include <google/protobuf/descriptor.pb.h>
 #include <google/protobuf/dynamic_message.h>
@@ -10,6 +12,8 @@
 #include "common/base/base64.h"
 #include "common/base/lines.h"
 #include "common/schema/formats.h"
+#include "common/schema/protobuf_forms.h"
+#include "common/schema/protobuf_known.h"
 #include "common/schema/protobuf_rules.h"
 #include "common/schema/protobuf_values.h"
 #include "common/schema/scalars.h"
@@ -27,34 +31,23 @@ constexpr std::size_t kProtoOptionBytesMax = 8192;
 constexpr int kProtoMessagesMax = 2000;
 constexpr int kProtoRangesMax = 500;
 
-// Confluent's serializers expect a registry to know these files. Only their fields matter here.
-constexpr std::pair<std::string_view, std::string_view> kKnownFiles[] = {
-    {"confluent/meta.proto",
-     "package confluent; import 'google/protobuf/descriptor.proto';"
-     "message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }"
-     "extend google.protobuf.FileOptions { Meta file_meta = 1088; }"
-     "extend google.protobuf.MessageOptions { Meta message_meta = 1088; }"
-     "extend google.protobuf.FieldOptions { Meta field_meta = 1088; }"
-     "extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }"
-     "extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }"},
-    {"confluent/type/decimal.proto",
-     "package confluent.type; message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }"},
-    {"google/type/date.proto", "package google.type; message Date { int32 year = 1; int32 month = 2; int32 day = 3; }"},
-    {"google/type/latlng.proto", "package google.type; message LatLng { double latitude = 1; double longitude = 2; }"},
-    {"google/type/money.proto",
-     "package google.type; message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }"},
-    {"google/type/timeofday.proto",
-     "package google.type;"
-     "message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }"},
-};
+// Each attempt to link a file finds one more undefined option on each element.
+constexpr int kLinkAttemptsMax = 8;
+constexpr const char* kNoEditions = "editions are not supported; use syntax = \"proto3\" or \"proto2\"";
 
 class FirstError final : public gpb::io::ErrorCollector, public gpb::DescriptorPool::ErrorCollector {
 public:
     void AddError(int line, gpb::io::ColumnNumber, const std::string& message) override {
         if (text.empty()) text = "line " + std::to_string(line + 1) + ": " + message;
     }
-    void AddError(const std::string&, const std::string& element, const gpb::Message*, ErrorLocation,
+    void AddError(const std::string&, const std::string& element, const gpb::Message* part, ErrorLocation location,
                   const std::string& message) override {
+        if (const auto* const option = dynamic_cast<const gpb::UninterpretedOption*>(part)) {
+            const std::string name = protobuf::option_name(*option);
+            // Newer versions of Confluent's options have fields that ours lack.
+            const bool is_newer = name.starts_with("(confluent.") || name.starts_with("(.confluent.");
+            if (name.starts_with('(') && (location == OPTION_NAME || is_newer)) undefined_options.insert(name);
+        }
         if (text.empty()) text = shown(element) + ": " + message;
     }
 
@@ -65,6 +58,7 @@ public:
     }
 
     std::string text;
+    std::set<std::string> undefined_options;
 };
 
 bool is_binary(std::string_view text, gpb::FileDescriptorProto& file) {
@@ -79,6 +73,9 @@ Result<void> parse_proto_text(std::string_view text, gpb::FileDescriptorProto& f
         gpb::io::ArrayInputStream input{text.data(), static_cast<int>(text.size())};
         gpb::io::Tokenizer tokens{&input, &errors};
         for (int depth = 0; tokens.Next();) {
+            if (tokens.previous().type == gpb::io::Tokenizer::TYPE_START && tokens.current().text == "edition") {
+                return invalid(kNoEditions);
+            }
             if (tokens.current().text == "}") depth = std::max(0, depth - 1);
             if (tokens.current().text == "{" && ++depth > kProtoDepthMax) {
                 return Error{ErrorCode::kTooLarge, "the schema nests deeper than " + counted(kProtoDepthMax, "level")};
@@ -103,38 +100,40 @@ bool makes_field_weak(const gpb::Message& part) {
 
 // The library validates an entry type only where a map uses it, but trusts the mark everywhere, also in extensions.
 bool misuses_map_entry(const gpb::Message& part) {
-    if (const auto* const message = dynamic_cast<const gpb::DescriptorProto*>(&part))
-        return message->options().map_entry() && message->field_size() != 2;
-    if (const auto* const field = dynamic_cast<const gpb::FieldDescriptorProto*>(&part)) {
-        return field->has_extendee() && field->label() == gpb::FieldDescriptorProto::LABEL_REPEATED &&
-               field->type_name().ends_with("Entry");
+    if (const auto* const message = dynamic_cast<const gpb::DescriptorProto*>(&part)) {
+        if (message->options().map_entry() && message->field_size() != 2) return true;
+    } else if (const auto* const field = dynamic_cast<const gpb::FieldDescriptorProto*>(&part)) {
+        if (field->has_extendee() && field->label() == gpb::FieldDescriptorProto::LABEL_REPEATED &&
+            field->type_name().ends_with("Entry")) {
+            return true;
+        }
+    } else if (const auto* const name = dynamic_cast<const gpb::UninterpretedOption::NamePart*>(&part)) {
+        return name->name_part() == "map_entry" || name->name_part().ends_with(".map_entry");
     }
-    const auto* const name = dynamic_cast<const gpb::UninterpretedOption::NamePart*>(&part);
-    return name != nullptr && (name->name_part() == "map_entry" || name->name_part().ends_with(".map_entry"));
-}
-
-// Removes the options whose value is a message in braces. Returns whether there were any.
-bool drop_message_options(gpb::Message& part) {
     const gpb::Reflection& access = *part.GetReflection();
     std::vector<const gpb::FieldDescriptor*> fields;
     access.ListFields(part, &fields);
-    bool dropped = false;
-    for (const gpb::FieldDescriptor* const field : fields) {
-        if (field->message_type() == nullptr) continue;
-        if (!field->is_repeated()) dropped |= drop_message_options(*access.MutableMessage(&part, field));
-        for (int i = field->is_repeated() ? access.FieldSize(part, field) : 0; i-- > 0;) {
-            gpb::Message& item = *access.MutableRepeatedMessage(&part, field, i);
-            const auto* const option = dynamic_cast<const gpb::UninterpretedOption*>(&item);
-            if (option == nullptr || !option->has_aggregate_value()) {
-                dropped |= drop_message_options(item);
-                continue;
-            }
-            access.SwapElements(&part, field, i, access.FieldSize(part, field) - 1);
-            access.RemoveLast(&part, field);
-            dropped = true;
+    return std::ranges::any_of(fields, [&](const gpb::FieldDescriptor* field) {
+        if (field->message_type() == nullptr) return false;
+        if (!field->is_repeated()) return misuses_map_entry(access.GetMessage(part, field));
+        for (int i = 0; i < access.FieldSize(part, field); ++i) {
+            if (misuses_map_entry(access.GetRepeatedMessage(part, field, i))) return true;
         }
+        return false;
+    });
+}
+
+// No event has the type of a map's entry, so the writer of such an index has skipped the entries, as Java does with
+// normalize.schemas. Returns the message that it meant, or null if that is in doubt.
+const gpb::Descriptor* message_instead_of(const gpb::Descriptor& entry) {
+    const gpb::Descriptor* const outer = entry.containing_type();
+    const gpb::Descriptor* only = nullptr;
+    for (int i = 0; outer != nullptr && entry.index() == 0 && i < outer->nested_type_count(); ++i) {
+        if (outer->nested_type(i)->options().map_entry()) continue;
+        if (only != nullptr) return nullptr;
+        only = outer->nested_type(i);
     }
-    return dropped;
+    return only;
 }
 
 class ProtobufSchema final : public Schema {
@@ -156,21 +155,41 @@ public:
     }
 
     Format format() const override { return Format::kProtobuf; }
-    std::string text() const override { return given_text_.empty() ? file_->DebugString() : given_text_; }
-    std::string identity() const override { return file_->DebugString(); }
+    std::string text() const override {
+        const gpb::LogSilencer quiet;
+        return given_text_.empty() ? protobuf::text_of(*file_) : given_text_;
+    }
+    std::string identity() const override { return file_->DebugString() + join(option_texts_, "\n"); }
+    std::string meaning(bool normalized) const override {
+        const gpb::LogSilencer quiet;
+        return protobuf::meaning_of(*file_, factory_, normalized) + join(option_texts_, "\n");
+    }
+    std::vector<std::string> remarks() const override {
+        std::vector<std::string> all;
+        for (const std::string& name : undefined_options_) {
+            all.push_back("no import defines the option " + shown(name) + " in this form, so it is only kept as text");
+        }
+        const gpb::Descriptor* const nested = protobuf::message_behind_a_map(*file_);
+        if (nested != nullptr && !given_text_.empty() && given_text_.find("map_entry") == std::string::npos) {
+            all.push_back("Java numbers the nested message " + nested->full_name() +
+                          " differently, because it follows a map; if whole events have this type, declare it first");
+        }
+        all.resize(std::min(all.size(), kConflictsMax));
+        return all;
+    }
     std::string serialized() const override {
         gpb::FileDescriptorProto file;
         file_->CopyTo(&file);
         return to_base64(file.SerializeAsString());
     }
 
-    Result<void> encode(const Json& value, std::string_view message, std::string& out, Dialect) const override {
+    Result<void> encode(const Json& value, std::string_view message, std::string& out, Dialect dialect) const override {
         const gpb::Descriptor* type = file_->message_type_count() > 0 ? file_->message_type(0) : nullptr;
         if (!message.empty()) {
             type = pool_.FindMessageTypeByName(std::string{message});
             if (type == nullptr) type = pool_.FindMessageTypeByName(file_->package() + "." + std::string{message});
         }
-        if (type == nullptr || type->file() != file_) {
+        if (type == nullptr || type->file() != file_ || type->options().map_entry()) {
             return invalid("the schema has no message" + (message.empty() ? "" : " " + shown(message)));
         }
         std::vector<int> indexes;
@@ -180,8 +199,7 @@ public:
         if (indexes == std::vector{0}) indexes.clear();
         append_zigzag(out, std::ssize(indexes));
         for (auto index = indexes.rbegin(); index != indexes.rend(); ++index) append_zigzag(out, *index);
-        Walk walk{steps_for(value.size())};
-        return protobuf::encode(*factory_.GetPrototype(type), value, walk, out) ? ok() : walk.error();
+        return protobuf::Codec{pool_, factory_, dialect}.encode(*type, value, out);
     }
 
 private:
@@ -195,7 +213,6 @@ private:
             return too_much(kProtoMessagesMax, "messages");
         if (type.ends_with("Range") && ++ranges_ > kProtoRangesMax) return too_much(kProtoRangesMax, "reserved ranges");
         if (makes_field_weak(part)) return invalid("weak fields are not supported");
-        if (misuses_map_entry(part)) return invalid("map_entry is only for fields that are declared with map<>");
         // The library builds messages from custom options when it prints them.
         if (type.ends_with("Options") && part.ByteSizeLong() > kProtoOptionBytesMax) {
             return too_much(static_cast<int>(kProtoOptionBytesMax), "bytes in an option list");
@@ -226,28 +243,57 @@ private:
         }
         file.set_name(name);
         file.clear_source_code_info();
+        if (file.syntax() == "editions") return invalid(kNoEditions);
         MR_TRY_VOID(check_sizes(file));
-        return link(file);
+        protobuf::adopt_map_entries(file);
+        if (misuses_map_entry(file)) {
+            return invalid("map_entry is only for a nested message with a key and a value that a repeated field uses");
+        }
+        for (const std::string& import : file.dependency()) MR_TRY_VOID(provide(import));
+        option_texts_ = protobuf::adopt_newer_options(file);
+        undefined_options_.clear();
+        for (int attempt = 1;; ++attempt) {
+            FirstError errors;
+            if (const gpb::FileDescriptor* const linked = link(file, errors)) return linked;
+            if (errors.undefined_options.empty() || attempt == kLinkAttemptsMax) return errors.error();
+            set_aside(file, errors.undefined_options);
+        }
     }
 
-    Result<const gpb::FileDescriptor*> link(const gpb::FileDescriptorProto& file) {
-        for (const std::string& name : file.dependency()) MR_TRY_VOID(provide(name));
-        FirstError errors;
+    // Options do not change the encoding, and Confluent's parser takes those that no import defines.
+    void set_aside(gpb::FileDescriptorProto& file, const std::set<std::string>& names) {
+        protobuf::remove_options(file, [&](const std::string& place, gpb::Message&, gpb::UninterpretedOption& option) {
+            if (!names.contains(protobuf::option_name(option))) return false;
+            // In the package io.confluent.x, the library looks for (confluent.a) only below io.
+            std::string& first = *option.mutable_name(0)->mutable_name_part();
+            if (pool_.FindExtensionByName(first) != nullptr) {
+                first.insert(0, ".");
+                return false;
+            }
+            if (first.starts_with('.')) first.erase(0, 1);
+            undefined_options_.insert(protobuf::option_name(option));
+            option_texts_.push_back(protobuf::option_text(place, option));
+            return true;
+        });
+        std::ranges::sort(option_texts_);
+    }
+
+    const gpb::FileDescriptor* link(const gpb::FileDescriptorProto& file, FirstError& errors) {
         // The library builds the value of an option before it has validated the value's type.
-        if (gpb::FileDescriptorProto bare = file; drop_message_options(bare)) {
+        const auto is_message = [](const std::string&, gpb::Message&, gpb::UninterpretedOption& option) {
+            return option.has_aggregate_value();
+        };
+        if (gpb::FileDescriptorProto bare = file; protobuf::remove_options(bare, is_message)) {
             gpb::DescriptorPool trial{&pool_};
-            if (trial.BuildFileCollectingErrors(bare, &errors) == nullptr) return errors.error();
+            if (trial.BuildFileCollectingErrors(bare, &errors) == nullptr) return nullptr;
         }
-        const gpb::FileDescriptor* const linked = pool_.BuildFileCollectingErrors(file, &errors);
-        if (linked == nullptr) return errors.error();
-        return linked;
+        return pool_.BuildFileCollectingErrors(file, &errors);
     }
 
     Result<void> provide(const std::string& name) {
         if (pool_.FindFileByName(name) != nullptr) return ok();
-        for (const auto& [known, text] : kKnownFiles) {
-            if (known != name) continue;
-            MR_TRY_VOID(add(name, "syntax = 'proto3';" + std::string{text}));
+        if (const std::optional<std::string> text = protobuf::known_file(name)) {
+            MR_TRY_VOID(add(name, *text));
             return ok();
         }
         const gpb::FileDescriptor* const built_in = name.starts_with("google/protobuf/")
@@ -256,8 +302,9 @@ private:
         if (built_in == nullptr) return invalid("the import " + shown(name) + " needs a reference of that name");
         gpb::FileDescriptorProto file;
         built_in->CopyTo(&file);
-        MR_TRY_VOID(link(file));
-        return ok();
+        for (const std::string& import : file.dependency()) MR_TRY_VOID(provide(import));
+        FirstError errors;
+        return link(file, errors) != nullptr ? ok() : errors.error();
     }
 
     // Removes the message's indexes from the front of a body.
@@ -270,19 +317,20 @@ private:
             if (count > 0 && !take_zigzag(body, index)) return nullptr;
             if (index < 0 || index >= (type ? type->nested_type_count() : file_->message_type_count())) return nullptr;
             type = type ? type->nested_type(static_cast<int>(index)) : file_->message_type(static_cast<int>(index));
+            if (type->options().map_entry()) type = message_instead_of(*type);
+            if (type == nullptr) return nullptr;
         }
         return type;
     }
 
-    Result<Decoder> make_decoder(const Schema& other, Dialect) const override {
+    Result<Decoder> make_decoder(const Schema& other, Dialect dialect) const override {
         const auto& writer = static_cast<const ProtobufSchema&>(other);
-        return Decoder{[this, &writer](std::string_view body, std::string& out) -> Result<void> {
+        return Decoder{[this, &writer, dialect](std::string_view body, std::string& out) -> Result<void> {
             const gpb::Descriptor* const written = writer.take_type(body);
             if (written == nullptr) return invalid("it names no message of its schema");
             const gpb::Descriptor* const type = pool_.FindMessageTypeByName(written->full_name());
             if (type == nullptr) return invalid("the reader lacks the message " + written->full_name());
-            Walk walk{steps_for(body.size())};
-            return protobuf::decode(*factory_.GetPrototype(type), body, walk, out) ? ok() : walk.error();
+            return protobuf::Codec{pool_, factory_, dialect}.decode(*type, body, out);
         }};
     }
 
@@ -296,6 +344,9 @@ private:
     mutable gpb::DynamicMessageFactory factory_{&pool_};  // has its own lock
     const gpb::FileDescriptor* file_ = nullptr;
     std::string given_text_;
+    // These two belong to the file that was added last. The library has not seen these options.
+    std::vector<std::string> option_texts_;
+    std::set<std::string> undefined_options_;
     int messages_ = 0;
     int ranges_ = 0;
 };

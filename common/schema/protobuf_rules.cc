@@ -4,11 +4,14 @@
 #include <map>
 #include <set>
 
+#include <google/protobuf/descriptor.pb.h>
+
 namespace millrace::schema::protobuf {
 namespace {
 
 using google::protobuf::Descriptor;
 using google::protobuf::FieldDescriptor;
+using google::protobuf::OneofDescriptor;
 
 // Types with the same result have the same encoding.
 FieldDescriptor::Type wire_family(const FieldDescriptor& field) {
@@ -35,6 +38,23 @@ FieldDescriptor::Type wire_family(const FieldDescriptor& field) {
 std::string type_title(const FieldDescriptor& field) {
     if (field.is_map()) return "map";
     return field.message_type() != nullptr ? field.message_type()->full_name() : field.type_name();
+}
+
+// A message may move to another package, because events do not carry its name.
+std::string name_in_package(const FieldDescriptor& field) {
+    if (field.is_map()) return "map<>";
+    const std::string& package = field.message_type()->file()->package();
+    return field.message_type()->full_name().substr(package.empty() ? 0 : package.size() + 1);
+}
+
+// Returns the reader's oneof that has the name of the writer's, or one of its fields.
+const OneofDescriptor* counterpart(const OneofDescriptor& written, const Descriptor& reader) {
+    if (const OneofDescriptor* const named = reader.FindOneofByName(written.name())) return named;
+    for (int i = 0; i < written.field_count(); ++i) {
+        const FieldDescriptor* const read = reader.FindFieldByNumber(written.field(i)->number());
+        if (read != nullptr && read->real_containing_oneof() != nullptr) return read->real_containing_oneof();
+    }
+    return nullptr;
 }
 
 class MessageComparison {
@@ -79,9 +99,13 @@ private:
             const FieldDescriptor& written = *writer.field(i);
             if (reader.FindFieldByNumber(written.number()) != nullptr) continue;
             if (written.is_required()) note(written, "it is required, and the reader lacks it");
-            const auto* const oneof = written.real_containing_oneof();
-            if (oneof != nullptr && reader.FindOneofByName(oneof->name()) != nullptr) {
-                note(written, "the reader's oneof " + oneof->name() + " lacks it");
+        }
+        for (int i = 0; i < writer.real_oneof_decl_count(); ++i) {
+            const OneofDescriptor& written = *writer.oneof_decl(i);
+            const OneofDescriptor* const read = counterpart(written, reader);
+            for (int k = 0; read != nullptr && k < written.field_count(); ++k) {
+                if (reader.FindFieldByNumber(written.field(k)->number()) != nullptr) continue;
+                note(*written.field(k), "the reader's oneof " + read->name() + " lacks it");
             }
         }
         std::map<const void*, const FieldDescriptor*> first_in_oneof;
@@ -104,7 +128,8 @@ private:
 
     void compare(const FieldDescriptor& written, const FieldDescriptor& read) {
         const bool are_messages = written.message_type() != nullptr && read.message_type() != nullptr;
-        if (wire_family(written) != wire_family(read) || (are_messages && type_title(written) != type_title(read))) {
+        if (wire_family(written) != wire_family(read) ||
+            (are_messages && name_in_package(written) != name_in_package(read))) {
             note(read, "the reader's " + type_title(read) + " cannot take the writer's " + type_title(written));
         } else if (are_messages) {
             add(*written.message_type(), *read.message_type());
