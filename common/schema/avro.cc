@@ -35,6 +35,7 @@ public:
     std::string text() const override { return types_.last_document().dump(); }
     std::string identity() const override { return types_.last_document().dump(Json::Form::kComparable); }
     std::string meaning(bool) const override { return avro::meaning_of(*root_); }
+    std::vector<std::string> remarks() const override { return types_.remarks(); }
 
     Result<void> encode(const Json& value, std::string_view message, std::string& out, Dialect dialect) const override {
         std::string doubt;

@@ -263,6 +263,18 @@ TEST(AvroSchemas, MayHaveCommentsAndShowTheLineOfAFault) {
     EXPECT_THAT(fault("\"int\" /* no end"), HasSubstr("not JSON"));
 }
 
+TEST(AvroSchemas, RemarkOnLogicalTypesWithoutEffect) {
+    for (const auto& [type, remark] : std::vector<std::pair<std::string, std::string>>{
+             {"{'type':'bytes','logicalType':'decimal','precision':'10'}", "'decimal' is ignored on bytes"},
+             {logical("string", "timestamp-millis"), "'timestamp-millis' is ignored on string"},
+             {record("R", "{'name':'at','type':'int','logicalType':'date'}"), "the field R.at is ignored"}}) {
+        EXPECT_THAT(avro_schema(type)->remarks(), ::testing::ElementsAre(HasSubstr(remark)));
+    }
+    EXPECT_TRUE(avro_schema("[" + money() + "," + logical("string", "uuid") + "," + logical("int", "date") + "]")
+                    ->remarks()
+                    .empty());
+}
+
 TEST(AvroSchemas, MeanTheSameInEverySpelling) {
     const auto meaning = [](const std::string& text) { return avro_schema(text)->meaning(false); };
     const std::string inner = "{'type':'fixed','name':'F','size':1}";

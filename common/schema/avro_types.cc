@@ -126,6 +126,32 @@ Result<const Type*> Types::add(std::string_view text) {
     return root;
 }
 
+std::vector<std::string> Types::remarks() const {
+    constexpr std::size_t kRemarksMax = 10;
+    std::vector<std::string> remarks;
+    const auto is_converted = [](std::string_view name) {
+        return name == "decimal" || name == "date" || name.starts_with("time-") || name.find("timestamp-") != name.npos;
+    };
+    for (const Type& type : types_) {
+        const std::string_view name = type.source != nullptr ? type.source->string_at("logicalType") : "";
+        if (is_converted(name) && type.precision == 0 && type.time.kind == TimeForm::Kind::kNone) {
+            remarks.push_back("the logical type " + shown(name) + " is ignored on " + type.title() +
+                              (name == "decimal" ? ": it needs bytes or fixed, a number up to 150 as its precision, "
+                                                   "and a scale up to that"
+                                                 : ", for which Avro does not define it"));
+        }
+        for (const Field& field : type.fields) {
+            const bool is_plain = field.type->logical.empty() && field.type->kind <= Kind::kString;
+            if (!is_plain || !is_converted(field.source->string_at("logicalType"))) continue;
+            remarks.push_back("the logicalType of the field " + type.name + "." + field.name +
+                              " is ignored; move it into the field's type");
+        }
+        if (remarks.size() >= kRemarksMax) break;
+    }
+    remarks.resize(std::min(remarks.size(), kRemarksMax));
+    return remarks;
+}
+
 void Types::mark_clashes(Type& type) {
     const auto shape = [this](const Type& record) {
         const auto [known, is_new] = shape_of_.try_emplace(&record);

@@ -73,6 +73,8 @@ public:
     // Adds a schema and returns its type. It may use the names that earlier ones have defined.
     Result<const Type*> add(std::string_view text);
     const Json& last_document() const { return documents_.back(); }
+    // Sentences about the logical types that have no effect, although their author expects one.
+    std::vector<std::string> remarks() const;
 
 private:
     Result<const Type*> parse(const Json& json, const std::string& space);
