@@ -201,6 +201,9 @@ std::string RowReader::remark() const {
            std::to_string(first_uneven_) + " on; their keys may come from another column";
 }
 
+TableSuspicion::TableSuspicion(std::uint32_t field, std::string_view file)
+    : field_{field}, is_named_table_{lower_case(file).ends_with(".csv")} {}
+
 void TableSuspicion::note(std::string_view line, std::optional<std::string_view> key) {
     if (suspects_.empty() || trimmed(line).empty()) return;
     line = without_byte_order_mark(line);
@@ -217,7 +220,7 @@ void TableSuspicion::note(std::string_view line, std::optional<std::string_view>
         // Lines of a log often have the same number of commas, but their fields do not run across those.
         const bool runs_across =
             !key || (field_ == 1 && trimmed(*key, {&suspect.separator, 1}).find(suspect.separator) != key->npos);
-        suspect.has_other_key |= suspect.separator == '\t' ? key != cells_[field_ - 1] : runs_across;
+        suspect.has_other_key |= suspect.separator == '\t' || is_named_table_ ? key != cells_[field_ - 1] : runs_across;
     }
     std::erase_if(suspects_, [](const Suspect& suspect) { return suspect.width == 0; });
 }

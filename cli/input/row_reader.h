@@ -85,7 +85,7 @@ private:
 // Notices when --key-field, which splits at blanks, gets a table with another separator.
 class TableSuspicion {
 public:
-    explicit TableSuspicion(std::uint32_t field) : field_{field} {}
+    TableSuspicion(std::uint32_t field, std::string_view file);
 
     // `key` is the one that --key-field has found in the line.
     void note(std::string_view line, std::optional<std::string_view> key);
@@ -100,6 +100,7 @@ private:
     };
 
     const std::uint32_t field_;
+    const bool is_named_table_;
     std::vector<Suspect> suspects_{{'\t'}, {';'}, {','}, {'|'}};
     std::uint64_t lines_ = 0;
     Cells cells_;

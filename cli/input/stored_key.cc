@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
+#include "common/schema/scalars.h"
 
 namespace millrace::cli {
 namespace {
@@ -39,20 +40,24 @@ std::string in_camel_case(std::string_view name) {
     return camel;
 }
 
-Result<std::string> key_in_json(std::string_view json) {
-    if (!json.starts_with('"')) return std::string{json};
+}  // namespace
+
+Result<std::string> StoredKey::key_in_json(std::string_view json) const {
+    if (!json.starts_with('"')) {
+        // An event of JSON Schema keeps the digits of its input, but 7.0 is the integer 7 there.
+        const auto whole = format_ == schema::Format::kJson ? schema::integer_in<std::int64_t>(json) : std::nullopt;
+        return whole ? std::to_string(*whole) : std::string{json};
+    }
     if (json.find('\\') == json.npos) return std::string{json.substr(1, json.size() - 2)};
     MR_TRY(schema::Json string, schema::Json::parse(json));
     return std::move(string.text);
 }
 
-}  // namespace
-
 Result<StoredKey> StoredKey::make(const schema::Schema& schema, std::string field) {
     StoredKey key;
     MR_TRY(key.decoder_, schema.key_decoder());
     key.field_ = std::move(field);
-    key.takes_camel_case_ = schema.format() == schema::Format::kProtobuf;
+    key.format_ = schema.format();
     return key;
 }
 
@@ -65,7 +70,7 @@ std::optional<std::string_view> StoredKey::member(std::string_view json, std::st
         const std::string_view key = take_json_part(json);
         const std::string_view value = take_json_part(json);
         if (key == quoted) return value;
-        if (takes_camel_case_ && in_camel_case(key) == quoted) similar = value;
+        if (format_ == schema::Format::kProtobuf && in_camel_case(key) == quoted) similar = value;
     }
     return similar;
 }

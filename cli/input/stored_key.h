@@ -22,12 +22,13 @@ public:
     Result<std::string> of(std::string_view event, const schema::Json& input);
 
 private:
+    Result<std::string> key_in_json(std::string_view json) const;
     std::optional<std::string_view> find(std::string_view json, std::string_view path) const;
     std::optional<std::string_view> member(std::string_view json, std::string_view name) const;
 
     schema::Decoder decoder_;
     std::string field_;
-    bool takes_camel_case_ = false;
+    schema::Format format_ = schema::Format::kAvro;
     std::string stored_;
 };
 

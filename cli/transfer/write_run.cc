@@ -24,13 +24,16 @@ constexpr std::chrono::milliseconds kStopCheckEvery{50};
 constexpr std::uint64_t kRoomPart = 16;
 
 // Returns advice for a text that is only a part of an indented JSON file, or that holds all its rows.
-std::string layout_advice(std::string_view text, bool is_json) {
+std::string layout_advice(std::string_view text, bool is_json, const schema::EventEncoder& encoder) {
     text = trimmed(without_byte_order_mark(text));
     const bool is_part = text.ends_with('{') || text.ends_with('[') || text.ends_with(',');
-    if (text.starts_with('[') && (is_json ? text.find('{') != text.npos : is_part)) {
+    std::string scratch;
+    const bool holds_rows = is_json ? !encoder.encode(encoder.parse("[]").value(), scratch) : is_part;
+    if (text.starts_with('[') && holds_rows) {
         return ". Each line must hold one event; jq -c '.[]' makes such lines from an array";
     }
-    return is_part ? ". Each line must hold one event; jq -c . makes such lines from indented JSON" : "";
+    const bool lacks_newlines = !is_json && text.find('\r') != text.npos;
+    return is_part || lacks_newlines ? ". Each line must hold one event; jq -c . makes such lines" : "";
 }
 
 // A schema that allows any object would store such a line as an event.
@@ -86,7 +89,7 @@ Result<void> WriteRun::encode(std::string_view text) {
     payload_.clear();
     std::string doubt;
     if (const Result<void> encoded = value ? encoder_->encode(*value, payload_, &doubt) : value.error(); !encoded) {
-        return Error{encoded.error().code(), encoded.error().detail() + layout_advice(text, value.ok())};
+        return Error{encoded.error().code(), encoded.error().detail() + layout_advice(text, value.ok(), *encoder_)};
     }
     if (!doubt.empty() && !std::exchange(has_doubted_, true)) {
         say(std::string{input_.noun()} + " " + std::to_string(input_.number()) + ", and perhaps later ones: " + doubt);

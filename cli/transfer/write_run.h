@@ -65,7 +65,7 @@ public:
           max_wait_{*line.client.timeout},
           retry_{*line.client.retry_timeout},
           acknowledgements_{arguments.skip},
-          suspicion_{arguments.key_field} {}
+          suspicion_{arguments.key_field, arguments.file} {}
 
     Result<void> write_all_events();
     // Waits for the written events, and closes the writer. Fails unless all were acknowledged.

@@ -6,6 +6,7 @@ import io
 import json
 import random
 import unittest
+from pathlib import Path
 
 from lib.shell_user import ShellTest
 
@@ -87,6 +88,8 @@ class CsvTest(ShellTest):
         ):
             said = self.done(self.write_text(text, "--key-field", field)).err
             self.assertEqual(said.count(f"use --key-column {field}\n"), is_misread, (text[:40], said))
+        Path(self.path("t.csv")).write_text("Ann Lee,5\nAnn Roe,6\n")
+        self.assertIn("--key-column 1", self.done(self.cli("write", "s/t", self.path("t.csv"), "--key-field", "1")).err)
 
 
 if __name__ == "__main__":

@@ -151,6 +151,7 @@ class InputTest(SchemaTest):
         rows = [{"id": 1}, {"id": 2}]
         for text, advice in (
             (json.dumps(rows[0], indent=2), "jq -c . makes"),
+            ("\r".join(map(json.dumps, rows)), "jq -c . makes"),
             (json.dumps(rows, indent=2), "jq -c '.[]' makes"),
             (json.dumps(rows), "jq -c '.[]' makes"),
             ('{"_undecoded":{"segment":0,"offset":0,"error":""}}', "an event that did not decode"),
@@ -200,7 +201,7 @@ class KeysTest(SchemaTest):
         self.check('"string"', "value", {"ann": ['"ann"', '{"value": "ann"}']})
         message = 'syntax = "proto3"; message M { int64 user_id = 1; }'
         self.check(message, "userId", {"7": ['{"userId": "7"}', '{"user_id": 7.0}']})
-        self.check({"type": "object"}, "a.b", {"1": ['{"a.b": 1, "a": {"b": 2}}', '{"a": {"b": 1}}']})
+        self.check({"type": "object"}, "a.b", {"1": ['{"a.b": 1, "a": {"b": 2}}', '{"a": {"b": 1.0}}']})
 
     def test_an_envelope_is_keyed_by_its_row(self):
         kinds = [record(("id", "long"), name=name) for name in ("Created", "Deleted")]
