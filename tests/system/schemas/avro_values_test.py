@@ -169,6 +169,7 @@ class InputTest(SchemaTest):
         self.assertEqual(self.decoded(), 2 * [{"v": None}, {"v": "a"}, {"v": "a"}])
 
 
+@tiers.second
 class KeysTest(SchemaTest):
     SEGMENTS = 64
 
@@ -203,6 +204,7 @@ class KeysTest(SchemaTest):
         self.check(message, "userId", {"7": ['{"userId": "7"}', '{"user_id": 7.0}']})
         self.check({"type": "object"}, "a.b", {"1": ['{"a.b": 1, "a": {"b": 2}}', '{"a": {"b": 1.0}}']})
 
+    @tiers.first
     def test_an_envelope_is_keyed_by_its_row(self):
         kinds = [record(("id", "long"), name=name) for name in ("Created", "Deleted")]
         self.check(kinds, "id", {"5": ['{"Created": {"id": 5}}', '{"Deleted": {"id": 5}}']})
