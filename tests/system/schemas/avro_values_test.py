@@ -4,6 +4,7 @@
 Run it with build/schemas/bin/python.
 """
 
+import decimal
 import io
 import json
 import math
@@ -59,6 +60,9 @@ class ClashMaker(Maker):
             branch = self.choice(schema)
             name = f"{branch['namespace']}.{branch['name']}" if "namespace" in branch else kind_of(branch)
             return name, self.value(branch)
+        if "precision" in schema:
+            # fastavro gives -128 and its like a needless byte, so the number is odd.
+            return decimal.Decimal(self.integer(80) | 1).scaleb(-3)
         if schema == "double" and self.random() < 0.5:
             return self.choice((7.0, 1.5, -0.0, 2.0**60, math.inf))
         return super().value(schema)
