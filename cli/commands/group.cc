@@ -296,7 +296,7 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
         ->excludes(to);
 
     add("remove-reader", &GroupCommand::remove_reader, "Give a dead reader's segments to the other readers",
-        "Only Java readers need this; the group replaces a dead 'millrace read' or C++ reader automatically.\n"
+        "Only the readers of Pravega's Java client need this; the group replaces other dead readers automatically.\n"
         "Examples:\n  millrace group remove-reader logs/indexer worker-3")
         ->add_option("READER", arguments->name, "The reader's name")
         ->required();
