@@ -19,7 +19,7 @@
 #   soak        a cluster under mild faults for 30 minutes, and a simulated year: nothing may grow
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
-#   java_client our Java client: ten kills, a cluster with dead and silent nodes, 10,000 segments, a million fuzzed inputs
+#   java_client our Java client: ten kills, groups with C++ and Pravega, a failing cluster, 10,000 segments, a million fuzzed inputs
 #   flink       our Flink connector on both versions: kills, a secure cluster, the quick start, 30,000 seeds of the enumerator
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories, on full disks
@@ -167,7 +167,7 @@ night_java_client() {
     scripts/build.sh release millrace millrace_check_history
     export JAVA_CLIENT_BUILD=$root/build/release/java-client
     mvn -q -B -f client/java -Dmillrace.build="$JAVA_CLIENT_BUILD" -Dfuzz.rounds=200000 -Dfuzz.seed="$RANDOM" test
-    JAVA_CLIENT_LONG=1 python3 -B "$system/clients/java_client_test.py"
+    TEST_TIER=night python3 -B "$system/clients/java_client_test.py"
 }
 night_flink() {
     scripts/build.sh release millrace

@@ -9,7 +9,9 @@
 #include <string>
 #include <vector>
 
+#include "client/group/codec.h"
 #include "client/reader/segment_graph.h"
+#include "common/base/crc32c.h"
 #include "common/model/routing_hash.h"
 #include "millrace/event_reader.h"
 
@@ -75,6 +77,21 @@ TEST(SharedVectors, Positions) {
         const auto parsed = Position::parse(texts.at(0));
         ASSERT_TRUE(parsed.ok()) << rest;
         EXPECT_EQ(parsed->to_string(), texts.at(1));
+    }
+}
+
+TEST(SharedVectors, Groups) {
+    group::State state;
+    for (const auto& [checksum, hex] : lines_of("group.txt")) {
+        const auto update = group::decode_update(from_hex(hex));
+        if (checksum == "misfit") {
+            group::State copy = state;
+            EXPECT_FALSE(update.ok() && group::apply_update(copy, *update).ok()) << hex;
+            continue;
+        }
+        ASSERT_TRUE(update.ok() && group::apply_update(state, *update).ok()) << hex;
+        ASSERT_EQ(std::to_string(crc32c(group::encode_update(state), crc32c(group::encode_update(*update)))), checksum)
+            << hex;
     }
 }
 

@@ -155,7 +155,7 @@ set_property(TEST system.bookies system.cluster_script system.cluster system.clu
   "REAL_BOOKIES=$<TARGET_FILE:millrace_real_bookies>" "BOOKIES_BUILD=${CMAKE_BINARY_DIR}/bookies")
 millrace_system_test(python clients/python_test.py)
 set_tests_properties(system.python PROPERTIES SKIP_REGULAR_EXPRESSION "OK .skipped=")
-millrace_system_test(java_client clients/java_client_test.py)
+millrace_system_test(java_client SPLIT clients/java_client_test.py)
 set_property(TEST system.java_client APPEND PROPERTY ENVIRONMENT "JAVA_CLIENT_BUILD=${CMAKE_BINARY_DIR}/java-client")
 millrace_system_test(flink clients/flink_connector_test.py)
 set_tests_properties(system.flink PROPERTIES PROCESSORS 2)

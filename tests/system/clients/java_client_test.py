@@ -1,54 +1,78 @@
 # SPDX-License-Identifier: Apache-2.0
 """Millrace's own Java client (client/java) against real servers. Building it also runs its unit tests.
 
-JAVA_CLIENT_LONG=1 adds what only scripts/nightly.sh runs. MILLRACE_SEED chooses other scales.
+TEST_TIER=night adds what only scripts/nightly.sh runs. MILLRACE_SEED chooses other scales.
 """
 
 import contextlib
 import glob
+import json
 import os
 import random
 import re
 import select
 import shutil
+import signal
 import socket
 import struct
 import subprocess
 import threading
 import unittest
+import zipfile
 from pathlib import Path
 from unittest import mock
 
-from lib import ROOT, maven
+from lib import ROOT, maven, tiers
 from lib.frame_proxy import FrameProxy, listen_and_reserve
-from lib.harness import PATIENCE_S, SystemTest, run, succeed, wait_for
+from lib.harness import PATIENCE_S, SystemTest, run, spawn, succeed, wait_for
 from lib.history import HistoryFile, judge
-from lib.loads import STREAM, Feeder, Reader, add_event
+from lib.loads import KEYS, STREAM, Feeder, Reader, add_event, scale
 from lib.nodes import NUMBERS, needs_zookeeper
 from lib.releases import files_of_releases, java_breaks, java_surface
 from lib.secure import Authority, SecureTest, write_private
+from local_cluster.maven import libraries
 
 BUILD = os.environ.get("JAVA_CLIENT_BUILD", os.path.join(ROOT, "build", "java-client"))
 SEED = int(os.environ.get("MILLRACE_SEED", "1"))
-IS_LONG = bool(os.environ.get("JAVA_CLIENT_LONG"))
-only_long = unittest.skipUnless(IS_LONG, "takes long, so only scripts/nightly.sh runs it")
 # The small heap shows that memory is bounded. The optimizing compiler costs short runs more than it saves.
 JAVA = ("java", "-Xmx256m", "-XX:+ExitOnOutOfMemoryError", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 CLASSPATH = f"{BUILD}/driver:{BUILD}/classes:{BUILD}/lib/*"
 HELLO = struct.pack(">iiii", -127, 8, 16, 5)
 SEGMENTS_MERGED = 59
+# The page's transaction fails on the order that is null.
+ATOMIC = """
+import static java.nio.charset.StandardCharsets.UTF_8;
+import io.millrace.*;
+import java.time.Duration;
+public class Atomic {
+    static void write(MillraceClient client, StreamName stream, String... orders) { EXAMPLE }
+    public static void main(String[] arguments) {
+        try (MillraceClient client = MillraceClient.create(ClientOptions.of(arguments[0]))) {
+            write(client, StreamName.parse("shop/orders"), "order 3");
+            write(client, StreamName.parse("shop/orders"), "order 4", null);
+        }
+    }
+}
+"""
 
 
 def blocks_of_the_page(language):
     return re.findall(rf"```{language}\n(.*?)```", (ROOT / "docs/use/java.md").read_text(), re.DOTALL)
 
 
+def version_of_the_page():
+    return re.search("<version>(.*)</version>", blocks_of_the_page("xml")[0].partition("millrace-client")[2])[1]
+
+
 def setUpModule():
     # Libraries of an older version must not stay on the class path.
     shutil.rmtree(f"{BUILD}/lib", ignore_errors=True)
     maven.build(ROOT / "client/java", BUILD)
-    Path(BUILD, "Orders.java").write_text(blocks_of_the_page("java")[0])
-    sources = [*glob.glob(f"{ROOT}/tests/system/clients/java_client/*.java"), f"{BUILD}/Orders.java"]
+    orders, billing, transaction, _ = blocks_of_the_page("java")
+    programs = {"Orders": orders, "Billing": billing, "Atomic": ATOMIC.replace("EXAMPLE", transaction)}
+    for name, text in programs.items():
+        Path(BUILD, f"{name}.java").write_text(text)
+    sources = [*glob.glob(f"{ROOT}/tests/system/clients/java_client/*.java"), *(f"{BUILD}/{n}.java" for n in programs)]
     command = ["javac", "-J-XX:TieredStopAtLevel=1", "-cp", CLASSPATH, "-d", f"{BUILD}/driver"]
     subprocess.run([*command, *sources], check=True)
 
@@ -175,27 +199,40 @@ class SecureCase(JavaTest, SecureTest):
 
 
 class StandaloneTest(SecureCase):
-    def run_cases(self, *names):
-        server = self.secure_server()
+    def run_cases(self, *names, kind="case"):
+        server = self.secure_server("--retention-period-seconds", "1")
         self.connect(server.controller, *self.admin)
         faults = {"freeze": server.freeze, "thaw": server.thaw}
         for name in names:
-            self.java.do("case", name, fault=lambda fault: faults[fault]())
+            self.java.do(kind, name, fault=lambda fault: faults[fault]())
 
     def test_cases(self):
         transactions = ("transactions", "concurrentTransactions")
         self.run_cases("administration", "positions", "stalePositions", "segmentReader", *transactions, "backPressure")
 
-    @only_long
+    def test_edges(self):
+        self.run_cases("nulls", "twoThreads", "streamMadeAgain", "closingFlushes", "closingEndsInTime", kind="edge")
+        self.assertIn("closed with 7 unacknowledged events", self.java.log.read_text())
+        self.assertNotIn("Epoll", self.java.log.read_text())
+
+    def test_groups(self):
+        self.run_cases("sharing", "processing", "checkpoints", "merges", "bounds", "losses", "names", kind="group")
+
+    @tiers.second
+    def test_groups_with_lost_streams_and_retention(self):
+        self.run_cases("remains", "lostStreams", "subscribers", "manyEpochs", kind="group")
+
+    @tiers.night
     def test_long_cases(self):
         self.run_cases("pings", "manySegments")
 
-    @only_long
+    @tiers.night
     def test_an_event_of_100_mib(self):
         # The case keeps the event, and the reader needs twice its size.
         self.java = self.driver("roomy", "-Xmx640m")
         self.run_cases("hugeEvent")
 
+    @tiers.second
     def test_kills_scales_and_truncation_with_short_tokens(self):
         server = self.secure_server("--token-life-seconds", "2")
 
@@ -203,7 +240,7 @@ class StandaloneTest(SecureCase):
             server.kill()
             server.start()
 
-        self.run_load(server.controller, [restart] * (10 if IS_LONG else 2))
+        self.run_load(server.controller, [restart] * (10 if tiers.AT_NIGHT else 2))
 
     def test_logins(self):
         self.secrets.add_user("reader", "prn::/scope:s/*,READ")
@@ -228,6 +265,7 @@ class StandaloneTest(SecureCase):
         self.connect(controller, *reader)
         self.assertEqual(self.java.do("read", STREAM, 2), "one two")
 
+    @tiers.second
     def test_a_certificate_with_tls_1_2(self):
         """In TLS 1.2, the server holds back a client's chain until the proof of its key has arrived."""
         controller = self.secure_server().controller
@@ -240,7 +278,7 @@ class StandaloneTest(SecureCase):
         self.assertEqual(set(re.findall(r"Negotiated protocol version: (\S+)", self.java.log.read_text())), {"TLSv1.2"})
 
 
-@only_long
+@tiers.night
 @needs_zookeeper
 class ClusterTest(SecureCase):
     def test_dead_and_silent_nodes(self):
@@ -266,6 +304,188 @@ class ClusterTest(SecureCase):
         self.run_load(nodes[1].controller, faults)
 
 
+class GroupCase(JavaTest):
+    """Readers of the group s/g. All append to one file, which therefore shows the order of delivery."""
+
+    def begin_group(self, controller):
+        self.controller = controller
+        self.out = Path(self.path("out"))
+        self.out.touch()
+
+    def feed(self):
+        self.feeder = Feeder(0, self.controller, self.directory, pause_s=0.1)
+        self.addCleanup(self.feeder.process.kill)
+        self.feeder.start()
+
+    def cli(self, *command):
+        return succeed(*command, controller=self.controller)
+
+    def join_with_cpp(self, name, takeover_s):
+        """Its lines have no name, so only one C++ reader runs at a time."""
+        with self.out.open("ab", buffering=0) as out:
+            out.write(json.dumps({"cpp": name}).encode() + b"\n")
+            options = ("--group", "g", "--reader", name, "--takeover-timeout", str(takeover_s), "-f", "-o", "json")
+            process = spawn("read", STREAM, *options, controller=self.controller, stdout=out)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        return process
+
+    def lines(self):
+        return [json.loads(line) for line in self.out.read_text().split("\n")[:-1]]
+
+    def wait_for_readers(self, *names):
+        def is_balanced():
+            group = json.loads(self.cli("group", "describe", "s/g", "-o", "json"))
+            shares = {reader["name"]: len(reader["segments"]) for reader in group["readers"]}
+            return set(shares) == set(names) and max(shares.values()) - min(shares.values()) <= 1
+
+        wait_for(is_balanced, f"even shares for {names}", pause_s=0.2)
+
+    def wait_for_every_key(self):
+        before = self.feeder.lines
+
+        def has_all():
+            words = [line["payload"].split(" ") for line in self.lines() if "payload" in line]
+            return len({key for key, number, _ in words if int(number) > before}) == KEYS
+
+        wait_for(has_all, "new events of every key", pause_s=0.2)
+
+    def judge_group(self, *killed):
+        """Reads to the end. The checker sees each reader, and the first deliveries as one more reader."""
+        history = HistoryFile(self.path("group.history"))
+        for line in range(1, self.feeder.finish() + 1):
+            add_event(history, "write", self.feeder.payload(line), outcome="acked")
+        self.cli("stream", "seal", STREAM)
+        self.java.do("drain")
+        lives, places, cpp = {}, {}, None
+
+        def begin_life(name):
+            lives[name] = f"{name}.{history.records}"
+            history.add("reader", reader=lives[name], group="g")
+            if name in killed:
+                history.add("reader_crash", reader=lives[name])
+
+        for number, line in enumerate(self.lines(), 1):
+            cpp = line.get("cpp", cpp)
+            name = line.get("reader", cpp)
+            place = line.get("segment"), line.get("offset")
+            # On a busy machine, the group may take a reader with a short takeover timeout for dead too early.
+            repeats = name == cpp and "payload" in line and name in places.get(place, ())
+            if name not in lives or (name in killed and (repeats or "rejoined" in line)):
+                begin_life(name)
+                for readers in places.values():
+                    readers.discard(name)
+            if "committed" in line:
+                history.add("checkpoint", reader=lives[name], checkpoint=number)
+            if "payload" in line:
+                for reader in (lives[name],) if place in places else (lives[name], "first"):
+                    add_event(history, "read", line["payload"], reader=reader, segment=place[0], offset=place[1])
+                places.setdefault(place, set()).add(name)
+        history.add("read_to_end", group="g", stream=STREAM)
+        history.add("read_to_end", reader="first", stream=STREAM)
+        history.add("floor", name="acked", value=100)
+        history.close()
+        judge(history.path)
+
+
+class MixedGroupTest(GroupCase, SecureCase):
+    def start_group(self, *options):
+        """The Java readers have only the permissions that docs/operate/permissions.md names."""
+        rules = "prn::/scope:s,READ;prn::/scope:s/stream:t,READ;prn::/scope:s/reader-group:g,READ"
+        self.secrets.add_user("service", rules)
+        self.service = (self.trust, "user = service", f"password = {self.secrets.passwords['service']}")
+        server = self.secure_server(*options)
+        succeed("scope", "create", "s", controller=server.controller)
+        succeed("stream", "create", STREAM, "--segments", "4", controller=server.controller)
+        self.connect(server.controller, *self.service)
+        self.begin_group(server.controller)
+        return server
+
+    def scale(self, times):
+        for _ in range(times):
+            scale(self.controller, self.chance, 4)
+        self.wait_for_every_key()
+
+    @tiers.second
+    def test_java_and_cpp_under_scales_and_kills(self):
+        self.chance = random.Random(SEED)
+        server = self.start_group("--token-life-seconds", "2")
+        self.java.do("join", self.out, "java", 600)
+        self.feed()
+        for round_ in range(10 if tiers.AT_NIGHT else 1):
+            victim = self.driver(f"victim{round_}")
+            self.connect(server.controller, *self.service, java=victim)
+            victim.do("join", self.out, "doomed-java", 3)
+            cpp = self.join_with_cpp("doomed-cpp", 3)
+            self.wait_for_readers("java", "doomed-java", "doomed-cpp")
+            self.scale(4)
+            # Only Java readers are left to take over.
+            cpp.kill()
+            cpp.wait()
+            self.scale(2)
+            self.wait_for_readers("java", "doomed-java")
+            cpp = self.join_with_cpp("cpp", 600)
+            self.wait_for_readers("java", "doomed-java", "cpp")
+            self.java.do("leave")
+            self.scale(2)
+            # Only a C++ reader is left to take over.
+            victim.kill()
+            self.scale(2)
+            self.wait_for_readers("cpp")
+            self.java.do("join", self.out, "java", 600)
+            server.kill()
+            server.start()
+            self.scale(4)
+            self.cli("group", "checkpoint", "s/g", "--timeout", str(PATIENCE_S))
+            cpp.terminate()
+            self.assertEqual(cpp.wait(PATIENCE_S), 0)
+        self.judge_group("doomed-java", "doomed-cpp")
+
+    @tiers.second
+    def test_a_frozen_reader_returns_nothing_and_catches_up_with_a_compacted_log(self):
+        self.start_group()
+        frozen = self.driver("frozen")
+        self.connect(self.controller, *self.service, java=frozen)
+        frozen.do("join", self.out, "frozen", 2)
+        # A long name fills the log sooner.
+        other = "x" * 250
+        self.java.do("join", self.out, other, 600)
+        self.wait_for_readers("frozen", other)
+        frozen.process.send_signal(signal.SIGSTOP)
+        self.feed()
+        self.wait_for_every_key()
+        self.java.do("commits", 1200)
+        self.assertGreater(int(self.java.do("start", "s/_RGg")), 0)
+        frozen.process.send_signal(signal.SIGCONT)
+        self.wait_for_readers("frozen", other)
+        self.wait_for_every_key()
+        frozen.do("leave")
+        self.assertIn({"reader": "frozen", "rejoined": True}, self.lines())
+        self.assertNotIn("payload", next(line for line in self.lines() if line["reader"] == "frozen"))
+        self.judge_group("frozen")
+
+    def test_each_side_resets_to_the_checkpoint_of_the_other(self):
+        self.start_group()
+        self.cli("group", "create", "s/g", "t")
+
+        def read(*written):
+            self.done(
+                run("write", STREAM, controller=self.controller, stdin="".join(f"{w}\n" for w in written).encode())
+            )
+            return sorted(self.cli("read", STREAM, "--group", "g").split())
+
+        first = read("a")
+        self.java.do("save", self.path("by-java"))
+        second = read("b")
+        self.cli("group", "checkpoint", "s/g", "--save", self.path("by-cpp"))
+        third = read("c")
+        self.assertEqual([len(first), len(second), len(third)], [1, 1, 1])
+        self.java.do("restore", self.path("by-cpp"))
+        self.assertEqual(read(), third)
+        self.cli("group", "reset", "s/g", "--checkpoint", self.path("by-java"))
+        self.assertEqual(read(), second + third)
+
+
 class CutAtMerge(set):
     """The frame types that a proxy has seen. It makes the proxy cut off the first answer to a merge."""
 
@@ -279,7 +499,7 @@ class CutAtMerge(set):
         super().add(kind)
 
 
-class NetworkTest(JavaTest):
+class NetworkTest(GroupCase):
     """The server tells clients that its data port is at 127.0.0.2, where the test listens."""
 
     def server_behind(self, port):
@@ -289,6 +509,7 @@ class NetworkTest(JavaTest):
         self.connect(server.controller)
         return server
 
+    @tiers.second
     def test_connections_that_break_inside_frames(self):
         proxy = FrameProxy("127.0.0.2")
         self.addCleanup(proxy.close)
@@ -297,7 +518,7 @@ class NetworkTest(JavaTest):
         for command in (f"load {self.directory} java", "follow", "progress", "large"):
             self.java.do(command)
         wait_for(lambda: proxy.replies.cuts == 1, "the lost answer to a merge")
-        for round_ in range(100 if IS_LONG else 8):
+        for round_ in range(100 if tiers.AT_NIGHT else 8):
             direction = (proxy.requests, proxy.replies)[round_ % 2]
             direction.cut()
             if round_ % 3 == 0:
@@ -305,6 +526,23 @@ class NetworkTest(JavaTest):
             wait_for(lambda: not direction.armed, "a cut")
             self.java.do("progress")
         self.finish_load(server.controller)
+
+    @tiers.second
+    def test_a_group_whose_requests_and_replies_get_lost(self):
+        proxy = FrameProxy("127.0.0.2")
+        self.addCleanup(proxy.close)
+        self.begin_group(self.server_behind(proxy.port).controller)
+        self.java.do("join", self.out, "java", 600)
+        self.feed()
+        self.wait_for_every_key()
+        chance = random.Random(SEED)
+        for round_ in range(100 if tiers.AT_NIGHT else 10):
+            direction = (proxy.requests, proxy.replies)[round_ % 2]
+            direction.cut()
+            self.java.do("commits", 5)
+            scale(self.controller, chance, 1)
+            wait_for(lambda: not direction.armed, "a cut")
+        self.judge_group()
 
     def test_garbage_ends_in_an_error(self):
         listener = self.enterContext(listen_and_reserve("127.0.0.2"))
@@ -345,13 +583,57 @@ class PageTest(SystemTest):
         done = self.run_program(CLASSPATH, "Orders", self.server())
         self.assertEqual((done.returncode, done.stdout), (0, "order 1\norder 2\n"), done.stderr)
 
-    @only_long
+    def test_the_service_and_the_transaction(self):
+        server = self.server()
+        self.run_program(CLASSPATH, "Orders", server)
+        command = [*JAVA, "-cp", CLASSPATH, "Billing", server.controller]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as service:
+            self.addCleanup(service.kill)
+            self.assertEqual([service.stdout.readline() for _ in range(2)], ["order 1\n", "order 2\n"])
+            service.terminate()
+        group = json.loads(succeed("group", "describe", "shop/billing", "-o", "json", controller=server.controller))
+        self.assertEqual((group["readers"], group["unread_bytes"]), ([], 0))
+
+        self.assertIn("NullPointerException", self.run_program(CLASSPATH, "Atomic", server).stderr)
+        read = ("read", "shop/orders", "--follow", "--count", "3")
+        self.assertEqual(len(succeed(*read, controller=server.controller).splitlines()), 3)
+        listed = succeed("transaction", "list", "shop/orders", "-o", "json", controller=server.controller)
+        self.assertNotIn("open", str(listed).lower())
+        succeed("stream", "seal", "shop/orders", controller=server.controller)
+        done = self.run_program(CLASSPATH, "Billing", server)
+        self.assertEqual((done.returncode, done.stdout), (0, "order 3\n"), done.stderr)
+
+    @tiers.second
+    def test_old_libraries(self):
+        """The shaded jar works beside them, and the plain client says what is wrong."""
+        maven.run(ROOT / "client/java", f"-Dmillrace.build={BUILD}", "-DskipTests", "verify")
+        old = libraries(ROOT / "tests/system/clients/java_client/old", Path(BUILD, "old"))
+        version = version_of_the_page()
+        shaded = f"{BUILD}/millrace-client-shaded-{version}.jar"
+        for jar, name in (("sources", "GroupReader.java"), ("javadoc", "GroupReader.html")):
+            with zipfile.ZipFile(f"{BUILD}/millrace-client-{version}-{jar}.jar") as files:
+                self.assertIn(f"io/millrace/{name}", files.namelist())
+        with zipfile.ZipFile(shaded) as files:
+            own = ("io/millrace/", "META-INF/maven/", "META-INF/services/io.millrace.", "META-INF/proguard/")
+            foreign = [name for name in files.namelist() if not name.startswith(own) and not name.endswith("/")]
+            self.assertEqual([name for name in foreign if not re.search("LICENSE|NOTICE|MANIFEST", name)], [])
+        server = self.server()
+        done = self.run_program(f"{old}/*:{BUILD}/driver:{shaded}", "Orders", server)
+        self.assertEqual((done.returncode, done.stdout), (0, "order 1\norder 2\n"), done.stderr)
+        self.assertNotIn("Epoll", done.stderr)
+        for library in ("grpc", "guava", "protobuf", "netty"):
+            jars = ":".join(map(str, old.glob(f"{library}-*.jar")))
+            done = self.run_program(f"{jars}:{CLASSPATH}", "Orders", server)
+            self.assertRegex(done.stderr, "MillraceException: .*millrace-client-shaded", library)
+
+    @tiers.night
     def test_both_projects_share_a_stream(self):
         """Pravega's client reads what ours wrote, and ours then reads what both wrote."""
         maven.run(ROOT / "client/java", f"-Dmillrace.build={BUILD}", "-DskipTests", "install")
         server = self.server()
         projects = [Path(self.path(name)) for name in ("ours", "pravega")]
-        for project, pom, program in zip(projects, blocks_of_the_page("xml"), blocks_of_the_page("java"), strict=False):
+        programs = [text for text in blocks_of_the_page("java") if "class Orders" in text]
+        for project, pom, program in zip(projects, blocks_of_the_page("xml"), programs, strict=False):
             project.mkdir()
             (project / "pom.xml").write_text(pom)
             (project / "Orders.java").write_text(program.replace('"order ', f'"{project.name} '))
@@ -361,6 +643,18 @@ class PageTest(SystemTest):
             done = self.run_program(f"{project}/lib/*", f"{project}/Orders.java", server)
             self.assertEqual((done.returncode, done.stdout), (0, printed), done.stderr)
 
+        # With the shaded jar, one program uses both clients.
+        both = Path(self.path("both"))
+        both.mkdir()
+        (both / "pom.xml").write_text(blocks_of_the_page("xml")[0].replace("millrace-client", "millrace-client-shaded"))
+        maven.run(both, "dependency:copy-dependencies", "-DoutputDirectory=lib")
+        self.assertEqual(sorted(jar.name.split("-")[0] for jar in both.glob("lib/*")), ["millrace", "slf4j"])
+        classpath = f"{projects[1]}/lib/*:{both}/lib/*:{BUILD}/driver:{both}"
+        source = ROOT / "tests/system/clients/java_client/pravega/Together.java"
+        subprocess.run(["javac", "-proc:none", "-cp", classpath, "-d", both, source], check=True)
+        done = self.run_program(classpath, "millrace.driver.Together", server)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

@@ -115,7 +115,7 @@ final class Cases {
         }
     }
 
-    private static List<KeyRange> split(double low, double high, int parts) {
+    static List<KeyRange> split(double low, double high, int parts) {
         return IntStream.range(0, parts)
                 .mapToObj(i -> new KeyRange(
                         low + (high - low) * i / parts, i + 1 == parts ? high : low + (high - low) * (i + 1) / parts))

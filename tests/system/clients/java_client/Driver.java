@@ -1,18 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 package millrace.driver;
 
+import io.millrace.Checkpoint;
 import io.millrace.ClientOptions;
 import io.millrace.EventReader;
 import io.millrace.EventWriter;
 import io.millrace.MillraceClient;
 import io.millrace.MillraceException;
+import io.millrace.SegmentId;
 import io.millrace.StreamName;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.List;
 import java.util.UUID;
 
 /**
@@ -26,8 +30,10 @@ public final class Driver {
     private static final BufferedReader INPUT =
             new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
 
+    private ClientOptions options;
     private MillraceClient client;
     private Load load;
+    private Member member;
 
     public static void main(String[] arguments) throws Exception {
         Thread.setDefaultUncaughtExceptionHandler((thread, failure) -> {
@@ -55,11 +61,34 @@ public final class Driver {
         switch (words[0]) {
             case "connect" -> {
                 if (client != null) client.close();
-                client = MillraceClient.create(ClientOptions.fromProfile(Path.of(words[1]))
+                options = ClientOptions.fromProfile(Path.of(words[1]))
                         .writerMemory(1 << 20)
-                        .readerMemory(1 << 20));
+                        .readerMemory(1 << 20);
+                client = MillraceClient.create(options);
             }
             case "case" -> Cases.class.getDeclaredMethod(words[1]).invoke(new Cases(client, words[1]));
+            case "group" ->
+                GroupCases.class.getDeclaredMethod(words[1]).invoke(new GroupCases(options, client, words[1]));
+            case "edge" -> EdgeCases.class.getDeclaredMethod(words[1]).invoke(new EdgeCases(options, client, words[1]));
+            case "join" -> member = new Member(client, Path.of(words[1]), words[2], Integer.parseInt(words[3]));
+            case "start" -> {
+                StreamName stream = StreamName.parse(words[1]);
+                return client.segments()
+                        .stored(stream, List.of(new SegmentId(0)))
+                        .get(0)
+                        .begin();
+            }
+            case "leave" -> member.leave();
+            case "drain" -> member.awaitEnd();
+            case "commits" -> member.commitOften(Integer.parseInt(words[1]));
+            case "restore" ->
+                client.groups().reset(Member.GROUP, Checkpoint.fromBytes(Files.readAllBytes(Path.of(words[1]))));
+            case "save" ->
+                Files.write(
+                        Path.of(words[1]),
+                        client.groups()
+                                .checkpoint(Member.GROUP, "saved", PATIENCE)
+                                .toBytes());
             case "write" -> {
                 try (EventWriter writer = client.writer(StreamName.parse(words[1]))) {
                     for (int i = 3; i < words.length; ++i) writer.write(words[2], Cases.bytes(words[i]));

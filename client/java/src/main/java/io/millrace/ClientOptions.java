@@ -5,6 +5,7 @@ import java.net.InetAddress;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
+import java.util.Properties;
 import java.util.concurrent.Callable;
 import org.jspecify.annotations.Nullable;
 
@@ -54,6 +55,14 @@ public final class ClientOptions implements Cloneable {
     /** Reads the profile that {@code MILLRACE_PROFILE} names, or else {@code ~/.config/millrace/profile}. */
     public static ClientOptions fromProfile() {
         return Profile.read(Profile.usualPath(System.getenv()));
+    }
+
+    /**
+     * Reads the names of a profile, and also {@code writer-memory} and {@code reader-memory}, such as {@code 16MiB}. It
+     * refuses other names. Paths are relative to the working directory.
+     */
+    public static ClientOptions fromProperties(Properties properties) {
+        return Profile.read(properties);
     }
 
     /**

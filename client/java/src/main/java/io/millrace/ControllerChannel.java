@@ -191,6 +191,9 @@ final class ControllerChannel {
         }
 
         private MillraceException errorOf(Status status, Metadata trailers) {
+            for (Throwable cause = status.getCause(); cause != null; cause = cause.getCause()) {
+                if (cause instanceof LinkageError) return MillraceException.of(cause);
+            }
             String text = MillraceException.shown(Objects.requireNonNullElse(
                     status.getDescription(), status.getCode().name()));
             if (status.getCause() != null) {

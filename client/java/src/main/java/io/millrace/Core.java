@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
+import java.time.Duration;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -12,6 +14,23 @@ import java.util.function.BooleanSupplier;
 
 /** The parts that all writers and readers of a client share. */
 final class Core {
+    /** How long a close waits if its caller names no time, and cannot or must not wait for ever. */
+    static final Duration CLOSE_TIME = Duration.ofSeconds(5);
+
+    /** A writer or group reader, which has work to finish when the client closes. Any thread. */
+    interface Drain {
+        /** Takes no more work. The future completes when the earlier work is over. */
+        CompletableFuture<?> begin();
+
+        /** Stops at once. */
+        void abandon();
+
+        /** Returns how many events have failed so far. */
+        default long failedEvents() {
+            return 0;
+        }
+    }
+
     final ClientOptions options;
     final Tls tls;
     final Loop loop;
@@ -29,12 +48,15 @@ final class Core {
     /** The ways to end the open writers, readers and connections when the client closes. */
     private final Set<Runnable> open = new LinkedHashSet<>();
 
+    private final Set<Drain> drains = new HashSet<>();
+    private boolean closing;
     private boolean closed;
 
     Core(ClientOptions options) {
         for (Endpoint controller : options.controllers) {
             if (Login.hasSecret(options) && !options.maySendSecrets(controller)) throw Login.exposed(controller);
         }
+        Libraries.prepare();
         this.options = options;
         tls = new Tls(options);
         loop = new Loop();
@@ -90,6 +112,33 @@ final class Core {
     /** Any thread. */
     synchronized void unregister(Runnable end) {
         open.remove(end);
+    }
+
+    /** Any thread. */
+    synchronized void addDrain(Drain drain) {
+        if (closing) throw Loop.closedError();
+        drains.add(drain);
+    }
+
+    /** Any thread. */
+    synchronized void removeDrain(Drain drain) {
+        drains.remove(drain);
+    }
+
+    /** Lets the drains finish, closes, and returns the number of events that failed meanwhile. */
+    long close(Duration timeout) {
+        loop.checkMayBlock();
+        List<Drain> all;
+        synchronized (this) {
+            closing = true;
+            all = List.copyOf(drains);
+        }
+        long failedBefore = all.stream().mapToLong(Drain::failedEvents).sum();
+        Loop.outwait(
+                CompletableFuture.allOf(all.stream().map(Drain::begin).toArray(CompletableFuture<?>[]::new)), timeout);
+        all.forEach(Drain::abandon);
+        close();
+        return all.stream().mapToLong(Drain::failedEvents).sum() - failedBefore;
     }
 
     /** Any thread but the client's own. */

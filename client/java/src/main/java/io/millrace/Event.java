@@ -10,11 +10,13 @@ public final class Event {
     public static final int MAX_BYTES = 1 << 30;
 
     private final byte[] payload;
+    private final StreamName stream;
     private final SegmentId segment;
     private final long offset;
 
-    Event(byte[] payload, SegmentId segment, long offset) {
+    Event(byte[] payload, StreamName stream, SegmentId segment, long offset) {
         this.payload = payload;
+        this.stream = stream;
         this.segment = segment;
         this.offset = offset;
     }
@@ -22,6 +24,11 @@ public final class Event {
     /** Returns the bytes that the writer wrote. The caller owns the array. */
     public byte[] payload() {
         return payload;
+    }
+
+    /** Returns the stream that holds the event. */
+    public StreamName stream() {
+        return stream;
     }
 
     /** Returns the segment that holds the event. */

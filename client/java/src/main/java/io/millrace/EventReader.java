@@ -9,11 +9,12 @@ import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
 import java.util.TreeMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 
 /**
  * Reads all segments of a stream as one sequence. Events with the same key arrive in the order in which they were
- * written. One thread at a time may use it, but any thread may call {@link #close}.
+ * written. One thread at a time may use it, or the call throws FAILED_PRECONDITION. Any thread may call {@link #close}.
  */
 public final class EventReader implements AutoCloseable {
     private final StreamName stream;
@@ -22,6 +23,7 @@ public final class EventReader implements AutoCloseable {
     private final Map<SegmentId, Long> offsets;
     private final SegmentGraph graph;
     private final SegmentReader segments;
+    private final AtomicBoolean inUse = new AtomicBoolean();
     private SegmentReader.@Nullable Events events;
     private boolean streamWasReplaced;
 
@@ -54,8 +56,13 @@ public final class EventReader implements AutoCloseable {
      *     oldest remaining one. After any code but that and INTERRUPTED, the reader has failed for good
      */
     public @Nullable Event next(Duration timeout) {
-        SegmentReader.Events run = events;
-        return run != null && run.hasNext() ? run.next() : await(timeout);
+        enter();
+        try {
+            SegmentReader.Events run = events;
+            return run != null && run.hasNext() ? run.next() : await(timeout);
+        } finally {
+            inUse.setRelease(false);
+        }
     }
 
     /** Returns whether {@link #next} has reached the end position, or the end of a sealed stream. */
@@ -65,13 +72,29 @@ public final class EventReader implements AutoCloseable {
 
     /** Returns the position behind the last event that {@link #next} returned. A reader can continue from there. */
     public Position position() {
-        if (events != null) offsets.put(events.segment(), events.offset());
-        return new Position(stream, offsets);
+        enter();
+        try {
+            if (events != null) offsets.put(events.segment(), events.offset());
+            return new Position(stream, offsets);
+        } finally {
+            inUse.setRelease(false);
+        }
     }
 
     @Override
     public void close() {
         segments.close();
+    }
+
+    static MillraceException sharedError() {
+        return new MillraceException(
+                Code.FAILED_PRECONDITION,
+                "another thread is using the reader. Give each thread a reader of its own, for example in a reader"
+                        + " group");
+    }
+
+    private void enter() {
+        if (!inUse.compareAndSet(false, true)) throw sharedError();
     }
 
     private @Nullable Event await(Duration timeout) {

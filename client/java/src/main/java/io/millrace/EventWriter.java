@@ -2,7 +2,7 @@
 package io.millrace;
 
 import io.millrace.MillraceException.Code;
-import java.util.Objects;
+import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ThreadLocalRandom;
 import org.jspecify.annotations.Nullable;
@@ -44,13 +44,13 @@ public final class EventWriter implements AutoCloseable {
 
     /**
      * Copies an event and queues it. Waits while unacknowledged events fill {@link ClientOptions#writerMemory}, except
-     * on the client's own thread.
+     * on the client's own thread. A null key means no key.
      *
      * @return a future that completes with the acknowledgement, or fails with a {@link MillraceException}. Cancelling
      *     it does not withdraw the event
      * @throws MillraceException if the event is above 1 GiB, or the writer has failed or is closed
      */
-    public CompletableFuture<Void> write(String routingKey, byte[] payload) {
+    public CompletableFuture<Void> write(@Nullable String routingKey, byte[] payload) {
         Outcome outcome = new Outcome();
         write(routingKey, payload, outcome);
         return outcome;
@@ -64,13 +64,16 @@ public final class EventWriter implements AutoCloseable {
     }
 
     /** Like {@link #write(String, byte[])}, but cheaper if many events share one callback. */
-    public void write(String routingKey, byte[] payload, Callback callback) {
-        stage(RoutingHash.of(routingKey), payload, callback);
+    public void write(@Nullable String routingKey, byte[] payload, Callback callback) {
+        stage(
+                routingKey == null ? ThreadLocalRandom.current().nextDouble() : RoutingHash.of(routingKey),
+                payload,
+                callback);
     }
 
     /** Like {@link #write(byte[])}, but cheaper if many events share one callback. */
     public void write(byte[] payload, Callback callback) {
-        stage(ThreadLocalRandom.current().nextDouble(), payload, callback);
+        write(null, payload, callback);
     }
 
     /** Returns whether a write would wait now. */
@@ -87,19 +90,53 @@ public final class EventWriter implements AutoCloseable {
     public void abandon() {
         MillraceException closed = closedError();
         writer.staging.refuse(closed);
+        writer.core.removeDrain(writer);
         loop.execute(() -> writer.stop(closed));
     }
 
-    /** Waits until all events are acknowledged, and closes the writer. Throws if an event has failed. */
+    /**
+     * Waits until all events are acknowledged, and closes the writer. Throws if an event has failed. Without a
+     * {@link ClientOptions#retryTimeout}, it outlasts any outage. After an interrupt, it waits for 5 s more at most.
+     */
     @Override
     public void close() {
         loop.checkMayBlock();
         writer.staging.refuse(closedError());
         try {
             loop.join(flush());
+        } catch (MillraceException failure) {
+            if (failure.code() != Code.INTERRUPTED) throw failure;
+            finishWithin(Core.CLOSE_TIME, Code.INTERRUPTED);
         } finally {
             abandon();
         }
+    }
+
+    /**
+     * Like {@link #close()}, but waits for this long at most, also on an interrupted thread. Then it throws
+     * UNAVAILABLE, and the unacknowledged events fail.
+     */
+    public void close(Duration timeout) {
+        loop.checkMayBlock();
+        writer.staging.refuse(closedError());
+        try {
+            finishWithin(timeout, Code.UNAVAILABLE);
+        } finally {
+            abandon();
+        }
+    }
+
+    private void finishWithin(Duration timeout, Code otherwise) {
+        CompletableFuture<Void> flushed = flush();
+        if (Loop.outwait(flushed, timeout)) {
+            loop.join(flushed);
+            return;
+        }
+        throw new MillraceException(
+                        otherwise,
+                        "the writer of stream " + writer.stream + " closed after " + timeout.toMillis() + " ms with "
+                                + writer.staging.unsettledEvents() + " unacknowledged events")
+                .withEffect(true);
     }
 
     private static MillraceException closedError() {
@@ -107,9 +144,12 @@ public final class EventWriter implements AutoCloseable {
     }
 
     private void stage(double key, byte[] payload, Callback callback) {
+        if (payload == null || callback == null) {
+            throw MillraceException.invalid("an event's " + (payload == null ? "payload" : "callback") + " is null");
+        }
         if (payload.length > Event.MAX_BYTES) {
             throw MillraceException.invalid("an event has " + payload.length + " bytes; the limit is 1 GiB");
         }
-        writer.staging.write(key, payload, Objects.requireNonNull(callback), !loop.thread.inEventLoop());
+        writer.staging.write(key, payload, callback, !loop.thread.inEventLoop());
     }
 }

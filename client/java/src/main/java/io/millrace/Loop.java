@@ -12,6 +12,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
@@ -66,6 +67,27 @@ final class Loop implements Executor {
     static MillraceException interrupted() {
         Thread.currentThread().interrupt();
         return new MillraceException(Code.INTERRUPTED, "the thread was interrupted");
+    }
+
+    /**
+     * Returns whether the future is done in time. An interrupt does not end the wait, because programs interrupt their
+     * threads to shut down, and those then close what they hold. The flag stays set.
+     */
+    static boolean outwait(CompletableFuture<?> future, Duration timeout) {
+        CountDownLatch done = new CountDownLatch(1);
+        future.whenComplete((value, failure) -> done.countDown());
+        long nanos = timeout.isNegative() ? 0 : TimeUnit.NANOSECONDS.convert(timeout);
+        long begin = System.nanoTime();
+        boolean interrupted = false;
+        while (true) {
+            try {
+                boolean inTime = done.await(nanos - (System.nanoTime() - begin), TimeUnit.NANOSECONDS);
+                if (interrupted) Thread.currentThread().interrupt();
+                return inTime;
+            } catch (InterruptedException interrupt) {
+                interrupted = true;
+            }
+        }
     }
 
     @Override

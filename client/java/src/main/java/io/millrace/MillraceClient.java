@@ -5,30 +5,46 @@ import java.time.Duration;
 import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicBoolean;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.slf4j.helpers.NOPLogger;
 
 /**
  * The entry point: a client of one server or cluster. It runs one thread, which all its writers and readers share. A
  * program usually needs only one client.
  */
 public final class MillraceClient implements AutoCloseable {
+    private static final Logger LOG = LoggerFactory.getLogger(MillraceClient.class);
+
     private final Core core;
     private final Segments segments;
     private final Streams streams;
+    private final Groups groups;
 
     private MillraceClient(ClientOptions options) {
         core = new Core(options);
         segments = new Segments(core);
         streams = new Streams(core, segments);
+        groups = new Groups(core, streams);
     }
 
     /** Checks the options and reads the TLS files. The client connects when it is first used. */
     public static MillraceClient create(ClientOptions options) {
-        return new MillraceClient(options.clone());
+        try {
+            return new MillraceClient(options.clone());
+        } catch (LinkageError misfit) {
+            throw MillraceException.of(misfit);
+        }
     }
 
     /** Returns the calls that manage scopes and streams, and find positions. */
     public Streams streams() {
         return streams;
+    }
+
+    /** Returns the calls that manage and join reader groups. */
+    public Groups groups() {
+        return groups;
     }
 
     /** Returns the questions about segments that connectors ask. */
@@ -83,10 +99,26 @@ public final class MillraceClient implements AutoCloseable {
     }
 
     /**
-     * Ends the client's thread and connections. Unacknowledged events and waiting calls fail, so close writers first.
+     * Like {@link #close(Duration)} with 5 s. Close writers first, because this call does not throw for their events.
      */
     @Override
     public void close() {
-        core.close();
+        close(Core.CLOSE_TIME);
+    }
+
+    /**
+     * Lets open writers flush, and group readers leave, for this long at most, also on an interrupted thread. Then it
+     * ends the client's thread and connections, and waiting calls fail. It does not flush transactions.
+     *
+     * @return the number of events that stayed without an acknowledgement, which the client also logs
+     */
+    public long close(Duration timeout) {
+        long givenUp = core.close(timeout);
+        if (givenUp == 0) return 0;
+        String text = "the Millrace client was closed with " + givenUp + " unacknowledged events, which may be lost";
+        LOG.error(text);
+        // Without a provider, SLF4J discards everything.
+        if (LOG instanceof NOPLogger) System.err.println(text);
+        return givenUp;
     }
 }

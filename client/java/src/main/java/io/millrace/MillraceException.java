@@ -29,7 +29,7 @@ public final class MillraceException extends RuntimeException {
         PERMISSION_DENIED,
         /** The servers did not serve the request in time. A later call may work. */
         UNAVAILABLE,
-        /** The server does not offer the request. */
+        /** The server does not offer the request, or a library on the class path is too old. */
         UNSUPPORTED,
         /** A server's replies violate the protocol. */
         PROTOCOL,
@@ -81,6 +81,9 @@ public final class MillraceException extends RuntimeException {
         if (failure instanceof MillraceException ours) return ours;
         boolean wraps = failure instanceof CompletionException || failure instanceof ExecutionException;
         if (wraps && failure.getCause() != null) return of(failure.getCause());
+        if (failure instanceof LinkageError) {
+            return new MillraceException(Code.UNSUPPORTED, Libraries.explain(failure), false, false, failure);
+        }
         return new MillraceException(Code.INTERNAL, failure.toString(), false, false, failure);
     }
 

@@ -13,6 +13,7 @@ import java.util.HashMap;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Properties;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.function.Function;
@@ -26,6 +27,7 @@ final class Profile {
     private static final Pattern LINE = Pattern.compile(
             "([a-z-]++)\\h*+=\\h*+(?:\"((?:[^\"\\\\]|\\\\[\"\\\\])*+)\"|([^\"#](?:\\H|\\h++(?=[^#]))*+))(?:\\h++#.*)?");
     private static final Pattern DURATION = Pattern.compile("(\\d{1,9}(?:\\.\\d{1,9})?) ?(ms|s|m|h|d)?");
+    private static final Pattern SIZE = Pattern.compile("(\\d{1,10}) ?(?:([KMG])iB)?");
     private static final Set<String> NAMES = Set.of(
             "controller",
             "timeout",
@@ -65,6 +67,40 @@ final class Profile {
         } catch (MillraceException failure) {
             throw failure.during("profile " + file);
         }
+    }
+
+    static ClientOptions read(Properties properties) {
+        Map<String, String> values = new HashMap<>();
+        properties.stringPropertyNames().forEach(name -> values.put(name, properties.getProperty(name)));
+        // Programs also put numbers and paths there.
+        properties.forEach((name, value) -> values.put(name.toString(), value.toString()));
+        values.replaceAll((name, value) -> name.equals("password") ? value : value.strip());
+
+        Set<String> known = new TreeSet<>(NAMES);
+        known.removeAll(Set.of("output", "takeover-timeout"));
+        known.addAll(Set.of("writer-memory", "reader-memory"));
+        for (String name : values.keySet()) {
+            if (!known.contains(name)) {
+                throw MillraceException.invalid(
+                        "the property '" + MillraceException.shown(name) + "' is none of " + known);
+            }
+        }
+        values.values().removeIf(String::isEmpty);
+        try {
+            ClientOptions options = options(values, Path.of("").toAbsolutePath());
+            if (values.containsKey("writer-memory")) options.writerMemory(size(values, "writer-memory"));
+            if (values.containsKey("reader-memory")) options.readerMemory(size(values, "reader-memory"));
+            return options;
+        } catch (IOException | InvalidPathException failure) {
+            throw MillraceException.invalid("the client's properties: " + failure);
+        }
+    }
+
+    private static long size(Map<String, String> values, String name) {
+        Matcher parts = SIZE.matcher(values.get(name));
+        if (!parts.matches()) throw MillraceException.invalid(name + " is a number of bytes, or a size such as 16MiB");
+        int power = parts.group(2) == null ? 0 : "KMG".indexOf(parts.group(2)) + 1;
+        return (long) Math.scalb(Double.parseDouble(parts.group(1)), 10 * power);
     }
 
     static String readSmall(Path file) {

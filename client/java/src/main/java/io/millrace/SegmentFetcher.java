@@ -43,6 +43,11 @@ final class SegmentFetcher {
         offset = span.begin();
     }
 
+    /** Before the first fetch: the segment is known to be sealed and read, so only its successors are missing. */
+    void skipToEnd() {
+        ended = true;
+    }
+
     /** Fetches the next item, however long that takes. One call at a time. Every error is final. */
     void fetch(int bytes, Consumer<SegmentReader.Item> deliver, Consumer<Throwable> fail) {
         step(bytes).whenComplete((item, failure) -> {
@@ -129,7 +134,7 @@ final class SegmentFetcher {
             EventCutter.Run run = cutter.feed(read.data());
             offset += read.data().length;
             ended = read.ended();
-            if (run.length() > 0) item = new SegmentReader.Events(span.segment(), begin, run);
+            if (run.length() > 0) item = new SegmentReader.Events(key.stream(), span.segment(), begin, run);
         }
         retry.worked();
         return CompletableFuture.completedFuture(Optional.ofNullable(item));

@@ -26,7 +26,7 @@ import org.jspecify.annotations.Nullable;
 public final class SegmentReader implements AutoCloseable {
     private static final int READ_BYTES_MIN = 4096;
     /** The read of a removed segment may wait for ever, here and in the store, unless its connection ends. */
-    private static final int ABANDONED_READS_MAX = 1000;
+    static final int ABANDONED_READS_MAX = 1000;
 
     /** What a reader found next in one segment. */
     public sealed interface Item {
@@ -36,13 +36,15 @@ public final class SegmentReader implements AutoCloseable {
 
     /** At least one event, in the segment's order. */
     public static final class Events implements Item, Iterator<Event> {
+        private final StreamName stream;
         private final SegmentId segment;
         private final long begin;
         private final byte[] bytes;
         private final int length;
         private int at;
 
-        Events(SegmentId segment, long begin, EventCutter.Run run) {
+        Events(StreamName stream, SegmentId segment, long begin, EventCutter.Run run) {
+            this.stream = stream;
             this.segment = segment;
             this.begin = begin;
             bytes = run.bytes();
@@ -68,7 +70,7 @@ public final class SegmentReader implements AutoCloseable {
         public Event next() {
             if (!hasNext()) throw new NoSuchElementException();
             int end = at + EventCutter.sizeAt(bytes, at);
-            Event event = new Event(Arrays.copyOfRange(bytes, at + Event.HEADER_BYTES, end), segment, offset());
+            Event event = new Event(Arrays.copyOfRange(bytes, at + Event.HEADER_BYTES, end), stream, segment, offset());
             at = end;
             return event;
         }
@@ -184,8 +186,12 @@ public final class SegmentReader implements AutoCloseable {
     }
 
     /** Half of the memory is for the items that arrive, and half for those that the caller still works on. */
+    static int readBytes(Core core, int segments) {
+        return (int) Math.max(READ_BYTES_MIN, core.options.readerMemory / 2 / segments);
+    }
+
     private void fetch(SegmentFetcher fetcher) {
-        int bytes = (int) Math.max(READ_BYTES_MIN, core.options.readerMemory / 2 / fetchers.size());
+        int bytes = readBytes(core, fetchers.size());
         core.loop.execute(() -> fetcher.fetch(bytes, item -> arrive(fetcher, item), error -> fail(fetcher, error)));
     }
 

@@ -88,20 +88,23 @@ public final class Segments {
      * key's events in order. Throws TRUNCATED if {@code from} lies before the head.
      */
     public List<SegmentSpan> between(Position from, Position until) {
-        return spans(from, positions.cutOf(from.stream(), until), true);
+        StreamName stream = from.stream();
+        return spans(stream, positions.cutOf(stream, from), positions.cutOf(stream, until), true);
     }
 
     /** Returns the stored bytes behind a position, in its segments and all later ones. Each event has a header of 8. */
     public long bytesAfter(Position position) {
-        return spans(position, Map.of(), false).stream()
+        return bytesBetween(position.stream(), positions.cutOf(position.stream(), position), Map.of());
+    }
+
+    long bytesBetween(StreamName stream, Map<Long, Long> from, Map<Long, Long> to) {
+        return spans(stream, from, to, false).stream()
                 .mapToLong(span -> span.end() - span.begin())
                 .sum();
     }
 
     /** An empty cut {@code to} stands for the newest segments. */
-    private List<SegmentSpan> spans(Position position, Map<Long, Long> to, boolean needsAll) {
-        StreamName stream = position.stream();
-        Map<Long, Long> from = positions.cutOf(stream, position);
+    private List<SegmentSpan> spans(StreamName stream, Map<Long, Long> from, Map<Long, Long> to, boolean needsAll) {
         MessageLite request = Pb.StreamCutRange.newBuilder()
                 .setStreamInfo(Messages.stream(stream))
                 .putAllFrom(from)

@@ -59,6 +59,7 @@ final class Staging {
     private List<Slot> woken = new ArrayList<>();
     private Generation current = new Generation();
     private long memory;
+    private long failedEvents;
     private @Nullable MillraceException refusal;
     private @Nullable MillraceException failure;
 
@@ -139,6 +140,7 @@ final class Staging {
             for (Block block : blocks) {
                 memory -= block.memory();
                 block.generation.events -= block.events;
+                if (outcome != null) failedEvents += block.events;
             }
             while (!flushes.isEmpty() && flushes.getFirst().events == 0) flushed.add(flushes.remove());
             memory -= (long) FLUSH_MEMORY * flushed.size();
@@ -215,6 +217,15 @@ final class Staging {
             current.events = 0;
         }
         settle(List.of(), null);
+    }
+
+    synchronized long failedEvents() {
+        return failedEvents;
+    }
+
+    synchronized long unsettledEvents() {
+        return current.events
+                + flushes.stream().mapToLong(generation -> generation.events).sum();
     }
 
     synchronized boolean hasUnsettled() {

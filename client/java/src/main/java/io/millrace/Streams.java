@@ -57,15 +57,19 @@ public final class Streams {
 
     /** Returns the sorted names of the scopes that the user may read. */
     public List<String> listScopes() {
-        return list(token -> ask(
+        return withoutInternal(list(token -> ask(
                 "listScopes",
                 Pb.ScopesRequest.newBuilder().setContinuationToken(token).build(),
                 Pb.ScopesResponse.parser(),
-                reply -> new Page(reply.getScopesList(), reply.getContinuationToken())));
+                reply -> new Page(reply.getScopesList(), reply.getContinuationToken()))));
     }
 
     /** Returns the sorted names of the scope's streams that the user may read. */
     public List<String> list(String scope) {
+        return withoutInternal(listAll(scope));
+    }
+
+    List<String> listAll(String scope) {
         Pb.StreamsInScopeRequest.Builder request =
                 Pb.StreamsInScopeRequest.newBuilder().setScope(Messages.scope(scope));
         return list(token -> ask(
@@ -257,7 +261,10 @@ public final class Streams {
         return last;
     }
 
-    /** Leaves out the internal names. */
+    private static List<String> withoutInternal(List<String> names) {
+        return names.stream().filter(name -> !name.startsWith("_")).toList();
+    }
+
     private static List<String> list(Function<Pb.ContinuationToken, Page> pageAt) {
         List<String> names = new ArrayList<>();
         for (Page page = pageAt.apply(Pb.ContinuationToken.getDefaultInstance());
@@ -268,7 +275,7 @@ public final class Streams {
                 throw new MillraceException(Code.PROTOCOL, "the controller's list does not end");
             }
         }
-        return names.stream().filter(name -> !name.startsWith("_")).sorted().toList();
+        return names.stream().sorted().toList();
     }
 
     private <R, T> T ask(String method, MessageLite request, Parser<R> parser, Function<R, T> judge) {

@@ -143,7 +143,10 @@ public final class Transaction implements AutoCloseable {
         }
     }
 
-    /** Stops the pings, and abandons unflushed events. An open transaction can be resumed until its lease expires. */
+    /**
+     * Stops the pings, and abandons unflushed events. It does not abort: an open transaction can be resumed until its
+     * lease expires. So call {@link #abort} after a failure.
+     */
     @Override
     public void close() {
         closed = true;

@@ -58,6 +58,9 @@ final class Wire {
 
     record Merged(long id) implements Reply {}
 
+    /** The store has truncated a segment, or replaced an attribute. */
+    record Done(long id) implements Reply {}
+
     enum Why {
         WRONG_HOST,
         SEALED,
@@ -131,6 +134,36 @@ final class Wire {
                         .writeLong(id));
     }
 
+    /** Appends one event if the segment ends at the offset. */
+    static Request appendEventAt(UUID writer, long event, long offset, byte[] payload) {
+        return new Request(
+                5,
+                payload.length,
+                (out, id, token) -> uuid(out, writer)
+                        .writeLong(event)
+                        .writeLong(offset)
+                        .writeInt(0)
+                        .writeInt(payload.length)
+                        .writeBytes(payload)
+                        .writeLong(id));
+    }
+
+    static Request truncate(String segment, long offset) {
+        return new Request(
+                38, 0, (out, id, token) -> text(text(out.writeLong(id), segment).writeLong(offset), token));
+    }
+
+    static Request replaceAttribute(String segment, UUID attribute, long expected, long value) {
+        return new Request(
+                36,
+                0,
+                (out, id, token) -> text(
+                        uuid(text(out.writeLong(id), segment), attribute)
+                                .writeLong(value)
+                                .writeLong(expected),
+                        token));
+    }
+
     static Request read(String segment, long offset, int length) {
         return new Request(
                 9,
@@ -199,7 +232,8 @@ final class Wire {
                         in.readLong());
             case 21 -> new Created(in.readLong(), readText(in));
             case 35 -> new Attribute(in.readLong(), in.readLong());
-            case 37 -> new Refusal(in.readLong(), Why.CONDITION, "", -1);
+            case 37 -> doneIf(in.readLong(), in.readBoolean());
+            case 39 -> new Done(in.readLong());
             case 50 -> new Refusal(in.readLong(), Why.WRONG_HOST, reason(skipText(skipText(in))), -1);
             case 51 -> new Refusal(in.readLong(), Why.SEALED, "", -1);
             case 53 -> new Refusal(in.readLong(), Why.NO_SEGMENT, "", -1);
@@ -212,6 +246,10 @@ final class Wire {
             case 61 -> new Refusal(in.readLong(), Why.OTHER, reason(skipText(in)), in.readInt());
             default -> throw malformed("a frame of the unexpected type " + type);
         };
+    }
+
+    private static Reply doneIf(long id, boolean success) {
+        return success ? new Done(id) : new Refusal(id, Why.CONDITION, "", -1);
     }
 
     private static Reply checkVersions(int high, int low) {

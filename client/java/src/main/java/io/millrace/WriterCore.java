@@ -6,11 +6,12 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 
 /** The client thread's side of a writer. It runs a SegmentWriter for each segment, and follows the stream's scales. */
-final class WriterCore {
+final class WriterCore implements Core.Drain {
     final Core core;
     final StreamName stream;
     final Staging staging;
@@ -32,11 +33,29 @@ final class WriterCore {
         successors = new SuccessorFinder(core, stream, this::isStopped);
         Runnable drain = () -> guarded(this::drain);
         staging = new Staging(core.options.writerMemory, segments, () -> core.loop.execute(drain));
+        core.addDrain(this);
         core.register(closeWithClient);
     }
 
     static MillraceException sealedError(StreamName stream) {
         return new MillraceException(Code.SEALED, "stream " + stream + " is sealed; it accepts no more events");
+    }
+
+    @Override
+    public CompletableFuture<?> begin() {
+        staging.refuse(Loop.closedError());
+        // A transaction's events count only after its commit, which flushes them.
+        return transaction == null ? staging.flush() : CompletableFuture.completedFuture(null);
+    }
+
+    @Override
+    public void abandon() {
+        core.loop.execute(closeWithClient);
+    }
+
+    @Override
+    public long failedEvents() {
+        return staging.failedEvents();
     }
 
     String nameOf(SegmentId segment) {
@@ -57,7 +76,8 @@ final class WriterCore {
             fail(new MillraceException(
                     Code.FAILED_PRECONDITION,
                     "transaction " + transaction
-                            + " is no longer open: it was aborted, has expired, or was committed elsewhere"));
+                            + " is no longer open: it was aborted, has expired, or was committed elsewhere,"
+                            + " or its stream was deleted"));
             return;
         }
         successors
@@ -66,8 +86,15 @@ final class WriterCore {
                     if (!stopped) move(slot, found, inDoubt);
                 })
                 .whenComplete((nothing, failure) -> {
-                    if (failure != null) fail(MillraceException.of(failure));
+                    if (failure != null) fail(explain(MillraceException.of(failure)));
                 });
+    }
+
+    /** The controller knows every segment that a stream has had, so an unknown one belongs to a deleted stream. */
+    private MillraceException explain(MillraceException failure) {
+        if (failure.code() != Code.NOT_FOUND) return failure;
+        return new MillraceException(
+                Code.NOT_FOUND, "stream " + stream + " was deleted, and perhaps created again; open a new writer");
     }
 
     /** Ends the writer. Flushes fail only if that loses events. */
@@ -115,6 +142,7 @@ final class WriterCore {
         if (stopped) return;
         stopped = true;
         core.unregister(closeWithClient);
+        core.removeDrain(this);
         List<Block> sent = new ArrayList<>();
         List<Block> unsent = new ArrayList<>();
         for (Staging.Slot slot : staging.slots()) {

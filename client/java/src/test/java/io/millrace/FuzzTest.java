@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
+import static org.junit.Assert.assertArrayEquals;
 import static org.junit.Assert.assertEquals;
 import static org.junit.Assert.assertFalse;
 import static org.junit.Assert.assertTrue;
 
 import io.netty.buffer.ByteBuf;
 import io.netty.buffer.Unpooled;
+import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
@@ -113,6 +115,35 @@ public class FuzzTest {
                 },
                 hex("00000000 00000003 6f6e65 00000000 00000000 00000000 00000030" + WRITER.repeat(3)
                         + "00000000 00000001 61"));
+    }
+
+    @Test
+    public void groupRecords() throws IOException {
+        List<GroupUpdate> log = VectorsTest.linesOf("group.txt").stream()
+                .takeWhile(line -> !line[0].equals("misfit"))
+                .limit(25)
+                .map(line -> GroupCodec.decode(hex(line[1])))
+                .toList();
+        fuzz(
+                bytes -> GroupReplica.applyRecord(new GroupState(), bytes).after(List.of()),
+                GroupReplica.updatesRecord(log.subList(0, 24)),
+                GroupReplica.updatesRecord(log.subList(24, 25)));
+    }
+
+    @Test
+    public void checkpoints() {
+        // Pravega's client saved this one.
+        byte[] saved = hex("000001000000002e000363703101000c73636f70652f73747265616d"
+                + "0001010000000012000c73636f70652f73747265616d01002064");
+        assertEquals(
+                List.of(Position.parse("scope/stream:0.0@100")),
+                Checkpoint.fromBytes(saved).positions());
+        assertArrayEquals(saved, Checkpoint.fromBytes(saved).toBytes());
+        fuzz(
+                bytes -> assertEquals(
+                        Checkpoint.fromBytes(bytes),
+                        Checkpoint.fromBytes(Checkpoint.fromBytes(bytes).toBytes())),
+                saved);
     }
 
     @Test

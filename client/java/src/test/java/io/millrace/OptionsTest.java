@@ -14,6 +14,7 @@ import java.security.cert.CertificateExpiredException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Properties;
 import org.junit.Rule;
 import org.junit.Test;
 import org.junit.rules.TemporaryFolder;
@@ -39,6 +40,31 @@ public class OptionsTest {
         assertTrue(String.valueOf(Tls.refusal(expired, server)).contains("renew it"));
         Throwable foreign = new CertificateException("no valid path");
         assertTrue(String.valueOf(Tls.refusal(foreign, server)).endsWith("the trusted authority"));
+    }
+
+    @Test
+    public void readsProperties() {
+        Properties defaults = new Properties();
+        defaults.putAll(Map.of("controller", "tls://a:1 ", "timeout", "1", "user", "me", "password", "secret "));
+        Properties properties = new Properties(defaults);
+        properties.putAll(Map.of("timeout", 30, "writer-memory", "2GiB", "reader-memory", 2 << 20));
+        ClientOptions options = ClientOptions.fromProperties(properties);
+        assertEquals(List.of(new Endpoint("a", 1)), options.controllers);
+        assertEquals(
+                List.of(true, "me:secret ", 30L, 2L << 30, 2L << 20),
+                List.of(
+                        options.tls,
+                        options.userAndPassword,
+                        options.connectTimeout.toSeconds(),
+                        options.writerMemory,
+                        options.readerMemory));
+
+        properties.put("writer-memory", "9999999999GiB");
+        refused("1 MiB to 4 GiB", () -> ClientOptions.fromProperties(properties));
+        properties.put("writer-memory", "secret");
+        refused("such as 16MiB", () -> ClientOptions.fromProperties(properties));
+        properties.put("pasword", "secret");
+        refused("'pasword' is none of", () -> ClientOptions.fromProperties(properties));
     }
 
     @Test

@@ -5,18 +5,21 @@ import static org.junit.Assert.assertEquals;
 import static org.junit.Assert.assertThrows;
 import static org.junit.Assert.assertTrue;
 
+import io.millrace.GroupUpdate.Snapshot;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import java.util.zip.CRC32C;
 import org.junit.Test;
 
 /** Runs the vectors that the C++ client runs too. */
 public class VectorsTest {
     /** Returns each line's first word, and the text behind the blank that follows it. */
-    private static List<String[]> linesOf(String name) throws IOException {
+    static List<String[]> linesOf(String name) throws IOException {
         List<String[]> lines = Files.readAllLines(Path.of("..", "vectors", name)).stream()
                 .filter(line -> !line.isEmpty() && !line.startsWith("#"))
                 .map(line -> line.contains(" ") ? line.split(" ", 2) : new String[] {line, ""})
@@ -54,6 +57,27 @@ public class VectorsTest {
                         line[1].split(" ")[1],
                         Position.parse(line[1].split(" ")[0]).toString());
             }
+        }
+    }
+
+    @Test
+    public void groups() throws IOException {
+        GroupState state = new GroupState();
+        for (String[] line : linesOf("group.txt")) {
+            byte[] update = HexFormat.of().parseHex(line[1]);
+            GroupState before = state;
+            if (line[0].equals("misfit")) {
+                assertThrows(
+                        line[1],
+                        MillraceException.class,
+                        () -> before.after(List.of()).apply(update));
+                continue;
+            }
+            state = state.apply(update);
+            CRC32C checksum = new CRC32C();
+            checksum.update(GroupCodec.encode(GroupCodec.decode(update)));
+            checksum.update(GroupCodec.encode(new Snapshot(state)));
+            assertEquals(line[1], line[0], Long.toString(checksum.getValue()));
         }
     }
 

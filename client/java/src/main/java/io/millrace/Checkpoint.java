@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import org.jspecify.annotations.Nullable;
+
+/** A position of a whole reader group. It fits any group that reads the same streams. */
+public final class Checkpoint {
+    final Map<StreamName, Map<SegmentId, Long>> cuts;
+    private final String name;
+
+    Checkpoint(String name, Map<StreamName, Map<SegmentId, Long>> cuts) {
+        this.name = name;
+        this.cuts = cuts;
+    }
+
+    /** Reads the bytes of {@link #toBytes}, of {@code millrace group checkpoint --save}, or of Pravega's client. */
+    public static Checkpoint fromBytes(byte[] bytes) {
+        try {
+            GroupDecoder in = new GroupDecoder(bytes).object().get(0);
+            return new Checkpoint(in.text(), in.map(GroupSettings.byStream(), in::stream, in::cut));
+        } catch (MillraceException damaged) {
+            throw MillraceException.invalid("the bytes are not a checkpoint of a reader group");
+        }
+    }
+
+    /** Returns the saved form, which all clients share. */
+    public byte[] toBytes() {
+        GroupEncoder out = new GroupEncoder();
+        return out.object(() -> out.text(name)
+                        .map(cuts, (stream, cut) -> out.text(stream).cut(stream, cut)))
+                .toBytes();
+    }
+
+    /** Returns the name that the readers saw. It is empty if the group has forgotten it. */
+    public String name() {
+        return name;
+    }
+
+    /**
+     * Returns a position for each stream that was not deleted. Throws INVALID_ARGUMENT if Pravega's client saved the
+     * checkpoint with a finished segment, which has no offset there; a reset accepts such a checkpoint.
+     */
+    public List<Position> positions() {
+        return cuts.entrySet().stream()
+                .map(cut -> new Position(cut.getKey(), cut.getValue()))
+                .toList();
+    }
+
+    @Override
+    public boolean equals(@Nullable Object other) {
+        return other instanceof Checkpoint that && name.equals(that.name) && cuts.equals(that.cuts);
+    }
+
+    @Override
+    public int hashCode() {
+        return Objects.hash(name, cuts);
+    }
+
+    @Override
+    public String toString() {
+        return name + " " + cuts;
+    }
+}

@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import io.millrace.MillraceException.Code;
+import java.time.Duration;
+import java.util.Objects;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A member of a reader group. Each event goes to one reader, at least once, and each key stays in order. A thread of
+ * the reader sends its heartbeats, so the application may take any time between two calls.
+ *
+ * <p>An event counts as processed once the application calls {@link #next} again, or {@link #commit}. One thread at a
+ * time may use the reader, but any thread may call {@link #close}.
+ */
+public final class GroupReader implements AutoCloseable {
+    /**
+     * The settings of a reader. Not thread-safe; a reader takes a copy. Each setter returns this object. The callbacks
+     * run on the thread that calls the reader, and must not call it. If one throws, the reader's call throws the same,
+     * and its next call runs the callback again.
+     */
+    public static final class Options {
+        private @Nullable String name;
+        private long takeoverMillis = 10_000;
+        private long storeMillis = 1000;
+        private Runnable flush = () -> {};
+        private Consumer<String> onCheckpoint = checkpoint -> {};
+        private Runnable onRejoin = () -> {};
+
+        /** Starts with the defaults. */
+        public Options() {}
+
+        /** Sets a unique name: 1 to 250 letters, digits, dots and hyphens. The default is random. */
+        public Options name(String reader) {
+            StreamName.checkForUser("reader", reader);
+            name = reader;
+            return this;
+        }
+
+        /** Sets how soon the others take over if this process dies or loses the server: 1 s to 1 h, 10 s by default. */
+        public Options takeoverTimeout(Duration timeout) {
+            takeoverMillis = millis("takeoverTimeout", timeout, Lease.TAKEOVER_MIN);
+            return this;
+        }
+
+        /** Sets how often the reader stores its position: 10 ms to 1 h, 1 s by default. */
+        public Options storeInterval(Duration interval) {
+            storeMillis = millis("storeInterval", interval, 10);
+            return this;
+        }
+
+        /** For an application that buffers its output: the reader runs this before it stores a new position. */
+        public Options flush(Runnable action) {
+            flush = Objects.requireNonNull(action);
+            return this;
+        }
+
+        /** Takes the name of each checkpoint, between the events before and after it. Returning confirms it. */
+        public Options onCheckpoint(Consumer<String> action) {
+            onCheckpoint = Objects.requireNonNull(action);
+            return this;
+        }
+
+        /** Runs when the group was reset or took this reader for dead. Events may repeat from there on. */
+        public Options onRejoin(Runnable action) {
+            onRejoin = Objects.requireNonNull(action);
+            return this;
+        }
+
+        private static long millis(String option, Duration time, long least) {
+            long millis = TimeUnit.MILLISECONDS.convert(time);
+            if (millis >= least && millis <= Lease.TAKEOVER_MAX) return millis;
+            throw MillraceException.invalid(option + " is " + time + "; it can be " + least + " ms to 1 h");
+        }
+    }
+
+    private final Core core;
+    private final GroupMember member;
+    private final GroupInbox inbox;
+    private final Runnable flush;
+    private final Consumer<String> onCheckpoint;
+    private final Runnable onRejoin;
+    private final ReentrantLock inUse = new ReentrantLock();
+    private final AtomicBoolean closing = new AtomicBoolean();
+
+    GroupReader(GroupCalls calls, GroupName group, Options options) {
+        core = calls.core;
+        flush = options.flush;
+        onCheckpoint = options.onCheckpoint;
+        onRejoin = options.onRejoin;
+        String name = options.name == null ? GroupDuties.randomName("reader") : options.name;
+        member = GroupMember.join(calls, group, Lease.create(name, options.takeoverMillis), options.storeMillis);
+        inbox = member.inbox;
+    }
+
+    /**
+     * Returns the next event, or null after the timeout or {@link #isAtEnd at the end}. The call declares all earlier
+     * events processed.
+     *
+     * @throws MillraceException with the code TRUNCATED if unread events were deleted; the next call continues with the
+     *     oldest remaining one. NOT_FOUND means that the group was deleted, or one of its streams was deleted too early
+     *     or created again. After any code but TRUNCATED and INTERRUPTED, the reader has left the group
+     */
+    public @Nullable Event next(Duration timeout) {
+        long begin = System.nanoTime();
+        long nanos = timeout.isNegative() ? 0 : TimeUnit.NANOSECONDS.convert(timeout);
+        enter();
+        try {
+            while (true) {
+                Object next = inbox.poll(begin, nanos, closing);
+                if (next instanceof Event event) return event;
+                if (next instanceof GroupInbox.Reach reached) {
+                    if (!GroupState.isSilent(reached.checkpoint())) onCheckpoint.accept(reached.checkpoint());
+                    inbox.done(reached);
+                } else if (next instanceof GroupInbox.Rejoin rejoined) {
+                    onRejoin.run();
+                    inbox.done(rejoined);
+                } else if (next instanceof GroupInbox.Settle) {
+                    settle();
+                } else if (closing.get()) {
+                    throw closedError();
+                } else {
+                    return null;
+                }
+            }
+        } finally {
+            inUse.unlock();
+        }
+    }
+
+    /** Returns whether the whole group has reached the end of all its streams. */
+    public boolean isAtEnd() {
+        return inbox.isAtEnd();
+    }
+
+    /**
+     * Stores the position after the last returned event, and waits up to the connect timeout until that is durable.
+     * Throws FAILED_PRECONDITION if the reader has lost its segments; {@link #next} then continues with new ones.
+     */
+    public void commit() {
+        core.loop.checkMayBlock();
+        enter();
+        try {
+            settle();
+            member.commit();
+        } finally {
+            inUse.unlock();
+        }
+    }
+
+    /** Returns the reader's name in its group. */
+    public String name() {
+        return member.lease.reader();
+    }
+
+    /**
+     * Stores the position and leaves the group, within the connect timeout. If the last call returned an event, the
+     * group repeats it, because the application may have failed on it; call {@link #commit} first to prevent that. If
+     * another thread is inside {@link #next}, that call throws CLOSED, after any callback that it is running.
+     */
+    @Override
+    public void close() {
+        core.loop.checkMayBlock();
+        if (inUse.isHeldByCurrentThread()) throw inCallback();
+        closing.set(true);
+        inbox.wakeUp();
+        inUse.lock();
+        try {
+            inbox.takeBackLast();
+            if (inbox.failure() == null) settle();
+        } finally {
+            try {
+                member.leave(core.options.connectTimeout);
+            } finally {
+                inUse.unlock();
+            }
+        }
+    }
+
+    static MillraceException closedError() {
+        return new MillraceException(Code.CLOSED, "the reader is closed");
+    }
+
+    private static MillraceException inCallback() {
+        return new MillraceException(Code.FAILED_PRECONDITION, "a reader's callback must not call the reader");
+    }
+
+    private void enter() {
+        if (inUse.isHeldByCurrentThread()) throw inCallback();
+        boolean entered = inUse.tryLock();
+        if (entered && !closing.get()) return;
+        if (entered) inUse.unlock();
+        throw closing.get() ? closedError() : EventReader.sharedError();
+    }
+
+    private void settle() {
+        flush.run();
+        inbox.settle();
+    }
+}
