@@ -23,7 +23,7 @@ millrace_library(cli
     render/heatmap_view.cc render/recovery_report.cc render/saved_file.cc render/table_entries.cc render/text_table.cc
     render/top_view.cc render/write_progress.cc run.cc settings_options.cc terminal.cc transfer/acknowledgements.cc
     transfer/atomic_write.cc transfer/group_read.cc transfer/last_events.cc transfer/stream_read.cc
-    transfer/stream_write.cc transfer/write_run.cc wall_time.cc
+    transfer/stream_write.cc transfer/write_run.cc
   USES access auth base bookie client cluster config controller frontend http inspect keyvalue_rocksdb limits load log
     migrate model node node_process os process proto rpc rpc_grpc runtime runtime_asio schema security settings store
     standalone state storage_s3 tables telemetry tls transport wire

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/wall_time.h"
+#include "server/os/wall_time.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -7,11 +7,11 @@
 #include "cli/commands.h"
 #include "cli/flink/follower.h"
 #include "cli/input/secret_file.h"
-#include "cli/wall_time.h"
 #include "common/base/base64.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "segmentstore/storage/s3/http.h"
 #include "server/os/clocks.h"
+#include "server/os/wall_time.h"
 
 namespace millrace::cli {
 namespace {

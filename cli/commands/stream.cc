@@ -16,10 +16,10 @@
 #include "cli/input/stream_place.h"
 #include "cli/render/text_table.h"
 #include "cli/terminal.h"
-#include "cli/wall_time.h"
 #include "common/base/text.h"
 #include "server/frontend/stream_json.h"
 #include "server/os/files.h"
+#include "server/os/wall_time.h"
 
 namespace millrace::cli {
 namespace {

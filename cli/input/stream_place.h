@@ -7,7 +7,7 @@
 #include <string>
 
 #include "cli/command.h"
-#include "cli/wall_time.h"
+#include "server/os/wall_time.h"
 
 namespace millrace::cli {
 

@@ -5,8 +5,8 @@
 #include <charconv>
 #include <cmath>
 
-#include "cli/wall_time.h"
 #include "common/base/text.h"
+#include "server/os/wall_time.h"
 
 namespace millrace::cli {
 namespace {

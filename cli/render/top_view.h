@@ -10,11 +10,11 @@
 #include <optional>
 #include <string>
 
-#include "cli/wall_time.h"
 #include "common/base/result.h"
 #include "common/cluster/status.h"
 #include "common/load/rates.h"
 #include "millrace/reader_group.h"
+#include "server/os/wall_time.h"
 
 namespace millrace::cli {
 

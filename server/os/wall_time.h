@@ -9,7 +9,7 @@
 
 #include "common/base/result.h"
 
-namespace millrace::cli {
+namespace millrace {
 
 using Instant = std::chrono::sys_time<std::chrono::milliseconds>;
 
@@ -36,4 +36,4 @@ std::string local_zone(Instant time);
 // Local time minus UTC.
 std::chrono::seconds local_offset(Instant time);
 
-}  // namespace millrace::cli
+}  // namespace millrace

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/wall_time.h"
+#include "server/os/wall_time.h"
 
 #include <re2/re2.h>
 
@@ -13,7 +13,7 @@
 #include "common/base/text.h"
 #include "server/os/clocks.h"
 
-namespace millrace::cli {
+namespace millrace {
 namespace {
 
 namespace chrono = std::chrono;
@@ -163,4 +163,4 @@ std::string local_zone(Instant time) {
 
 chrono::seconds local_offset(Instant time) { return chrono::seconds{local_fields(time).tm_gmtoff}; }
 
-}  // namespace millrace::cli
+}  // namespace millrace
