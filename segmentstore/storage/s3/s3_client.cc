@@ -182,6 +182,10 @@ Error Client::explain(const Request& request, const HttpReply& reply, const Cred
     if (status == 507 || code == "QuotaExceeded" || code == "XMinioAdminBucketQuotaExceeded") {
         return because(ErrorCode::kNoSpace, "the bucket or its server is full");
     }
+    if (code == "InvalidObjectState") {
+        return because(ErrorCode::kPermissionDenied,
+                       "the object is archived. Restore it, and remove the lifecycle rule that has archived it");
+    }
     if (status == 401 || status == 403) {
         return because(ErrorCode::kPermissionDenied,
                        "the credentials from " + credentials.source + " lack the permission for this request");
