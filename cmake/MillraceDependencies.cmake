@@ -24,6 +24,8 @@ if(NOT MILLRACE_CLIENT_ONLY)
   find_package(GTest REQUIRED)
   find_package(CURL 7.87 REQUIRED)
   find_package(pugixml CONFIG REQUIRED)
+  find_package(ZLIB REQUIRED)
+  find_library(MILLRACE_ZSTD zstd REQUIRED)
   # Debian's package has neither a CMake package nor a pkg-config file.
   find_path(MILLRACE_ZOOKEEPER_INCLUDE zookeeper/zookeeper.h REQUIRED)
   find_library(MILLRACE_ZOOKEEPER zookeeper_mt REQUIRED)

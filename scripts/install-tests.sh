@@ -12,7 +12,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 "$root/scripts/install-build.sh"
 install_packages "test packages" install-tests.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven zookeeper \
     procps rsync zsh fish git clang-format-19 clang-tidy-19 mypy shellcheck python3-venv python3-swift openssl \
-    iproute2 nftables curl jq python3-yaml python3-jsonschema
+    iproute2 nftables curl jq zstd python3-yaml python3-jsonschema
 install_packages "browser packages" install-browser.log chromium chromium-driver python3-selenium fonts-liberation
 
 # The console's type checker, linter and accessibility rules. Debian lacks two of them. They depend on no other package,
@@ -40,6 +40,15 @@ if ! cmp -s "$root/client/java/lint/pom.xml" "$java_lint/pom.xml"; then
     rm -rf "$java_lint"
     mvn -q -B -f "$root/client/java/lint/pom.xml" dependency:copy-dependencies -DoutputDirectory="$java_lint/lib"
     cp "$root/client/java/lint/pom.xml" "$java_lint/pom.xml"
+fi
+
+# Debian has no library for server-sent events.
+http_clients=(requests==2.32.5 sseclient-py==1.9.0)
+if [[ $(cat "$root/build/http/installed" 2>/dev/null) != "${http_clients[*]}" ]]; then
+    say "${http_clients[*]}: installing into build/http"
+    /usr/bin/python3 -m venv --system-site-packages "$root/build/http"
+    "$root/build/http/bin/pip" install --quiet "${http_clients[@]}"
+    say "${http_clients[*]}" >"$root/build/http/installed"
 fi
 
 moto=moto==5.2.7

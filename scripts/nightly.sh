@@ -26,7 +26,7 @@
 #   epochs      a stream that keeps a million epochs through kill -9 and then drops them (hours); a stream of 3,000 segments
 #   security    Java and Python with tokens that expire often, also on a cluster; the schema registry; Compose's variants as local processes
 #   console     the web console with 10,000 streams and 10,000 segments, a node that is down, and the screenshot of the docs
-#   http        events over HTTP under kill -9: one server, a cluster, 9,900 segments; a million fuzzed inputs
+#   http        events over HTTP under kill -9: one server, a cluster, 9,900 segments; Chromium behind nginx; a million fuzzed inputs
 #   schemas     4,000 Avro schemas against Apache's library, a registry under kill -9, and a full one
 #   upgrade     a rolling upgrade of a cluster from each release that had one, which it builds from git; old streams of 7,000 epochs
 #   compose     the Docker image from source, and the clusters of the Compose files (needs a Docker engine)
@@ -209,6 +209,10 @@ night_console() {
 night_http() {
     scripts/build.sh release millrace millrace_check_history millrace_events_test
     MILLRACE_SEEDS=1000000 build/release/server/events/millrace_events_test
+    # Installing Debian's package would start a server, so only unpack it.
+    mkdir -p build/nginx
+    [[ -x build/nginx/usr/sbin/nginx ]] || (cd build/nginx && apt-get download -qq nginx && dpkg-deb --extract nginx_*.deb .)
+    /usr/bin/python3 -B "$system/server/http_proxy_test.py"
     HTTP_KILLS=50 /usr/bin/python3 -B "$system/server/http_faults_test.py"
     HTTP_KILLS=20 HTTP_CLUSTER=1 /usr/bin/python3 -B "$system/server/http_faults_test.py"
     HTTP_SEGMENTS=9900 /usr/bin/python3 -B "$system/server/http_faults_test.py"

@@ -15,6 +15,7 @@
 #include "common/http/http_metrics.h"
 #include "common/http/incoming.h"
 #include "common/http/outlet.h"
+#include "common/http/upload.h"
 #include "common/runtime/gate.h"
 #include "common/telemetry/log.h"
 
@@ -26,14 +27,10 @@ using namespace std::chrono_literals;
 
 // Back off after a failed accept, because the cause (such as too many open files) usually persists.
 constexpr auto kAcceptPause = 50ms;
-// The server briefly drains a refused request that is still arriving. Closing with unread bytes would reset the
-// connection and could discard the reply.
-constexpr auto kLingerTime = 250ms;
-constexpr std::size_t kLingerBytesMax = 16 * 1024 * 1024;
-// A kept connection may be idle, and a streamed response may stall, for this many times the request time.
+// A streamed or large response may stall, and a refused request may go on arriving, for this many request times.
 constexpr int kPatience = 6;
-constexpr std::size_t kSmallBodyBytes = 16 * 1024;
-constexpr std::size_t kBodyStepBytes = 256 * 1024;
+// A refused request has ended when nothing has arrived for this long.
+constexpr auto kLingerPause = 2s;
 
 HttpResponse refusal(http::status status, std::string_view why) {
     return HttpResponse{static_cast<int>(status), "text/plain; charset=utf-8", std::string{why} + "\n"};
@@ -108,11 +105,11 @@ private:
     struct Place {
         std::shared_ptr<ByteStream> stream;
         MonotonicTime since;
-        bool evicted = false;
+        bool dismissed = false;
         bool answering = false;  // the service has the request, so closing the stream would not free the place
+        bool in_head = false;    // a part of a request's head has arrived
         bool aside = false;
         bool kept = false;
-        std::size_t body_bytes = 0;
     };
     using Seat = std::list<Place>::iterator;
 
@@ -144,9 +141,9 @@ private:
                 co_await changed_.wait_until(runtime_.clock, yields);
                 continue;
             }
-            if (!std::exchange(oldest.evicted, true)) {
+            if (!oldest.dismissed) {
                 metrics_.evicted.add();
-                oldest.stream->close();
+                dismiss_slow(oldest);
             }
             // The closed connection's coroutine soon ends and frees its place.
             co_await changed_.wait();
@@ -169,54 +166,113 @@ private:
         changed_.notify_all();
     }
 
+    void step_back(Seat place) {
+        place->since = runtime_.clock.now();
+        places_.splice(places_.end(), std::exchange(place->aside, false) ? aside_ : places_, place);
+    }
+
+    // Answers for a connection whose coroutine waits for bytes, and then ends that wait.
+    void dismiss(Place& place, const HttpResponse& response) {
+        if (std::exchange(place.dismissed, true)) return;
+        metrics_.count(response.status);
+        gate_.spawn(runtime_.executor,
+                    [this, stream = place.stream,
+                     text = head_of(response, runtime_.clock.wall_now()) + response.body]() -> Task<void> {
+                        const Clock::TimerId limit = close_after(*stream, options_.yield_after);
+                        const std::array pieces{as_bytes(text)};
+                        (void)co_await stream->write(pieces);
+                        runtime_.clock.cancel(limit);
+                        stream->close();
+                    });
+    }
+
+    void dismiss_slow(Place& place) {
+        if (place.in_head) {
+            dismiss(place, refusal(http::status::request_timeout,
+                                   "the request line and headers arrived too slowly; send them at once"));
+        } else {
+            place.dismissed = true;
+            place.stream->close();
+        }
+    }
+
+    struct Reply {
+        HttpResponse response;
+        bool head_only = false;
+        bool whole = false;  // the entire request has arrived, and nothing after it
+        bool is_last = false;
+    };
+
     // `place` lives until the caller's coroutine has ended.
     Task<void> serve(Seat place) {
         ByteStream& stream = *place->stream;
-        stream.allow_stall(options_.request_time);
+        const std::chrono::nanoseconds patience = kPatience * options_.request_time;
+        stream.allow_stall(patience);
         std::function<Task<void>(HttpOutlet&)> fill;
+        bool in_chunks = false;
         do {
             Incoming in{options_.request_bytes_max};
             if (place->kept && !co_await await_request(place, in)) break;
-            // The timer is cancelled on its executor before `stream` is destroyed.
-            Clock::TimerId limit = close_after(stream, options_.request_time);
-            bool whole = false;
-            auto reply = co_await read_request(place, in, whole, limit);
-            bodies_bytes_ -= std::exchange(place->body_bytes, 0);
-            if (reply) {
-                HttpResponse& response = reply->response;
-                place->kept = response.keep_alive = response.keep_alive && !response.stream && whole &&
-                                                    in.parser.get().version() == 11 && in.parser.keep_alive() &&
-                                                    kept_ < options_.kept_max;
-                if (place->kept) ++kept_;
-                metrics_.count(response.status);
-                const std::string head = head_of(response, runtime_.clock.wall_now());
-                std::vector<ByteView> pieces{as_bytes(head)};
-                if (!reply->head_only) pieces.push_back(as_bytes(response.body));
-                const auto written = co_await stream.write(pieces);
-                if (written.ok() && !whole) co_await linger(stream);
-                if (written.ok() && !reply->head_only) fill = std::move(response.stream);
-            }
+            // Each timer is cancelled on its executor before `place` is destroyed.
+            const Clock::TimerId limit = runtime_.clock.schedule(runtime_.clock.now() + options_.request_time,
+                                                                 runtime_.executor, [&] { dismiss_slow(*place); });
+            std::optional<Reply> reply = co_await read_request(place, in, limit);
             runtime_.clock.cancel(limit);
+            if (!reply || place->dismissed) break;
+            HttpResponse& response = reply->response;
+            const bool is_modern = in.parser.is_header_done() && in.parser.get().version() == 11;
+            place->kept = response.keep_alive = response.keep_alive && !response.stream && reply->whole &&
+                                                !reply->is_last && is_modern && in.parser.keep_alive() &&
+                                                kept_ < options_.kept_max;
+            if (place->kept) ++kept_;
+            // Some clients pass on nothing of a reply without chunks until their buffer is full.
+            in_chunks = response.stream && is_modern;
+            if (in_chunks) response.headers.emplace_back("Transfer-Encoding", "chunked");
+            if (!co_await send(place, *reply)) continue;
+            if (!reply->whole && !response.stream) co_await linger(place);
+            if (!reply->head_only) fill = std::move(response.stream);
         } while (place->kept);
         if (!fill) co_return;
         step_aside(place);
         metrics_.streams.add(1);
-        StreamOutlet outlet{runtime_, stream, kPatience * options_.request_time};
+        StreamOutlet outlet{runtime_, stream, patience, in_chunks};
         co_await outlet.run(fill);
         metrics_.streams.add(-1);
+    }
+
+    Task<bool> send(Seat place, const Reply& reply) {
+        ByteStream& stream = *place->stream;
+        const HttpResponse& response = reply.response;
+        metrics_.count(response.status);
+        const std::string head = head_of(response, runtime_.clock.wall_now());
+        const std::string_view body = reply.head_only ? std::string_view{} : response.body;
+        if (response.account) {
+            StreamOutlet outlet{runtime_, stream, kPatience * options_.request_time, false};
+            co_await outlet.send(head);
+            co_return co_await outlet.send(body);
+        }
+        // The client gets time to take its reply before it must yield.
+        step_back(place);
+        changed_.notify_all();
+        const Clock::TimerId limit = close_after(stream, std::max<std::chrono::nanoseconds>(options_.request_time, 1s));
+        std::vector<ByteView> pieces{as_bytes(head)};
+        if (!body.empty()) pieces.push_back(as_bytes(body));
+        const Result<void> written = co_await stream.write(pieces);
+        runtime_.clock.cancel(limit);
+        if (!written) stream.close();
+        co_return written.ok();
     }
 
     // Waits without a place for the first bytes of a kept connection's next request, and then for a place.
     Task<bool> await_request(Seat place, Incoming& in) {
         step_aside(place);
-        const Clock::TimerId limit = close_after(*place->stream, kPatience * options_.request_time);
+        const Clock::TimerId limit = close_after(*place->stream, options_.idle_time);
         const bool arrives = co_await in.receive(*place->stream);
         runtime_.clock.cancel(limit);
         if (arrives) co_await wait_for_a_place();
         --kept_;
-        place->kept = place->aside = false;
-        place->since = runtime_.clock.now();
-        places_.splice(places_.end(), aside_, place);
+        place->kept = false;
+        step_back(place);
         co_return arrives;
     }
 
@@ -224,68 +280,67 @@ private:
         return runtime_.clock.schedule(runtime_.clock.now() + time, runtime_.executor, [&stream] { stream.close(); });
     }
 
-    struct Reply {
-        HttpResponse response;
-        bool head_only = false;
-    };
-
-    // Reads a request and returns the reply, or nothing if the client disconnected. Sets `whole` if the entire request
-    // has arrived. May replace `limit`, the timer that closes the connection.
-    Task<std::optional<Reply>> read_request(Seat seat, Incoming& in, bool& whole, Clock::TimerId& limit) {
-        Place& place = *seat;
-        ByteStream& stream = *place.stream;
-        const MonotonicTime ends_at = runtime_.clock.now() + options_.request_time;
+    // Returns a refusal if the head is invalid. Errors: kClosed.
+    Task<Result<std::optional<Reply>>> read_head(Place& place, Incoming& in) {
         for (bool has_bytes = in.filled > 0; !in.parser.is_header_done(); has_bytes = false) {
             if (!has_bytes && in.is_full()) {
                 const std::size_t head_bytes = limits_of(path_of(in.early_target())).head_bytes;
                 if (in.buffer.size() >= head_bytes) co_return too_large(head_bytes);
                 in.buffer.resize(head_bytes);
             }
-            if (!has_bytes && !co_await in.receive(stream)) co_return std::nullopt;
+            if (!has_bytes && !co_await in.receive(*place.stream)) co_return connection_ended();
+            place.in_head = true;
             const boost::system::error_code error = in.parse();
             if (error == http::error::need_more) continue;
             if (error == http::error::header_limit || error == http::error::buffer_overflow)
                 co_return too_large(in.buffer.size());
             if (error && !in.parser.is_header_done()) {
-                co_return Reply{refusal(http::status::bad_request, "not an HTTP/1.1 request: " + error.message())};
+                co_return std::optional{
+                    Reply{refusal(http::status::bad_request, "not an HTTP/1.1 request: " + error.message())}};
             }
         }
+        co_return std::optional<Reply>{};
+    }
+
+    Task<Reply> ask_service(Seat place, Incoming& in, HttpRequest hooked) {
+        const auto& request = in.parser.get();
+        const std::string_view target{request.target().data(), request.target().size()};
+        const std::size_t question = target.find('?');
+        Upload upload{runtime_, gate_, place->stream, in, limits_of(hooked.path).body_bytes, options_.request_time};
+        HttpCall call{.request = std::move(hooked),
+                      .method = {request.method_string().data(), request.method_string().size()},
+                      .query = question == target.npos ? "" : std::string{target.substr(question + 1)},
+                      .headers = in.headers(),
+                      .body = upload,
+                      .time = options_.request_time,
+                      .step_aside = [this, place] { step_aside(place); }};
+        upload.on_stall = [&](const Error& why) {
+            dismiss(*place, options_.service->refusal(call, 408, why.detail()));
+        };
+        place->answering = true;
+        Reply reply{co_await options_.service->answer(call), call.method == "HEAD"};
+        place->answering = false;
+        reply.is_last = upload.is_listening();
+        reply.whole = reply.is_last || (in.parser.is_done() && in.filled == 0 && !upload.had_stray_bytes());
+        co_return reply;
+    }
+
+    // Returns the reply to the next request, or nothing if the connection has ended. The service keeps the time limit
+    // itself, so this cancels `limit` for it.
+    Task<std::optional<Reply>> read_request(Seat place, Incoming& in, Clock::TimerId limit) {
+        Result<std::optional<Reply>> refused = co_await read_head(*place, in);
+        place->in_head = false;
+        if (!refused || place->dismissed) co_return std::nullopt;
+        if (*refused) co_return std::move(*refused);
         const auto& request = in.parser.get();
         const bool head_only = request.method() == http::verb::head;
         const std::string_view target{request.target().data(), request.target().size()};
         const std::string wanted = path_of(target);
         const auto credentials = request[http::field::authorization];
-        HttpRequest hooked{wanted, {credentials.begin(), credentials.end()}, &stream};
+        HttpRequest hooked{wanted, {credentials.begin(), credentials.end()}, place->stream.get()};
         if (options_.service && options_.service->serves(wanted)) {
-            const std::size_t question = target.find('?');
-            HttpCall call{.request = std::move(hooked),
-                          .method = {request.method_string().data(), request.method_string().size()},
-                          .query = question == target.npos ? "" : std::string{target.substr(question + 1)},
-                          .headers = in.headers(),
-                          .body = {},
-                          .ends_at = ends_at,
-                          .step_aside = [this, seat] { step_aside(seat); }};
-            const Result<void> read = co_await read_body(place, in, limits_of(wanted).body_bytes);
-            if (gate_.closed() || place.evicted || (!read && read.error().is(ErrorCode::kClosed)))
-                co_return std::nullopt;
-            if (!read) {
-                const int status = read.error().is(ErrorCode::kTooLarge)  ? 413
-                                   : read.error().is(ErrorCode::kNoSpace) ? 429
-                                                                          : 400;
-                co_return Reply{options_.service->refusal(call, status, read.error().detail()), head_only};
-            }
-            whole = in.filled == 0;
-            call.body = std::move(in.parser.get().body());
-            // The service keeps the time limit itself, and its reply must still get out.
             runtime_.clock.cancel(limit);
-            place.answering = true;
-            HttpResponse response = co_await options_.service->answer(std::move(call));
-            place.answering = false;
-            // The client gets time to take its reply before it must yield.
-            place.since = runtime_.clock.now();
-            changed_.notify_all();
-            limit = close_after(stream, std::max<std::chrono::nanoseconds>(ends_at - runtime_.clock.now(), 1s));
-            co_return Reply{std::move(response), head_only};
+            co_return co_await ask_service(place, in, std::move(hooked));
         }
         if (!head_only && request.method() != http::verb::get) {
             HttpResponse response = refusal(http::status::method_not_allowed, "only GET and HEAD are served here");
@@ -296,20 +351,20 @@ private:
         if (has_body) {
             co_return Reply{refusal(http::status::bad_request, "a request with a body is not served here"), head_only};
         }
-        whole = in.filled == 0;
+        const bool whole = in.filled == 0;
         if (options_.hook) {
             std::optional<HttpResponse> response = co_await options_.hook(std::move(hooked));
             // A handler may rely on parts that stop when the server closes.
             if (gate_.closed()) co_return std::nullopt;
-            if (response) co_return Reply{std::move(*response), head_only};
+            if (response) co_return Reply{std::move(*response), head_only, whole};
         }
         const auto handler = handlers_.find(wanted);
         if (handler == handlers_.end()) {
             std::string known;
             for (const auto& [path, ignored] : handlers_) known += " " + path;
-            co_return Reply{refusal(http::status::not_found, "not found; served here:" + known), head_only};
+            co_return Reply{refusal(http::status::not_found, "not found; served here:" + known), head_only, whole};
         }
-        co_return Reply{handler->second(), head_only};
+        co_return Reply{handler->second(), head_only, whole};
     }
 
     HttpLimits limits_of(std::string_view path) const {
@@ -317,56 +372,27 @@ private:
         return options_.service ? options_.service->limits(path).value_or(usual) : usual;
     }
 
-    // Counts the body as it arrives, so that a length alone takes nothing from others.
-    Result<void> count_body(Place& place, std::size_t bytes) {
-        bodies_bytes_ += bytes - std::exchange(place.body_bytes, bytes);
-        if (bytes <= kSmallBodyBytes || bodies_bytes_ <= options_.bodies_bytes_max) return ok();
-        return Error{ErrorCode::kNoSpace, "the bodies of all running requests are limited to " +
-                                              std::to_string(options_.bodies_bytes_max) + " bytes; try again"};
-    }
-
-    // Errors: kClosed (the connection has ended), kTooLarge, kNoSpace, kBadRequest.
-    Task<Result<void>> read_body(Place& place, Incoming& in, std::size_t bytes_max) {
-        ByteStream& stream = *place.stream;
-        const auto ended = [] { return Error{ErrorCode::kClosed, "the connection has ended"}; };
-        const auto oversized = [bytes_max] {
-            return Error{ErrorCode::kTooLarge, "the body is limited to " + std::to_string(bytes_max) + " bytes"};
-        };
-        const std::uint64_t length = in.parser.content_length().value_or(0);
-        if (length > bytes_max) co_return oversized();
-        if (!in.parser.is_done() && boost::beast::iequals(in.parser.get()[http::field::expect], "100-continue")) {
-            const std::vector<ByteView> go_on{as_bytes(std::string_view{"HTTP/1.1 100 Continue\r\n\r\n"})};
-            if (!co_await stream.write(go_on)) co_return ended();
-        }
-        if (length > in.buffer.size()) in.buffer.resize(std::max(in.buffer.size(), kBodyStepBytes));
-        while (!in.parser.is_done()) {
-            const boost::system::error_code error =
-                in.filled == 0 ? make_error_code(http::error::need_more) : in.parse();
-            if (in.parser.get().body().size() > bytes_max) co_return oversized();
-            MR_CO_TRY_VOID(count_body(place, in.parser.get().body().size()));
-            if (!error) continue;
-            if (error != http::error::need_more || in.is_full()) {
-                co_return Error{ErrorCode::kBadRequest, "the body is not valid HTTP/1.1: " + error.message()};
-            }
-            if (!co_await in.receive(stream)) co_return ended();
-        }
-        co_return ok();
-    }
-
-    static Reply too_large(std::size_t head_bytes) {
+    static std::optional<Reply> too_large(std::size_t head_bytes) {
         return Reply{refusal(http::status::request_header_fields_too_large,
                              "request line and headers are limited to " + std::to_string(head_bytes) + " bytes")};
     }
 
-    Task<void> linger(ByteStream& stream) {
-        const Clock::TimerId limit = close_after(stream, kLingerTime);
-        ByteBuffer buffer(4096);
-        for (std::size_t read = 0; read < kLingerBytesMax;) {
+    // Drains a refused request that is still arriving. Closing with unread bytes would reset the connection, and many
+    // clients read the reply only after they have sent everything.
+    Task<void> linger(Seat place) {
+        ByteStream& stream = *place->stream;
+        if (++lingering_ <= options_.kept_max) step_aside(place);
+        const Clock::TimerId limit = close_after(stream, kPatience * options_.request_time);
+        stream.end_writing();
+        ByteBuffer buffer(16 * 1024);
+        for (bool arrives = true; arrives;) {
+            const Clock::TimerId pause = close_after(stream, kLingerPause);
             const auto count = co_await stream.read_some(buffer.mutable_view());
-            if (!count.ok() || *count == 0) break;
-            read += *count;
+            runtime_.clock.cancel(pause);
+            arrives = count.ok() && *count > 0;
         }
         runtime_.clock.cancel(limit);
+        --lingering_;
     }
 
     const Runtime runtime_;
@@ -375,10 +401,10 @@ private:
     const std::unique_ptr<Listener> listener_;
 
     HttpMetrics metrics_;
-    std::list<Place> places_;  // the oldest first; at most connections_max
+    std::list<Place> places_;  // the oldest first; above connections_max only while replies leave
     std::list<Place> aside_;
     std::size_t kept_ = 0;
-    std::size_t bodies_bytes_ = 0;
+    std::size_t lingering_ = 0;
     Signal changed_;  // notified when a connection or an answer ends, or closing begins
     Gate gate_;
 };

@@ -175,7 +175,7 @@ TEST_F(HttpServerTest, OversizedHeadersAreRefused) {
 
 TEST_F(HttpServerTest, ClientThatNeverFinishesItsRequestIsCutOff) {
     start({.request_time = 50ms});
-    EXPECT_EQ(ask("GET /health HTTP/1.1\r\nX-Slow: "), "");
+    EXPECT_TRUE(ask("GET /health HTTP/1.1\r\nX-Slow: ").starts_with("HTTP/1.1 408 "));
     EXPECT_EQ(ask(""), "");
 }
 

@@ -21,6 +21,8 @@ namespace millrace::telemetry {
 
 namespace http = boost::beast::http;
 
+inline Error connection_ended() { return {ErrorCode::kClosed, "the connection has ended"}; }
+
 struct Incoming {
     explicit Incoming(std::size_t head_bytes_max) : buffer(head_bytes_max) {
         // The buffer limits the head. The server checks the body's size itself, to name its limit.

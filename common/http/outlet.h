@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Sends a response that has no length, and notices when its client leaves or stops reading.
+// Sends a response that is large or has no length, and notices when its client leaves or stops reading.
 // Thread rule: the runtime's executor. Lifetime: the stream outlives run().
 #pragma once
 
 #include <array>
+#include <charconv>
 
 #include "common/http/http_server.h"
 #include "common/runtime/gate.h"
@@ -13,8 +14,8 @@ namespace millrace::telemetry {
 
 class StreamOutlet final : public HttpOutlet {
 public:
-    StreamOutlet(const Runtime& runtime, ByteStream& stream, std::chrono::nanoseconds stall_max)
-        : runtime_{runtime}, stream_{stream}, stall_max_{stall_max} {}
+    StreamOutlet(const Runtime& runtime, ByteStream& stream, std::chrono::nanoseconds stall_max, bool in_chunks)
+        : runtime_{runtime}, stream_{stream}, stall_max_{stall_max}, in_chunks_{in_chunks} {}
 
     Task<void> run(const std::function<Task<void>(HttpOutlet&)>& fill) {
         stream_.allow_stall(stall_max_);
@@ -28,19 +29,16 @@ public:
         });
         co_await fill(*this);
         on_end = nullptr;
+        // The empty chunk tells an end from a break.
+        if (in_chunks_ && !ended_) co_await write_piece({});
         close();
         co_await reading.close();
     }
 
     Task<bool> send(std::string_view text) override {
         constexpr std::size_t kPieceBytes = 64 * 1024;
-        Clock& clock = runtime_.clock;
         for (std::size_t at = 0; at < text.size() && !ended_; at += kPieceBytes) {
-            const Clock::TimerId limit =
-                clock.schedule(clock.now() + stall_max_, runtime_.executor, [this] { close(); });
-            const std::array pieces{as_bytes(text.substr(at, kPieceBytes))};
-            if (!co_await stream_.write(pieces)) close();
-            clock.cancel(limit);
+            co_await write_piece(text.substr(at, kPieceBytes));
         }
         co_return !ended_;
     }
@@ -52,9 +50,22 @@ public:
     bool ended() const override { return ended_; }
 
 private:
+    Task<void> write_piece(std::string_view piece) {
+        Clock& clock = runtime_.clock;
+        const Clock::TimerId limit = clock.schedule(clock.now() + stall_max_, runtime_.executor, [this] { close(); });
+        std::array<char, 16> digits{};
+        char* const end = std::to_chars(digits.data(), digits.data() + digits.size(), piece.size(), 16).ptr;
+        const std::string size = std::string{digits.data(), end} + "\r\n";
+        const std::array chunk{as_bytes(size), as_bytes(piece), as_bytes(std::string_view{"\r\n"})};
+        const std::span<const ByteView> pieces{chunk};
+        if (!co_await stream_.write(in_chunks_ ? pieces : pieces.subspan(1, 1))) close();
+        clock.cancel(limit);
+    }
+
     const Runtime& runtime_;
     ByteStream& stream_;
     const std::chrono::nanoseconds stall_max_;
+    const bool in_chunks_;
     bool ended_ = false;
 };
 

@@ -6,6 +6,7 @@
 #include "client/streams/saved_position.h"
 #include "client/streams/stream_admin.h"
 #include "common/auth/crypto.h"
+#include "common/wire/event.h"
 #include "server/events/writing.h"
 
 namespace millrace::server::events {
@@ -122,6 +123,23 @@ Task<Result<std::shared_ptr<const Layout>>> Appender::layout_of(const StreamName
     auto shared = std::make_shared<const Layout>(std::move(layout));
     layouts_.put(stream, shared, shared->segments.size());
     co_return shared;
+}
+
+Task<Result<std::size_t>> Appender::bytes_beyond_one_block(const StreamName& stream, const Batch& batch,
+                                                           bool is_numbered) {
+    // The size of a writer's blocks, unless an event is larger.
+    constexpr std::size_t kWriterBlockBytes = 1024 * 1024;
+    MR_CO_TRY(const auto layout, co_await layout_of(stream, false));
+    std::map<SegmentId, std::size_t> by_segment;
+    std::size_t all = 0;
+    std::size_t block = 0;
+    for (const Batch::Event& event : batch.events) {
+        const std::size_t size = event.size + wire::kEventHeaderBytes;
+        const std::size_t sum = by_segment[layout->segment_of(event.key)] += size;
+        all += size;
+        block = std::max({block, size, is_numbered ? sum : std::min(sum, kWriterBlockBytes)});
+    }
+    co_return all - block;
 }
 
 Task<Result<WriterTicket>> Appender::issue_writer(const StreamName& stream, std::string user) {

@@ -48,7 +48,7 @@ Task<Result<void>> Cursor::find_start(std::string from) {
         position_ = std::move(given);
     } else {
         auto given = parse_position(from, stream);
-        if (!given) co_return std::move(given).error().while_doing("from takes head, tail, milliseconds or a position");
+        if (!given) co_return std::move(given).error().while_doing("from takes head, tail, a time or a position");
         position_ = std::move(*given);
     }
     co_return ok();
@@ -142,6 +142,7 @@ Task<Result<std::vector<StoredEvent>>> Cursor::read(SegmentId segment, std::size
         reading.end.reset();
         co_return events;
     }
+    bytes_read_ += size;
     const Bytes window{std::move(*bytes)};
     for (std::size_t at = 0; events.size() < events_max && at + wire::kEventHeaderBytes <= size;) {
         const auto whole = client::framed_event_bytes(window.view().subspan(at));

@@ -44,6 +44,8 @@ public:
     bool has_work() const;
     // The stream is sealed and has no more events.
     bool ended() const { return graph_->finished(); }
+    // The bytes that peek() has read from the stores since the last call.
+    std::size_t take_bytes_read() { return std::exchange(bytes_read_, 0); }
     // Whether the position has jumped over a truncation since the last call.
     bool take_truncated() { return std::exchange(truncated_, false); }
 
@@ -78,6 +80,7 @@ private:
     std::vector<SegmentId> idle_;
     std::optional<Error> failed_;
     std::size_t usual_event_bytes_ = 256;
+    std::size_t bytes_read_ = 0;
     bool truncated_ = false;
 };
 

@@ -9,6 +9,7 @@
 
 #include "common/base/bytes.h"
 #include "common/model/segment_name.h"
+#include "common/schema/schema.h"
 
 namespace millrace::server::events {
 
@@ -28,6 +29,7 @@ struct EventView {
     std::size_t bytes_max = kBytesMax;
     bool decodes = false;
     std::string contains{};
+    schema::Dialect dialect = schema::Dialect::kPlain;
 
     bool decodes_this(const StoredEvent& event) const;
     // The number of the event's bytes that show() needs.

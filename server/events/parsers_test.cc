@@ -4,6 +4,8 @@
 #include <cstdlib>
 
 #include <gtest/gtest.h>
+#include <zlib.h>
+#include <zstd.h>
 
 #include "common/base/base64.h"
 #include "common/base/binary.h"
@@ -14,6 +16,7 @@
 #include "server/events/batch.h"
 #include "server/events/event_json.h"
 #include "server/events/tickets.h"
+#include "server/events/unpack.h"
 
 namespace millrace::server::events {
 namespace {
@@ -127,6 +130,44 @@ TEST(Batch, AnyBodyGivesEventsOrNamesALine) {
         for (const std::string& line : payloads(parse_batch(body, BodyFormat::kLines, 0, nullptr).value()))
             lines += line + "\n";
         EXPECT_EQ(lines, body.ends_with('\n') ? body : body + "\n");
+    });
+}
+
+std::string packed_as(Coding coding, std::string text) {
+    std::string out(2 * text.size() + 100, '\0');
+    if (coding == Coding::kZstd) {
+        out.resize(ZSTD_compress(out.data(), out.size(), text.data(), text.size(), 1));
+        return out;
+    }
+    z_stream stream{};
+    EXPECT_EQ(deflateInit2(&stream, 1, Z_DEFLATED, coding == Coding::kGzip ? 16 + 9 : 9, 1, Z_DEFAULT_STRATEGY), Z_OK);
+    stream.next_in = static_cast<Bytef*>(static_cast<void*>(text.data()));
+    stream.avail_in = static_cast<uInt>(text.size());
+    stream.next_out = static_cast<Bytef*>(static_cast<void*>(out.data()));
+    stream.avail_out = static_cast<uInt>(out.size());
+    EXPECT_EQ(deflate(&stream, Z_FINISH), Z_STREAM_END);
+    out.resize(stream.total_out);
+    deflateEnd(&stream);
+    return out;
+}
+
+TEST(Unpack, GivesTheWholeBodyOrRefuses) {
+    for_each_seed([](Random& random) {
+        const auto coding = static_cast<Coding>(random.between(0, 3));
+        const std::string first = mutated(std::string(random.between(0, 3000), 'a'), random);
+        const std::string second = random.one_in(2) ? "" : mutated("more\nlines\n", random);
+        const std::string head = packed_as(coding, first);
+        const std::string packed = head + (second.empty() ? "" : packed_as(coding, second));
+        const std::string text = first + second;
+        EXPECT_EQ(unpack(packed, coding, text.size()).value(), text);
+        if (!text.empty()) EXPECT_EQ(unpack(packed, coding, text.size() - 1).error().code(), ErrorCode::kTooLarge);
+        const std::size_t cut = random.between(0, packed.size());
+        EXPECT_EQ(unpack(packed.substr(0, cut), coding, 4000).ok(), cut == head.size());
+        EXPECT_FALSE(unpack(packed + "tail", coding, 4000));
+        // Zstandard's checksum is optional, and these frames have none.
+        const Result<std::string> damaged = unpack(mutated(packed, random), coding, 4000);
+        if (damaged) EXPECT_LE(damaged->size(), 4000u);
+        if (damaged && coding == Coding::kGzip) EXPECT_EQ(*damaged, text);
     });
 }
 

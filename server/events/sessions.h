@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Clients that outlast a request, one for each set of credentials and scope. A scope has connections of its own,
-// because a store stops reading from a connection whose scope is over its limits.
+// Clients that outlast a request, one for each user and scope. A scope has connections of its own, because a store
+// stops reading from a connection whose scope is over its limits.
 // Thread rule: the controller's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
+#include <list>
 #include <map>
 #include <memory>
-#include <tuple>
+#include <optional>
 
 #include "common/auth/authenticator.h"
 #include "server/events/appender.h"
@@ -23,25 +24,45 @@ struct SessionOptions {
     client::Timeouts timeouts;
 };
 
-struct Session {
-    Session(Runtime runtime, rest::LocalCalls& calls, const SessionOptions& options, auth::Credentials credentials_in);
-
+// The credentials of one request.
+struct Login {
     auth::Credentials credentials;
+    std::optional<WallTime> expires;
+    bool refused = false;
+};
+
+struct Session {
+    Session(Runtime runtime, rest::LocalCalls& calls, const SessionOptions& options);
+
+    // Those of the leases, the newest first. A user may show many tokens, and each ends at its own time.
+    std::list<std::shared_ptr<Login>> logins;
+    std::shared_ptr<Login> last_login;  // for calls that outlast their lease
     rest::JobNetwork network;
     client::ClientCore client;
     Appender appender{client};
     Tails tails{client};
-    // Take `decoding` first. The decoder is replaced now and then, because it remembers that a schema was missing.
-    std::shared_ptr<schema::EventDecoder> decoder;
+    // Take `decoding` first. A decoder is replaced now and then, because it remembers that a schema was missing.
+    std::map<schema::Dialect, std::shared_ptr<schema::EventDecoder>> decoders;
     Permits decoding{1};
+    Permits parsing{2};  // so that its batches do not fill the queue that all sessions share
     Gate users;
+    bool counts_connections = false;  // the scope has a limit on them
     MonotonicTime used_at;
 };
 
 // Keeps a session open.
-struct Lease {
+class Lease {
+public:
+    Lease(Session& session_in, Gate::Pass pass, Login login);
+    Lease(Lease&& other) noexcept
+        : session{other.session}, pass_{std::move(other.pass_)}, login_{std::exchange(other.login_, std::nullopt)} {}
+    ~Lease();
+
     Session& session;
-    Gate::Pass pass;
+
+private:
+    Gate::Pass pass_;
+    std::optional<std::list<std::shared_ptr<Login>>::iterator> login_;
 };
 
 class Sessions {
@@ -49,14 +70,17 @@ public:
     Sessions(Runtime runtime, rest::LocalCalls& calls, SessionOptions options)
         : runtime_{runtime}, calls_{calls}, options_{std::move(options)} {}
 
-    // REQUIRES: the credentials are authenticated. Errors: kClosed.
-    Result<Lease> lease(const auth::Credentials& credentials, const std::string& scope);
+    // `caller` is what the credentials prove, and is empty with security off. The session may go on after they have
+    // lost their force, so a long lease must check them again. `connections_max` is the scope's limit. Errors: kClosed.
+    Result<Lease> lease(const auth::Credentials& credentials, const std::optional<auth::Identity>& caller,
+                        const std::string& scope, std::optional<std::uint64_t> connections_max);
     // Fails the running calls, and waits for the leases.
     Task<void> close();
 
 private:
-    using All = std::map<std::tuple<std::string, std::string, std::string>, std::unique_ptr<Session>>;
+    using All = std::map<std::pair<std::string, std::string>, std::unique_ptr<Session>>;  // by scope and user
 
+    void make_room(const std::string& scope, std::optional<std::uint64_t> connections_max);
     Task<void> sweep();
     All::iterator retire(All::iterator entry);
 
@@ -65,7 +89,7 @@ private:
     const SessionOptions options_;
     All sessions_;
     bool sweeping_ = false;
-    Signal closing_;
+    Signal changed_;
     Gate gate_;
 };
 

@@ -179,9 +179,12 @@ Task<Result<void>> ServerProcess::start_pages() {
                            {.node = node,
                             .authenticator = security_.auth() != nullptr ? &security_.auth()->authenticator() : nullptr,
                             .uses_tls = security_.certificate() != nullptr,
-                            .advertised = settings_.advertised(),
+                            .limits = security_.limits(),
+                            .hosts = settings_.hosts(),
                             .inside = [this](const Endpoint& store) { return assembly_->address_inside(store); },
                             .requests_max = std::max<std::size_t>(1, options.connections_max * 3 / 8),
+                            .admitted_max = std::min<std::size_t>(2048, descriptor_limit() / 4),
+                            .memory_bytes = settings_.http_memory->bytes,
                             .followers_max = std::min<std::size_t>(*settings_.http_followers, descriptor_limit() / 2),
                             .origins = settings_.origins()});
     }

@@ -10,6 +10,8 @@
 #include "common/runtime/with_network.h"
 #include "server/console/pages.h"
 #include "server/frontend/job_network.h"
+#include "server/rest/admission.h"
+#include "server/rest/body_form.h"
 #include "server/rest/origin.h"
 #include "server/rest/registry_routes.h"
 #include "server/rest/routes.h"
@@ -19,15 +21,6 @@
 namespace millrace::server::rest {
 namespace {
 
-// How long a request retries a busy controller or an unreachable segment store.
-constexpr std::chrono::seconds kRetryTime{5};
-
-// An append mostly waits for a sync, so many more may run than other requests.
-constexpr std::size_t kAppendsMax = 1024;
-
-// The requests of a lane share one limit. Followers limit themselves.
-enum class Lane : std::uint8_t { kOther, kAppends, kFollowers };
-
 Lane lane_of(const Match& match) {
     if (match.handle == append_events || match.handle == create_writer) return Lane::kAppends;
     return match.handle == follow_stream ? Lane::kFollowers : Lane::kOther;
@@ -35,18 +28,19 @@ Lane lane_of(const Match& match) {
 
 bool moves_events(const Match& match) { return lane_of(match) != Lane::kOther || match.handle == read_page; }
 
-// A request that has passed the checks that need no waiting.
+// A request from its login on.
 struct Job {
     Match match;
-    std::string query;
-    std::optional<std::string> body;
     auth::Credentials credentials;
-    MonotonicTime reply_by;
+    std::optional<auth::Identity> caller;
+    std::map<std::string, std::string> path;
+    std::map<std::string, std::string> query;
+    std::optional<Admission::Ticket> ticket;
+    std::optional<std::string> body;
+    std::string content_type;
     std::string last_event_id;
+    MonotonicTime reply_by;
 
-    std::string user{};
-    bool awaits_login = false;
-    bool turned_away = false;  // has no place any more; the authenticator limits the checks that wait
     std::optional<HttpResponse> reply{};
     Signal replied{};
 
@@ -76,6 +70,26 @@ private:
     const Job& job_;
 };
 
+// Returns the scope whose shares and limits the job uses, or "". A stranger cannot spend them.
+std::string scope_to_charge(const Job& job) {
+    std::string scope = header_of(job.path.contains("scope") ? job.path : job.query, "scope");
+    if (!check_internal_name("scope", scope)) return "";
+    if (!job.caller || job.caller->may(Permission::kRead, auth::scope_resource(scope))) return scope;
+    const std::string stream = header_of(job.path, "stream");
+    return !stream.empty() && job.caller->may(Permission::kRead, auth::stream_resource(scope, stream)) ? scope : "";
+}
+
+Result<void> decode_target(Job& job, const std::string& query) {
+    for (const auto& [name, encoded] : job.match.names) {
+        MR_TRY(job.path[name], percent_decoded(encoded));
+        // The registry has rules and error codes of its own for these.
+        if (name == "subject" || name == "version" || name == "id") continue;
+        MR_TRY_VOID(check_internal_name(name, job.path[name]));
+    }
+    MR_TRY(job.query, parse_query(query));
+    return ok();
+}
+
 HttpResponse with_safe_headers(HttpResponse response) {
     response.headers.emplace_back("X-Content-Type-Options", "nosniff");
     response.headers.emplace_back("Cache-Control", "no-store");
@@ -102,7 +116,7 @@ public:
 
     bool serves(std::string_view path) const override { return is_api_path(path) || console_page(path).has_value(); }
 
-    Task<HttpResponse> answer(telemetry::HttpCall call) override {
+    Task<HttpResponse> answer(telemetry::HttpCall& call) override {
         if (std::optional<HttpResponse> page = console_page(call.request.path)) {
             const bool reads = call.method == "GET" || call.method == "HEAD";
             co_return with_safe_headers(reads ? std::move(*page) : wrong_method("GET, HEAD"));
@@ -111,13 +125,22 @@ public:
         const bool is_transfer = moves_events(match);
         const bool is_shared = is_transfer && is_listed_origin(call.headers, options_.origins);
         const bool resumes = match.handle == follow_stream && call.headers.contains("last-event-id");
+        // An EventSource cannot set headers.
+        if (match.handle == follow_stream && call.request.authorization.empty()) {
+            const auto query = parse_query(call.query);
+            if (query && query->contains("access_token"))
+                call.request.authorization = "Bearer " + query->at("access_token");
+        }
         HttpResponse response = co_await answer_route(call, std::move(match), is_shared);
         if (resumes) response = keep_event_source_trying(std::move(response), call.headers.at("last-event-id"));
         if (is_shared) share_with_origin(response, call.headers);
-        response.keep_alive = is_transfer && response.status != 401;
+        response.keep_alive = (is_transfer || is_registry_path(call.request.path)) && response.status != 401;
         if (is_registry_path(call.request.path)) response = in_registry_form(std::move(response));
-        // A browser shows its own dialog for a Basic challenge, even to a page that has a form for logging in.
-        if (response.status == 401) add_challenges(response, !call.headers.contains("x-requested-with"));
+        // A browser shows its own dialog for a Basic challenge, even to a page that has a form or a token.
+        if (response.status == 401) {
+            const bool has_token = lower_case(call.request.authorization.substr(0, 7)) == "bearer ";
+            add_challenges(response, !has_token && !call.headers.contains("x-requested-with"));
+        }
         response.headers.emplace_back("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'");
         co_return with_safe_headers(std::move(response));
     }
@@ -138,9 +161,9 @@ public:
 
     Task<void> close() override {
         gate_.shut();
-        for (const auto& [lane, jobs] : jobs_) {
-            for (const auto& job : jobs) job->end(error_reply(503, "the server stops"));
-        }
+        for (const auto& job : jobs_) job->end(error_reply(503, "the server stops"));
+        admission_.close();
+        paces_.close();
         followers_.close();
         co_await sessions_.close();
         co_await gate_.close();
@@ -160,7 +183,7 @@ private:
         if (!is_shared) MR_TRY_VOID(check_origin(headers));
         // A rebound name fails the certificate's check, and the browser has no credentials for it.
         if (options_.uses_tls || options_.authenticator != nullptr) return ok();
-        return check_host(headers, options_.advertised);
+        return check_host(headers, options_.hosts);
     }
 
     // `call` lives in the waiting caller's frame.
@@ -176,59 +199,61 @@ private:
             co_return error_reply(415, "the request needs the header Content-Type: application/json");
         }
         if (gate_.closed()) co_return error_reply(503, "the server stops");
-        const Lane lane = lane_of(match);
-        std::set<std::shared_ptr<Job>>& jobs = jobs_[lane];
-        if (lane != Lane::kFollowers) {
-            const auto placed = std::ranges::count_if(jobs, [](const auto& other) { return !other->turned_away; });
-            if (static_cast<std::size_t>(placed) >= limit_of(lane)) co_return too_many(limit_of(lane), "", lane);
-        }
-        if (lane != Lane::kOther) call.step_aside();
-
+        // From here on, the limit on logins and then the shares bound the requests.
+        call.step_aside();
         const auto job = std::make_shared<Job>();
         job->match = std::move(match);
-        job->query = std::move(call.query);
-        if (has_body) job->body = std::move(call.body);
         job->credentials = credentials_of(call.request);
-        job->reply_by = call.ends_at;
-        job->last_event_id = header_of(call.headers, "last-event-id");
-        // An EventSource cannot set headers.
-        if (lane == Lane::kFollowers && job->credentials.authorization.empty()) {
-            const auto query = parse_query(job->query);
-            if (query && query->contains("access_token"))
-                job->credentials.authorization = "Bearer " + query->at("access_token");
+        if (options_.authenticator != nullptr) {
+            Result<auth::Identity> caller = co_await log_in(job->credentials, runtime_.clock.now() + call.time);
+            if (!caller && caller.error().is(ErrorCode::kUnavailable))
+                co_return error_reply(429, caller.error().detail());
+            if (!caller) co_return error_reply(caller.error());
+            job->caller = std::move(*caller);
         }
-        jobs.insert(job);
-        gate_.spawn(runtime_.executor, [this, job, &jobs]() -> Task<void> {
+        if (const Result<void> decoded = decode_target(*job, call.query); !decoded)
+            co_return error_reply(decoded.error());
+
+        const std::string scope = scope_to_charge(*job);
+        const std::string user{job->caller ? job->caller->name() : ""};
+        // No scope has a slash in its name.
+        events::Owner owner{scope.empty() ? "/" + user : scope, user};
+        Admission::Ticket& ticket =
+            job->ticket.emplace(admission_, std::move(owner), Pace{paces_, scope}, lane_of(job->match));
+        job->body = co_await ticket.enter(call, job->match.handle == append_events);
+        if (gate_.closed()) co_return error_reply(503, "the server stops");
+        if (!job->body) co_return ticket.refusal();
+        if (!has_body) job->body.reset();
+
+        job->content_type = header_of(call.headers, "content-type");
+        job->last_event_id = header_of(call.headers, "last-event-id");
+        job->reply_by = runtime_.clock.now() + call.time;
+        jobs_.insert(job);
+        gate_.spawn(runtime_.executor, [this, job]() -> Task<void> {
             co_await (moves_events(job->match) ? supervise(*job, nullptr) : run(*job));
-            jobs.erase(job);
+            jobs_.erase(job);
         });
         while (!job->reply) co_await job->replied.wait();
+        ticket.account_for(*job->reply);
         co_return std::move(*job->reply);
     }
 
-    std::size_t limit_of(Lane lane) const { return lane == Lane::kAppends ? kAppendsMax : options_.requests_max; }
-
-    static HttpResponse too_many(std::size_t limit, const std::string& whose, Lane lane = Lane::kOther) {
-        if (lane == Lane::kAppends) {
-            return error_reply(429, "the server runs at most " + std::to_string(limit) + " appends" + whose +
-                                        " at once; try again, or send batches");
-        }
-        return error_reply(429, "the server runs at most " + std::to_string(limit) + " requests" + whose +
-                                    " at once; try again, or raise http-connections-max");
-    }
-
-    // Strangers must not fill all places. The check of a token or of a known password does not wait, so this spares
-    // users who have logged in.
-    void limit_logins(Job& job) {
-        const std::size_t share = (options_.requests_max + 2) / 3;
-        if (logins_ < share) {
-            job.awaits_login = true;
+    // The guard checks each call again. This check makes a wrong password count as one failed attempt.
+    // Strangers must not fill all places. The check of a token or of a known password does not wait, so the limit
+    // spares users who have logged in. Errors: those of the authenticator.
+    Task<Result<auth::Identity>> log_in(auth::Credentials credentials, MonotonicTime until) {
+        const auto outcome = std::make_shared<OneShot<Result<auth::Identity>>>();
+        gate_.spawn(runtime_.executor, [this, outcome, credentials]() -> Task<void> {
+            outcome->set(co_await options_.authenticator->authenticate(credentials));
+        });
+        co_await yield();
+        if (outcome->is_set() || logins_ <= options_.admitted_max / 8) {
             ++logins_;
-            return;
+            std::optional<Result<auth::Identity>> caller = co_await outcome->wait_until(runtime_.clock, until);
+            --logins_;
+            if (caller) co_return std::move(*caller);
         }
-        job.turned_away = true;
-        job.body.reset();
-        job.end(too_many(share, " that wait for a password check"));
+        co_return Error{ErrorCode::kUnavailable, "too many requests wait for a password check; try again"};
     }
 
     Task<void> run(Job& job) {
@@ -252,67 +277,60 @@ private:
         Gate work;
         work.spawn(runtime_.executor, [&]() -> Task<void> {
             Result<HttpResponse> response = co_await handle(job, client);
-            job.end(response ? std::move(*response) : error_reply(response.error()));
+            job.end(response ? std::move(*response) : job.ticket->pace.reply_for(response.error()));
         });
-        if (options_.authenticator != nullptr) {
-            co_await yield();
-            if (job.user.empty() && !job.reply) limit_logins(job);
-        }
         while (!job.reply) {
             if (co_await job.replied.wait_until(runtime_.clock, job.reply_by)) continue;
-            job.end(error_reply(504,
-                                "the request took longer than http-request-timeout-seconds allows; "
-                                "a change may still take effect"));
+            job.end(job.ticket->pace.reply_for({ErrorCode::kTimedOut,
+                                                "the request took longer than http-request-timeout-seconds allows; "
+                                                "a change may still take effect"}));
         }
         if (client != nullptr) co_await client->pool.close();
         co_await work.close();
     }
 
+    Result<Transfer> transfer_for(Job& job) {
+        const Pace& pace = job.ticket->pace;
+        const std::uint64_t connections = pace.limit(limits::Limit::kConnections);
+        MR_TRY(events::Lease lease,
+               sessions_.lease(job.credentials, job.caller, job.path.at("scope"),
+                               connections == limits::kUnlimited ? std::nullopt : std::optional{connections}));
+        std::function<Task<Result<auth::Identity>>()> again;
+        if (job.caller && job.match.handle == follow_stream) {
+            again = [this, credentials = job.credentials] { return options_.authenticator->authenticate(credentials); };
+        }
+        // The route stops a little early, so that its own error reaches the caller.
+        const MonotonicTime now = runtime_.clock.now();
+        const std::chrono::nanoseconds time = (job.reply_by - now) / 10 * 9;
+        return Transfer{.lease = std::move(lease),
+                        .followers = followers_,
+                        .pace = pace,
+                        .ticket = &*job.ticket,
+                        .log_in = std::move(again),
+                        .body = std::exchange(job.body, std::nullopt).value_or(""),
+                        .content_type = job.content_type,
+                        .last_event_id = std::move(job.last_event_id),
+                        .ends_at = now + time,
+                        .time = time};
+    }
+
     Answer handle(Job& job, client::ClientCore* client) {
-        std::optional<auth::Identity> identity;
-        // The guard checks each call again. This check makes a wrong password count as one failed attempt.
-        if (options_.authenticator != nullptr) {
-            Result<auth::Identity> caller = co_await options_.authenticator->authenticate(job.credentials);
-            if (std::exchange(job.awaits_login, false)) --logins_;
-            if (job.reply) co_return Error{ErrorCode::kClosed, "the HTTP request has ended"};
-            if (!caller && caller.error().is(ErrorCode::kUnavailable))
-                co_return error_reply(429, caller.error().detail());
-            MR_CO_TRY(identity, std::move(caller));
-            const std::string user{identity->name()};
-            if (const Lane lane = lane_of(job.match); lane != Lane::kFollowers) {
-                const std::size_t share = (2 * limit_of(lane) + 2) / 3;
-                const auto running =
-                    std::ranges::count_if(jobs_[lane], [&](const auto& other) { return other->user == user; });
-                if (static_cast<std::size_t>(running) >= share) co_return too_many(share, " of one user", lane);
-            }
-            job.user = user;
-        }
-        std::map<std::string, std::string> path;
-        for (const auto& [name, encoded] : job.match.names) {
-            MR_CO_TRY(path[name], percent_decoded(encoded));
-            // The registry has rules and error codes of its own for these.
-            if (name == "subject" || name == "version" || name == "id") continue;
-            MR_CO_TRY_VOID(check_internal_name(name, path[name]));
-        }
         std::optional<Transfer> transfer;
         if (client == nullptr) {
-            MR_CO_TRY(events::Lease lease, sessions_.lease(job.credentials, path.at("scope")));
-            client = &lease.session.client;
-            // The route stops a little early, so that its own error reaches the caller.
-            const MonotonicTime ends_at = job.reply_by - (job.reply_by - runtime_.clock.now()) / 10;
-            transfer.emplace(Transfer{std::move(lease), followers_, batches_,
-                                      std::exchange(job.body, std::nullopt).value_or(""), job.last_event_id, ends_at});
+            MR_CO_TRY(Transfer made, transfer_for(job));
+            client = &transfer.emplace(std::move(made)).lease.session.client;
         }
         Call call{.client = *client,
                   .schema_work = schema_work_,
-                  .caller = std::move(identity),
-                  .path = std::move(path),
-                  .query = {},
+                  .caller = std::move(job.caller),
+                  .path = std::move(job.path),
+                  .query = std::move(job.query),
                   .body = {},
                   .transfer = transfer ? &*transfer : nullptr};
         call.node = options_.node.get();
-        MR_CO_TRY(call.query, parse_query(job.query));
         if (job.body) {
+            const Result<void> fits = check_reading(job.content_type, *job.body, Reading::kJson);
+            if (!fits) co_return error_reply(415, fits.error().detail());
             MR_CO_TRY(call.body, parse_body(*job.body));
         }
         co_return co_await job.match.handle(call);
@@ -321,13 +339,14 @@ private:
     const Runtime runtime_;
     LocalCalls& calls_;
     const ApiOptions options_;
-    std::map<Lane, std::set<std::shared_ptr<Job>>> jobs_;
-    std::size_t logins_ = 0;  // the jobs that await a login
+    std::size_t logins_ = 0;  // the requests that await a login
     Permits schema_work_{2};
+    Paces paces_{runtime_.clock, options_.limits};
+    Admission admission_{runtime_, options_, schema_work_};
+    std::set<std::shared_ptr<Job>> jobs_;  // those that run
     events::Sessions sessions_{
         runtime_, calls_, {options_.inside, options_.authenticator != nullptr, {kRetryTime, kRetryTime}}};
-    Followers followers_{runtime_.clock, options_.followers_max};
-    MemoryBudget batches_{128 * 1024 * 1024};
+    Followers followers_{runtime_.clock, options_.followers_max, options_.memory_bytes / 4};
     Gate gate_;
 };
 

@@ -2,7 +2,7 @@
 //
 // The REST API and the console's files on the HTTP port (docs/use/rest.md). Each request gets a client of its own with
 // the caller's credentials, so the API has no power that the caller lacks over gRPC and the data port.
-// Thread rule: the controller's executor. Lifetime: `calls` and the authenticator outlive the service.
+// Thread rule: the controller's executor. Lifetime: `calls`, the limits and the authenticator outlive the service.
 #pragma once
 
 #include <cstddef>
@@ -18,6 +18,10 @@ namespace millrace::auth {
 class Authenticator;
 }
 
+namespace millrace::limits {
+class Limits;
+}
+
 namespace millrace::server::rest {
 
 class NodeRecord;
@@ -26,11 +30,14 @@ struct ApiOptions {
     std::shared_ptr<NodeRecord> node;
     auth::Authenticator* authenticator = nullptr;  // null with security off
     bool uses_tls = false;
-    std::string advertised;  // the host that clients use
+    limits::Limits* limits = nullptr;  // null without a limits file
+    std::vector<std::string> hosts;    // the public names that browsers may use, in lower case
     // Turns a segment store's address for clients into one that this process reaches.
     std::function<Endpoint(const Endpoint&)> inside;
-    // Limit on running requests. One user may have two thirds of them.
-    std::size_t requests_max = 1;
+    // Scopes and users share each of the following (server/events/shares.h).
+    std::size_t requests_max = 1;  // that run, besides appends and followers
+    std::size_t admitted_max = 1;  // that arrive, wait or run, besides followers
+    std::size_t memory_bytes = 0;
     std::size_t followers_max = 0;
     std::vector<std::string> origins;  // of the pages that may use the routes for events
 };

@@ -2,8 +2,11 @@
 //
 // The routes that append events.
 #include "common/base/crc32c.h"
+#include "common/base/text.h"
 #include "common/model/routing_hash.h"
 #include "common/schema/registry_terms.h"
+#include "common/wire/event.h"
+#include "server/rest/body_form.h"
 #include "server/rest/registry_routes.h"
 #include "server/rest/routes.h"
 #include "server/rest/transfer.h"
@@ -35,10 +38,12 @@ Task<Result<records::SchemaReply>> schema_of_stream(Call& call) {
 }
 
 // `key` is for the events that have none.
-Task<Result<events::Batch>> batch_of(Call& call, double key) {
+Task<Result<events::Batch>> batch_of(Call& call, events::BodyFormat format, double key) {
     using events::BodyFormat;
-    MR_CO_TRY(const std::size_t index, choice_in(call, "format", {"raw", "lines", "json-lines"}));
-    const auto format = static_cast<BodyFormat>(index);
+    MR_CO_TRY(const schema::Dialect dialect, dialect_in(call, call.query.contains("schema"), "schema"));
+    if (!call.text("message").empty() && !call.query.contains("schema")) {
+        co_return bad_input("message has no effect without schema; add schema=latest");
+    }
     std::string& body = call.transfer->body;
     std::optional<records::SchemaReply> found;
     if (call.query.contains("schema")) {
@@ -47,6 +52,7 @@ Task<Result<events::Batch>> batch_of(Call& call, double key) {
                body.size() <= (format == BodyFormat::kLines ? kLinesInlineBytes : kJsonInlineBytes)) {
         co_return events::parse_batch(std::move(body), format, key, nullptr);
     }
+    const Permits::Permit turn = co_await call.transfer->lease.session.parsing.take();
     const Permits::Permit permit = co_await call.schema_work.take();
     if (call.client.runtime.clock.now() >= call.transfer->ends_at) {
         co_return Error{ErrorCode::kUnavailable, "too many batches wait to be parsed; try again"};
@@ -54,7 +60,10 @@ Task<Result<events::Batch>> batch_of(Call& call, double key) {
     co_return co_await run_blocking(call.client.runtime.blocking, [&]() -> Result<events::Batch> {
         if (!found) return events::parse_batch(std::move(body), format, key, nullptr);
         MR_TRY(auto parsed, schema::Schema::parse(schema::source_in(*found)));
-        const schema::EventEncoder encoder{found->versions(0).id(), std::move(parsed), call.text("message")};
+        if (!call.text("message").empty() && parsed->format() != schema::Format::kProtobuf) {
+            return bad_input("message names a Protobuf message, but the stream's schema has another format");
+        }
+        const schema::EventEncoder encoder{found->versions(0).id(), std::move(parsed), call.text("message"), dialect};
         return events::parse_batch(std::move(body), format, key, &encoder);
     });
 }
@@ -88,13 +97,56 @@ Error with_advice(const Error& error, const std::string& advice) {
     return error.fate() == Fate::kUnknown ? Error{error.code(), error.detail() + "; " + advice} : error;
 }
 
+std::size_t framed_bytes(const events::Batch& batch) {
+    std::size_t bytes = 0;
+    for (const events::Batch::Event& event : batch.events) bytes += event.size + wire::kEventHeaderBytes;
+    return bytes;
+}
+
+// Waits until the scope's rate lets the whole batch through in time. Otherwise returns a refusal.
+Task<Result<std::optional<HttpResponse>>> await_rate(Call& call, const events::Batch& batch, bool is_numbered,
+                                                     bool atomic) {
+    using limits::Limit;
+    using Refusal = std::optional<HttpResponse>;
+    Transfer& transfer = *call.transfer;
+    Pace& pace = transfer.pace;
+    if (pace.limit(Limit::kWrite) == limits::kUnlimited || batch.events.empty()) co_return Refusal{};
+    const bool is_transaction = atomic && batch.events.size() > 1 && !(is_numbered && batch.has_one_key());
+    const StreamName stream = call.stream();
+    MR_CO_TRY(const std::size_t delayed, co_await transfer.lease.session.appender.bytes_beyond_one_block(
+                                             stream, batch, is_numbered && !is_transaction));
+    // A transaction gives up on a store that delays it for the time of its retries.
+    const std::chrono::nanoseconds time =
+        std::min<std::chrono::nanoseconds>(transfer.time, is_transaction ? kRetryTime : transfer.time);
+    if (pace.delay_after(Limit::kWrite, delayed) > time * 9 / 10) {
+        const std::chrono::duration<double> usable = time * 9 / 10 + limits::Rate::kBurst;
+        const auto safe = static_cast<std::uint64_t>(usable.count() * static_cast<double>(pace.limit(Limit::kWrite)));
+        co_return Refusal{
+            error_reply(413, pace.name(Limit::kWrite) + ", so this batch cannot be stored in time; send at most " +
+                                 with_commas(safe) + " bytes in a request, counting 8 more for each event")};
+    }
+    // A scope that had to wait has saved nothing up.
+    const auto needed = pace.delay_after(Limit::kWrite, delayed + pace.limit(Limit::kWrite)) + transfer.time / 10;
+    const MonotonicTime until = transfer.ends_at - std::chrono::round<std::chrono::nanoseconds>(needed);
+    if (co_await pace.take_write(framed_bytes(batch), until)) co_return Refusal{};
+    co_return Refusal{pace.refusal(Limit::kWrite, "this attempt has stored nothing")};
+}
+
 }  // namespace
 
 Answer append_events(Call& call) {
     MR_CO_TRY_VOID(check_transfer(call, Permission::kReadUpdate,
-                                  {"format", "key", "atomic", "writer", "sequence", "schema", "message"}));
+                                  {"format", "key", "atomic", "writer", "sequence", "schema", "message", "dialect"}));
     Transfer& transfer = *call.transfer;
     MR_CO_TRY(const bool atomic, flag_in(call, "atomic"));
+    MR_CO_TRY(const std::size_t index, choice_in(call, "format", {"raw", "lines", "json-lines"}));
+    const auto format = static_cast<events::BodyFormat>(index);
+    const Reading reading = call.query.contains("schema") || format == events::BodyFormat::kJsonLines ? Reading::kJson
+                            : format == events::BodyFormat::kLines                                    ? Reading::kLines
+                                                                                                      : Reading::kBytes;
+    if (const Result<void> fits = check_reading(transfer.content_type, transfer.body, reading); !fits) {
+        co_return error_reply(415, fits.error().detail());
+    }
     std::optional<events::NumberedRequest> numbered;
     if (call.query.contains("writer") || call.query.contains("sequence")) {
         MR_CO_TRY(numbered, numbered_request(call, atomic));
@@ -103,20 +155,26 @@ Answer append_events(Call& call) {
     const double key = call.query.contains("key") ? routing_position(call.text("key"))
                        : numbered                 ? numbered->writer.key()
                                                   : position_of_hash(call.client.runtime.random.next());
-    Result<events::Batch> batch = co_await batch_of(call, key);
+    Result<events::Batch> batch = co_await batch_of(call, format, key);
     if (!batch && batch.error().is(ErrorCode::kTooLarge)) co_return error_reply(413, batch.error().detail());
     if (!batch) co_return batch.error();
     const std::size_t count = batch->events.size();
-    const MemoryBudget::Grant memory = transfer.batches.try_take(batch->bytes.size() + count * kEventOverheadBytes);
-    if (!memory) {
-        co_return error_reply(429, "the events of all running appends are limited to " +
-                                       std::to_string(transfer.batches.bytes_max() >> 20) + " MiB; try again");
-    }
+    const Result<void> held = transfer.ticket->hold_events(batch->bytes.size() + count * kEventOverheadBytes);
+    if (!held) co_return error_reply(429, held.error().detail());
+    // A numbered request may be a repeat, which deserves its answer.
+    const bool was_full = count > 0 && transfer.pace.is_full();
+    if (was_full && !numbered) co_return error_reply(429, transfer.pace.name(limits::Limit::kStored));
+    MR_CO_TRY(std::optional<HttpResponse> refusal, co_await await_rate(call, *batch, numbered.has_value(), atomic));
+    if (refusal) co_return std::move(*refusal);
 
     events::Appender& appender = transfer.lease.session.appender;
     if (numbered) {
         const Result<events::Verdict> verdict = co_await appender.append_once(*numbered, *batch);
-        if (!verdict) co_return with_advice(verdict.error(), "some of the events may be stored, but a retry is safe");
+        if (!verdict) {
+            co_return with_advice(verdict.error(), was_full ? "a retry is safe"
+                                                            : "some of the events may be stored, but a retry is safe");
+        }
+        if (verdict->kind != events::Verdict::Kind::kStored) transfer.pace.refund_write(framed_bytes(*batch));
         co_return verdict_reply(*verdict, numbered->sequence, count);
     }
     const StreamName stream = call.stream();

@@ -49,8 +49,10 @@ int status_for(const Error& error) {
         case ErrorCode::kSealed:
         case ErrorCode::kTruncated:
             return 412;
-        case ErrorCode::kNoSpace:  // a tenant's limit, or a full disk
-            return error.detail().find("limit exceeded: ") != std::string::npos ? 429 : 503;
+        case ErrorCode::kUnsupported:  // a retry cannot succeed
+            return 422;
+        case ErrorCode::kNoSpace:  // a full disk, or a store's refusal for a tenant's limit
+            return client::is_worth_retry(error) ? 503 : 429;
         case ErrorCode::kUnavailable:
         case ErrorCode::kClosed:
         case ErrorCode::kCancelled:
@@ -96,11 +98,14 @@ Result<std::map<std::string, std::string>> parse_query(std::string_view query) {
     while (!query.empty()) {
         std::string pair{query.substr(0, query.find('&'))};
         query.remove_prefix(std::min(query.size(), pair.size() + 1));
+        if (pair.empty()) continue;
         std::ranges::replace(pair, '+', ' ');
         const std::size_t equals = pair.find('=');
         MR_TRY(std::string name, percent_decoded(pair.substr(0, equals)));
         MR_TRY(std::string value, percent_decoded(equals == pair.npos ? "" : pair.substr(equals + 1)));
-        parameters.emplace(std::move(name), std::move(value));
+        if (parameters.try_emplace(name, value).first->second != value) {
+            return bad_input("the query has two values for '" + name.substr(0, 100) + "'; give one");
+        }
     }
     return parameters;
 }

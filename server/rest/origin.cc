@@ -12,8 +12,11 @@ namespace {
 
 // A browser always sends Accept-Language, and a page cannot remove it. The others are further signs.
 bool is_from_browser(const Headers& headers) {
-    return headers.contains("accept-language") || headers.contains("origin") || headers.contains("referer") ||
-           headers.contains("sec-fetch-site") || header_of(headers, "user-agent").starts_with("Mozilla/");
+    // Node's fetch() sends Accept-Language too, with Sec-Fetch-Mode. A page cannot set that header, and a browser sends
+    // it only together with Sec-Fetch-Site.
+    return (headers.contains("accept-language") && !headers.contains("sec-fetch-mode")) || headers.contains("origin") ||
+           headers.contains("referer") || headers.contains("sec-fetch-site") ||
+           header_of(headers, "user-agent").starts_with("Mozilla/");
 }
 
 // Whether nobody can register this name in the public DNS.
@@ -38,7 +41,9 @@ Result<void> check_origin(const Headers& headers) {
     const std::string origin = lower_case(header_of(headers, "origin"));
     const std::string host = lower_case(header_of(headers, "host"));
     if (origin == "http://" + host || origin == "https://" + host) return ok();
-    return foreign;
+    return Error{foreign.code(), foreign.detail() + ". The request has Origin '" + origin.substr(0, 200) +
+                                     "' and Host '" + host.substr(0, 200) +
+                                     "'; a proxy must pass Host on unchanged, with its port"};
 }
 
 bool is_listed_origin(const Headers& headers, const std::vector<std::string>& origins) {
@@ -55,19 +60,20 @@ void share_with_origin(HttpResponse& response, const Headers& headers) {
 HttpResponse preflight_reply() {
     HttpResponse response = no_content();
     response.headers = {
-        {"Access-Control-Allow-Headers", "Authorization, Content-Type, Last-Event-ID, X-Requested-With"},
+        {"Access-Control-Allow-Headers",
+         "Authorization, Content-Digest, Content-Encoding, Content-Type, Last-Event-ID, X-Requested-With"},
         {"Access-Control-Max-Age", "600"}};
     return response;
 }
 
-Result<void> check_host(const Headers& headers, const std::string& advertised) {
+Result<void> check_host(const Headers& headers, const std::vector<std::string>& hosts) {
     const std::string given = lower_case(header_of(headers, "host"));
     if (!is_from_browser(headers) || given.starts_with('[')) return ok();
     const std::string host = given.substr(0, given.find(':'));
-    if (is_private_host(host) || host == lower_case(advertised)) return ok();
+    if (is_private_host(host) || std::ranges::count(hosts, host) > 0) return ok();
     return Error{ErrorCode::kPermissionDenied,
                  "without security, a browser may not use the name '" + host +
-                     "' for this server. Use its address, give it this name with --advertise, or set security = on"};
+                     "' for this server. Use its address, add the name to http-hosts, or set security = on"};
 }
 
 }  // namespace millrace::server::rest

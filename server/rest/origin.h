@@ -24,7 +24,7 @@ void share_with_origin(telemetry::HttpResponse& response, const Headers& headers
 telemetry::HttpResponse preflight_reply();
 
 // A page can point its own host name at this server (DNS rebinding), and then counts as the same origin. So this
-// returns kPermissionDenied if a browser uses a public name other than `advertised`.
-Result<void> check_host(const Headers& headers, const std::string& advertised);
+// returns kPermissionDenied if a browser uses a public name that `hosts` lacks.
+Result<void> check_host(const Headers& headers, const std::vector<std::string>& hosts);
 
 }  // namespace millrace::server::rest

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The routes that read events: a page, or server-sent events without end.
+#include "common/base/text.h"
 #include "server/events/cursor.h"
+#include "server/os/wall_time.h"
 #include "server/rest/registry_routes.h"
 #include "server/rest/routes.h"
 #include "server/rest/transfer.h"
@@ -14,6 +16,7 @@ using events::StoredEvent;
 
 // The event loop works on at most this much between two waits.
 constexpr std::size_t kPageRoundBytes = 256 * 1024;
+constexpr std::size_t kPageRoundBytesMin = 4 * 1024;
 constexpr std::size_t kRoundEventsMax = 2048;
 constexpr std::size_t kShownInlineBytes = 64 * 1024;
 // A page ends early at any of these.
@@ -31,6 +34,8 @@ constexpr std::size_t kReservedPerByte = 8;
 constexpr std::size_t kSegmentsPerFollower = 200;
 // Proxies close connections that are silent for 30 seconds or more.
 constexpr std::chrono::seconds kHeartbeat{15};
+// A follower sends nothing on credentials that were last checked longer ago.
+constexpr std::chrono::seconds kLoginCheckEvery{5};
 constexpr std::string_view kEndId = "end";
 
 Result<EventView> view_of(const Call& call) {
@@ -38,8 +43,29 @@ Result<EventView> view_of(const Call& call) {
     MR_TRY(const std::size_t format, choice_in(call, "format", {"text", "json", "base64"}));
     MR_TRY(const std::int64_t bytes_max, call.number("max_bytes", 0, EventView::kBytesMax, EventView::kBytesMax));
     MR_TRY(const bool decodes, flag_in(call, "decode"));
+    MR_TRY(const schema::Dialect dialect, dialect_in(call, decodes, "decode=true"));
     return EventView{std::array{kText, kJson, kBase64}.at(format), static_cast<std::size_t>(bytes_max), decodes,
-                     call.text("contains")};
+                     call.text("contains"), dialect};
+}
+
+struct Start {
+    std::string from;    // as a cursor takes it
+    std::string remark;  // names the zone of a time that had none
+};
+
+// Takes the times that the command line takes.
+Result<Start> start_of(const Call& call, const std::string& usual) {
+    const std::string from = call.query.contains("from") ? call.text("from") : usual;
+    if (parse_number<std::int64_t>(from) || from.find('/') != from.npos) return Start{from, ""};
+    const Result<ParsedTime> parsed = parse_time(from, Instant{std::chrono::milliseconds{call.now_ms()}});
+    if (parsed) {
+        return Start{std::to_string(std::max<std::int64_t>(0, parsed->time.time_since_epoch().count())),
+                     parsed->remark};
+    }
+    // No position begins with a digit.
+    if (from.find_first_of("0123456789") != 0) return Start{from, ""};
+    return bad_input("from: " + parsed.error().detail() +
+                     (from.find(' ') == from.npos ? "" : ". In a URL, write + as %2B"));
 }
 
 Task<Result<std::string>> shown(Call& call, const EventView& view, const StoredEvent& event) {
@@ -49,8 +75,9 @@ Task<Result<std::string>> shown(Call& call, const EventView& view, const StoredE
     } else if (view.decodes_this(event)) {
         events::Session& session = call.transfer->lease.session;
         const Permits::Permit turn = co_await session.decoding.take();
-        if (!session.decoder) session.decoder = std::make_shared<schema::EventDecoder>();
-        const std::shared_ptr<schema::EventDecoder> decoder = session.decoder;
+        std::shared_ptr<schema::EventDecoder> decoder = session.decoders[view.dialect];
+        if (!decoder)
+            session.decoders[view.dialect] = decoder = std::make_shared<schema::EventDecoder>(nullptr, view.dialect);
         MR_CO_TRY(decoded, co_await decode_event(call, *decoder, as_text(event.data)));
     }
     const auto show = [&] { return view.show(event, decoded.json, decoded.fault); };
@@ -67,9 +94,10 @@ public:
         cursor_.admit = [this](std::size_t segments) { return weigh(segments); };
     }
 
-    Task<Result<void>> open(std::string from) {
+    Task<Result<void>> open(Start start) {
+        remark_ = std::move(start.remark);
         MR_CO_TRY_VOID(place_.weigh(1));
-        MR_CO_TRY_VOID(co_await cursor_.open(std::move(from)));
+        MR_CO_TRY_VOID(co_await cursor_.open(std::move(start.from)));
         MR_CO_TRY_VOID(events::position_text(cursor_.position()));
         co_return weigh();
     }
@@ -80,13 +108,40 @@ public:
         const Result<void> followed = co_await follow(outlet);
         if (!followed) {
             // The client connects again, and then gets the status if the error is final.
-            out_ += "event: failure\ndata: " + error_reply(followed.error()).body + "\n";
+            out_ += "event: failure\ndata: " + transfer_.pace.reply_for(with_remedy(followed.error())).body + "\n";
             co_await place_.send(out_);
         }
         place_.attach(nullptr);
     }
 
 private:
+    static Error with_remedy(const Error& error) {
+        if (!error.is(ErrorCode::kUnauthenticated)) return error;
+        return {error.code(),
+                error.detail() + "; follow again with fresh credentials, and with from set to the last id"};
+    }
+
+    void plan_check() {
+        const Clock& clock = call_.client.runtime.clock;
+        expires_at_ = MonotonicTime::max();
+        if (call_.caller && call_.caller->expires && *call_.caller->expires > clock.wall_now()) {
+            const std::chrono::milliseconds left = *call_.caller->expires - clock.wall_now();
+            expires_at_ = clock.now() + std::min<std::chrono::milliseconds>(left, 2 * kHeartbeat);
+        }
+        check_at_ = std::min<MonotonicTime>(expires_at_, clock.now() + kLoginCheckEvery);
+    }
+
+    // The session may go on with the same user's other credentials.
+    Task<Result<void>> check_login() {
+        Clock& clock = call_.client.runtime.clock;
+        if (!call_.caller || clock.now() < check_at_) co_return ok();
+        Result<auth::Identity> caller = co_await transfer_.log_in();
+        plan_check();
+        if (!caller && !caller.error().is(ErrorCode::kUnavailable)) co_return caller.error();
+        if (caller) call_.caller = std::move(*caller);
+        co_return check_transfer(call_, Permission::kRead, {});
+    }
+
     Result<void> weigh(std::size_t segments) { return place_.weigh(1 + segments / kSegmentsPerFollower); }
     Result<void> weigh() { return weigh(cursor_.position().offsets.size()); }
 
@@ -95,8 +150,11 @@ private:
         out_ = "retry: 1000\n";
         MR_CO_TRY_VOID(add_truncation());
         // With this id, a client that began at the tail resumes from here.
-        MR_CO_TRY_VOID(add_message("position", "{}"));
+        const Json first = remark_.empty() ? Json::object() : Json{{"remark", std::exchange(remark_, {})}};
+        MR_CO_TRY_VOID(add_message("position", first.dump()));
+        plan_check();
         while (!outlet.ended()) {
+            MR_CO_TRY_VOID(co_await check_login());
             // A truncation can move the position while there is nothing to read.
             MR_CO_TRY_VOID(add_truncation());
             if (!out_.empty()) MR_CO_TRY_VOID(co_await flush());
@@ -111,7 +169,7 @@ private:
             } else if (cursor_.has_work()) {
                 MR_CO_TRY_VOID(co_await add_round());
             } else {
-                co_await cursor_.changed.wait_until(clock, sent_at_ + kHeartbeat);
+                co_await cursor_.changed.wait_until(clock, std::min<MonotonicTime>(sent_at_ + kHeartbeat, expires_at_));
             }
         }
         co_return ok();
@@ -178,73 +236,149 @@ private:
     Call call_;
     const EventView view_;
     const bool batches_;
-    Followers::Place place_{transfer_.followers, call_.caller ? std::string{call_.caller->name()} : ""};
+    Followers::Place place_{transfer_.followers,
+                            {call_.scope(), call_.caller ? std::string{call_.caller->name()} : ""}};
     events::Cursor cursor_{call_.client, transfer_.lease.session.tails, call_.stream()};
     std::string batch_;  // the events taken since the last message
     std::string out_;
+    std::string remark_;
     MonotonicTime sent_at_;
+    MonotonicTime check_at_;
+    MonotonicTime expires_at_;  // of the bearer token
+};
+
+// Fills one page. Under a limit on reads, it takes turns with the scope's other pages, and ends early.
+class PageReader {
+public:
+    PageReader(Call& call, EventView view, std::size_t limit) : call_{call}, view_{std::move(view)}, wanted_{limit} {}
+
+    Answer read(Start start) {
+        MR_CO_TRY_VOID(co_await cursor_.open(std::move(start.from)));
+        // A store sends an eighth of a second's budget at a time.
+        const std::size_t round_bytes =
+            std::clamp<std::uint64_t>(pace_.limit(kRead) / 8, kPageRoundBytesMin, kPageRoundBytes);
+        // The first round may wait long, because an empty page is of no use.
+        enough_at_ = ends_at_ - call_.transfer->time / 4;
+        for (bool is_first = true; cursor_.has_work() && (is_first || !is_enough()); is_first = false) {
+            if (!co_await pace_.take_read(round_bytes, enough_at_)) {
+                if (is_first) refusal_ = pace_.refusal(kRead, "try again, or follow the stream");
+                break;
+            }
+            if (is_first)
+                enough_at_ =
+                    clock_.now() + std::min<std::chrono::nanoseconds>(kPageTime, (ends_at_ - clock_.now()) / 2);
+            const std::size_t events_max =
+                view_.contains.empty() ? std::min(wanted_, kRoundEventsMax) : kRoundEventsMax;
+            Result<std::vector<StoredEvent>> round = co_await cursor_.peek(events_max, round_bytes);
+            pace_.settle_read(round_bytes, cursor_.take_bytes_read());
+            MR_CO_TRY_VOID(round);
+            MR_CO_TRY_VOID(co_await add_round(*round));
+        }
+        if (refusal_) co_return std::move(*refusal_);
+        MR_CO_TRY(const std::string position, events::position_text(cursor_.position()));
+        Json rest{{"position", position},
+                  {"at_tail", !cursor_.has_work()},
+                  {"ended", cursor_.ended()},
+                  {"truncated", cursor_.take_truncated()},
+                  {"scanned", scanned_}};
+        if (!start.remark.empty()) rest["remark"] = start.remark;
+        body_.append("],").append(rest.dump(), 1);
+        co_return json_text_reply(std::move(body_));
+    }
+
+private:
+    static constexpr limits::Limit kRead = limits::Limit::kRead;
+
+    bool is_enough() const {
+        return wanted_ == 0 || body_.size() >= kPageBytes || scanned_bytes_ >= kScannedBytes ||
+               clock_.now() >= enough_at_;
+    }
+
+    Task<Result<void>> add_round(std::vector<StoredEvent>& round) {
+        for (StoredEvent& event : round) {
+            if (const std::size_t needed = view_.bytes_needed(event); needed > event.data.size()) {
+                if (!co_await await_rate(needed)) {
+                    wanted_ = 0;
+                    break;
+                }
+                MR_CO_TRY(const bool is_there, co_await cursor_.fill(event, needed));
+                if (!is_there) break;
+            }
+            MR_CO_TRY(const std::string line, co_await shown(call_, view_, event));
+            cursor_.take(event);
+            ++scanned_;
+            scanned_bytes_ += std::exchange(event.data, {}).size();
+            if (!line.empty()) {
+                body_.append(body_.ends_with('[') ? "" : ",").append(line);
+                --wanted_;
+            }
+            if (is_enough()) break;
+        }
+        co_return ok();
+    }
+
+    // Returns false if the page ends before an event of this size.
+    Task<bool> await_rate(std::size_t bytes) {
+        const std::chrono::duration<double> delay = pace_.delay_after(kRead, bytes);
+        if (delay > call_.transfer->time * 9 / 10) {
+            if (scanned_ > 0) co_return false;
+            refusal_ =
+                error_reply(400, pace_.name(kRead) + ", so a page cannot read the next event's " + with_commas(bytes) +
+                                     " bytes in time; follow the stream, or cut the event with max_bytes");
+            co_return false;
+        }
+        const MonotonicTime last =
+            ends_at_ - call_.transfer->time / 10 - std::chrono::round<std::chrono::nanoseconds>(delay);
+        if (scanned_ > 0 && last < clock_.now()) co_return false;
+        if (co_await pace_.take_read(bytes, scanned_ > 0 ? std::min(last, enough_at_) : last)) co_return true;
+        if (scanned_ == 0) refusal_ = pace_.refusal(kRead, "try again, or follow the stream");
+        co_return false;
+    }
+
+    Call& call_;
+    const EventView view_;
+    std::size_t wanted_;
+    Clock& clock_ = call_.client.runtime.clock;
+    Pace& pace_ = call_.transfer->pace;
+    const MonotonicTime ends_at_ = call_.transfer->ends_at;
+    events::Cursor cursor_{call_.client, call_.transfer->lease.session.tails, call_.stream()};
+    MonotonicTime enough_at_;
+    std::string body_ = "{\"events\":[";
+    std::size_t scanned_ = 0;
+    std::size_t scanned_bytes_ = 0;
+    std::optional<HttpResponse> refusal_;
 };
 
 }  // namespace
 
 Answer read_page(Call& call) {
-    MR_CO_TRY_VOID(
-        check_transfer(call, Permission::kRead, {"from", "limit", "format", "decode", "max_bytes", "contains"}));
+    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead,
+                                  {"from", "limit", "format", "decode", "dialect", "max_bytes", "contains"}));
     MR_CO_TRY(const EventView view, view_of(call));
     MR_CO_TRY(const std::int64_t limit, call.number("limit", 1, 10'000, 100));
-    events::Cursor cursor{call.client, call.transfer->lease.session.tails, call.stream()};
-    MR_CO_TRY_VOID(co_await cursor.open(call.query.contains("from") ? call.text("from") : "head"));
-
-    Clock& clock = call.client.runtime.clock;
-    const MonotonicTime enough_at =
-        clock.now() + std::min<std::chrono::nanoseconds>(kPageTime, (call.transfer->ends_at - clock.now()) / 2);
-    std::string body = "{\"events\":[";
-    auto wanted = static_cast<std::size_t>(limit);
-    std::size_t scanned = 0;
-    std::size_t scanned_bytes = 0;
-    bool is_full = false;
-    const auto is_enough = [&] {
-        return wanted == 0 || body.size() >= kPageBytes || scanned_bytes >= kScannedBytes || clock.now() >= enough_at;
-    };
-    for (; !is_full && cursor.has_work(); is_full = is_enough()) {
-        const std::size_t events_max = view.contains.empty() ? std::min(wanted, kRoundEventsMax) : kRoundEventsMax;
-        MR_CO_TRY(std::vector<StoredEvent> round, co_await cursor.peek(events_max, kPageRoundBytes));
-        for (StoredEvent& event : round) {
-            if (const std::size_t needed = view.bytes_needed(event); needed > event.data.size()) {
-                MR_CO_TRY(const bool is_there, co_await cursor.fill(event, needed));
-                if (!is_there) break;
-            }
-            MR_CO_TRY(const std::string line, co_await shown(call, view, event));
-            cursor.take(event);
-            ++scanned;
-            scanned_bytes += std::exchange(event.data, {}).size();
-            if (!line.empty()) body.append(wanted-- == static_cast<std::size_t>(limit) ? "" : ",").append(line);
-            if (is_enough()) break;
-        }
-    }
-    MR_CO_TRY(const std::string position, events::position_text(cursor.position()));
-    const Json rest{{"position", position},
-                    {"at_tail", !cursor.has_work()},
-                    {"ended", cursor.ended()},
-                    {"truncated", cursor.take_truncated()},
-                    {"scanned", scanned}};
-    body.append("],").append(rest.dump(), 1);
-    co_return json_text_reply(std::move(body));
+    MR_CO_TRY(Start start, start_of(call, "head"));
+    PageReader reader{call, view, static_cast<std::size_t>(limit)};
+    co_return co_await reader.read(std::move(start));
 }
 
 Answer follow_stream(Call& call) {
-    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead,
-                                  {"from", "batch", "format", "decode", "max_bytes", "contains", "access_token"}));
+    MR_CO_TRY_VOID(
+        check_transfer(call, Permission::kRead,
+                       {"from", "batch", "format", "decode", "dialect", "max_bytes", "contains", "access_token"}));
     MR_CO_TRY(EventView view, view_of(call));
     MR_CO_TRY(const bool batches, flag_in(call, "batch"));
-    std::string from = std::exchange(call.transfer->last_event_id, {});
+    Start start{std::exchange(call.transfer->last_event_id, {}), ""};
+    if (start.from.empty()) {
+        MR_CO_TRY(start, start_of(call, "tail"));
+    }
     // This status stops an EventSource.
-    if (from == kEndId) co_return no_content();
-    if (from.empty()) from = call.query.contains("from") ? call.text("from") : "tail";
+    if (start.from == kEndId) co_return no_content();
     call.query.clear();
     const auto follower = std::make_shared<Follower>(call, std::move(view), batches);
-    MR_CO_TRY_VOID(co_await follower->open(std::move(from)));
-    HttpResponse response{.content_type = "text/event-stream", .body = {}};
+    const Result<void> opened = co_await follower->open(std::move(start));
+    if (!opened && opened.error().is(ErrorCode::kNoSpace)) co_return error_reply(429, opened.error().detail());
+    MR_CO_TRY_VOID(opened);
+    HttpResponse response{.content_type = std::string{kEventStreamType}, .body = {}};
     // Asks a proxy to pass each message on at once.
     response.headers.emplace_back("X-Accel-Buffering", "no");
     response.stream = [follower](telemetry::HttpOutlet& outlet) { return follower->run(outlet); };

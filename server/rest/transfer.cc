@@ -34,13 +34,20 @@ Result<std::size_t> choice_in(const Call& call, const std::string& name,
 }
 
 Result<bool> flag_in(const Call& call, const std::string& name) {
-    MR_TRY(const std::size_t index, choice_in(call, name, {"false", "true"}));
-    return index == 1;
+    const std::string word = lower_case(call.text(name));
+    if (word == "true" || word == "false" || !call.query.contains(name)) return word == "true";
+    return bad_input(name + " must be one of false, true");
+}
+
+Result<schema::Dialect> dialect_in(const Call& call, bool applies, const std::string& needs) {
+    if (!applies && call.query.contains("dialect")) return bad_input("dialect has no effect without " + needs);
+    MR_TRY(const std::size_t index, choice_in(call, "dialect", {"plain", "native"}));
+    return index == 0 ? schema::Dialect::kPlain : schema::Dialect::kNative;
 }
 
 HttpResponse keep_event_source_trying(HttpResponse response, const std::string& last_event_id) {
     if (response.status != 429 && response.status < 500) return response;
-    return {.content_type = "text/event-stream",
+    return {.content_type = std::string{kEventStreamType},
             .body = "retry: 1000\nevent: failure\nid: " + last_event_id + "\ndata: " + response.body + "\n"};
 }
 

@@ -7,6 +7,7 @@
 #include <initializer_list>
 
 #include "server/events/sessions.h"
+#include "server/rest/admission.h"
 #include "server/rest/call.h"
 #include "server/rest/followers.h"
 
@@ -15,18 +16,31 @@ namespace millrace::server::rest {
 struct Transfer {
     events::Lease lease;  // of the call's client
     Followers& followers;
-    MemoryBudget& batches;
+    Pace pace;
+    Admission::Ticket* ticket = nullptr;  // valid until the route returns
+    // Checks the request's credentials again. Empty with security off.
+    std::function<Task<Result<auth::Identity>>()> log_in;
     std::string body;
+    std::string content_type;
     std::string last_event_id;
     MonotonicTime ends_at;
+    std::chrono::nanoseconds time{};  // from the route's start to `ends_at`
 };
+
+// How long a request retries a busy controller or an unreachable segment store.
+inline constexpr std::chrono::seconds kRetryTime{5};
+
+inline constexpr std::string_view kEventStreamType = "text/event-stream; charset=utf-8";
 
 // Refuses other parameters, because a misspelt one could switch a guarantee off. Also checks the permission, which a
 // session's token may outlast.
 Result<void> check_transfer(const Call& call, Permission permission, std::initializer_list<std::string_view> known);
 // Returns the index of the parameter's value among `words`, or 0 if the query lacks it.
 Result<std::size_t> choice_in(const Call& call, const std::string& name, std::initializer_list<std::string_view> words);
+// Takes true and false in any case, because Python writes True.
 Result<bool> flag_in(const Call& call, const std::string& name);
+// `applies`: the request encodes or decodes, which the parameter `needs` asks for.
+Result<schema::Dialect> dialect_in(const Call& call, bool applies, const std::string& needs);
 
 // An EventSource gives up for good at any status but 200. So this turns a refusal that will pass into a short stream.
 HttpResponse keep_event_source_trying(HttpResponse response, const std::string& last_event_id);

@@ -47,6 +47,11 @@ Result<void> ServerSettings::validate() const {
                                                           "' is no origin; write https://HOST or http://HOST:PORT"};
         }
     }
+    if (http_hosts->find_first_of("/*:") != std::string::npos) {
+        return Error{
+            ErrorCode::kInvalidArgument,
+            http_hosts.culprit() + ": write whole names without a scheme or a port, such as streams.example.com"};
+    }
     std::vector<const Number*> ports{&controller_port, &segmentstore_port, &http_port};
     std::erase_if(ports, [this](const Number* port) { return find(port->name()) == nullptr; });
     for (std::size_t i = 0; i < ports.size(); ++i) {
@@ -142,6 +147,7 @@ telemetry::HttpServerOptions ServerSettings::http() const {
     telemetry::HttpServerOptions options;
     options.connections_max = *http_connections;
     options.request_time = *http_request;
+    options.idle_time = *http_idle;
     return options;
 }
 
@@ -153,6 +159,12 @@ std::vector<std::string> ServerSettings::origins() const {
         if (origin.ends_with(origin.starts_with("https:") ? ":443" : ":80")) origin.resize(origin.rfind(':'));
         all.push_back(std::move(origin));
     }
+    return all;
+}
+
+std::vector<std::string> ServerSettings::hosts() const {
+    std::vector<std::string> all{lower_case(advertised())};
+    for (const std::string_view given : split(*http_hosts, ", ")) all.push_back(lower_case(given));
     return all;
 }
 

@@ -227,8 +227,17 @@ struct ServerSettings : config::SettingsSet {
                                               {.words = {"debug", "info", "warn", "error"}}};
     Number http_connections = number_setting("http-connections-max", Http::kConnectionsMax,
                                              "Maximum number of connections on each HTTP port");
-    Time http_request = time_setting("http-request-timeout-seconds", Http::kRequestTime,
-                                     "Time limit from accepting an HTTP connection to the end of the response");
+    Time http_request =
+        time_setting("http-request-timeout-seconds", Http::kRequestTime,
+                     "Time limit for an HTTP request's wait, for its work, and for a pause in its upload");
+    Time http_idle =
+        time_setting("http-idle-seconds", Http::kIdleTime,
+                     "How long an HTTP connection stays open between requests; keep it above a load balancer's limit");
+    Bytes http_memory{*this,
+                      "http-memory-bytes",
+                      {512 << 20},
+                      "Memory for the bodies, events and replies of HTTP requests",
+                      {.min = ByteSize{128 << 20}, .max = ByteSize{64ull << 30}}};
     Number http_followers{*this,
                           "http-followers-max",
                           10'000,
@@ -240,6 +249,11 @@ struct ServerSettings : config::SettingsSet {
                       "Origins of the web pages that may write and read events, separated by commas, such as "
                       "https://shop.example.com",
                       {.placeholder = "ORIGINS"}};
+    Text http_hosts{*this,
+                    "http-hosts",
+                    "",
+                    "Further host names under which browsers may use a server without security, separated by commas",
+                    {.placeholder = "NAMES"}};
     Time stop_grace = time_setting("stop-grace-seconds", Control::kStopGrace,
                                    "How long a shutdown waits for running controller calls to finish");
 
@@ -255,12 +269,15 @@ struct ServerSettings : config::SettingsSet {
     // The settings that limit memory use under load. All other memory use is small.
     std::vector<const Bytes*> memory_bounds() const {
         std::vector<const Bytes*> bounds{&cache, &admitted, &received, &unsent, &keyvalue_cache, &keyvalue_buffers};
+        if (http_api->word == "on") bounds.push_back(&http_memory);
         std::erase_if(bounds, [this](const Bytes* bound) { return find(bound->name()) == nullptr; });
         return bounds;
     }
     telemetry::HttpServerOptions http() const;
     // As browsers spell them.
     std::vector<std::string> origins() const;
+    // The advertised name and http-hosts, in lower case.
+    std::vector<std::string> hosts() const;
 
 protected:
     explicit ServerSettings(bool requires_storage) : needs_storage{requires_storage} {}

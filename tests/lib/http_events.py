@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Appends to one stream, reads it and follows it over HTTP (docs/use/http.md)."""
 
+import http.client
 import json
 import urllib.parse
 
@@ -78,9 +79,9 @@ class Follower:
         self.socket = connect(rest.address, rest.tls)
         lines = "".join(f"{name}: {value}\r\n" for name, value in (rest.headers | headers).items())
         self.socket.sendall(f"GET {target} HTTP/1.1\r\nConnection: close\r\n{lines}\r\n".encode())
-        self.file = self.socket.makefile("rb")
-        self.status = int(self.file.readline().split()[1])
-        self.fields()
+        self.file = http.client.HTTPResponse(self.socket)
+        self.file.begin()
+        self.status = self.file.status
 
     def fields(self):
         lines = iter(lambda: self.file.readline().decode().rstrip("\r\n"), "")

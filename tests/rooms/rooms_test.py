@@ -48,7 +48,17 @@ OUTSIDE = [
     (r"<spdlog/", ("common/telemetry/",)),
     (r"<CLI/", ("cli/",)),
     (r"<(curl/|pugixml)", ("segmentstore/storage/s3/",)),
-    (r"<openssl/", ("common/auth/", "common/tls/", "segmentstore/log/bookie_protocol/", "segmentstore/storage/s3/")),
+    (
+        r"<openssl/",
+        (
+            "common/auth/",
+            "common/tls/",
+            "segmentstore/log/bookie_protocol/",
+            "segmentstore/storage/s3/",
+            "server/rest/body_form.cc",
+        ),
+    ),
+    (r"<(zlib|zstd)", ("server/events/",)),
     (
         r"<nlohmann/",
         (

@@ -78,6 +78,13 @@ millrace_system_test(heatmap cli/heatmap_test.py)
 millrace_system_test(rest server/rest_test.py)
 millrace_system_test(http_events server/http_events_test.py)
 millrace_system_test(http_faults server/http_faults_test.py)
+millrace_system_test(http_scopes server/http_scopes_test.py)
+set_property(TEST system.http_scopes APPEND PROPERTY LABELS second)
+# scripts/install-tests.sh puts Python's HTTP clients there.
+block()
+  set(Python3_EXECUTABLE ${PROJECT_SOURCE_DIR}/build/http/bin/python)
+  millrace_system_test(http_clients server/http_clients_test.py)
+endblock()
 millrace_system_test(top cli/top_test.py)
 millrace_system_test(limits server/limits_test.py)
 # Debian's Selenium is installed only for Debian's Python.

@@ -17,5 +17,7 @@ configMapGenerator:
   - name: millrace-settings
     literals:
       - MILLRACE_ZOOKEEPER=zookeeper:2181/millrace
+      # More would not fit into the pods' memory.
+      - MILLRACE_HTTP_FOLLOWERS_MAX=2000
       # The root of a volume is not empty, and may not belong to the pod's user.
       - MILLRACE_STORAGE=file:/storage/millrace

@@ -10,10 +10,10 @@ import struct
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
+from contextlib import closing
 from pathlib import Path
 
-from lib.harness import SystemTest, connect, run, wait_for
+from lib.harness import SystemTest, run, wait_for
 from lib.http_events import Stream, json_lines
 from lib.pages import commands_of, run_commands
 from lib.raw_frames import NONE, Connection
@@ -40,13 +40,6 @@ def by_key(text):
 
 def name_of(stream, segment):
     return f"shop/{stream.names['stream']}/{segment & 0xFFFFFFFF}.#epoch.{segment >> 32}"
-
-
-def unread_bytes(server):
-    """The bytes in the kernel's queues of the HTTP port's connections, in both directions."""
-    port = f":{server.ports[2]:04X}"
-    rows = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()]
-    return sum(int(size, 16) for row in rows if port in row[1] + row[2] for size in row[4].split(":"))
 
 
 class EventsCase(SystemTest):
@@ -112,21 +105,6 @@ class AppendTest(EventsCase):
         self.says("not a position", stream.page("A" * 120_000, 400))
         self.assertEqual(self.rest.send("GET", f"{stream.path}/page?from={'A' * 300_000}").status, 431)
         self.assertEqual(stream.events(), [])
-
-    def test_unfinished_bodies_are_limited(self):
-        stream = self.start("--http-request-timeout-seconds", "100")
-
-        def status():
-            return self.rest.ask("appendEvents", bytes(20_000), **stream.names).status
-
-        with ExitStack() as stack:
-            for _ in range(8):
-                head = f"POST {stream.path}/events HTTP/1.1\r\nContent-Length: {8 * MIB}\r\n\r\n"
-                stack.enter_context(connect(self.running.http)).sendall(head.encode() + bytes(8 * MIB - 1))
-                wait_for(lambda: not unread_bytes(self.running), "the server to read the body")
-            self.assertEqual(status(), 429)
-            stream.append(b"small")
-        wait_for(lambda: status() == 200, "free memory")
 
     def test_a_restored_copy(self):
         stream = self.start()
@@ -195,10 +173,10 @@ class AppendTest(EventsCase):
         stream = self.start("--limits-file", self.path("limits"), "--http-request-timeout-seconds", "3")
         slow, full = (Stream(self.rest, "orders", 1, scope) for scope in ("slow", "full"))
         slow.append(bytes(100_000))
-        self.says("may be stored", slow.append(bytes(2 * MIB), 504))
+        self.says("may write 1KB per second; this attempt has stored nothing", slow.append(bytes(2 * MIB), 429))
         stream.append(b"fine")
-        self.says("limit exceeded", full.append(b"a", 429))
-        self.says("limit exceeded", full.append(b"a", 429, writer=full.writer(), sequence=1))
+        for query in ({}, {"writer": full.writer(), "sequence": 1}):
+            self.assertRegex(full.append(b"a", 429, **query)["message"], "^(?!.*may be stored).*limit exceeded")
 
 
 class RetryTest(EventsCase):
@@ -394,7 +372,6 @@ class UsersTest(SecureTest):
         writer = ann.writer()
         self.assertIn("to this user", bob.append(b"a", 400, writer=writer, sequence=1)["message"])
 
-        # Other credentials get other connections to the store, so these attempts race as those of two nodes do.
         racers = [ann, stream_of(f"Bearer {secrets.bearer('ann')}")]
         with closing(stream_of(None).follow(access_token=secrets.bearer("bob"))) as follower:
             for number in range(1, 5):

@@ -476,7 +476,10 @@ class RefusalsTest(RestCase):
         with ThreadPoolExecutor(4) as pool:
             reads = [pool.submit(rest.ask, "getNewestEvents", scope="slow", stream="big") for _ in range(4)]
             self.assertEqual(rest("getHealth"), {"status": "serving"})
-        self.assertEqual({read.result().status for read in reads}, {429, 504})
+        # Two run out of time. The others wait for these places, and may just get them.
+        self.assertIn(sorted(read.result().status for read in reads), ([429] * n + [504] * (4 - n) for n in range(3)))
+        for read in reads:
+            self.assertIn("may read 1KB per second", read.result().body["message"])
         wait_for(lambda: rest.ask("listScopes").status == 200, "a free place")
 
         # An idle connection yields to the probe, although the slow request is older.
