@@ -15,6 +15,16 @@ namespace millrace::server {
 using cluster::Obstacles;
 using cluster::Status;
 
+namespace {
+
+// Waiting cures neither a missing permission nor a refused login.
+bool is_refused(const Result<Status>& status) {
+    return !status &&
+           (status.error().is(ErrorCode::kPermissionDenied) || status.error().is(ErrorCode::kUnauthenticated));
+}
+
+}  // namespace
+
 Task<Result<Status>> ClusterOperator::ask(std::string_view method, std::string request) {
     MR_CO_TRY(const std::string reply, co_await call_(std::string{method}, std::move(request)));
     co_return cluster::decode_status(reply);
@@ -38,7 +48,7 @@ Result<void> ClusterOperator::note_wait(const Obstacles& obstacles, Deadline dea
 Task<Result<Status>> ClusterOperator::wait_until(Condition condition, Deadline deadline) {
     for (;;) {
         Result<Status> status = co_await ask(cluster::kStatusMethod, "");
-        if (!status && status.error().is(ErrorCode::kUnsupported)) co_return status;
+        if (is_refused(status) || (!status && status.error().is(ErrorCode::kUnsupported))) co_return status;
         const Obstacles obstacles = status ? condition(*status) : Obstacles{status.error().detail()};
         if (obstacles.empty()) co_return status;
         MR_CO_TRY_VOID(note_wait(obstacles, deadline));
@@ -56,8 +66,11 @@ Task<Result<Status>> ClusterOperator::wait_healthy(Deadline deadline) {
         // A standalone server and a controller of level 1 make no roll calls.
         if (steady.places.empty()) co_return steady;
         const Result<Status> called = co_await change({.kind = cluster::Change::Kind::kRollCall});
-        if (!called && deadline.passed(clock_)) co_return called;
-        if (!called) continue;
+        if (is_refused(called) || (!called && deadline.passed(clock_))) co_return called;
+        if (!called) {
+            MR_CO_TRY_VOID(note_wait({called.error().detail()}, deadline));
+            continue;
+        }
         co_await sleep_for(clock_, kPoll);
         const Condition answered = [&](const Status& status) {
             return has_trouble(status) ? Obstacles{} : cluster::roll_call_obstacles(status, called->roll_call);
@@ -67,7 +80,7 @@ Task<Result<Status>> ClusterOperator::wait_healthy(Deadline deadline) {
         if (fresh.level < kFourthLevel) co_return fresh;
         cluster::ChoreTally check{cluster::Chore::kCheck};
         const Result<Status> checked = co_await run_chore(check, deadline);
-        if (!checked && deadline.passed(clock_)) co_return checked;
+        if (is_refused(checked) || (!checked && deadline.passed(clock_))) co_return checked;
         if (!checked || has_trouble(*checked)) continue;
         const Obstacles losses = check.left_behind(*checked);
         if (losses.empty()) co_return checked;
