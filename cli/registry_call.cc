@@ -6,14 +6,23 @@
 
 namespace millrace::cli {
 
-Result<records::SchemaReply> call_registry(const CommandLine& line, const records::SchemaRequest& request) {
+Result<records::SchemaReply> exchange_with_registry(const CommandLine& line, const records::SchemaRequest& request) {
     MR_TRY(const std::string body,
            call_controller(line, schema::method_for(request), request.SerializeAsString(), "schemas"));
     records::SchemaReply reply;
     if (!reply.ParseFromString(body)) return Error{ErrorCode::kInternal, "the registry's reply is malformed"};
+    return reply;
+}
+
+Result<records::SchemaReply> unless_refused(records::SchemaReply reply) {
     if (reply.refusal() == 0) return reply;
     return Error{reply.refusal() / 100 == 404 ? ErrorCode::kNotFound : ErrorCode::kFailedPrecondition,
                  join({reply.reasons().begin(), reply.reasons().end()}, "; ")};
+}
+
+Result<records::SchemaReply> call_registry(const CommandLine& line, const records::SchemaRequest& request) {
+    MR_TRY(records::SchemaReply reply, exchange_with_registry(line, request));
+    return unless_refused(std::move(reply));
 }
 
 Result<std::int32_t> parse_schema_version(const std::string& text) {

@@ -12,7 +12,11 @@
 
 namespace millrace::cli {
 
+// The reply may be a refusal.
+Result<records::SchemaReply> exchange_with_registry(const CommandLine& line, const records::SchemaRequest& request);
 // A refusal becomes kNotFound or kFailedPrecondition.
+Result<records::SchemaReply> unless_refused(records::SchemaReply reply);
+// Does both.
 Result<records::SchemaReply> call_registry(const CommandLine& line, const records::SchemaRequest& request);
 
 // Takes a number or "latest".

@@ -90,6 +90,7 @@ fi
 
 # Other implementations of schemas, and DuckDB. Debian lacks the first and the last.
 schema_tools=('confluent-kafka[avro,protobuf,json]==2.16.1' avro==1.12.2 jsonschema==4.26.0 pyyaml==6.0.2 duckdb-cli==2.0.1)
+schema_tools+=(openapi-python-client==0.29.1)
 if [[ $(cat "$root/build/schemas/installed" 2>/dev/null) != "${schema_tools[*]}" ]]; then
     say "${schema_tools[*]}: installing into build/schemas"
     /usr/bin/python3 -m venv "$root/build/schemas"

@@ -11,6 +11,7 @@
 #include "cli/registry_call.h"
 #include "cli/render/text_table.h"
 #include "common/schema/registry_terms.h"
+#include "common/schema/schema_files.h"
 #include "server/os/files.h"
 
 namespace millrace::cli {
@@ -31,26 +32,38 @@ struct SchemaArguments {
     bool permanent = false;
 };
 
-// A file *.json may hold either kind. These types exist only in Avro.
-schema::Format guess_schema_format(const std::string& file, const std::string& text) {
-    if (file.ends_with(".avsc")) return schema::Format::kAvro;
-    const std::size_t first = text.find_first_not_of(" \t\r\n\xEF\xBB\xBF");
-    if (file.ends_with(".proto") || first == text.npos || std::string_view{"{[\""}.find(text[first]) == text.npos) {
-        return schema::Format::kProtobuf;
+// Sends the request with the file's schema, and prints the registry's remarks.
+Result<SchemaReply> send_schema_file(const CommandLine& line, const SchemaArguments& arguments, SchemaRequest request) {
+    MR_TRY(const std::string text, read_small_file(arguments.file == "-" ? "/dev/stdin" : arguments.file));
+    const std::optional<schema::Format> named = schema::parse_format(arguments.type);
+    MR_TRY(const schema::Format format, named ? *named : schema::guess_format(arguments.file, text));
+    request.mutable_schema()->set_format(static_cast<std::uint32_t>(format));
+    request.mutable_schema()->set_text(schema::fitted(text));
+    MR_TRY(SchemaReply reply, exchange_with_registry(line, request));
+    if (reply.refusal() == schema::kInvalidSchema) {
+        std::string advice = schema::advice_on(arguments.file, text);
+        const bool is_guess = !named && !arguments.file.ends_with(".avsc") && !arguments.file.ends_with(".proto");
+        // Avro and JSON Schema both begin as JSON, so the choice between them cannot cause a fault of syntax.
+        if (advice.empty() && is_guess &&
+            (format == schema::Format::kProtobuf || schema::Json::parse(schema::without_comments(text)))) {
+            advice =
+                "The file was read as " + lower_case(schema::format_name(format)) + "; --type names another language";
+        }
+        if (!advice.empty()) *reply.mutable_reasons(0) += ". " + advice;
     }
-    const Result<schema::Json> json = schema::Json::parse(text);
-    if (!json || !json->is(schema::Json::Kind::kObject)) return schema::Format::kAvro;
-    const std::string_view type = json->string_at("type");
-    return type == "record" || type == "enum" || type == "fixed" || type == "map" ? schema::Format::kAvro
-                                                                                  : schema::Format::kJson;
+    for (const std::string& sentence : reply.remarks()) remark(line, sentence);
+    return unless_refused(std::move(reply));
 }
 
-Result<void> add_schema_file(const SchemaArguments& arguments, records::SchemaRecord& record) {
-    MR_TRY(*record.mutable_text(), read_small_file(arguments.file == "-" ? "/dev/stdin" : arguments.file));
-    const schema::Format format =
-        schema::parse_format(arguments.type).value_or(guess_schema_format(arguments.file, record.text()));
-    record.set_format(static_cast<std::uint32_t>(format));
-    return ok();
+// A schema may come before its stream, but more often the name has a typing error.
+void remark_on_missing_stream(const CommandLine& line, const std::string& target) {
+    const Result<StreamName> stream = StreamName::parse(target);
+    if (!stream) return;
+    const auto client = connect(line);
+    if (!client) return;
+    const auto config = (*client)->streams().configuration(*stream);
+    if (config || !config.error().is(ErrorCode::kNotFound)) return;
+    remark(line, "stream " + target + " does not exist; the schema will apply to a stream of that name");
 }
 
 Result<void> add_schema_reference(std::string_view text, records::SchemaRecord& record) {
@@ -107,8 +120,8 @@ using SchemaAction = Result<std::string> (*)(const CommandLine&, const SchemaArg
 
 Result<std::string> register_schema(const CommandLine& line, const SchemaArguments& arguments, SchemaRequest request) {
     request.set_action(SchemaRequest::REGISTER);
-    MR_TRY_VOID(add_schema_file(arguments, *request.mutable_schema()));
-    MR_TRY(const SchemaReply reply, call_registry(line, request));
+    MR_TRY(const SchemaReply reply, send_schema_file(line, arguments, std::move(request)));
+    remark_on_missing_stream(line, arguments.target);
     const SchemaReply::Version& version = reply.versions(0);
     nlohmann::ordered_json json = schema_version_json(version);
     json["created"] = reply.created();
@@ -120,8 +133,8 @@ Result<std::string> register_schema(const CommandLine& line, const SchemaArgumen
 
 Result<std::string> check_schema(const CommandLine& line, const SchemaArguments& arguments, SchemaRequest request) {
     request.set_action(SchemaRequest::CHECK);
-    MR_TRY_VOID(add_schema_file(arguments, *request.mutable_schema()));
-    MR_TRY(const SchemaReply reply, call_registry(line, request));
+    MR_TRY(const SchemaReply reply, send_schema_file(line, arguments, std::move(request)));
+    remark_on_missing_stream(line, arguments.target);
     const std::vector<std::string> reasons{reply.reasons().begin(), reply.reasons().end()};
     const std::string json = nlohmann::ordered_json{{"compatible", reasons.empty()}, {"reasons", reasons}}.dump();
     if (reasons.empty()) return line.json() ? json : std::string{"compatible"};

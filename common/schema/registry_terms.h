@@ -19,6 +19,8 @@ inline constexpr std::string_view kReadMethod = "/millrace.Cluster/readSchemas";
 inline constexpr std::string_view kChangeMethod = "/millrace.Cluster/changeSchemas";
 inline constexpr std::string_view kFindMethod = "/millrace.Cluster/findSchemas";
 inline constexpr std::int32_t kNewestVersion = -1;
+// Programs of feature level 3 cannot parse a longer schema.
+inline constexpr std::size_t kThirdLevelSchemaBytesMax = 128 * 1024;
 
 // `Request` is records::SchemaRequest, and `Reply` records::SchemaReply.
 template <class Request>
@@ -69,6 +71,9 @@ enum Compatibility : std::uint32_t {
 inline constexpr std::array<std::string_view, 8> kCompatibilityNames{
     "", "NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"};
 
+// The setting `normalize`. The registry stores the first three numbers.
+enum Switch : std::uint32_t { kUnset, kOff, kOn, kRemoved };
+
 inline std::string compatibility_name(std::uint32_t mode) {
     return std::string{mode < kCompatibilityNames.size() ? kCompatibilityNames[mode] : "UNKNOWN"};
 }
@@ -85,9 +90,15 @@ inline Result<Compatibility> parse_compatibility(std::string_view name) {
 }
 
 inline Result<void> check_subject(std::string_view subject) {
-    const auto is_visible = [](char c) { return c > ' ' && c <= '~'; };
-    if (!subject.empty() && subject.size() <= 300 && std::ranges::all_of(subject, is_visible)) return ok();
-    return invalid(shown(subject) + " is no subject: use 1 to 300 characters of ASCII, without spaces");
+    const auto is_control = [](unsigned char c) { return c < ' ' || c == 0x7F; };
+    const auto is_wide_control = [](unsigned char a, unsigned char b) { return a == 0xC2 && b < 0xA0; };
+    std::string scratch;
+    if (!subject.empty() && subject.size() <= 300 && append_string(scratch, subject) &&
+        std::ranges::none_of(subject, is_control) &&
+        std::ranges::adjacent_find(subject, is_wide_control) == subject.end()) {
+        return ok();
+    }
+    return invalid(shown(subject) + " is no subject: use 1 to 300 bytes of UTF-8, without control characters");
 }
 
 inline std::string subject_of_stream(const std::string& stream) { return stream + "-value"; }

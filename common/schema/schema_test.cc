@@ -135,7 +135,7 @@ TEST(Avro, RefusesHostileEvents) {
 
 TEST(Schemas, AreRefusedBeyondTheLimits) {
     EXPECT_THAT(refusal_of(kAvro, times(60'000, "[")), HasSubstr("nests deeper"));
-    EXPECT_THAT(refusal_of(kAvro, times(200'000, " ") + "'int'"), HasSubstr("over 131,072 bytes"));
+    EXPECT_THAT(refusal_of(kAvro, times(300'000, " ") + "'int'"), HasSubstr("over 262,144 bytes"));
     EXPECT_THAT(refusal_of(kAvro, record("{'name':'a','type':'R','default':{}}")), HasSubstr("nests deeper"));
     EXPECT_THAT(refusal_of(kAvro, record("{'name':'a','type':'int','default':'1'}")), HasSubstr("the default of R.a"));
     EXPECT_THAT(refusal_of(kProtobuf, times(10'000, "message A {")), HasSubstr("nests deeper"));

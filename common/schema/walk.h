@@ -13,7 +13,7 @@
 
 namespace millrace::schema {
 
-inline constexpr std::size_t kSchemaBytesMax = 128 * 1024;
+inline constexpr std::size_t kSchemaBytesMax = 256 * 1024;
 // These two count indirect references too.
 inline constexpr std::size_t kImportsMax = 64;
 inline constexpr std::size_t kImportedBytesMax = 1024 * 1024;

@@ -6,6 +6,7 @@
 
 #include "common/telemetry/log.h"
 #include "controller/access/lookups.h"
+#include "controller/access/schema_calls.h"
 
 namespace millrace::controller::access {
 
@@ -122,7 +123,9 @@ private:
         MR_CO_TRY(const Allowance allowance, caller.check(row, subject));
         const WallTime not_after = std::min(tokens_.end_of_life(), identity.expires.value_or(WallTime::max()));
         // Limits come before the checks that cost reads of metadata.
-        if (options_.admit && !subject.scope.empty()) MR_CO_TRY_VOID(co_await options_.admit(subject.scope));
+        const bool is_stranger = row.name == "findSchemas" && !may_find_schemas(caller, subject.scope);
+        if (options_.admit && !subject.scope.empty() && !is_stranger)
+            MR_CO_TRY_VOID(co_await options_.admit(subject.scope));
         // The state stream comes first. A group is created together with it, so the next check cannot miss a new group.
         MR_CO_TRY(const std::vector<auth::Grant> grants, co_await existing_grants(handlers_, row, subject, allowance));
         if (allowance.borrowed_group) {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/access/schema_calls.h"
 
+#include <set>
+
 #include "controller/schemas/catalogue.h"
 
 namespace millrace::controller::access {
@@ -15,6 +17,33 @@ Result<schemas::Request> parse_schema_request(const std::string& body) {
     if (!request.ParseFromString(body)) return schema::invalid("the request is not a SchemaRequest");
     MR_TRY_VOID(check_internal_name("scope", request.scope()));
     return request;
+}
+
+Task<Result<std::string>> call_find(const Handlers& handlers, std::string body) {
+    rpc::Request call;
+    call.method = schema::kFindMethod;
+    call.body = std::move(body);
+    const rpc::Handler& handler = handlers.at(call.method);
+    co_return co_await handler(std::move(call));
+}
+
+// Makes the call, and removes the versions that the caller may not read.
+Task<Result<schemas::Reply>> find_filtered(const Handlers& handlers, const Caller& caller,
+                                           const schemas::Request& request) {
+    const auto may_read = [&](const std::string& stream) {
+        return caller.permission_on(owner_of_subject(request.scope(), stream)) >= Permission::kRead;
+    };
+    schemas::Reply reply;
+    if (!may_find_schemas(caller, request.scope())) co_return reply;
+    const Result<std::string> answer = co_await call_find(handlers, request.SerializeAsString());
+    const bool hides_scope = !answer && answer.error().is(ErrorCode::kNotFound) && !may_read("");
+    if (!answer && !hides_scope) co_return answer.error();
+    if (answer) reply.ParseFromString(*answer);
+    const auto all = std::exchange(*reply.mutable_versions(), {});
+    for (const schemas::Reply::Version& version : all) {
+        if (may_read(schema::stream_of_subject(version.subject()))) *reply.add_versions() = version;
+    }
+    co_return reply;
 }
 
 }  // namespace
@@ -35,32 +64,61 @@ Result<Subject> read_schema_request(const std::string& body) {
 Result<void> check_schema_subjects(const Caller& caller, Permission permission, const Subject& subject) {
     MR_TRY_VOID(caller.need(permission, owner_of_subject(subject.scope, subject.name)));
     for (const std::string& stream : subject.referenced) {
-        MR_TRY_VOID(caller.need(Permission::kRead, owner_of_subject(subject.scope, stream)));
+        // The scope's owner can see and delete every schema that refers to its subjects. A stream's owner cannot.
+        MR_TRY_VOID(
+            caller.need(stream.empty() ? Permission::kRead : permission, owner_of_subject(subject.scope, stream)));
     }
     return ok();
 }
 
-Task<Result<std::string>> find_readable_schemas(const Handlers& handlers, const Caller& caller, std::string body) {
-    const std::string method{schema::kFindMethod};
-    const Result<schemas::Request> request = parse_schema_request(body);
-    rpc::Request call;
-    call.method = method;
-    call.body = std::move(body);
-    const Result<std::string> answer = co_await handlers.at(method)(std::move(call));
-    if (!request) co_return answer ? Result<std::string>{std::string{}} : answer;
-    const auto may_read = [&](const std::string& stream) {
-        return caller.permission_on(owner_of_subject(request->scope(), stream)) >= Permission::kRead;
-    };
-    const bool hides_scope = !answer && answer.error().is(ErrorCode::kNotFound) && !may_read("");
-    if (!answer && !hides_scope) co_return answer;
+Subject read_find_request(const std::string& body) {
+    Subject subject;
+    if (const Result<schemas::Request> request = parse_schema_request(body)) subject.scope = request->scope();
+    return subject;
+}
 
-    schemas::Reply reply;
-    if (answer) reply.ParseFromString(*answer);
-    const auto all = std::exchange(*reply.mutable_versions(), {});
-    for (const schemas::Reply::Version& version : all) {
-        if (may_read(schema::stream_of_subject(version.subject()))) *reply.add_versions() = version;
+bool may_find_schemas(const Caller& caller, const std::string& scope) {
+    if (caller.permission_on(Object::of_scope(scope)) >= Permission::kRead) return true;
+    const std::string streams = auth::stream_resource(scope, "");
+    const auto may_match = [&](const auth::Rule& rule) {
+        const std::string head = rule.pattern.substr(0, rule.pattern.find('*'));
+        const bool has_star = head.size() < rule.pattern.size();
+        return rule.permission != Permission::kNone &&
+               (head.starts_with(streams) || (has_star && streams.starts_with(head)));
+    };
+    return caller.identity().user && std::ranges::any_of(caller.identity().user->rules, may_match);
+}
+
+Task<Result<std::string>> find_readable_schemas(const Handlers& handlers, const Caller& caller, std::string body) {
+    Result<schemas::Request> request = parse_schema_request(body);
+    if (!request) {
+        const Result<std::string> answer = co_await call_find(handlers, std::move(body));
+        co_return answer ? Result<std::string>{std::string{}} : answer;
     }
-    if (request->action() == schemas::Request::GET_SCHEMA && reply.versions().empty()) {
+    const bool wants_one = request->action() == schemas::Request::GET_SCHEMA;
+    const bool wants_texts = wants_one || request->action() == schemas::Request::GET_SCHEMAS;
+    // The index tells who may read a schema, so the registry loads no text for others.
+    std::set<std::uint32_t> readable;
+    if (wants_texts) {
+        schemas::Request listing = *request;
+        listing.set_action(schemas::Request::LIST_SCHEMAS);
+        if (wants_one) {
+            listing.clear_ids();
+            listing.add_ids(request->id());
+        }
+        MR_CO_TRY(const schemas::Reply listed, co_await find_filtered(handlers, caller, listing));
+        if (listed.refusal() != 0) co_return listed.SerializeAsString();
+        for (const schemas::Reply::Version& version : listed.versions()) readable.insert(version.id());
+        const auto asked = std::exchange(*request->mutable_ids(), {});
+        for (const std::uint32_t id : asked) {
+            if (readable.contains(id)) request->add_ids(id);
+        }
+    }
+    schemas::Reply reply;
+    if (!wants_texts || !readable.empty()) {
+        MR_CO_TRY(reply, co_await find_filtered(handlers, caller, *request));
+    }
+    if (wants_one && reply.versions().empty()) {
         reply = schemas::refusal(schema::kNoSchema, "the scope has no schema with the id " +
                                                         std::to_string(request->id()) + " that user '" +
                                                         std::string{caller.identity().name()} + "' may read");

@@ -195,6 +195,7 @@ static_assert(std::ranges::all_of(proto::kControllerMethods, has_reader) &&
 }  // namespace
 
 Result<Subject> subject_of(const proto::ControllerMethod& row, const std::string& body) {
+    if (row.name == "findSchemas") return read_find_request(body);
     return kRequestReaders.at(reader_of(row)).read(body);
 }
 

@@ -46,7 +46,8 @@ Index::Subject& subject_to_change(Index& index, const std::string& name) {
 
 void drop_empty_subjects(Index& index) {
     erase_where(*index.mutable_subjects(), [](const Index::Subject& subject) {
-        return subject.versions().empty() && subject.compatibility() == schema::kInherited;
+        return subject.versions().empty() && subject.compatibility() == schema::kInherited &&
+               subject.normalize() == schema::kUnset;
     });
 }
 
@@ -133,6 +134,11 @@ schema::Compatibility compatibility_of(const Index& index, const std::string& na
     return mode != schema::kInherited ? static_cast<schema::Compatibility>(mode) : schema::kBackward;
 }
 
+schema::Switch normalize_of(const Index& index, const std::string& name) {
+    const Index::Subject* const subject = find_subject(index, name);
+    return static_cast<schema::Switch>(subject && subject->normalize() != 0 ? subject->normalize() : index.normalize());
+}
+
 Reply select_versions(const Index& index, const std::string& name, std::int32_t number, bool with_deleted) {
     const Index::Subject* const subject = find_subject(index, name);
     Reply reply;
@@ -162,13 +168,16 @@ Reply read_index(const Index& index, const Request& request) {
         }
         return reply;
     }
-    if (request.action() == Request::GET_SCHEMA) {
+    if (const bool lists = request.action() == Request::LIST_SCHEMAS;
+        lists || request.action() == Request::GET_SCHEMA) {
+        std::set<std::uint32_t> ids{request.ids().begin(), request.ids().end()};
+        if (!lists) ids = {request.id()};
         for (const Index::Subject& subject : index.subjects()) {
             for (const Index::Version& version : subject.versions()) {
-                if (version.id() == request.id()) add_to(reply, subject.name(), version);
+                if (ids.empty() || ids.contains(version.id())) add_to(reply, subject.name(), version);
             }
         }
-        if (!reply.versions().empty()) return reply;
+        if (lists || !reply.versions().empty()) return reply;
         return refusal(schema::kNoSchema, "the scope has no schema with the id " + std::to_string(request.id()));
     }
     if (request.action() != Request::GET_COMPATIBILITY) {
@@ -184,8 +193,12 @@ Reply read_index(const Index& index, const Request& request) {
     const Index::Subject* const subject = find_subject(index, request.subject());
     reply.set_compatibility(compatibility_of(index, request.subject()));
     reply.set_inherited(!request.subject().empty() && (!subject || subject->compatibility() == schema::kInherited));
+    reply.set_normalize(normalize_of(index, request.subject()));
+    reply.set_inherits_normalize(!request.subject().empty() && (!subject || subject->normalize() == schema::kUnset));
     return reply;
 }
+
+std::string digest_of(std::string_view text) { return auth::hmac_sha512("schema", text).substr(0, kDigestBytes); }
 
 Index::Entry entry_for(const Index& index, const records::SchemaRecord& record, const std::string& identity) {
     Index::Entry entry;
@@ -197,7 +210,7 @@ Index::Entry entry_for(const Index& index, const records::SchemaRecord& record, 
     }
     std::string digested = std::to_string(record.format()) + " " + std::to_string(references.size()) + "\n";
     for (const std::string& line : references) digested += line;
-    entry.set_digest(auth::hmac_sha512("schema", digested + identity).substr(0, kDigestBytes));
+    entry.set_digest(digest_of(digested + identity));
     entry.set_bytes(static_cast<std::uint32_t>(record.ByteSizeLong()));
 
     std::set<std::uint32_t> taken;
@@ -214,12 +227,23 @@ Index::Entry entry_for(const Index& index, const records::SchemaRecord& record, 
     return entry;
 }
 
-Reply add_version(Index& index, const std::string& name, const Index::Entry& entry) {
+bool has_issued(const Index& index, const Index::Entry& entry) {
+    // entry_for() never chooses the id of another digest.
+    return find_entry(index, entry.id()) != nullptr ||
+           std::ranges::count(index.retired(), entry.id(), &Index::Entry::id) > 0;
+}
+
+Reply add_version(Index& index, const Request& request, const Index::Entry& entry) {
+    const std::string& name = request.subject();
     Index::Subject& subject = subject_to_change(index, name);
     const std::uint32_t last = subject.versions().empty() ? 0 : subject.versions().rbegin()->number();
     if (subject.versions_size() >= kVersionsMax || last == kIdMax) {
         return refusal(schema::kNotPermitted, "the subject '" + name + "' has " + counted(kVersionsMax, "version") +
                                                   ", which is the limit. Delete old ones permanently");
+    }
+    if (request.number() > 0 && static_cast<std::uint32_t>(request.number()) != last + 1) {
+        return refusal(schema::kInvalidSchema, "the next version of '" + name + "' is " + std::to_string(last + 1) +
+                                                   ", not " + std::to_string(request.number()));
     }
     Index::Version& version = *subject.add_versions();
     version.set_number(last + 1);
@@ -235,20 +259,26 @@ Reply add_version(Index& index, const std::string& name, const Index::Entry& ent
 }
 
 Reply set_compatibility(Index& index, const Request& request) {
-    if (request.compatibility() > schema::kFullTransitive) {
-        return refusal(schema::kInvalidCompatibility, "this server does not know that compatibility");
+    if (request.compatibility() > schema::kFullTransitive || request.normalize() > schema::kRemoved) {
+        return refusal(schema::kInvalidCompatibility, "this server does not know that setting");
     }
-    // A removal returns the setting that it ends.
+    // A removal returns the settings that it ends.
+    const bool sets_normalize = request.normalize() == schema::kOff || request.normalize() == schema::kOn;
     Reply reply;
     reply.set_compatibility(request.compatibility() != 0 ? request.compatibility()
                                                          : compatibility_of(index, request.subject()));
+    reply.set_normalize(sets_normalize ? request.normalize() : normalize_of(index, request.subject()));
+    const auto change = [&](auto& settings) {
+        if (!request.keeps_compatibility()) settings.set_compatibility(request.compatibility());
+        if (request.normalize() != schema::kUnset) settings.set_normalize(sets_normalize ? request.normalize() : 0);
+    };
     if (request.subject().empty()) {
-        index.set_compatibility(request.compatibility());
+        change(index);
         return reply;
     }
-    subject_to_change(index, request.subject()).set_compatibility(request.compatibility());
+    change(subject_to_change(index, request.subject()));
     drop_empty_subjects(index);
-    return request.compatibility() == 0 ? reply : unless_full(index, std::move(reply));
+    return request.compatibility() == 0 && !sets_normalize ? reply : unless_full(index, std::move(reply));
 }
 
 Reply delete_versions(Index& index, const Request& request, std::vector<std::uint32_t>& unused) {
@@ -278,8 +308,14 @@ Reply delete_versions(Index& index, const Request& request, std::vector<std::uin
     if (const auto ids = referrers(index, reply, request.permanent()); !ids.empty()) {
         return refusal(schema::kReferenced, "the schema " + std::to_string(ids.front()) + " refers to " + what);
     }
-    if (!request.permanent()) return reply;
-    if (whole) subject.clear_compatibility();
+    if (!request.permanent()) {
+        erase_where(*reply.mutable_versions(), [](const Reply::Version& version) { return version.deleted(); });
+        return reply;
+    }
+    if (whole) {
+        subject.clear_compatibility();
+        subject.clear_normalize();
+    }
     drop_empty_subjects(index);
     retire(index, unused);
     return reply;

@@ -32,19 +32,23 @@ void add_to(Reply& reply, const std::string& subject, const Index::Version& vers
 const Index::Subject* find_subject(const Index& index, const std::string& name);
 const Index::Entry* find_entry(const Index& index, std::uint32_t id);
 schema::Compatibility compatibility_of(const Index& index, const std::string& subject);
+schema::Switch normalize_of(const Index& index, const std::string& subject);
 
 // Returns the subject's versions that `number` selects (see SchemaRequest), or a refusal if there is none.
 Reply select_versions(const Index& index, const std::string& subject, std::int32_t number, bool with_deleted);
-// Answers GET_COMPATIBILITY, LIST_VERSIONS, LIST_REFERRERS and LIST_SUBJECTS, and finds the versions for GET_VERSION
-// and GET_SCHEMA.
+// Answers GET_COMPATIBILITY, LIST_VERSIONS, LIST_REFERRERS, LIST_SUBJECTS and LIST_SCHEMAS, and finds the versions for
+// GET_VERSION and GET_SCHEMA.
 Reply read_index(const Index& index, const Request& request);
 
+std::string digest_of(std::string_view text);
 // `identity` is that of the parsed schema. The id comes from the digest, so a schema gets its old id again after a
 // restore or in a new scope, and an id that a client has cached does not come to mean another schema.
 Index::Entry entry_for(const Index& index, const records::SchemaRecord& record, const std::string& identity);
+// Whether the registry has given this entry its id, now or before a permanent deletion.
+bool has_issued(const Index& index, const Index::Entry& entry);
 
 // These three change the index. After a refusal, the caller must discard it.
-Reply add_version(Index& index, const std::string& subject, const Index::Entry& entry);
+Reply add_version(Index& index, const Request& request, const Index::Entry& entry);
 Reply set_compatibility(Index& index, const Request& request);
 // `unused` receives the ids of the schemas that no version has any more.
 Reply delete_versions(Index& index, const Request& request, std::vector<std::uint32_t>& unused);

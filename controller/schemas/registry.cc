@@ -8,6 +8,7 @@
 #include "common/runtime/blocking_pool.h"
 #include "common/telemetry/log.h"
 #include "controller/schemas/catalogue.h"
+#include "controller/schemas/meaning.h"
 #include "controller/schemas/nodes.h"
 #include "controller/store/buckets.h"
 #include "controller/store/values.h"
@@ -17,6 +18,7 @@ namespace millrace::controller::schemas {
 namespace {
 
 using records::SchemaRecord;
+using KnownMeaning = std::shared_ptr<const Meaning>;
 using Parsed = std::shared_ptr<const schema::Schema>;
 
 // Each call holds its request while it waits.
@@ -25,6 +27,14 @@ constexpr int kAttemptsMax = 64;
 // For all comparisons of one call. Parsing a byte counts as two steps.
 constexpr std::size_t kCheckStepsMax = 10 * schema::kSchemaStepsMax;
 constexpr int kReasonsMax = 10;
+// The bytes that one call may load and parse to find another spelling, in its subject and then in its scope. Each node
+// that it reads counts as kLoadBytes more. The first limit covers a full subject, unless its versions import much.
+constexpr std::size_t kSubjectSearchBytesMax = 32 * 1024 * 1024;
+constexpr std::size_t kScopeSearchBytesMax = 8 * 1024 * 1024;
+constexpr std::size_t kLoadBytes = 4096;
+// A reply to GET_SCHEMAS ends after the schema that crosses this size.
+constexpr std::size_t kPartsBytesMax = 1024 * 1024;
+constexpr int kIdsMax = 1000;
 
 bool lost_race(const Error& error) {
     return error.fate() == Fate::kNotApplied && (error.is(ErrorCode::kVersionMismatch) ||
@@ -62,13 +72,16 @@ Reply check_form(const Request& request) {
         return refusal(schema::kInvalidSubject, legal.error().detail());
     }
     if (request.number() < schema::kNewestVersion) return refusal(schema::kInvalidVersion, "versions count from 1");
+    if (request.ids_size() > kIdsMax)
+        return refusal(schema::kNotPermitted, "a request has at most " + counted(kIdsMax, "id"));
     const SchemaRecord& given = request.schema();
     if (given.format() > static_cast<std::uint32_t>(schema::Format::kJson)) {
         return refusal(schema::kInvalidSchema, "this server does not know the schema's type");
     }
     if (given.text().size() > schema::kSchemaBytesMax || given.references().size() > int{schema::kImportsMax}) {
         return refusal(schema::kInvalidSchema, "a schema has at most " + with_commas(schema::kSchemaBytesMax) +
-                                                   " bytes and " + counted(schema::kImportsMax, "reference"));
+                                                   " bytes without its layout, and " +
+                                                   counted(schema::kImportsMax, "reference"));
     }
     for (const SchemaRecord::Reference& reference : given.references()) {
         const bool is_named = !reference.name().empty() && reference.name().size() <= schema::kTypeNameBytesMax &&
@@ -77,6 +90,23 @@ Reply check_form(const Request& request) {
         return refusal(schema::kInvalidSchema, "a reference needs a subject, and a name of at most 256 bytes");
     }
     return {};
+}
+
+// Confluent's registry takes ":.NAME:" at the start of a subject for a context.
+bool names_context(std::string_view subject) { return subject.starts_with(":.") || subject.starts_with(":*:"); }
+
+// Returns the part of a change that a controller of level 3 could not read, or "".
+std::string fourth_level_part(const Request& request) {
+    if (request.action() == Request::DELETE) return "";
+    if (request.action() == Request::SET_COMPATIBILITY && request.normalize() == schema::kOn)
+        return "the setting normalize";
+    if (request.schema().text().size() > schema::kThirdLevelSchemaBytesMax) return "a schema of over 128 KiB";
+    const bool is_plain = std::ranges::all_of(request.subject(), [](char c) { return c > ' ' && c <= '~'; });
+    return is_plain ? "" : "a subject with a space or a letter beyond ASCII";
+}
+
+Reply level_refusal(const std::string& needs) {
+    return refusal(schema::kNotPermitted, needs + ": upgrade all nodes, and run 'millrace cluster finish-upgrade'");
 }
 
 }  // namespace
@@ -95,11 +125,19 @@ public:
     Task<Result<Reply>> run() {
         MR_CO_TRY_VOID(co_await load_index());
         const Request::Action action = request_.action();
+        // Subjects that got such a name from an earlier version stay in use.
+        if (names_context(request_.subject()) && find_subject(index(), request_.subject()) == nullptr) {
+            co_return refusal(schema::kInvalidSubject,
+                              schema::shown(request_.subject()) +
+                                  " names a context, but this registry has none. Use a scope for each context");
+        }
+        if (action == Request::GET_SCHEMAS) co_return co_await several_schemas();
         if (action == Request::REGISTER || action == Request::LOOK_UP || action == Request::CHECK) {
             Result<Reply> reply = co_await judge();
             const bool is_bad =
                 !reply && (reply.error().is(ErrorCode::kInvalidArgument) || reply.error().is(ErrorCode::kTooLarge));
             if (is_bad) co_return refusal(schema::kInvalidSchema, reply.error().detail());
+            if (reply) reply->mutable_remarks()->Add(remarks_.begin(), remarks_.end());
             co_return reply;
         }
         if (action == Request::DELETE || action == Request::SET_COMPATIBILITY) {
@@ -127,6 +165,7 @@ private:
             co_return Error{ErrorCode::kNotFound, "scope '" + request_.scope() + "' does not exist"};
         }
         MR_CO_TRY(const auto record, store::parsed<records::ScopeRecord>(path, scope->value));
+        nonce_ = record.nonce();
         path_ = index_path(request_.scope(), record.nonce());
         MR_CO_TRY(const auto stat, co_await nodes().stat(path_));
         const auto* const known = registry_.indexes_.find(path_);
@@ -183,12 +222,34 @@ private:
         co_return reply;
     }
 
+    Task<Result<Reply>> load_schema(std::uint32_t id) {
+        Reply reply;
+        reply.add_versions()->set_id(id);
+        return with_schema(std::move(reply));
+    }
+
+    Task<Result<Reply>> several_schemas() {
+        Reply reply;
+        std::size_t bytes = 0;
+        for (const std::uint32_t id : request_.ids()) {
+            if (bytes > kPartsBytesMax) break;
+            if (find_entry(index(), id) == nullptr) continue;
+            MR_CO_TRY(Reply part, co_await load_schema(id));
+            bytes += part.ByteSizeLong();
+            *reply.add_parts() = std::move(part);
+        }
+        co_return reply;
+    }
+
     // Copies only the fields that this version knows, and finds the ids of the references.
     Task<Result<Reply>> given_schema() {
         Reply given;
         SchemaRecord& record = *given.mutable_schema();
         record.set_format(request_.schema().format());
-        record.set_text(std::string{without_byte_order_mark(request_.schema().text())});
+        // The JSON parsers of most clients, and of older nodes, refuse comments.
+        const std::string_view text = without_byte_order_mark(request_.schema().text());
+        const bool is_json = record.format() != static_cast<std::uint32_t>(schema::Format::kProtobuf);
+        record.set_text(is_json ? schema::without_comments(text) : std::string{text});
         for (const SchemaRecord::Reference& one : request_.schema().references()) {
             const auto number = static_cast<std::int32_t>(one.number());
             const Reply found =
@@ -207,21 +268,106 @@ private:
         co_return given;
     }
 
+    bool finds(const Meaning& stored, Meaning::Match match) const {
+        const bool normalized =
+            request_.normalize() == schema::kOn || normalize_of(index(), request_.subject()) == schema::kOn;
+        return wanted_->finds(stored, normalized, match);
+    }
+
+    // Returns null if the text or an import is lost. An id can get another text after a permanent deletion, so this
+    // always loads the text, and the cache saves only the parsing.
+    Task<Result<KnownMeaning>> meaning_of(std::uint32_t id) {
+        const Result<Reply> loaded = co_await load_schema(id);
+        searched_bytes_ += kLoadBytes;
+        if (!loaded && !loaded.error().is(ErrorCode::kCorrupt)) co_return loaded.error();
+        if (!loaded) co_return KnownMeaning{};
+        searched_bytes_ += loaded->ByteSizeLong() + kLoadBytes * static_cast<std::size_t>(loaded->import_texts_size());
+        const KnownMeaning* const cached = registry_.meanings_.find(std::pair{nonce_, id});
+        KnownMeaning known = cached != nullptr ? *cached : wanted_;
+        known = co_await run_blocking(pool(), [&] {
+            if (known->source == Meaning::digest_source(*loaded)) return known;
+            const Result<Parsed> parsed = schema::Schema::parse(schema::source_in(*loaded));
+            return std::make_shared<const Meaning>(Meaning::of(*loaded, parsed ? parsed->get() : nullptr));
+        });
+        registry_.meanings_.put({nonce_, id}, known);
+        co_return known;
+    }
+
+    struct Search {
+        std::uint32_t id = 0;  // 0 if no schema matched
+        bool gave_up = false;  // the cache has grown, so a second search gets further
+    };
+
+    Task<Result<Search>> search(std::vector<std::uint32_t> ids, Meaning::Match match, std::size_t bytes_max) {
+        searched_bytes_ = 0;
+        Search outcome;
+        for (const std::uint32_t id : ids) {
+            const KnownMeaning* const cached = registry_.meanings_.find(std::pair{nonce_, id});
+            if (cached != nullptr && !finds(**cached, match)) continue;
+            if (cached == nullptr && searched_bytes_ > bytes_max) {
+                outcome.gave_up = true;
+                continue;
+            }
+            MR_CO_TRY(const KnownMeaning stored, co_await meaning_of(id));
+            if (stored && finds(*stored, match)) co_return Search{id};
+        }
+        co_return outcome;
+    }
+
+    // Parses the request's schema, and chooses the entry for exactly this spelling.
+    Task<Result<Parsed>> identify(const Reply& given, Index::Entry& entry) {
+        Index::Entry by_text;
+        MR_CO_TRY(Parsed fresh, co_await run_blocking(pool(), [&] {
+                      Result<Parsed> parsed = schema::Schema::parse(schema::source_in(given));
+                      if (!parsed) return parsed;
+                      const std::string identity = (*parsed)->identity();
+                      entry = entry_for(index(), given.schema(), identity);
+                      by_text = entry_for(index(), given.schema(), identity + '\0' + given.schema().text());
+                      wanted_ = std::make_shared<const Meaning>(Meaning::of(given, parsed->get()));
+                      if (request_.action() != Request::LOOK_UP) remarks_ = (*parsed)->remarks();
+                      return parsed;
+                  }));
+        if (has_issued(index(), by_text)) {
+            entry = by_text;
+        } else if (find_entry(index(), entry.id()) != nullptr) {
+            // An identity hides the places of Protobuf's map entries, which shift the indexes in events.
+            MR_CO_TRY(const KnownMeaning stored, co_await meaning_of(entry.id()));
+            if (stored && !finds(*stored, Meaning::Match::kAlsoInlined)) entry = by_text;
+        }
+        co_return fresh;
+    }
+
+    // Returns the newest of the versions that have the request's schema, or null. A subject can have two spellings from
+    // an earlier release, so the id of the request's own spelling comes first.
+    Task<Result<const Reply::Version*>> find_version(const Reply& olds, std::uint32_t own_id) {
+        std::vector<std::uint32_t> ids;
+        for (const Reply::Version& old : olds.versions()) ids.push_back(old.id());
+        std::ranges::reverse(ids);
+        Search found{own_id};
+        if (std::ranges::count(ids, own_id) == 0) {
+            MR_CO_TRY(found, co_await search(ids, Meaning::Match::kAlsoInlined, kSubjectSearchBytesMax));
+        }
+        if (found.gave_up) co_return Error{ErrorCode::kUnavailable, "the registry still reads the subject; try again"};
+        const Reply::Version* newest = nullptr;
+        for (const Reply::Version& old : olds.versions()) newest = old.id() == found.id ? &old : newest;
+        co_return newest;
+    }
+
     Task<Result<Reply>> judge() {
         const Permits::Permit permit = co_await registry_.parsing_.take();
         MR_CO_TRY(const Reply given, co_await given_schema());
         Index::Entry entry;
-        MR_CO_TRY(const Parsed fresh, co_await run_blocking(pool(), [&] {
-                      Result<Parsed> parsed = schema::Schema::parse(schema::source_in(given));
-                      if (parsed) entry = entry_for(index(), given.schema(), (*parsed)->identity());
-                      return parsed;
-                  }));
+        MR_CO_TRY(const Parsed fresh, co_await identify(given, entry));
         const bool looks_up = request_.action() == Request::LOOK_UP;
         const std::int32_t number = request_.action() == Request::CHECK ? request_.number() : 0;
         Reply olds = select_versions(index(), request_.subject(), number, looks_up && request_.deleted());
+        if (olds.refusal() != 0 && number > 0) olds.set_refusal(schema::kNoVersion);
         if (olds.refusal() != 0 && (looks_up || number > 0)) co_return olds;
-        for (auto old = olds.versions().rbegin(); old != olds.versions().rend(); ++old) {
-            if (old->id() != entry.id()) continue;
+        MR_CO_TRY(const Reply::Version* const old, co_await find_version(olds, entry.id()));
+        if (old != nullptr) {
+            if (request_.number() > 0 && static_cast<std::uint32_t>(request_.number()) != old->number()) {
+                co_return schema::invalid("version " + std::to_string(old->number()) + " has this schema already");
+            }
             Reply same;
             *same.add_versions() = *old;
             if (looks_up) co_return co_await with_schema(std::move(same));
@@ -236,8 +382,28 @@ private:
             verdict.set_refusal(schema::kIncompatible);
             co_return verdict;
         }
-        added_ = {entry.id(), store::stored(given.schema())};
-        co_return co_await commit([&](Index& changed) { return add_version(changed, request_.subject(), entry); });
+        co_return co_await add(given.schema(), std::move(entry));
+    }
+
+    Task<Result<Reply>> add(const SchemaRecord& record, Index::Entry entry) {
+        // A spelling that has had an id gets it again, so that its events decode. If the search gives up, two spellings
+        // get two ids, which does no harm.
+        std::vector<std::uint32_t> ids;
+        for (const Index::Entry& other : index().schemas()) {
+            if (other.references().empty() == entry.references().empty()) ids.push_back(other.id());
+        }
+        if (has_issued(index(), entry)) ids.clear();
+        MR_CO_TRY(const Search shared,
+                  co_await search(std::move(ids), Meaning::Match::kSameReferences, kScopeSearchBytesMax));
+        if (shared.id != 0) {
+            entry = *find_entry(index(), shared.id);
+        } else {
+            added_ = {entry.id(), store::stored(record)};
+        }
+        MR_CO_TRY(Reply reply, co_await commit([&](Index& changed) { return add_version(changed, request_, entry); }));
+        if (reply.refusal() == 0 && find_entry(index(), entry.id()) == nullptr)
+            registry_.meanings_.put({nonce_, entry.id()}, wanted_);
+        co_return reply;
     }
 
     Task<Result<Reply>> compare_with(const schema::Schema& fresh, const Reply& olds) {
@@ -252,9 +418,7 @@ private:
                     ErrorCode::kTooLarge,
                     "the comparison with all versions needs more work than the limits allow; delete old ones"};
             }
-            Reply loaded;
-            *loaded.add_versions() = *old;
-            MR_CO_TRY(loaded, co_await with_schema(std::move(loaded)));
+            MR_CO_TRY(const Reply loaded, co_await load_schema(old->id()));
             MR_CO_TRY(const std::size_t spent, co_await run_blocking(pool(), [&] {
                           return compare(fresh, schema::source_in(loaded), old->number(), mode, verdict);
                       }));
@@ -293,11 +457,10 @@ private:
             return outcome;
         });
         if (reply.refusal() != 0) co_return reply;
-        if (!snapshot_->stat && !registry_.may_store_()) {
-            co_return refusal(
-                schema::kNotPermitted,
-                "schemas need feature level 3: upgrade all nodes, and run 'millrace cluster finish-upgrade'");
-        }
+        const std::uint32_t level = registry_.level_();
+        if (!snapshot_->stat && level < kThirdLevel) co_return level_refusal("schemas need feature level 3");
+        if (const std::string part = fourth_level_part(request_); !part.empty() && level < kFourthLevel)
+            co_return level_refusal(part + " needs feature level 4");
         std::vector<metadata::Operation> operations{
             metadata::Check{store::scope_path(request_.scope()).node, store::kLiveScope}};
         if (snapshot_->stat) {
@@ -319,7 +482,11 @@ private:
 
     Registry& registry_;
     const Request& request_;
-    std::string path_;  // of the index
+    std::uint64_t nonce_ = 0;  // of the scope
+    std::string path_;         // of the index
+    KnownMeaning wanted_;      // of the request's schema
+    std::vector<std::string> remarks_;
+    std::size_t searched_bytes_ = 0;
     std::shared_ptr<const Snapshot> snapshot_;
     std::optional<std::pair<std::uint32_t, std::string>> added_;  // an id and its stored text
     std::vector<std::uint32_t> unused_;
@@ -334,6 +501,8 @@ Task<Result<std::string>> Registry::call(std::string_view method, std::string bo
     MR_CO_TRY_VOID(check_internal_name("scope", request.scope()));
     if (const Reply refused = check_form(request); refused.refusal() != 0) co_return refused.SerializeAsString();
     request.DiscardUnknownFields();
+    // Below level 4 nothing has normalize on, so there is nothing to store.
+    if (request.normalize() == schema::kOff && level_() < kFourthLevel) request.set_normalize(schema::kUnset);
     const Error busy{ErrorCode::kUnavailable, "the schema registry is busy; try again"};
     if (calls_ == kCallsMax) co_return busy;
 

@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Answers the calls of the schema registry (docs/formats/schemas.md). It keeps no state of its own: every change is one
+// Answers the calls of the schema registry (docs/formats/schemas.md). It keeps only caches: every change is one
 // compare-and-set of the scope's index, so all controllers give the same answers. Parsing and comparing run on the
 // blocking pool.
 // Thread rule: the controller's executor. Lifetime: outlives its calls.
 #pragma once
 
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
+#include "common/base/feature_level.h"
 #include "common/base/recent.h"
 #include "common/metadata/settled_store.h"
 #include "common/runtime/permits.h"
@@ -18,11 +19,13 @@
 
 namespace millrace::controller::schemas {
 
+struct Meaning;
+
 class Registry {
 public:
-    // `may_store` tells whether all nodes know the registry's records. An older one could not delete their scope.
-    Registry(Runtime runtime, metadata::MetadataStore& metadata, std::function<bool()> may_store)
-        : runtime_{runtime}, nodes_{metadata, runtime.clock}, may_store_{std::move(may_store)} {}
+    // A node below level 3 could not delete a scope that has the registry's records.
+    Registry(Runtime runtime, metadata::MetadataStore& metadata, FeatureLevel level)
+        : runtime_{runtime}, nodes_{metadata, runtime.clock}, level_{std::move(level)} {}
 
     // `method` is one of the three in registry_terms.h, and lives forever. The registry's own refusals are in the
     // reply. Errors: kNotFound for a missing scope, kInvalidArgument, kUnavailable, and those of the metadata store.
@@ -34,8 +37,10 @@ private:
 
     Runtime runtime_;
     metadata::SettledStore nodes_;
-    const std::function<bool()> may_store_;
+    const FeatureLevel level_;
     Recent<std::string, std::shared_ptr<const Snapshot>> indexes_{4 * 1024 * 1024};  // by path; counts stored bytes
+    // By the scope's nonce and the schema's id. An entry takes about 300 bytes.
+    Recent<std::pair<std::uint64_t, std::uint32_t>, std::shared_ptr<const Meaning>> meanings_{32'768};
     // The other threads of the pool stay free for the disks, and this bounds the memory of parsed schemas.
     Permits parsing_{2};
     Permits changing_{1};

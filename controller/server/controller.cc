@@ -285,7 +285,9 @@ private:
     transactions::Transactions transactions_;
     tables::TableService tables_{runtime_, change_log_, store_, *stores_.segments, engine_};
     workflow::Tidying tidying_{runtime_, store_, engine_.shedding(), *share_};
-    schemas::Registry registry_{runtime_, change_log_, [this] { return store_.third_level(); }};
+    schemas::Registry registry_{
+        runtime_, change_log_,
+        [this] { return options_.cluster ? options_.cluster->view->state().settings.level : kNewestLevel; }};
     std::optional<Leader> leader_;
     std::unique_ptr<rpc::Server> server_;
     bool calls_ended_ = false;

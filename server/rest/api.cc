@@ -135,7 +135,7 @@ public:
         if (resumes) response = keep_event_source_trying(std::move(response), call.headers.at("last-event-id"));
         if (is_shared) share_with_origin(response, call.headers);
         response.keep_alive = (is_transfer || is_registry_path(call.request.path)) && response.status != 401;
-        if (is_registry_path(call.request.path)) response = in_registry_form(std::move(response));
+        if (is_registry_path(call.request.path)) response = in_registry_form(std::move(response), call);
         // A browser shows its own dialog for a Basic challenge, even to a page that has a form or a token.
         if (response.status == 401) {
             const bool has_token = lower_case(call.request.authorization.substr(0, 7)) == "bearer ";
@@ -146,6 +146,7 @@ public:
     }
 
     std::optional<telemetry::HttpLimits> limits(std::string_view path) const override {
+        if (is_registry_path(path)) return kRegistryLimits;
         if (!path.starts_with("/api/v1/streams/")) return std::nullopt;
         // A wide stream has long positions.
         if (path.ends_with("/page") || path.ends_with("/follow")) return telemetry::HttpLimits{256 * 1024, 0};
@@ -155,6 +156,7 @@ public:
 
     HttpResponse refusal(const telemetry::HttpCall& call, int status, std::string why) const override {
         HttpResponse response = error_reply(status, why);
+        if (is_registry_path(call.request.path)) response = in_registry_form(std::move(response), call);
         if (is_listed_origin(call.headers, options_.origins)) share_with_origin(response, call.headers);
         return with_safe_headers(std::move(response));
     }
@@ -190,12 +192,14 @@ private:
     Task<HttpResponse> answer_route(telemetry::HttpCall& call, Match match, bool is_shared) {
         if (const Result<void> allowed = check_browser(call.headers, is_shared); !allowed)
             co_return error_reply(allowed.error());
+        if (match.allowed.empty() && is_registry_path(call.request.path)) co_return no_registry_route(call);
         if (match.allowed.empty()) co_return error_reply(404, "no such route; /api/v1/openapi.yaml lists the routes");
         if (match.handle == nullptr) co_return wrong_method(match.allowed);
         if (call.method == "OPTIONS") co_return preflight_reply();
         const bool has_body = call.method == "POST" || call.method == "PUT";
         // A page of another origin can send this type only with the server's consent, which it never gets.
-        if (has_body && !moves_events(match) && !is_json_type(header_of(call.headers, "content-type"))) {
+        if (has_body && !moves_events(match) && !is_json_type(header_of(call.headers, "content-type")) &&
+            !is_generic_registry_body(call)) {
             co_return error_reply(415, "the request needs the header Content-Type: application/json");
         }
         if (gate_.closed()) co_return error_reply(503, "the server stops");

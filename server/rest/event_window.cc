@@ -13,6 +13,13 @@ namespace {
 
 constexpr auto kWindowHeaderBytes = static_cast<std::size_t>(kFramingBytes);
 constexpr std::size_t kSampleDecodedBytesMax = 64 * 1024;
+// The JSON that a filter may produce for one window. An event that exhausts the decoder's limits counts as a quarter.
+constexpr std::size_t kFilteredBytesMax = 8 * 1024 * 1024;
+
+// memmem() takes linear time for any text, unlike find().
+bool has_part(std::string_view text, std::string_view part) {
+    return part.empty() || ::memmem(text.data(), text.size(), part.data(), part.size()) != nullptr;
+}
 
 // Returns the end of the event whose header is at `at`, or 0 if no event fits there.
 std::size_t end_of_event(ByteView window, std::size_t at) {
@@ -52,7 +59,7 @@ std::vector<std::size_t> event_starts(ByteView window, std::size_t at) {
 
 }  // namespace
 
-WindowEvents events_in(const EventWindow& window, const EventChoice& choice) {
+WindowEvents events_in(const EventWindow& window, const EventChoice& choice, DecodingFilter* filter) {
     const ByteView bytes = window.bytes;
     std::vector<std::size_t> starts = event_starts(bytes, window.inferred ? likeliest_start(bytes) : 0);
     // A chain's first link may be payload that happens to point at a real event. In the widest window, a single link is
@@ -60,14 +67,25 @@ WindowEvents events_in(const EventWindow& window, const EventChoice& choice) {
     const bool is_one_large = starts.size() == 1 && std::ssize(bytes) == kWindowBytesMax;
     const std::size_t doubtful = window.inferred && !is_one_large ? 1 : 0;
     WindowEvents found{{}, window.begin + std::ssize(bytes)};
-    for (; starts.size() > doubtful && found.events.size() < choice.most; starts.pop_back()) {
+    std::size_t filtered = 0;
+    for (; starts.size() > doubtful && found.events.size() < choice.most && filtered < kFilteredBytesMax;
+         starts.pop_back()) {
         const std::size_t at = starts.back();
         const std::size_t size = end_of_event(bytes, at) - at - kWindowHeaderBytes;
         const std::string_view payload = as_text(bytes.subspan(at + kWindowHeaderBytes, size));
+        bool is_chosen = has_part(payload, choice.contains);
+        if (!is_chosen && filter != nullptr && filter->ids.contains(schema::schema_id_of(payload).value_or(0))) {
+            if (filter->decoder.missing(payload)) {
+                found.undecoded = payload;
+                break;
+            }
+            std::string json;
+            const Result<void> decoded = filter->decoder.decode(payload, json);
+            filtered += !decoded && decoded.error().is(ErrorCode::kTooLarge) ? kFilteredBytesMax / 4 : json.size();
+            is_chosen = has_part(json, choice.contains);
+        }
         found.begin = window.begin + static_cast<std::int64_t>(at);
-        // memmem() takes linear time for any text, unlike find().
-        const std::string_view part = choice.contains;
-        if (!part.empty() && ::memmem(payload.data(), payload.size(), part.data(), part.size()) == nullptr) continue;
+        if (!is_chosen) continue;
         found.events.push_back({{"segment", window.segment.value},
                                 {"offset", found.begin},
                                 {"size", size},

@@ -6,10 +6,12 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "common/base/bytes.h"
+#include "common/schema/events.h"
 #include "server/rest/call.h"
 
 namespace millrace::server::rest {
@@ -27,6 +29,13 @@ struct EventWindow {
     bool inferred = false;  // the window may begin inside an event
 };
 
+// Lets a filter see the decoded text of events.
+struct DecodingFilter {
+    // The ids that the caller may read. Many other binary events begin like one with a schema.
+    std::set<schema::SchemaId> ids;
+    schema::EventDecoder decoder;
+};
+
 struct EventChoice {
     std::size_t most = 0;
     std::size_t shown_bytes = 0;
@@ -37,9 +46,12 @@ struct EventChoice {
 struct WindowEvents {
     std::vector<Json> events;  // newest first
     std::int64_t begin = 0;    // the start of the oldest event that was examined, or else the window's end
+    // If not empty, the search has stopped at this event, because the filter's decoder lacks its schema.
+    std::string undecoded{};
 };
 
-WindowEvents events_in(const EventWindow& window, const EventChoice& choice);
+// `filter` may be null. With one, the search also stops after a limited amount of decoding.
+WindowEvents events_in(const EventWindow& window, const EventChoice& choice, DecodingFilter* filter);
 // Completes the events of a choice that decodes.
 Task<Result<void>> decode_window_events(Call& call, std::vector<Json>& events);
 

@@ -12,8 +12,10 @@
 #include "common/base/text.h"
 #include "common/runtime/at_once.h"
 #include "server/rest/event_window.h"
+#include "server/rest/registry_routes.h"
 #include "server/rest/routes.h"
 #include "server/rest/segment_times.h"
+#include "server/rest/transfer.h"
 
 namespace millrace::server::rest {
 namespace {
@@ -28,6 +30,7 @@ public:
     Task<Result<void>> open(std::int64_t second, std::map<SegmentId, std::int64_t> ends) {
         client::ControllerClient& controller = call_.client.controller;
         MR_CO_TRY(const auto head, co_await controller.head(stream_));
+        if (choice_.decodes && !choice_.contains.empty()) MR_CO_TRY_VOID(co_await make_filter());
         MR_CO_TRY(std::vector<SegmentId> ids, co_await controller.segments_between(stream_, head, {}));
         std::ranges::sort(ids, std::greater{});
         skipped_ = ids.size() - std::min(ids.size(), kMergedSegmentsMax);
@@ -50,8 +53,8 @@ public:
         co_return co_await for_each_at_once(call_.client.runtime.executor, ids.size() - skipped_, add);
     }
 
-    Task<Result<void>> fill() {
-        const Deadline deadline = Deadline::after(call_.client.runtime.clock, kTimeSearchMax);
+    // The page ends early at the deadline.
+    Task<Result<void>> fill(Deadline deadline) {
         for (bool moved = false; !queue_.empty() && events_.size() < choice_.most;) {
             if (moved && deadline.passed(call_.client.runtime.clock)) break;
             // The windows of one search add up to less than twice the widest.
@@ -87,6 +90,14 @@ public:
         }
         co_return co_await run_blocking(call_.client.runtime.blocking, [&] {
             return json_reply({{"events", events_}, {"before", before}, {"skipped_segments", skipped_}});
+        });
+    }
+
+    // The same events without their times, and without a way to go on.
+    Answer sample_reply() {
+        co_return co_await run_blocking(call_.client.runtime.blocking, [&] {
+            for (Json& event : events_) event.erase("time_ms");
+            return json_reply({{"events", events_}, {"skipped_segments", skipped_}});
         });
     }
 
@@ -145,6 +156,31 @@ private:
         co_return ok();
     }
 
+    Task<Result<void>> make_filter() {
+        records::SchemaRequest request;
+        request.set_action(records::SchemaRequest::LIST_SCHEMAS);
+        MR_CO_TRY(const records::SchemaReply reply, co_await ask_registry(call_, std::move(request)));
+        if (!reply.versions().empty()) filter_ = std::make_unique<DecodingFilter>();
+        for (const records::SchemaReply::Version& version : reply.versions()) filter_->ids.insert(version.id());
+        co_return ok();
+    }
+
+    Task<WindowEvents> search_once(const EventWindow& window) {
+        std::optional<Permits::Permit> permit;
+        if (filter_) permit.emplace(co_await call_.schema_work.take());
+        co_return co_await run_blocking(call_.client.runtime.blocking,
+                                        [&] { return events_in(window, choice_, filter_.get()); });
+    }
+
+    // Examines at least one event, if the window has one.
+    Task<Result<WindowEvents>> search(EventWindow window) {
+        for (;;) {
+            WindowEvents found = co_await search_once(window);
+            if (found.undecoded.empty() || found.begin < window.begin + std::ssize(window.bytes)) co_return found;
+            MR_CO_TRY_VOID(co_await decode_event(call_, filter_->decoder, found.undecoded));
+        }
+    }
+
     Task<Result<void>> examine(Cursor& cursor) {
         cursor.examined = cursor.start;
         const std::int64_t first_size = choice_.contains.empty() ? kFirstWindowBytes : 8 * kFirstWindowBytes;
@@ -153,9 +189,7 @@ private:
             read_bytes_ += cursor.end - begin;
             const Result<ByteBuffer> window = co_await questions_.bytes(stream_, cursor.id, begin, cursor.end);
             if (!window) co_return is_truncated_away(window.error()) ? ok() : window.error();
-            WindowEvents found = co_await run_blocking(call_.client.runtime.blocking, [&] {
-                return events_in({window->view(), cursor.id, begin, begin > cursor.start}, choice_);
-            });
+            MR_CO_TRY(WindowEvents found, co_await search({window->view(), cursor.id, begin, begin > cursor.start}));
             if (found.begin < cursor.end) {
                 cursor.examined = found.begin;
                 cursor.found = std::move(found.events);
@@ -172,6 +206,7 @@ private:
     const StreamName stream_;
     const EventChoice choice_;
     client::SegmentQuestions questions_{call_.client};
+    std::unique_ptr<DecodingFilter> filter_;
     std::deque<Cursor> cursors_;
     std::vector<Cursor*> queue_;  // a heap, with the cursor of the newest event on top
     std::vector<Json> events_;
@@ -179,11 +214,27 @@ private:
     std::int64_t read_bytes_ = 0;
 };
 
+Result<EventChoice> event_choice(const Call& call, std::string contains) {
+    MR_TRY(const std::int64_t limit, call.number("limit", 1, 100, 20));
+    MR_TRY(const std::int64_t shown_bytes, call.number("max_bytes", 0, 65'536, 4096));
+    MR_TRY(const bool decodes, flag_in(call, "decode"));
+    return EventChoice{static_cast<std::size_t>(limit), static_cast<std::size_t>(shown_bytes), decodes,
+                       std::move(contains)};
+}
+
 }  // namespace
 
+Answer get_newest_events(Call& call) {
+    MR_CO_TRY(EventChoice choice, event_choice(call, ""));
+    BackwardPage page{call, std::move(choice)};
+    MR_CO_TRY_VOID(co_await page.open(kEndOfSeconds, {}));
+    // The caller cannot ask for the rest of a short page, so only the request's own time limit applies.
+    MR_CO_TRY_VOID(co_await page.fill(Deadline::never()));
+    co_return co_await page.sample_reply();
+}
+
 Answer get_older_events(Call& call) {
-    MR_CO_TRY(const std::int64_t limit, call.number("limit", 1, 100, 20));
-    MR_CO_TRY(const std::int64_t shown_bytes, call.number("max_bytes", 0, 65'536, 4096));
+    MR_CO_TRY(EventChoice choice, event_choice(call, call.text("contains")));
     const std::string before = call.text("before");
     std::string_view rest = before;
     const auto second = before.empty() ? kEndOfSeconds : parse_number<std::int64_t>(take_until(rest, ',')).value_or(-1);
@@ -193,11 +244,9 @@ Answer get_older_events(Call& call) {
     std::map<SegmentId, std::int64_t> ends;
     for (const EventPlace& place : places) ends[place.segment] = place.offset;
 
-    BackwardPage page{call,
-                      {static_cast<std::size_t>(limit), static_cast<std::size_t>(shown_bytes),
-                       call.text("decode") == "true", call.text("contains")}};
+    BackwardPage page{call, std::move(choice)};
     MR_CO_TRY_VOID(co_await page.open(second, std::move(ends)));
-    MR_CO_TRY_VOID(co_await page.fill());
+    MR_CO_TRY_VOID(co_await page.fill(Deadline::after(call.client.runtime.clock, kTimeSearchMax)));
     co_return co_await page.reply();
 }
 

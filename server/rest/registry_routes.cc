@@ -1,7 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/rest/registry_routes.h"
 
+#include <functional>
+#include <map>
+#include <set>
+
 #include "common/schema/registry_terms.h"
+#include "server/frontend/json_text.h"
+#include "server/frontend/version.h"
+#include "server/rest/registry_requests.h"
 
 namespace millrace::server::rest {
 namespace {
@@ -9,110 +16,65 @@ namespace {
 using records::SchemaReply;
 using records::SchemaRequest;
 // Words a reply that is no refusal. Runs on the blocking pool.
-using Wording = Result<HttpResponse> (*)(const Call&, const SchemaReply&);
+using Wording = std::function<Result<HttpResponse>(const Call&, const SchemaReply&)>;
 
-bool is_set(const Call& call, const std::string& parameter) { return lower_case(call.text(parameter)) == "true"; }
-
-HttpResponse refusal_reply(std::uint32_t code, const std::string& message) {
-    return json_reply({{"error_code", code}, {"message", message}}, static_cast<int>(code < 1000 ? code : code / 100));
-}
+// Several versions can share one large schema, so the limit of a scope does not bound a list.
+constexpr std::size_t kListBytesMax = 32 * 1024 * 1024;
+constexpr std::size_t kIdsInRequest = 500;
 
 std::vector<std::string> reasons_in(const SchemaReply& reply) {
     return {reply.reasons().begin(), reply.reasons().end()};
 }
 
-Result<void> read_schema(const Body& body, records::SchemaRecord& record) {
-    MR_TRY(*record.mutable_text(), text_in(body, "schema"));
-    if (field_of(body, "schemaType") != nullptr) {
-        MR_TRY(const std::string name, text_in(body, "schemaType"));
-        const std::optional<schema::Format> format = schema::parse_format(name);
-        if (!format) return bad_input("schemaType must be AVRO, PROTOBUF or JSON");
-        record.set_format(static_cast<std::uint32_t>(*format));
-    }
-    // To drop these silently could switch off the encryption of a field.
-    for (const std::string name : {"ruleSet", "metadata"}) {
-        const Body* const value = field_of(body, name);
-        if (value != nullptr && !value->empty()) return bad_input("this registry does not support " + name);
-    }
-    const Body* const references = field_of(body, "references");
-    if (references == nullptr) return ok();
-    if (!references->is_array()) return bad_input("references must be an array");
-    for (const Body& one : *references) {
-        records::SchemaRecord::Reference& reference = *record.add_references();
-        MR_TRY(*reference.mutable_name(), text_in(one, "name"));
-        MR_TRY(*reference.mutable_subject(), text_in(one, "subject"));
-        MR_TRY(const std::int64_t number, number_in(one, "version", -1, INT32_MAX, std::nullopt));
-        reference.set_number(static_cast<std::uint32_t>(std::max<std::int64_t>(number, 0)));
-    }
-    return ok();
-}
-
-// Returns the refusal of a malformed request.
-std::optional<HttpResponse> read_request(const Call& call, SchemaRequest& request) {
-    request.set_deleted(is_set(call, "deleted"));
-    request.set_permanent(is_set(call, "permanent"));
-    if (const auto subject = call.path.find("subject"); subject != call.path.end()) {
-        const Result<void> legal = schema::check_subject(subject->second);
-        if (!legal) return refusal_reply(schema::kInvalidSubject, legal.error().detail());
-        request.set_subject(subject->second);
-    }
-    if (const auto version = call.path.find("version"); version != call.path.end()) {
-        const auto number = version->second == "latest" ? schema::kNewestVersion : parse_number<int>(version->second);
-        if (!number || *number == 0)
-            return refusal_reply(schema::kInvalidVersion, "a version is a number from 1, or latest");
-        request.set_number(*number);
-    }
-    // No schema has the id 0.
-    request.set_id(parse_number<std::uint32_t>(header_of(call.path, "id")).value_or(0));
-    const SchemaRequest::Action action = request.action();
-    if (action == SchemaRequest::REGISTER || action == SchemaRequest::LOOK_UP || action == SchemaRequest::CHECK) {
-        const Result<void> read = read_schema(call.body, *request.mutable_schema());
-        if (!read) return refusal_reply(schema::kInvalidSchema, read.error().detail());
-    }
-    if (action == SchemaRequest::REGISTER) {
-        const Result<std::int64_t> id = number_in(call.body, "id", -1, 0, 0);
-        if (!id) return refusal_reply(schema::kNotPermitted, "this registry chooses all ids itself");
-    }
-    if (action == SchemaRequest::SET_COMPATIBILITY && call.body.is_object()) {
-        const Result<std::string> name = text_in(call.body, "compatibility");
-        const auto mode = name ? schema::parse_compatibility(*name) : name.error();
-        if (!mode) return refusal_reply(schema::kInvalidCompatibility, mode.error().detail());
-        request.set_compatibility(*mode);
-    }
-    return std::nullopt;
-}
-
 Answer serve(Call& call, SchemaRequest::Action action, Wording wording) {
     SchemaRequest request;
     request.set_action(action);
-    if (std::optional<HttpResponse> refused = read_request(call, request)) co_return std::move(*refused);
+    // Removing the layout of a large schema would hold up the event loop.
+    const auto read = [&] { return read_request(call, request); };
+    std::optional<HttpResponse> refused;
+    if (call.body.is_object()) {
+        refused = co_await run_blocking(call.client.runtime.blocking, read);
+    } else {
+        refused = read();
+    }
+    if (refused) co_return std::move(*refused);
     MR_CO_TRY(const SchemaReply reply, co_await ask_registry(call, std::move(request)));
     if (reply.refusal() != 0) co_return refusal_reply(reply.refusal(), join(reasons_in(reply), "; "));
     const Permits::Permit permit = co_await call.schema_work.take();
     co_return co_await run_blocking(call.client.runtime.blocking, [&] { return wording(call, reply); });
 }
 
+// Each format concerns one type of schemas, and leaves the others as they are.
 Result<std::string> schema_text(const Call& call, const SchemaReply& reply) {
     const schema::Source source = schema::source_in(reply);
+    const std::string format = lower_case(call.text("format"));
+    if (source.format == schema::Format::kAvro && format == "resolved" && !source.imports.empty()) {
+        return bad_input("this registry cannot inline references; leave out format=resolved, and fetch them");
+    }
     if (source.format != schema::Format::kProtobuf) {
         MR_TRY(const schema::Json json, schema::Json::parse(source.text));
         return json.dump();
     }
     MR_TRY(const auto parsed, schema::Schema::parse(source));
-    return call.text("format") == "serialized" ? parsed->serialized() : parsed->text();
+    return format == "serialized" ? parsed->serialized() : parsed->text();
 }
 
-Result<HttpResponse> schema_reply(const Call& call, const SchemaReply& reply) {
-    Json json = Json::object();
-    if (call.path.contains("subject")) {
-        const SchemaReply::Version& version = reply.versions(0);
-        json = {{"subject", version.subject()}, {"version", version.number()}, {"id", version.id()}};
-    }
+Json version_json(const SchemaReply::Version& version) {
+    return {{"subject", version.subject()}, {"version", version.number()}, {"id", version.id()}};
+}
+
+// Adds the reply's schema to an object.
+Result<Json> with_schema(const Call& call, const SchemaReply& reply, Json json) {
     json["schemaType"] = std::string{schema::format_name(static_cast<schema::Format>(reply.schema().format()))};
     for (const records::SchemaRecord::Reference& one : reply.schema().references()) {
         json["references"].push_back({{"name", one.name()}, {"subject", one.subject()}, {"version", one.number()}});
     }
     MR_TRY(json["schema"], schema_text(call, reply));
+    return Result<Json>{std::move(json)};
+}
+
+Result<HttpResponse> schema_reply(const Call& call, const SchemaReply& reply) {
+    MR_TRY(const Json json, with_schema(call, reply, version_json(reply.versions(0))));
     return json_reply(json);
 }
 
@@ -125,38 +87,132 @@ Result<HttpResponse> text_reply(const Call& call, const SchemaReply& reply) {
 }
 
 // Applies the parameters offset and limit.
-Result<HttpResponse> list_reply(const Call& call, const Json& all) {
+Result<Json> listed_page(const Call& call, const Json& all) {
     MR_TRY(const std::int64_t offset, call.number("offset", 0, INT32_MAX, 0));
     MR_TRY(const std::int64_t limit, call.number("limit", -1, INT32_MAX, -1));
     const std::int64_t end = limit < 0 ? std::ssize(all) : std::min<std::int64_t>(std::ssize(all), offset + limit);
     Json page = Json::array();
     for (std::int64_t i = offset; i < end; ++i) page.push_back(all[static_cast<std::size_t>(i)]);
+    return Result<Json>{std::move(page)};
+}
+
+Result<HttpResponse> list_reply(const Call& call, const Json& all) {
+    MR_TRY(const Json page, listed_page(call, all));
     return json_reply(page);
 }
 
-Result<HttpResponse> numbers_reply(const Call& call, const SchemaReply& reply) {
-    Json numbers = Json::array();
-    for (const SchemaReply::Version& version : reply.versions()) numbers.push_back(version.number());
-    return list_reply(call, numbers);
+// Applies the parameters deleted, deletedOnly and subjectPrefix.
+bool is_wanted(const Call& call, const SchemaReply::Version& version) {
+    const std::string asked = call.text("subjectPrefix");
+    // These stand for all contexts and for the default one.
+    const std::string prefix = asked.substr(asked.starts_with(":*:") || asked.starts_with(":.:") ? 3 : 0);
+    if (!version.subject().starts_with(prefix)) return false;
+    return is_set(call, "deletedOnly") ? version.deleted() : !version.deleted() || is_set(call, "deleted");
 }
 
 Result<HttpResponse> subjects_reply(const Call& call, const SchemaReply& reply) {
     Json names = Json::array();
-    const std::string prefix = call.text("subjectPrefix");
     for (const SchemaReply::Version& version : reply.versions()) {
-        const bool is_wanted = (!version.deleted() || is_set(call, "deleted")) && version.subject().starts_with(prefix);
-        if (is_wanted && (names.empty() || names.back() != version.subject())) names.push_back(version.subject());
+        if (is_wanted(call, version) && (names.empty() || names.back() != version.subject()))
+            names.push_back(version.subject());
     }
     return list_reply(call, names);
 }
 
 Result<HttpResponse> level_reply(const Call&, const SchemaReply& reply) {
-    return json_reply({{"compatibilityLevel", schema::compatibility_name(reply.compatibility())}});
+    Json json{{"compatibilityLevel", schema::compatibility_name(reply.compatibility())}};
+    if (reply.normalize() != schema::kUnset) json["normalize"] = reply.normalize() == schema::kOn;
+    return json_reply(json);
+}
+
+// The versions for list_schemas(), without their schemas.
+Result<Json> chosen_versions(const Call& call, const SchemaReply& reply) {
+    Json versions = Json::array();
+    for (const SchemaReply::Version& version : reply.versions()) {
+        // No schema has rules.
+        if (!is_wanted(call, version) || !call.text("ruleType").empty()) continue;
+        if (is_set(call, "latestOnly") && !versions.empty() && versions.back()["subject"] == version.subject())
+            versions.erase(versions.size() - 1);
+        versions.push_back(version_json(version));
+        if (version.deleted()) versions.back()["deleted"] = true;
+    }
+    return listed_page(call, versions);
+}
+
+// Returns the schemas by their ids, except those that were deleted meanwhile.
+Task<Result<std::map<std::uint32_t, Json>>> fetch_schemas(Call& call, const Json& versions) {
+    std::set<std::uint32_t> missing;
+    for (const Json& version : versions) missing.insert(version.at("id").get<std::uint32_t>());
+    std::map<std::uint32_t, Json> schemas;
+    while (!missing.empty()) {
+        SchemaRequest request;
+        request.set_action(SchemaRequest::GET_SCHEMAS);
+        for (const std::uint32_t id : missing) {
+            if (static_cast<std::size_t>(request.ids_size()) == kIdsInRequest) break;
+            request.add_ids(id);
+        }
+        std::uint32_t last = *request.ids().rbegin();
+        MR_CO_TRY(const SchemaReply reply, co_await ask_registry(call, std::move(request)));
+        const Permits::Permit permit = co_await call.schema_work.take();
+        MR_CO_TRY_VOID(co_await run_blocking(call.client.runtime.blocking, [&]() -> Result<void> {
+            for (const SchemaReply& part : reply.parts()) {
+                last = part.versions(0).id();
+                MR_TRY(schemas[last], with_schema(call, part, Json::object()));
+            }
+            return ok();
+        }));
+        missing.erase(missing.begin(), missing.upper_bound(last));
+    }
+    co_return schemas;
+}
+
+Result<HttpResponse> schemas_reply(const Json& versions, const std::map<std::uint32_t, Json>& schemas) {
+    std::string text;
+    for (Json version : versions) {
+        const auto schema = schemas.find(version.at("id").get<std::uint32_t>());
+        if (schema == schemas.end()) continue;
+        version.update(schema->second);
+        text += (text.empty() ? "" : ",") + json_text(version);
+        if (text.size() > kListBytesMax) return bad_input("the list has over 32 MiB; use offset and limit");
+    }
+    return json_text_reply("[" + text + "]");
+}
+
+Task<Result<SchemaReply>> all_versions(Call& call) {
+    SchemaRequest request;
+    request.set_action(SchemaRequest::LIST_SCHEMAS);
+    return ask_registry(call, std::move(request));
 }
 
 }  // namespace
 
-HttpResponse in_registry_form(HttpResponse response) {
+bool lacks_registry_scope(std::string_view path) {
+    const std::string_view first = path.substr(0, path.find('/', 1));
+    return first == "/subjects" || first == "/schemas" || first == "/config" || first == "/compatibility" ||
+           first == "/mode" || first == "/contexts" || first == "/registry";
+}
+
+HttpResponse no_registry_route(const telemetry::HttpCall& call) {
+    return error_reply(404, call.request.path.starts_with("/registry/")
+                                ? "no such route. Each scope has a registry at /registry/SCOPE, without contexts, "
+                                  "GUIDs, metadata, tags or exporters; /api/v1/openapi.yaml lists its routes"
+                                : "each scope has a registry of its own; add /registry/SCOPE to the registry's URL");
+}
+
+bool is_generic_registry_body(const telemetry::HttpCall& call) {
+    const std::string type = lower_case(header_of(call.headers, "content-type"));
+    return call.request.path.starts_with("/registry/") &&
+           type.substr(0, type.find_first_of("; \t")) == "application/octet-stream";
+}
+
+HttpResponse in_registry_form(HttpResponse response, const telemetry::HttpCall& call) {
+    // Clients list the types in the order of their preference.
+    const std::string accepted = lower_case(header_of(call.headers, "accept"));
+    for (const std::string_view type : split(accepted, ",; \t")) {
+        if (response.content_type != "application/json" || type == "application/json") break;
+        if (type == "application/vnd.schemaregistry.v1+json" || type == "application/vnd.schemaregistry+json")
+            response.content_type = type;
+    }
     if (response.status >= 400 && response.body.starts_with("{\"message\"")) {
         response.body.insert(1, "\"error_code\":" + std::to_string(response.status) + ",");
     }
@@ -175,22 +231,90 @@ Task<Result<SchemaReply>> ask_registry(Call& call, SchemaRequest request) {
 Answer list_schema_types(Call&) { co_return json_text_reply(R"(["AVRO","JSON","PROTOBUF"])"); }
 Answer get_registry_mode(Call&) { co_return json_text_reply(R"({"mode":"READWRITE"})"); }
 
-Answer get_schema(Call& call) { return serve(call, SchemaRequest::GET_SCHEMA, schema_reply); }
+Answer get_registry_version(Call&) { co_return json_reply({{"version", kVersion}, {"commitId", ""}}); }
+
+Answer set_registry_mode(Call& call) {
+    MR_CO_TRY(const std::string mode, text_in(call.body, "mode"));
+    if (lower_case(mode) == "readwrite") co_return co_await get_registry_mode(call);
+    co_return refusal_reply(schema::kNotPermitted,
+                            "this registry has only the mode READWRITE. It imports no ids, and permissions make it "
+                            "read-only");
+}
+
+Answer get_registry_id(Call& call) {
+    const Json clusters{{"schema-registry-cluster", call.scope()}};
+    co_return json_reply({{"scope", {{"path", Json::array()}, {"clusters", clusters}}}, {"id", ""}});
+}
+
+Answer list_contexts(Call& call) {
+    const std::string prefix = call.text("contextPrefix");
+    co_return list_reply(call, prefix.empty() || prefix == "." ? Json::array({"."}) : Json::array());
+}
+
+// Clients test their URL with this route, so a missing scope must fail.
+Answer get_registry(Call& call) {
+    return serve(call, SchemaRequest::LIST_SUBJECTS,
+                 [](const Call&, const SchemaReply&) { return json_text_reply("{}"); });
+}
+
+Answer list_schemas(Call& call) {
+    SchemaRequest unused;
+    if (std::optional<HttpResponse> refused = read_request(call, unused)) co_return std::move(*refused);
+    BlockingPool& pool = call.client.runtime.blocking;
+    MR_CO_TRY(const SchemaReply all, co_await all_versions(call));
+    MR_CO_TRY(const Json versions, co_await run_blocking(pool, [&] { return chosen_versions(call, all); }));
+    MR_CO_TRY(const auto schemas, co_await fetch_schemas(call, versions));
+    const Permits::Permit permit = co_await call.schema_work.take();
+    co_return co_await run_blocking(pool, [&] { return schemas_reply(versions, schemas); });
+}
+
+Answer get_schema(Call& call) {
+    Json start = Json::object();
+    if (is_set(call, "fetchMaxId")) {
+        MR_CO_TRY(const SchemaReply all, co_await all_versions(call));
+        std::uint32_t highest = 0;
+        for (const SchemaReply::Version& version : all.versions()) highest = std::max(highest, version.id());
+        start["maxId"] = highest;
+    }
+    const Wording wording = [&start](const Call& asked, const SchemaReply& reply) -> Result<HttpResponse> {
+        MR_TRY(const Json json, with_schema(asked, reply, start));
+        return json_reply(json);
+    };
+    co_return co_await serve(call, SchemaRequest::GET_SCHEMA, wording);
+}
+
 Answer get_schema_text(Call& call) { return serve(call, SchemaRequest::GET_SCHEMA, text_reply); }
 Answer list_schema_subjects(Call& call) { return serve(call, SchemaRequest::GET_SCHEMA, subjects_reply); }
 Answer list_subjects(Call& call) { return serve(call, SchemaRequest::LIST_SUBJECTS, subjects_reply); }
 Answer look_up_schema(Call& call) { return serve(call, SchemaRequest::LOOK_UP, schema_reply); }
-Answer delete_subject(Call& call) { return serve(call, SchemaRequest::DELETE, numbers_reply); }
-Answer list_versions(Call& call) { return serve(call, SchemaRequest::LIST_VERSIONS, numbers_reply); }
 Answer get_version(Call& call) { return serve(call, SchemaRequest::GET_VERSION, schema_reply); }
 Answer get_version_text(Call& call) { return serve(call, SchemaRequest::GET_VERSION, text_reply); }
 Answer reset_compatibility(Call& call) { return serve(call, SchemaRequest::SET_COMPATIBILITY, level_reply); }
+
+Answer delete_subject(Call& call) {
+    return serve(call, SchemaRequest::DELETE, [](const Call&, const SchemaReply& reply) {
+        Json numbers = Json::array();
+        for (const SchemaReply::Version& version : reply.versions()) numbers.push_back(version.number());
+        return json_reply(numbers);
+    });
+}
+
+Answer list_versions(Call& call) {
+    return serve(call, SchemaRequest::LIST_VERSIONS, [](const Call& asked, const SchemaReply& reply) {
+        Json numbers = Json::array();
+        for (const SchemaReply::Version& version : reply.versions()) {
+            const std::int64_t sign = version.deleted() && is_set(asked, "deletedAsNegative") ? -1 : 1;
+            if (is_wanted(asked, version)) numbers.push_back(sign * version.number());
+        }
+        return list_reply(asked, numbers);
+    });
+}
 
 Answer list_schema_versions(Call& call) {
     return serve(call, SchemaRequest::GET_SCHEMA, [](const Call& asked, const SchemaReply& reply) {
         Json versions = Json::array();
         for (const SchemaReply::Version& version : reply.versions()) {
-            if (version.deleted() && !is_set(asked, "deleted")) continue;
+            if (!is_wanted(asked, version)) continue;
             versions.push_back({{"subject", version.subject()}, {"version", version.number()}});
         }
         return list_reply(asked, versions);
@@ -228,17 +352,19 @@ Answer check_schema(Call& call) {
 Answer get_compatibility(Call& call) {
     return serve(call, SchemaRequest::GET_COMPATIBILITY,
                  [](const Call& asked, const SchemaReply& reply) -> Result<HttpResponse> {
-                     if (!reply.inherited() || is_set(asked, "defaultToGlobal")) return level_reply(asked, reply);
+                     if (!reply.inherited() || !reply.inherits_normalize() || is_set(asked, "defaultToGlobal"))
+                         return level_reply(asked, reply);
                      return refusal_reply(schema::kNoOwnCompatibility,
                                           "the subject has the compatibility of its scope");
                  });
 }
 
 Answer set_compatibility(Call& call) {
-    return serve(call, SchemaRequest::SET_COMPATIBILITY,
-                 [](const Call&, const SchemaReply& reply) -> Result<HttpResponse> {
-                     return json_reply({{"compatibility", schema::compatibility_name(reply.compatibility())}});
-                 });
+    return serve(call, SchemaRequest::SET_COMPATIBILITY, [](const Call& asked, const SchemaReply& reply) {
+        Json json{{"compatibility", schema::compatibility_name(reply.compatibility())}};
+        if (field_of(asked.body, "normalize") != nullptr) json["normalize"] = reply.normalize() == schema::kOn;
+        return json_reply(json);
+    });
 }
 
 }  // namespace millrace::server::rest

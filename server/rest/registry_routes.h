@@ -10,8 +10,17 @@
 
 namespace millrace::server::rest {
 
-// Adds the field error_code, which the protocol's clients read, to an error of the REST API.
-HttpResponse in_registry_form(HttpResponse response);
+// A body holds a schema with its layout, as a JSON string.
+inline constexpr telemetry::HttpLimits kRegistryLimits{24 * 1024, 2 * 1024 * 1024};
+
+// Whether this is a path of the protocol without /registry/{scope} in front.
+bool lacks_registry_scope(std::string_view path);
+HttpResponse no_registry_route(const telemetry::HttpCall& call);
+// The protocol takes application/octet-stream for JSON. A page of another origin cannot send that type.
+bool is_generic_registry_body(const telemetry::HttpCall& call);
+// Adds the field error_code, which the protocol's clients read, to an error of the REST API, and names the type of JSON
+// that the client accepts.
+HttpResponse in_registry_form(HttpResponse response, const telemetry::HttpCall& call);
 // Sets the request's scope. The reply may be a refusal.
 Task<Result<records::SchemaReply>> ask_registry(Call& call, records::SchemaRequest request);
 
@@ -24,6 +33,11 @@ struct DecodedEvent {
 // does.
 Task<Result<DecodedEvent>> decode_event(Call& call, schema::EventDecoder& decoder, std::string_view event);
 
+Answer get_registry(Call& call);
+Answer get_registry_id(Call& call);
+Answer get_registry_version(Call& call);
+Answer list_contexts(Call& call);
+Answer list_schemas(Call& call);
 Answer list_schema_types(Call& call);
 Answer get_schema(Call& call);
 Answer get_schema_text(Call& call);
@@ -44,5 +58,6 @@ Answer get_compatibility(Call& call);
 Answer set_compatibility(Call& call);
 Answer reset_compatibility(Call& call);
 Answer get_registry_mode(Call& call);
+Answer set_registry_mode(Call& call);
 
 }  // namespace millrace::server::rest

@@ -54,6 +54,11 @@ constexpr Route kRoutes[] = {
     {"GET", "/api/v1/tables", search_tables},
     {"GET", "/api/v1/tables/{scope}/{table}", describe_table},
     {"GET", "/api/v1/tables/{scope}/{table}/entries", list_table_entries},
+    {"GET", "/registry/{scope}", get_registry},
+    {"GET", "/registry/{scope}/contexts", list_contexts},
+    {"GET", "/registry/{scope}/v1/metadata/id", get_registry_id},
+    {"GET", "/registry/{scope}/v1/metadata/version", get_registry_version},
+    {"GET", "/registry/{scope}/schemas", list_schemas},
     {"GET", "/registry/{scope}/schemas/types", list_schema_types},
     {"GET", "/registry/{scope}/schemas/ids/{id}", get_schema},
     {"GET", "/registry/{scope}/schemas/ids/{id}/schema", get_schema_text},
@@ -77,6 +82,9 @@ constexpr Route kRoutes[] = {
     {"PUT", "/registry/{scope}/config/{subject}", set_compatibility},
     {"DELETE", "/registry/{scope}/config/{subject}", reset_compatibility},
     {"GET", "/registry/{scope}/mode", get_registry_mode},
+    {"PUT", "/registry/{scope}/mode", set_registry_mode},
+    {"GET", "/registry/{scope}/mode/{subject}", get_registry_mode},
+    {"PUT", "/registry/{scope}/mode/{subject}", set_registry_mode},
 };
 
 // Removes the first part from a path that begins with a slash, and returns it.
@@ -103,7 +111,7 @@ std::optional<std::map<std::string, std::string>> names_in(std::string_view patt
 
 }  // namespace
 
-bool is_registry_path(std::string_view path) { return path.starts_with("/registry/"); }
+bool is_registry_path(std::string_view path) { return path.starts_with("/registry/") || lacks_registry_scope(path); }
 
 bool is_api_path(std::string_view path) {
     return path.starts_with("/v1/scopes") || path.starts_with("/api/") || is_registry_path(path);

@@ -70,12 +70,10 @@ Answer list_table_entries(Call& call);
 
 // older_events.cc
 Answer get_older_events(Call& call);
+Answer get_newest_events(Call& call);
 
 // segment_times.cc
 Answer get_event_times(Call& call);
-
-// newest_events.cc
-Answer get_newest_events(Call& call);
 
 // append_routes.cc
 Answer append_events(Call& call);

@@ -2,6 +2,7 @@
 //
 // The routes that search streams, reader groups and tables. They list all names, but fetch details only for one page.
 #include <algorithm>
+#include <set>
 #include <span>
 
 #include "client/group/group_admin.h"
@@ -13,6 +14,7 @@
 #include "server/frontend/group_json.h"
 #include "server/frontend/json_text.h"
 #include "server/rest/routes.h"
+#include "server/rest/transfer.h"
 
 namespace millrace::server::rest {
 namespace {
@@ -42,6 +44,41 @@ Task<Result<std::vector<Name>>> names_in_scopes(Call& call, const List& list) {
         for (std::string& name : lists[i]) names.push_back({scopes[i], std::move(name)});
     }
     co_return names;
+}
+
+// A user with a rule for one stream or table may not list its scope. So this adds the objects that the caller's rules
+// spell out to the `listed` ones, if `describe` succeeds. `kind` is their word in a resource.
+template <class Name, class Describe>
+Task<Result<std::vector<Name>>> with_granted(Call& call, Result<std::vector<Name>> listed, std::string kind,
+                                             const Describe& describe) {
+    if (!call.caller || !call.caller->user || (!listed && !listed.error().is(ErrorCode::kPermissionDenied)))
+        co_return listed;
+    const std::string start = auth::scope_resource("");
+    const std::string middle = "/" + kind + ":";
+    const std::string wanted = call.text("scope");
+    std::vector<Name> granted;
+    for (const auth::Rule& rule : call.caller->user->rules) {
+        const std::size_t at = rule.pattern.find(middle);
+        if (!rule.pattern.starts_with(start) || at == std::string::npos) continue;
+        const std::string scope = rule.pattern.substr(start.size(), at - start.size());
+        const std::string name = rule.pattern.substr(at + middle.size());
+        if (check_user_name("scope", scope) && check_user_name(kind, name) && (wanted.empty() || wanted == scope) &&
+            call.caller->may(Permission::kRead, rule.pattern) &&
+            !call.caller->may(Permission::kRead, auth::scope_resource(scope))) {
+            granted.push_back({scope, name});
+        }
+    }
+    if (granted.empty()) co_return listed;
+    std::set<Name> names;
+    if (listed) names.insert(listed->begin(), listed->end());
+    const auto check = [&](std::size_t i) -> Task<Result<void>> {
+        const auto described = co_await describe(granted[i]);
+        if (!described && !is_hidden(described.error())) co_return described.error();
+        if (described) names.insert(granted[i]);
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, granted.size(), check));
+    co_return std::vector<Name>{names.begin(), names.end()};
 }
 
 struct Paging {
@@ -82,13 +119,16 @@ Task<Result<std::vector<GroupName>>> groups_that_read(Call& call, std::vector<Gr
 
 Answer search_streams(Call& call) {
     using Row = cluster::Rates::Stream;
+    MR_CO_TRY(const bool has_sizes, flag_in(call, "sizes"));
     MR_CO_TRY(const Paging paging, Paging::of(call, 50, 500));
     const std::string sort = call.text("sort");
     if (!sort.empty() && sort != "name" && sort != "rate") co_return bad_input("sort must be name or rate");
     client::ControllerClient& controller = call.client.controller;
     client::StreamAdmin admin{call.client};
     const auto list = [&](const std::string& scope) { return admin.list_streams(scope); };
-    MR_CO_TRY(std::vector<StreamName> names, co_await names_in_scopes<StreamName>(call, list));
+    const auto configuration = [&](const StreamName& name) { return controller.configuration(name); };
+    auto listed = co_await names_in_scopes<StreamName>(call, list);
+    MR_CO_TRY(std::vector<StreamName> names, co_await with_granted(call, std::move(listed), "stream", configuration));
     MR_CO_TRY(const std::string reply,
               co_await controller.call(std::string{cluster::kRatesMethod}, encode(cluster::RatesRequest{})));
     MR_CO_TRY(const cluster::Rates rates, cluster::decode_rates(reply));
@@ -126,7 +166,7 @@ Answer search_streams(Call& call) {
                       {"segment_count", segments ? segments->size() : 0},
                       {"events_per_second", page[i].events_per_second},
                       {"bytes_per_second", page[i].bytes_per_second}};
-        if (call.text("sizes") != "true") co_return ok();
+        if (!has_sizes) co_return ok();
         // One segment without a store must not hide the other streams.
         const Result<StreamStorage> storage = co_await admin.storage(page[i].stream);
         streams[i]["stored_bytes"] = storage ? Json(storage->live_bytes) : Json{};
@@ -172,7 +212,11 @@ Answer search_tables(Call& call) {
     const auto list = [&](const std::string& scope) {
         return client::table::list_tables(call.client.controller, scope);
     };
-    MR_CO_TRY(std::vector<TableName> names, co_await names_in_scopes<TableName>(call, list));
+    const auto layout = [&](const TableName& name) {
+        return client::table::fetch_layout(call.client.controller, name);
+    };
+    auto listed = co_await names_in_scopes<TableName>(call, list);
+    MR_CO_TRY(std::vector<TableName> names, co_await with_granted(call, std::move(listed), "key-value-table", layout));
     const std::string search = lower_case(call.text("search"));
     std::erase_if(
         names, [&](const TableName& name) { return lower_case(name.to_string()).find(search) == std::string::npos; });

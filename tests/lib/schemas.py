@@ -58,6 +58,17 @@ def use_every_route(rest, scope):
     expect(["orders-value", "types/money"], "listSubjects", scope=scope)
     expect(["types/money"], "listSubjects", scope=scope, offset=1, limit=5)
     expect([first["id"]], "listReferrers", version=1, **money)
+    # The file of an earlier release lacks these.
+    if "listSchemas" in rest.described:
+        expect([shown | first | {"subject": "orders-value"}], "listSchemas", scope=scope, limit=1)
+        expect({}, "getRegistry", scope=scope)
+        expect(["."], "listContexts", scope=scope)
+        assert rest("getRegistryId", scope=scope)["scope"]["clusters"] == {"schema-registry-cluster": scope}
+        assert rest("getRegistryVersion", scope=scope)["version"] == rest("whoAmI")["version"]
+        expect({"mode": "READWRITE"}, "getSubjectMode", **orders)
+        for name, values in (("setRegistryMode", {"scope": scope}), ("setSubjectMode", orders)):
+            expect({"mode": "READWRITE"}, name, {"mode": "READWRITE"}, **values)
+            refused(42205, name, {"mode": "IMPORT"}, **values)
     refused(40401, "listVersions", scope=scope, subject="none")
     refused(40402, "getVersion", version=2, **orders)
     refused(42202, "getVersion", version="first", **orders)
@@ -87,8 +98,8 @@ def use_every_route(rest, scope):
     expect([2], "listVersions", **orders)
     expect(shown, "getSchema", **by_id)
     refused(40405, "deleteSubject", permanent="true", **orders)
-    for subject in (orders, money):
-        numbers = rest("deleteSubject", **subject)
+    for subject, live, numbers in ((orders, [2], [1, 2]), (money, [1], [1])):
+        expect(live, "deleteSubject", **subject)
         refused(40404, "deleteSubject", **subject)
         expect(numbers, "deleteSubject", permanent="true", **subject)
     refused(40403, "getSchema", **by_id)

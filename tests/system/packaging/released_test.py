@@ -199,6 +199,12 @@ class DataTest(DataCase):
                 for scope in ("typed", "new"):
                     self.assertEqual(rest("registerSchema", body, scope=scope, subject=subject)["id"], one["id"])
                     self.assertEqual(rest("listVersions", scope=scope, subject=subject), [1])
+            # A generated class sends the released schema in another spelling, with its reference inlined.
+            money, order = (json.loads(one["body"]["schema"]) for one in released["subjects"][:2])
+            order["fields"] = [{"name": "n", "type": {"type": "long"}}, {"name": "price", "type": money}]
+            for name in ("lookUpSchema", "registerSchema"):
+                found = rest(name, {"schema": json.dumps(order)}, scope="typed", subject="avro-value")
+                self.assertEqual((found["id"], found["version"]), (released["subjects"][1]["id"], 1))
             values = released["values"]
             for stream in ("typed/avro", "typed/protobuf", "typed/json"):
                 events = self.events_of(stream)
@@ -316,6 +322,15 @@ class ClusterDataTest(ClusterCase):
         self.refused(refused, 1, "feature level 3", "finish-upgrade")
         self.cli("scope", "delete", "with-schemas")
 
+    def check_wider_schemas_wait_for_the_upgrade(self):
+        """A released controller could not serve these."""
+        self.cli("scope", "create", "wide")
+        for subject, padding, code in (("plain", 0, 0), ("two words", 0, 1), ("large", 140_000, 1)):
+            text = json.dumps({"type": "int", "doc": "x" * padding}, indent=150_000 - padding).encode()
+            done = run("schema", "register", "wide", "--subject", subject, "-", controller=self.controller, stdin=text)
+            self.assertEqual((done.code, "feature level 4" in done.err), (code, bool(code)), done.err)
+        self.cli("scope", "delete", "wide", "--recursive")
+
     def levels(self):
         """Returns the cluster's feature level, and the one that its nodes know."""
         status = json.loads(self.cli("cluster", "status", "--output", "json"))
@@ -343,6 +358,8 @@ class ClusterDataTest(ClusterCase):
                     level = LEVELS[os.path.basename(os.path.dirname(archive))]
                     if level < 3:
                         self.check_schemas_wait_for_the_upgrade()
+                    if level == 3:
+                        self.check_wider_schemas_wait_for_the_upgrade()
                     self.check_opens_whole_and_goes_on(archive, restart)
                     self.assertEqual(self.levels()[0], level, "only an operator raises the level")
                     self.check_reaches_the_newest_level(archive)

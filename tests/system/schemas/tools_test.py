@@ -11,7 +11,7 @@ import unittest
 from pathlib import Path
 
 import jsonschema
-from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry import ConfigCompatibilityLevel, SchemaRegistryClient, ServerConfig
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.error import SchemaRegistryError
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
@@ -52,6 +52,30 @@ class SerializersTest(SchemaTest):
         self.write_values(values[2:])
         self.assertEqual(self.decoded(), values)
         self.assertEqual([AvroDeserializer(self.client())(event, CONTEXT) for event in self.events()], values)
+
+    def test_a_serializer_that_may_not_register_finds_its_schema(self):
+        spelled = {"type": "record", "name": "shop.Order", "fields": [{"name": "id", "type": {"type": "long"}}]}
+        for number, (file, program, value) in enumerate(
+            (('"string"', '"string"', "a"), (spelled, json.dumps(record(("id", "long"), name="shop.Order")), {"id": 1}))
+        ):
+            schema_id = self.register(file, "--subject", f"x{number}-value", target="s")["id"]
+            for normalizes in (False, True):
+                settings = {"auto.register.schemas": False, "normalize.schemas": normalizes}
+                serializer = AvroSerializer(self.client(), program, conf=settings)
+                event = serializer(value, SerializationContext(f"x{number}", MessageField.VALUE))
+                self.assertEqual(int.from_bytes(event[:5], "big"), schema_id)
+
+    def test_the_clients_other_calls(self):
+        self.register(record())
+        client = self.client()
+        self.assertEqual((client.get_subjects(), client.get_subjects(deleted_only=True)), (["t-value"], []))
+        self.assertEqual((client.get_contexts(), client.get_mode("t-value")), (["."], "READWRITE"))
+        client.set_config("t-value", ServerConfig(compatibility=ConfigCompatibilityLevel.FULL))
+        self.assertEqual(client.get_compatibility("t-value"), "FULL")
+        with self.assertRaisesRegex(SchemaRegistryError, "compatibilityGroup"):
+            client.set_config("t-value", ServerConfig(compatibility_group="major"))
+        self.assertEqual(client.delete_subject("t-value"), [1])
+        self.assertEqual(client.get_versions("t-value", deleted_only=True), [1])
 
     def order_class(self, fields):
         Path(self.path("money.proto")).write_text(MONEY)
