@@ -162,17 +162,25 @@ export function scaleStream(stream: Stream): void {
 export function writeEvent(name: StreamName): void {
   const event = h("textarea", { name: "event", rows: 6, spellcheck: "false", autofocus: true });
   const key = textInput("key", { required: false });
-  const encodes = h("input", { type: "checkbox", name: "encode" });
+  const encodes = h("input", { type: "checkbox", name: "encode", checked: true });
+  const choice = h("label", { class: "choice", hidden: true }, encodes, "Encode this JSON with the stream's schema");
+  const hasSchema = async () => {
+    choice.hidden = !(await api.hasSchema(name));
+    return !choice.hidden;
+  };
+  // The write asks again, and reports a failure.
+  hasSchema().catch(() => {});
   confirmChange({
     title: `Write to ${fullName(name)}`,
     content: [
       field("Event", event, "The whole text becomes one event, which every reader gets."),
       field("Routing key", key, "Events with the same key keep their order. Without one, any segment takes it."),
-      h("label", { class: "choice" }, encodes, "Encode this JSON with the stream's schema"),
+      choice,
     ],
     verb: "Write event",
     async apply() {
-      await api.append(name, event.value, { key: key.value, schema: encodes.checked ? "latest" : "" });
+      const schema = encodes.checked && (await hasSchema()) ? "latest" : "";
+      await api.append(name, event.value, { key: key.value, schema });
       return `Stored the event in ${fullName(name)}.`;
     },
   });

@@ -275,6 +275,10 @@ export const api = {
   table: (name: TableName) => get<Table>(ofTable(name)),
   entries: (name: TableName, query: Query) =>
     get<{ entries: TableEntry[]; next: string | null }>(`${ofTable(name)}/entries`, query),
+  async hasSchema(name: StreamName) {
+    const wanted = `${name.stream}-value`;
+    return (await get<string[]>(`registry/${inPath(name.scope)}/subjects`, { subjectPrefix: wanted })).includes(wanted);
+  },
   schemaVersions: (name: StreamName) => get<number[]>(`${subject(name, "subjects")}/versions`),
   schema: (name: StreamName, version: number | "latest") =>
     get<SchemaVersion>(`${subject(name, "subjects")}/versions/${version}`),

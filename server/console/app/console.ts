@@ -8,6 +8,7 @@ import { groupPage, groupsPage } from "./group_page";
 import { forgetCredentials } from "./http";
 import { loginPage } from "./login_page";
 import { overviewPage } from "./overview_page";
+import { noteUser } from "./permissions";
 import { connection, isOffline, isPaused, poll, setPaused } from "./poll";
 import { currentRoute, type Page } from "./route";
 import { streamPage } from "./stream_page";
@@ -102,6 +103,7 @@ function pageAtAddress(signal: AbortSignal): Page {
 
 function begin(current: Session): void {
   session = current;
+  noteUser(current);
   show(pageAtAddress);
 }
 

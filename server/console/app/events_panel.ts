@@ -3,14 +3,25 @@
 // The event browser: pages from either end of a stream or from a time, a filter, and following the tail.
 
 import { writeEvent } from "./actions";
-import { fullName, type StoredEvent, type StreamName, segmentName } from "./api";
+import { api, fullName, type StoredEvent, type StreamName, segmentName } from "./api";
 import { h, render } from "./dom";
 import { type EventList, EventLoader, keyOfEvent, listFrom } from "./event_list";
 import { bytes, count, counted, dateTime } from "./format";
 import { Payloads } from "./payload";
 import { connection, isOffline, poll } from "./poll";
 import { remember, remembered } from "./route";
-import { button, type Column, choice, empty, PAGE_ROWS, problem, searchInput, stepButton, table } from "./widgets";
+import {
+  badge,
+  button,
+  type Column,
+  choice,
+  empty,
+  PAGE_ROWS,
+  problem,
+  searchInput,
+  stepButton,
+  table,
+} from "./widgets";
 
 const STARTS: [string, string][] = [
   ["newest", "Newest"],
@@ -40,6 +51,7 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
   let trail: string[] = [];
   let list = listFrom("");
   let loads: AbortController | undefined;
+  let hasSchema = false;
   const isForward = () => start.value() === "oldest" || start.value() === "after";
   const isNewest = () => start.value() === "newest" && trail.length === 0;
   const follows = () => follow.checked && (isNewest() || (isForward() && list.events.length < PAGE_ROWS));
@@ -49,8 +61,13 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
     { title: "Segment", cell: (event) => segmentName(event.segment), class: "minor" },
     { title: "Offset", cell: (event) => count(event.offset), class: "number minor" },
     { title: "Size", cell: (event) => bytes(event.size), class: "number minor" },
-    { title: "Event", cell: (event) => payloads.cell(keyOfEvent(event), event), class: "wide" },
+    { title: "Event", cell: (event) => [mark(event), payloads.cell(keyOfEvent(event), event)], class: "wide" },
   ];
+
+  function mark(event: StoredEvent): HTMLElement | false {
+    if (!hasSchema || event.decoded !== undefined) return false;
+    return badge(event.schema_id === undefined ? "without schema" : "not decoded", "warn");
+  }
 
   function nothing(): HTMLElement {
     if (!list.isComplete) return empty("", filter.value ? "Searching…" : "Loading…");
@@ -143,6 +160,17 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
   connection.addEventListener("edited", () => go([]), { signal });
   signal.addEventListener("abort", () => loads?.abort());
   go([]);
+  poll(signal, {
+    everyMs: 10_000,
+    load: () => api.hasSchema(name),
+    show(loaded) {
+      if (loaded === hasSchema) return;
+      hasSchema = loaded;
+      show();
+    },
+    // The list of events reports the trouble.
+    fail() {},
+  });
 
   const tools = [
     start.element,

@@ -6,6 +6,7 @@ import { api, type Cluster, type ClusterNode, type Disk, type StreamList } from 
 import { type Child, h, render } from "./dom";
 import { byteRate, bytes, count, counted, short } from "./format";
 import { bytesOrDash, groupsPanel, latencyCard, pollSizes, type Sizes, streamTable, throughputChart } from "./panels";
+import { isAdministrator, noListedStreams } from "./permissions";
 import { poll } from "./poll";
 import type { Page } from "./route";
 import { troublesOf, unserved } from "./trouble";
@@ -115,7 +116,10 @@ export function overviewPage(signal: AbortSignal): Page {
     },
   });
   const query = () => ({ sort: "rate", limit: 8 });
-  const none = () => empty("No streams yet", h("a", { href: "#/streams" }, "Create a scope and a stream"), ".");
+  const none = () =>
+    isAdministrator()
+      ? empty("No streams yet", h("a", { href: "#/streams" }, "Create a scope and a stream"), ".")
+      : noListedStreams();
   const showList = () => list && render(busiest, list.total > 0 ? streamTable("Busiest streams", list, sizes) : none());
   pollSizes(signal, query, (loaded) => {
     sizes = loaded;

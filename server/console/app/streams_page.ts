@@ -7,6 +7,7 @@ import { api, type StreamList } from "./api";
 import { h, render } from "./dom";
 import { count, counted } from "./format";
 import { pollSizes, type Sizes, streamTable } from "./panels";
+import { isAdministrator, noListedStreams } from "./permissions";
 import { poll } from "./poll";
 import { type Page, remember, remembered, scopeLink } from "./route";
 import { button, card, choice, empty, loading, PAGE_ROWS, pager, pageStart, problem, searchInput } from "./widgets";
@@ -63,6 +64,7 @@ export function streamsPage(signal: AbortSignal, scope: string): Page {
   };
   const nothing = () => {
     if (search.value) return empty("No stream matches", "The search looks for a part of SCOPE/STREAM.");
+    if (!isAdministrator()) return noListedStreams();
     return empty("No streams yet", scope ? "Choose “Create stream”." : "Create a scope, and then a stream in it.");
   };
   let list: StreamList | undefined;

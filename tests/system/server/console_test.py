@@ -318,7 +318,23 @@ class ConsoleTest(InBrowser, ShellTest):
         for shown in ('"id": 9007199254740993', f'"<b>": {json.dumps(MARKUP)}', "no schema with the id 7"):
             browser.see(shown, ".events")
         browser.script("document.querySelector('.events').scrollIntoView()")
+        self.assertEqual(browser.text(".events .badge"), "not decoded")
         browser.screenshot("decoded-events")
+
+        browser.click("Write an event")
+        browser.see("Encode this JSON", "dialog")
+        browser.fill(event='{"id": 102996, "tags": {}}', key="k")
+        browser.screenshot("encoding-form")
+        browser.click("Write event")
+        browser.see("Stored the event")
+        self.lines("write", "s/t", "--key", "k", stdin=b"plain 102996")
+        found = ['{"id":102996,"tags":{},"paid":false}', "plain 102996"]
+        browser.fill(contains="102996")
+        for start, wanted in (("Oldest", found), ("Newest", found[::-1])):
+            browser.fill(start=start)
+            self.see_lines(wanted)
+        self.assertEqual((browser.count(".events .badge"), browser.text(".events .badge")), (1, "without schema"))
+        browser.screenshot("event-without-schema")
         browser.click("Schema")
         browser.see('"name": "paid"', "pre.schema")
         browser.fill(version="1")
