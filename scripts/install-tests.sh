@@ -34,13 +34,17 @@ if [[ $("$root/build/lint/bin/ruff" --version 2>/dev/null) != "ruff $ruff_versio
     "$root/build/lint/bin/pip" install --quiet "ruff==$ruff_version"
 fi
 
-java_lint=$root/build/java-lint
-if ! cmp -s "$root/client/java/lint/pom.xml" "$java_lint/pom.xml"; then
-    say "Java's formatter and linter: installing into build/java-lint"
-    rm -rf "$java_lint"
-    mvn -q -B -f "$root/client/java/lint/pom.xml" dependency:copy-dependencies -DoutputDirectory="$java_lint/lib"
-    cp "$root/client/java/lint/pom.xml" "$java_lint/pom.xml"
-fi
+# install_jars WHAT POM FOLDER: copies the dependencies of a POM to build/FOLDER/lib.
+install_jars() {
+    local pom=$root/$2 into=$root/build/$3
+    ! cmp -s "$pom" "$into/pom.xml" || return 0
+    say "$1: installing into build/$3"
+    rm -rf "$into"
+    mvn -q -B -f "$pom" dependency:copy-dependencies -DoutputDirectory="$into/lib"
+    cp "$pom" "$into/pom.xml"
+}
+install_jars "Java's formatter and linter" client/java/lint/pom.xml java-lint
+install_jars "Apache Avro for Java" tests/system/schemas/avro_java/pom.xml avro-java
 
 # Debian has no library for server-sent events.
 http_clients=(requests==2.32.5 sseclient-py==1.9.0)
@@ -90,7 +94,7 @@ fi
 
 # Other implementations of schemas, and DuckDB. Debian lacks the first and the last.
 schema_tools=('confluent-kafka[avro,protobuf,json]==2.16.1' avro==1.12.2 jsonschema==4.26.0 pyyaml==6.0.2 duckdb-cli==2.0.1)
-schema_tools+=(openapi-python-client==0.29.1)
+schema_tools+=(fastavro==1.14.0 openapi-python-client==0.29.1)
 if [[ $(cat "$root/build/schemas/installed" 2>/dev/null) != "${schema_tools[*]}" ]]; then
     say "${schema_tools[*]}: installing into build/schemas"
     /usr/bin/python3 -m venv "$root/build/schemas"

@@ -222,6 +222,7 @@ night_schemas() {
     export SCHEMAS_LONG=1 AVRO_SEEDS=1-100
     for test in registry apache_avro tools; do build/schemas/bin/python -B "$system/schemas/${test}_test.py"; done
     TEST_TIER=night build/schemas/bin/python -B "$system/schemas/avro_values_test.py"
+    TEST_TIER=night build/schemas/bin/python -B "$system/schemas/avro_spellings_test.py"
     TEST_TIER=night build/schemas/bin/python -B "$system/schemas/protocol_test.py"
 }
 night_upgrade() {
