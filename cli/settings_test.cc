@@ -116,7 +116,7 @@ TEST_F(SettingsOfTheProgram, BecomeTheOptionsOfTheStore) {
     ASSERT_TRUE(load_settings(line, settings).ok());
     const segmentstore::SegmentStoreOptions options = settings.segment_store();
     EXPECT_EQ(options.data_directory, "/d");
-    EXPECT_EQ(options.listen, (Endpoint{"127.0.0.1", 5}));
+    EXPECT_EQ(options.ports.at(0).listen, (Endpoint{"127.0.0.1", 5}));
     EXPECT_EQ(options.cache_bytes, 9u << 20);
     EXPECT_EQ(options.connections_max, 77u);
     EXPECT_EQ(options.stall_limit, std::chrono::seconds{90});

@@ -5,4 +5,4 @@
 set(MILLRACE_OPTIMIZE size)
 millrace_library(cluster_store
   SOURCES assignments.cc cluster_store.cc hand_overs.cc load_sender.cc
-  USES base cluster container ledger limits load metadata model port rpc runtime storage store telemetry)
+  USES base cluster container ledger limits load metadata model rpc runtime storage store telemetry)

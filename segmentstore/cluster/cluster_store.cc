@@ -6,7 +6,6 @@
 
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
-#include "segmentstore/port/data_port.h"
 
 namespace millrace::segmentstore {
 
@@ -27,7 +26,7 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     ask_level_ = std::exchange(options.store.level, [this] { return level_.load(); });
     ask_lack_of_room_ = std::exchange(options.store.logs_lack_room, [this] { return lacks_room_.load(); });
     options.store.container_changed = [this] { view_.wake(); };
-    MR_CO_TRY(store_, co_await SegmentStore::start(runtime_, std::move(options.store), data_port, std::move(logs),
+    MR_CO_TRY(store_, co_await SegmentStore::start(runtime_, std::move(options.store), std::move(logs),
                                                    std::move(options.storage)));
     assignments_.emplace(runtime_.clock, *store_, view_, node_);
     hand_overs_.emplace(runtime_, *store_, view_, node_);

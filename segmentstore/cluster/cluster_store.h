@@ -43,7 +43,7 @@ public:
                  cluster::NodeId node)
         : runtime_{runtime}, sessions_{sessions}, view_{view}, bookies_{bookies}, node_{node} {}
 
-    // Opens the data port, with no container yet. Errors as Network::listen.
+    // Opens the ports, with no container yet. Errors as Network::listen.
     Task<Result<void>> start(ClusterStoreOptions options);
     // See Assignments::follow() and HandOvers::follow(). A container that opens or closes wakes the view's waiters.
     cluster::ContainerReport follow_map(bool leaving, bool is_urgent);

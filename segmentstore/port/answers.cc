@@ -77,4 +77,18 @@ std::string illegal_name(const std::string& segment) {
            std::to_string(kMaxSegmentNameBytes) + " printable ASCII characters without blanks";
 }
 
+const char* message_for(Hindrance hindrance) {
+    switch (hindrance) {
+        case Hindrance::kNone:
+            break;
+        case Hindrance::kStopped:
+            return kStoppedMessage;
+        case Hindrance::kStorageAway:
+            return kStorageAwayMessage;
+        case Hindrance::kPastLost:
+            return kPastLostMessage;
+    }
+    return nullptr;
+}
+
 }  // namespace millrace::segmentstore

@@ -9,6 +9,7 @@
 #include "common/base/bytes.h"
 #include "common/wire/messages.h"
 #include "segmentstore/container/outcomes.h"
+#include "segmentstore/store/held_requests.h"
 
 namespace millrace::segmentstore {
 
@@ -28,6 +29,9 @@ inline constexpr const char* kStorageAwayMessage =
     "once the storage is back";
 inline constexpr const char* kPastLostMessage =
     "long-term storage has lost the segment's past writers; the store's log names the object and the remedy";
+
+// One of the messages above, or null without a hindrance.
+const char* message_for(Hindrance hindrance);
 
 // The fields of a request that its answer echoes. Valid as long as the request.
 struct Asked {

@@ -5,10 +5,7 @@
 #include <memory>
 #include <utility>
 
-#include "common/limits/limits.h"
 #include "common/runtime/crossing.h"
-#include "common/telemetry/log.h"
-#include "common/telemetry/rate_limit.h"
 #include "segmentstore/port/first_uses.h"
 #include "segmentstore/port/session.h"
 #include "segmentstore/store/shard.h"
@@ -28,26 +25,8 @@ SessionOptions session_options(Shard& shard) {
     options.name = store.name;
     options.tokens = store.tokens.get();
     options.is_node = store.is_node;
-    options.tenants = store.limits != nullptr ? &store.limits->tenants() : nullptr;
     options.waiting_reads_max /= commons.container_loops;
-    options.loops = commons.loops;
-    options.loop_of = commons.loop_of;
     options.report_bad_peer = std::bind_front(&Shard::report_bad_peer, &shard);
-    // Readers retry for as long as long-term storage is away.
-    options.report_bad_read = [&shard, lines = std::make_shared<RateLimit>(kPeerLogLimit)](const Error& reason) {
-        shard.metrics().errors.count(reason.code());
-        if (const auto dropped = lines->line(shard.runtime().clock.now())) {
-            MR_LOG_ERROR("committed bytes cannot be read", {"error", reason.to_string()}, {"lines_dropped", *dropped});
-        }
-    };
-    options.report_storage_away = [&shard, lines = std::make_shared<RateLimit>(kPeerLogLimit)](
-                                      const std::string& segment, const Error& reason) {
-        shard.metrics().errors.count(reason.code());
-        if (const auto dropped = lines->line(shard.runtime().clock.now())) {
-            MR_LOG_WARN("a returning writer or a seek waits for long-term storage", {"segment", segment},
-                        {"reason", reason.to_string()}, {"lines_dropped", *dropped});
-        }
-    };
     options.is_elsewhere = std::bind_front(&Shard::is_elsewhere, &shard);
     return options;
 }
@@ -66,20 +45,16 @@ class LoopPort final : public SessionFactory {
 public:
     LoopPort(Shard& shard, const Executor& main, std::shared_ptr<StoreShared> store)
         : options_{session_options(shard)},
-          throttle_{shard.runtime().clock, shard.containers(), shard.credits(), shard.commons().with_journal},
-          first_uses_{shard.runtime().clock, shard.containers(), throttle_, ask_on(main, shard.commons().options)},
-          shared_{options_,  shard.runtime(), shard.containers(),   shard.credits(),
-                  throttle_, shard.metrics(), &shard.connections(), std::move(store)} {
+          first_uses_{shard.runtime().clock, shard.containers(), shard.pressure().throttle,
+                      ask_on(main, shard.commons().options)},
+          shared_{options_, shard.pressure(), std::move(store)} {
         if (!shard.commons().with_journal) shared_.deleted.emplace();
         shared_.first_uses = &first_uses_;
     }
 
-    // Lets this loop's sessions reach the containers of the first `container_loops` ports.
-    void connect(const std::vector<std::unique_ptr<LoopPort>>& ports, std::size_t container_loops) {
-        shared_.routes.assign(container_loops, nullptr);
-        for (std::size_t loop = 0; loop < container_loops; ++loop) {
-            if (ports[loop].get() != this) shared_.routes[loop] = &routes_.emplace_back(shared_, ports[loop]->shared_);
-        }
+    // Lets this loop's sessions make handlers on the other loops.
+    void connect(const std::vector<std::unique_ptr<LoopPort>>& ports) {
+        for (const auto& port : ports) shared_.loops.push_back(&port->shared_);
     }
 
     std::unique_ptr<ShardSession> make_session(std::unique_ptr<ByteStream> stream) override {
@@ -95,21 +70,21 @@ public:
 
 private:
     const SessionOptions options_;
-    const Throttle throttle_;
     FirstUses first_uses_;
     SessionShared shared_;
-    std::deque<Route> routes_;
 };
 
-}  // namespace
-
-std::vector<std::unique_ptr<SessionFactory>> data_port(std::deque<Shard>& shards) {
+std::vector<std::unique_ptr<SessionFactory>> make_factories(std::deque<Shard>& shards) {
     const auto store = std::make_shared<StoreShared>();
     std::vector<std::unique_ptr<LoopPort>> ports;
     const Executor main = shards.front().runtime().executor;
     for (Shard& shard : shards) ports.push_back(std::make_unique<LoopPort>(shard, main, store));
-    for (const auto& port : ports) port->connect(ports, shards.front().commons().container_loops);
+    for (const auto& port : ports) port->connect(ports);
     return {std::move_iterator{ports.begin()}, std::move_iterator{ports.end()}};
 }
+
+}  // namespace
+
+Port data_port(Endpoint listen) { return {std::move(listen), make_factories}; }
 
 }  // namespace millrace::segmentstore

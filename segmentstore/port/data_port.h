@@ -7,7 +7,7 @@
 
 namespace millrace::segmentstore {
 
-// The Port to pass to SegmentStore::start().
-std::vector<std::unique_ptr<SessionFactory>> data_port(std::deque<Shard>& shards);
+// An entry for SegmentStoreOptions::ports.
+Port data_port(Endpoint listen);
 
 }  // namespace millrace::segmentstore

@@ -13,8 +13,8 @@
 
 #include "common/runtime/batcher.h"
 #include "segmentstore/port/deleted_names.h"
-#include "segmentstore/port/throttle.h"
 #include "segmentstore/store/container_directory.h"
+#include "segmentstore/store/throttle.h"
 
 namespace millrace::segmentstore {
 

@@ -66,9 +66,9 @@ void Handler::forget(const container::Container& closed) {
     replies_.forget(closed);
 }
 
-Task<bool> Handler::wait_for_room(wire::FrameType type) {
+Task<bool> Handler::wait_for_room(RequestKind kind) {
     if (!replies_have_room() && !co_await room_for_replies()) co_return false;
-    if (type == wire::FrameType::kReadSegment && !co_await reads_.wait_for_room()) co_return false;
+    if (kind == RequestKind::kRead && !co_await reads_.wait_for_room()) co_return false;
     co_await held_.wait_until_fewer();
     forget_throttle_check();
     co_return !replies_.stopped();
@@ -76,16 +76,16 @@ Task<bool> Handler::wait_for_room(wire::FrameType type) {
 
 void Handler::take(Request request) {
     if (replies_.stopped()) return;
-    const wire::FrameType type = request.type;
+    const RequestKind kind = kind_of(request.type);
     const ContainerId place = request.place;
     const std::size_t bytes = request.bytes;
     const container::AdmissionCredits::Claim claim{shared_.credits, bytes};
     std::vector<container::AttributeId> ids = attributes_of(request.message);
     const std::string_view segment = segment_concerned(request.message);
-    if (!held_.has_to_wait(type, place) && !held_.must_recall(place, segment, ids)) return serve(request, nullptr);
+    if (!held_.has_to_wait(kind, place) && !held_.must_recall(place, segment, ids)) return serve(request, nullptr);
     HeldRequests::Subject subject{std::string{segment}, std::move(ids)};
     held_.hold(
-        type, place, bytes, [this, held = std::move(request)](const char* refusal) mutable { serve(held, refusal); },
+        kind, place, bytes, [this, held = std::move(request)](Hindrance why) mutable { serve(held, message_for(why)); },
         std::move(subject));
 }
 

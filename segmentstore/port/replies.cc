@@ -85,11 +85,11 @@ void Replies::flush(ReplyQueue& queue) {
     if (before != queue.size()) fewer_replies_.notify_all();
     if (!out.empty()) outlet_.send(std::move(out));
     // One writer's error must not close a connection that others use.
-    if (should_end) outlet_.tell([](SessionCalls& session) { session.end_unless_in_use(); });
+    if (should_end) tell([](SessionCalls& session) { session.end_unless_in_use(); });
 }
 
 void Replies::end_after_drain() {
-    outlet_.tell([](SessionCalls& session) { session.end_after_drain(); });
+    tell([](SessionCalls& session) { session.end_after_drain(); });
 }
 
 void Replies::refuse_stopped(const Asked& asked) {
@@ -172,12 +172,13 @@ void Replies::refuse_expired(wire::RequestId request) {
 }
 
 void Replies::refuse_full(const Asked& asked, const Permit& permit) {
-    outlet_.tell([request = asked.request, segment = asked.segment, error = shared_.full_error(permit)](
-                     SessionCalls& session) { session.refuse_request({request, segment}, error); });
+    tell([request = asked.request, segment = asked.segment, error = shared_.full_error(permit)](SessionCalls& session) {
+        session.refuse_request({request, segment}, error);
+    });
 }
 
 void Replies::tell(void (SessionCalls::*call)(const Asked&, const char*), const Asked& asked, const char* why) {
-    outlet_.tell([call, request = asked.request, segment = asked.segment, why](SessionCalls& session) {
+    tell([call, request = asked.request, segment = asked.segment, why](SessionCalls& session) {
         (session.*call)({request, segment}, why);
     });
 }

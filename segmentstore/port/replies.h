@@ -16,11 +16,12 @@
 #include "common/runtime/signal.h"
 #include "common/wire/messages.h"
 #include "segmentstore/port/answers.h"
-#include "segmentstore/port/held_requests.h"
 #include "segmentstore/port/late_answers.h"
-#include "segmentstore/port/outlet.h"
 #include "segmentstore/port/reply_queue.h"
+#include "segmentstore/port/session_calls.h"
 #include "segmentstore/port/session_shared.h"
+#include "segmentstore/store/held_requests.h"
+#include "segmentstore/store/outlet.h"
 
 namespace millrace::segmentstore {
 
@@ -31,7 +32,8 @@ public:
     // Limits the table requests that wait for cold rows; see weight_of() in table_requests.cc.
     static constexpr std::size_t kMaxQueuedTableWeight = 32 * 1024 * 1024;
 
-    Replies(SessionShared& shared, Outlet& outlet, LateAnswers& late) : shared_{shared}, outlet_{outlet}, late_{late} {}
+    Replies(SessionShared& shared, Outlet& outlet, SessionCalls& session, LateAnswers& late)
+        : shared_{shared}, outlet_{outlet}, session_{session}, late_{late} {}
 
     // These follow the Handler's methods: stop(), finish(), close() and forget().
     void stop();
@@ -102,6 +104,11 @@ public:
     // Both cancel the writer's set-up after a transient error; see SessionCalls.
     void turn_away(SessionWriter& writer, wire::RequestId request, const char* why);
     void refuse_set_up(SessionWriter& writer, wire::RequestId request, const char* why);
+    // Runs `call` with the session, on the session's loop.
+    template <class Call>
+    void tell(Call call) {
+        outlet_.tell([&session = session_, call = std::move(call)] { call(session); });
+    }
 
 private:
     void flush(ReplyQueue& queue);
@@ -116,6 +123,7 @@ private:
 
     SessionShared& shared_;
     Outlet& outlet_;
+    SessionCalls& session_;  // only for tell()
     LateAnswers& late_;
     std::unordered_map<std::uint32_t, std::unique_ptr<ReplyQueue>> queues_;  // keyed by container
     std::size_t waiting_replies_ = 0;

@@ -14,7 +14,8 @@
 #include "common/wire/messages.h"
 #include "segmentstore/container/outcomes.h"
 #include "segmentstore/port/access.h"
-#include "segmentstore/port/permit.h"
+#include "segmentstore/port/frame_kinds.h"
+#include "segmentstore/store/permit.h"
 
 namespace millrace::segmentstore {
 

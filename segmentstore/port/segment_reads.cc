@@ -119,7 +119,7 @@ bool SegmentReads::answer_read(const ContainerHandle& container, const Asked& as
                                         kIllegalArgument));
             break;
         case kFailed:
-            shared_.options.report_bad_read(outcome.error.value());
+            shared_.pressure.report_bad_read(outcome.error.value());
             replies_.send(
                 error_message(asked.request, asked.segment, outcome.error.value().to_string(), kUnspecifiedError));
             break;
@@ -215,7 +215,7 @@ Task<bool> SegmentReads::wait_for_room() {
             const Error reason{ErrorCode::kTimedOut, "the store is at its limit of reads that wait for events, and " +
                                                          outlet_.peer() + " has " + std::to_string(waiting_.size()) +
                                                          " of them; use fewer readers or segments, or more nodes"};
-            outlet_.tell([reason](SessionCalls& session) { session.shut(reason); });
+            replies_.tell([reason](SessionCalls& session) { session.shut(reason); });
             co_return false;
         }
         co_await stop_.wait_until(clock, clock.now() + kRoomCheckEvery);

@@ -16,10 +16,10 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "segmentstore/port/answers.h"
-#include "segmentstore/port/outlet.h"
-#include "segmentstore/port/permit.h"
 #include "segmentstore/port/replies.h"
 #include "segmentstore/port/session_shared.h"
+#include "segmentstore/store/outlet.h"
+#include "segmentstore/store/permit.h"
 
 namespace millrace::segmentstore {
 

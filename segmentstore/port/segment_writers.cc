@@ -7,6 +7,7 @@
 #include "common/model/segment_name.h"
 #include "segmentstore/container/transient.h"
 #include "segmentstore/port/first_uses.h"
+#include "segmentstore/port/frame_kinds.h"
 
 namespace millrace::segmentstore {
 
@@ -14,14 +15,15 @@ void SegmentWriters::set_up(const std::shared_ptr<SessionWriter>& writer,
                             const std::shared_ptr<SessionWriter>& previous, const wire::SetupAppend& message) {
     if (replies_.stopped()) return;
     if (!writer->failed) writer->listed = writers_.insert(writers_.end(), writer);
-    if (!held_.has_to_wait(message.kType, writer->place) &&
+    if (!held_.has_to_wait(kind_of(message.kType), writer->place) &&
         !held_.must_recall(writer->place, message.segment, {&message.writer_id, 1})) {
         return finish_set_up(writer, previous, message, nullptr);
     }
-    held_.hold(
-        message.kType, writer->place, bytes_of(message),
-        [this, writer, previous, message](const char* refusal) { finish_set_up(writer, previous, message, refusal); },
-        {message.segment, {message.writer_id}, message.writer_id});
+    held_.hold(kind_of(message.kType), writer->place, bytes_of(message),
+               [this, writer, previous, message](Hindrance why) {
+                   finish_set_up(writer, previous, message, message_for(why));
+               },
+               {message.segment, {message.writer_id}, message.writer_id});
 }
 
 void SegmentWriters::release(SessionWriter& writer) {
@@ -152,12 +154,12 @@ void SegmentWriters::append(const std::shared_ptr<SessionWriter>& writer, Append
     const container::AdmissionCredits::Claim claim{shared_.credits, bytes};
     if (!has_to_wait(type, *writer)) return store(writer, appends);
     appends.own_data();
-    held_.hold(type, writer->place, bytes,
-               [this, writer, held = std::move(appends)](const char* refusal) mutable {
-                   if (refusal == nullptr)
+    held_.hold(kind_of(type), writer->place, bytes,
+               [this, writer, held = std::move(appends)](Hindrance why) mutable {
+                   if (why == Hindrance::kNone)
                        store(writer, held);
                    else if (!writer->failed)
-                       replies_.turn_away(*writer, held.first_request, refusal);
+                       replies_.turn_away(*writer, held.first_request, message_for(why));
                },
                {.segment = writer->set_up->segment, .writer = writer->set_up->id});
 }
@@ -165,12 +167,12 @@ void SegmentWriters::append(const std::shared_ptr<SessionWriter>& writer, Append
 bool SegmentWriters::has_to_wait(wire::FrameType type, const SessionWriter& writer) {
     // Other loops may use up the room at any time, so an earlier check proves nothing then.
     if (type != wire::FrameType::kAppendBlockEnd || shared_.credits.is_shared())
-        return held_.has_to_wait(type, writer.place);
+        return held_.has_to_wait(kind_of(type), writer.place);
     // Checking the throttle costs more than a small append.
     const bool seen = shared_.credits.taken() < room_seen_ &&
                       (shared_.throttle.is_common() || room_seen_in_ == writer.container.get());
     if (seen && held_.empty()) return false;
-    if (held_.has_to_wait(type, writer.place)) return true;
+    if (held_.has_to_wait(kind_of(type), writer.place)) return true;
     room_seen_ = shared_.credits.taken() + kCheckInterval;
     room_seen_in_ = writer.container.get();
     return false;

@@ -9,11 +9,11 @@
 #include <memory>
 #include <vector>
 
-#include "segmentstore/port/held_requests.h"
 #include "segmentstore/port/late_answers.h"
 #include "segmentstore/port/replies.h"
 #include "segmentstore/port/requests.h"
 #include "segmentstore/port/segment_merges.h"
+#include "segmentstore/store/held_requests.h"
 
 namespace millrace::segmentstore {
 

@@ -3,6 +3,7 @@
 // Decodes a connection's frames into requests, passes them on, and closes the connection.
 #include "segmentstore/port/session.h"
 
+#include <algorithm>
 #include <type_traits>
 #include <utility>
 
@@ -17,7 +18,7 @@ namespace {
 transport::ConnectionOptions connection_options(const SessionShared& shared) {
     transport::ConnectionOptions options;
     // Each handler on another loop may fill a queue of its own, and then add one more frame.
-    const std::size_t far = shared.options.loops > 1 ? shared.routes.size() : 0;
+    const std::size_t far = shared.pressure.loops > 1 ? shared.pressure.routes.size() : 0;
     options.send_queue_bytes = (far + 1) * shared.options.send_queue_bytes + far * transport::kMaxQueuedFrameBytes;
     options.first_frame_limit = shared.options.first_frame_limit;
     options.frame_limit = shared.options.incomplete_limit;
@@ -40,7 +41,13 @@ Error with_limit_setting(const Error& error, transport::EndReason why) {
 }  // namespace
 
 Session::Session(SessionShared& shared, std::unique_ptr<ByteStream> stream)
-    : shared_{shared}, connection_{shared.runtime, std::move(stream), connection_options(shared)} {
+    : shared_{shared},
+      connection_{shared.runtime, std::move(stream), connection_options(shared)},
+      far_{shared.pressure, outlet_, std::min(SegmentReads::kReadBelowQueued, shared.options.send_queue_bytes),
+           [this](std::size_t loop, Outlet& outlet) -> std::unique_ptr<RequestHandler> {
+               SessionCalls& session = *this;
+               return std::make_unique<Handler>(*shared_.loops[loop], outlet, session);
+           }} {
     handler_.start();
     connection_.on_end([this] { stop_intake(); });
 }
@@ -98,7 +105,7 @@ Task<bool> Session::prepare_for(wire::FrameType type) {
         co_await forget_finished_writers();
     co_await limits_.pause();
     co_await far_.wait_for_room();
-    const bool has_room = co_await handler_.wait_for_room(type);
+    const bool has_room = co_await handler_.wait_for_room(kind_of(type));
     connection_.expect_more(assembler_.block_open() ? "an append block" : nullptr);
     co_return has_room;
 }
@@ -208,16 +215,18 @@ Session::Next Session::admit(M message) {
 
 void Session::submit(Request request, const limits::Cost& cost) {
     const Permit permit = request.permit;
-    HandlerCall call{request.type, request.place, request.bytes, nullptr};
-    call.run = [request = std::move(request)](Handler& handler) mutable { handler.take(std::move(request)); };
+    HandlerCall call{kind_of(request.type), request.place, request.bytes, nullptr};
+    call.run = [request = std::move(request)](RequestHandler& handler) mutable {
+        Handler::of(handler).take(std::move(request));
+    };
     pass_on_when_paid(permit, cost, std::move(call));
 }
 
 void Session::pass_on_when_paid(const Permit& permit, const limits::Cost& cost, HandlerCall call) {
-    const wire::FrameType type = call.type;
+    const RequestKind kind = call.kind;
     const std::size_t bytes = call.bytes;
-    if (limits_.try_take(type, permit, cost)) return pass_on(std::move(call));
-    limits_.delay(type, permit, cost, bytes, [this, call = std::move(call)]() mutable {
+    if (limits_.try_take(kind, permit, cost)) return pass_on(std::move(call));
+    limits_.delay(kind, permit, cost, bytes, [this, call = std::move(call)]() mutable {
         handler_.forget_throttle_check();
         pass_on(std::move(call));
     });

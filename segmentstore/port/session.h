@@ -20,11 +20,11 @@
 #include "common/wire/messages.h"
 #include "segmentstore/port/append_run.h"
 #include "segmentstore/port/connection_access.h"
-#include "segmentstore/port/connection_limits.h"
-#include "segmentstore/port/far_handlers.h"
 #include "segmentstore/port/handler.h"
 #include "segmentstore/port/late_answers.h"
 #include "segmentstore/port/session_shared.h"
+#include "segmentstore/store/connection_limits.h"
+#include "segmentstore/store/far_handlers.h"
 #include "segmentstore/store/session_factory.h"
 
 namespace millrace::segmentstore {
@@ -50,7 +50,7 @@ private:
     bool must_pause() const { return handler_.holds_too_many() || !far_.have_room() || limits_.must_pause(); }
     // Whether the session must call prepare_for() before it handles a frame of this type.
     bool needs_preparation(wire::FrameType type) const {
-        return must_pause() || !handler_.has_room(type) ||
+        return must_pause() || !handler_.has_room(kind_of(type)) ||
                (type == wire::FrameType::kSetupAppend && writers_.size() == wire::AppendAssembler::kMaxWriters);
     }
     // Waits until the handlers and the limits have room. Returns false if the connection is ending.
@@ -124,11 +124,11 @@ private:
     bool draining_ = false;  // the session discards incoming frames
     bool ending_ = false;    // end_after_drain() is in progress
     Gate gate_;
-    DirectOutlet outlet_{connection_, *this, shared_.options.loops > 1};
-    Handler handler_{shared_, outlet_};  // for the containers on this loop
-    FarHandlers far_{shared_, outlet_};  // for all others
+    DirectOutlet outlet_{connection_, shared_.pressure.loops > 1};
+    Handler handler_{shared_, outlet_, *this};  // for the containers on this loop
+    FarHandlers far_;                           // for all others
     LateAnswers late_{shared_, gate_};
-    ConnectionLimits limits_{shared_, connection_, *this, gate_};
+    ConnectionLimits limits_{shared_.pressure, [this] { send_message(wire::KeepAlive{}); }, *this, gate_};
     ConnectionAccess access_{shared_, connection_, *this};
 };
 

@@ -12,8 +12,13 @@ Session::Next Session::on(wire::Padding) { return assembler_.padding(); }
 
 // The protocol has no frame that closes a writer, and each transaction adds writers, so they would accumulate.
 Task<void> Session::forget_finished_writers() {
-    std::vector<std::shared_ptr<SessionWriter>> finished = co_await far_.retire_finished_writers();
-    for (auto& writer : handler_.writers().retire_finished_writers()) finished.push_back(std::move(writer));
+    std::vector<std::shared_ptr<SessionWriter>> finished;
+    const auto retire = [&finished](RequestHandler& handler) {
+        for (auto& writer : Handler::of(handler).writers().retire_finished_writers())
+            finished.push_back(std::move(writer));
+    };
+    co_await far_.visit(retire);
+    retire(handler_);
     for (const auto& writer : finished) {
         const auto found = writers_.find(writer->set_up->id);
         if (found == writers_.end() || found->second != writer) continue;
@@ -32,15 +37,17 @@ Session::Next Session::on(wire::SetupAppend message) {
     // A refused set-up waits for nothing. The session drops the appends that follow it.
     const bool is_permitted = permit_writer(*writer, message);
     if (previous && (!is_permitted || previous->place != writer->place)) {
-        HandlerCall drop{message.kType, previous->place, 0,
-                         [previous](Handler& handler) { handler.writers().drop(*previous); }};
+        HandlerCall drop{kind_of(message.kType), previous->place, 0,
+                         [previous](RequestHandler& handler) { Handler::of(handler).writers().drop(*previous); }};
         // After a permitted set-up, the earlier appends that wait for a rate are still stored.
         pass_on_when_paid(is_permitted ? previous->permit : Permit{}, {}, std::move(drop));
         previous = nullptr;
     }
     if (!is_permitted) return ok();
-    HandlerCall call{message.kType, writer->place, bytes_of(message), nullptr};
-    call.run = [writer, previous, message](Handler& handler) { handler.writers().set_up(writer, previous, message); };
+    HandlerCall call{kind_of(message.kType), writer->place, bytes_of(message), nullptr};
+    call.run = [writer, previous, message](RequestHandler& handler) {
+        Handler::of(handler).writers().set_up(writer, previous, message);
+    };
     pass_on_when_paid(writer->permit, {}, std::move(call));
     return ok();
 }
@@ -82,17 +89,18 @@ void Session::take(wire::FrameType type, wire::Append append, std::size_t frame_
     if (recent_->failed) return;  // the client must set up again
     const std::size_t bytes = append.data.size();
     const limits::Cost cost{.written = bytes};
-    const bool is_paid = limits_.try_take(type, recent_->permit, cost);
+    const bool is_paid = limits_.try_take(kind_of(type), recent_->permit, cost);
     if (is_paid && run_.takes(*recent_, append)) return run_.add(append);
     pass_on_run();
     if (is_paid && AppendRun::may_hold(append)) return run_.begin(recent_, append);
     Appends appends = Appends::of_one(type, std::move(append), frame_bytes);
     if (is_paid) return pass_on(recent_, std::move(appends));
     appends.unpin_data();
-    limits_.delay(type, recent_->permit, cost, bytes, [this, writer = recent_, held = std::move(appends)]() mutable {
-        handler_.forget_throttle_check();
-        pass_on(writer, std::move(held));
-    });
+    limits_.delay(kind_of(type), recent_->permit, cost, bytes,
+                  [this, writer = recent_, held = std::move(appends)]() mutable {
+                      handler_.forget_throttle_check();
+                      pass_on(writer, std::move(held));
+                  });
 }
 
 void Session::pass_on_run() {
@@ -104,9 +112,9 @@ void Session::pass_on_run() {
 void Session::pass_on(const std::shared_ptr<SessionWriter>& writer, Appends appends) {
     if (!far_.serve(writer->place)) return handler_.writers().append(writer, std::move(appends));
     appends.own_data();
-    HandlerCall call{appends.type, writer->place, appends.data.size(), nullptr};
-    call.run = [writer, appends = std::move(appends)](Handler& handler) mutable {
-        handler.writers().append(writer, std::move(appends));
+    HandlerCall call{kind_of(appends.type), writer->place, appends.data.size(), nullptr};
+    call.run = [writer, appends = std::move(appends)](RequestHandler& handler) mutable {
+        Handler::of(handler).writers().append(writer, std::move(appends));
     };
     far_.pass_on(std::move(call));
 }

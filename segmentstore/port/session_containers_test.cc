@@ -123,14 +123,14 @@ TEST_F(TwoContainersTest, ALittleMemoryWaitsForAContainerThatOpens) {
     EXPECT_GT(refused_at_once, kRequests / 2u);
     EXPECT_LT(refused_at_once, kRequests - 1000u);
     // The per-connection limit drops when all connections together hold too much.
-    shared_->held_bytes += HeldRequests::kAllBytesMax;
+    pressure_.held_bytes += HeldRequests::kAllBytesMax;
     Connected& late = connect();
     late.peer->arrive(requests.view().first(requests.size() / 10));
     EXPECT_GT(refused(late).size(), kRequests / 10u - 200);
-    shared_->held_bytes -= HeldRequests::kAllBytesMax;
+    pressure_.held_bytes -= HeldRequests::kAllBytesMax;
     open_second();
     EXPECT_EQ(taken(c).size() + refused_at_once, static_cast<std::size_t>(kRequests));
-    EXPECT_EQ(shared_->held_bytes, 0u);
+    EXPECT_EQ(pressure_.held_bytes, 0u);
 }
 
 TEST_F(TwoContainersTest, WhatWaitedForCommitsIsRefusedWhenTheLogIsTakenOver) {

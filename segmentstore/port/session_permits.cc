@@ -41,7 +41,7 @@ bool only_clients_send(wire::FrameType type, std::string_view segment) {
 Result<Permit> Session::permit_for(wire::FrameType type, const std::string& segment, const std::string& token,
                                    std::span<const std::string> sources) {
     Permit permit;
-    bool is_limited = shared_.options.tenants != nullptr;
+    bool is_limited = shared_.pressure.tenants != nullptr;
     if (shared_.options.tokens != nullptr) {
         MR_TRY(const ConnectionAccess::Granted granted, access_.check(type, segment, token));
         permit.until = granted.until;

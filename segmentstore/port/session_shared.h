@@ -18,18 +18,17 @@
 #include "segmentstore/container/admission.h"
 #include "segmentstore/port/connection_access.h"
 #include "segmentstore/port/deleted_names.h"
-#include "segmentstore/port/permit.h"
 #include "segmentstore/port/recent_keys.h"
 #include "segmentstore/port/session_options.h"
-#include "segmentstore/port/throttle.h"
+#include "segmentstore/store/back_pressure.h"
 #include "segmentstore/store/container_directory.h"
+#include "segmentstore/store/permit.h"
 #include "segmentstore/store/server_metrics.h"
 
 namespace millrace::segmentstore {
 
 class FirstUses;
 class Handler;
-struct Route;
 
 // The sessions of all loops share this state. Any thread.
 struct StoreShared {
@@ -47,20 +46,22 @@ struct SessionShared {
     }
     // Counts the refusal of a request that would add to a full scope, and returns the error for the client.
     Error full_error(const Permit& permit) const {
-        return {ErrorCode::kNoSpace, options.tenants->note_refusal(*permit.tenant, limits::Limit::kStored)};
+        return {ErrorCode::kNoSpace, pressure.tenants->note_refusal(*permit.tenant, limits::Limit::kStored)};
     }
 
     const SessionOptions& options;
-    Runtime runtime;
-    ContainerDirectory& containers;
-    container::AdmissionCredits& credits;
-    const Throttle& throttle;
-    ServerMetrics& metrics;
-    transport::ConnectionResources* connections = nullptr;  // may be null in tests
+    BackPressure& pressure;
     std::shared_ptr<StoreShared> store = std::make_shared<StoreShared>();
-    // The routes to the loops that run containers, indexed by loop. See SessionOptions::loop_of. This loop's
-    // own place holds null.
-    std::vector<Route*> routes{nullptr};
+    // This port's state on each loop, indexed by loop. A store with one loop may leave this empty.
+    std::vector<SessionShared*> loops{};
+
+    // Shorter names for parts of `pressure`.
+    Runtime runtime = pressure.runtime;
+    ContainerDirectory& containers = pressure.containers;
+    container::AdmissionCredits& credits = pressure.credits;
+    const Throttle& throttle = pressure.throttle;
+    ServerMetrics& metrics = pressure.metrics;
+    transport::ConnectionResources* connections = pressure.connections;
 
     // The handlers of all connections on this loop, wherever their sessions run.
     std::list<Handler*> handlers{};
@@ -71,10 +72,6 @@ struct SessionShared {
     // When the last delayed answer is due.
     MonotonicTime late_until{};
     std::size_t waiting_reads = 0;
-    std::size_t delayed_bytes = 0;  // the size of the requests of all connections that wait for a rate
-    std::size_t held_bytes = 0;     // the size of the held requests of all connections
-    // The size of the requests that this loop has sent to others, and that they have not taken yet; see FarHandlers.
-    std::size_t travelling_bytes = 0;
 };
 
 }  // namespace millrace::segmentstore

@@ -11,8 +11,8 @@
 #include <optional>
 
 #include "common/wire/append_assembler.h"
-#include "segmentstore/port/permit.h"
 #include "segmentstore/store/container_directory.h"
+#include "segmentstore/store/permit.h"
 
 namespace millrace::segmentstore {
 

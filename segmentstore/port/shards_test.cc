@@ -4,8 +4,9 @@
 #include <map>
 
 #include "common/telemetry/metrics.h"
-#include "segmentstore/port/far_handlers.h"
+#include "common/wire/append_assembler.h"
 #include "segmentstore/port/testing/tenant_fixture.h"
+#include "segmentstore/store/far_handlers.h"
 
 namespace millrace::segmentstore {
 namespace {

@@ -23,7 +23,7 @@ using namespace std::chrono_literals;
 SegmentStoreOptions test_options(std::string directory) {
     SegmentStoreOptions options;
     options.data_directory = std::move(directory);
-    options.listen = {"127.0.0.1", 0};
+    options.ports = {data_port({"127.0.0.1", 0})};
     options.containers = 4;
     options.cache_bytes = 16 * 1024 * 1024;
     options.journal.file_bytes = 8 * 1024 * 1024;
@@ -107,7 +107,7 @@ protected:
     }
     Result<void> start(SegmentStoreOptions options = test_options("/data")) {
         options.loops = &loops_.emplace(world_, node_.runtime(), GetParam() - 1, 1).loops();
-        auto started = world_.run([this, options] { return SegmentStore::start(node_.runtime(), options, data_port); });
+        auto started = world_.run([this, options] { return SegmentStore::start(node_.runtime(), options); });
         if (!started) return std::move(started).error();
         store_ = std::move(started).value();
         return ok();
@@ -347,7 +347,7 @@ void on_real_machine(Body body) {
     {
         AsioRuntime runtime;
         runtime.run_main([&runtime, &body, &directory]() -> Task<int> {
-            auto store = co_await SegmentStore::start(runtime.bundle(), test_options(directory), data_port);
+            auto store = co_await SegmentStore::start(runtime.bundle(), test_options(directory));
             EXPECT_TRUE(store.ok()) << (store ? "" : store.error().to_string());
             if (store) {
                 co_await body(runtime.bundle(), *store.value());

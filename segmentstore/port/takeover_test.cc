@@ -99,14 +99,13 @@ protected:
 
     void start(Store& at) {
         SegmentStoreOptions options;
-        options.listen = {"0.0.0.0", 12345};
+        options.ports = {data_port({"0.0.0.0", 12345})};
         options.containers = kContainers;
         options.cache_bytes = 16 * 1024 * 1024;
         options.loops = &at.loops.emplace(world_, at.node.runtime(), GetParam() - 1, 1).loops();
         auto started = world_.run([&] {
             const Runtime runtime = at.node.runtime();
-            return SegmentStore::start(runtime, options, data_port,
-                                       std::make_unique<SharedLogs>(runtime.clock, servers_),
+            return SegmentStore::start(runtime, options, std::make_unique<SharedLogs>(runtime.clock, servers_),
                                        storage_.open(runtime.clock));
         });
         ASSERT_TRUE(started.ok()) << started.error().to_string();

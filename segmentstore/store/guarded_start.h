@@ -16,7 +16,7 @@ using GuardStorage =
     std::function<Task<Result<std::unique_ptr<storage::LongTermStorage>>>(std::unique_ptr<storage::LongTermStorage>)>;
 
 // See SegmentStore::start(). `guard` may be null.
-Task<Result<std::unique_ptr<SegmentStore>>> start_guarded(Runtime runtime, SegmentStoreOptions options, Port port,
+Task<Result<std::unique_ptr<SegmentStore>>> start_guarded(Runtime runtime, SegmentStoreOptions options,
                                                           GuardStorage guard);
 
 }  // namespace millrace::segmentstore

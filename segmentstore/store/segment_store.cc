@@ -63,20 +63,19 @@ Task<Result<std::unique_ptr<SegmentStore>>> started(std::unique_ptr<SegmentStore
 
 }  // namespace
 
-Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime, SegmentStoreOptions options,
-                                                                Port port) {
-    return start_guarded(runtime, std::move(options), port, nullptr);
+Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime, SegmentStoreOptions options) {
+    return start_guarded(runtime, std::move(options), nullptr);
 }
 
-Task<Result<std::unique_ptr<SegmentStore>>> start_guarded(Runtime runtime, SegmentStoreOptions options, Port port,
+Task<Result<std::unique_ptr<SegmentStore>>> start_guarded(Runtime runtime, SegmentStoreOptions options,
                                                           GuardStorage guard) {
     if (options.data_directory.empty()) co_return refuse("the segment store needs a data directory");
-    auto store = std::make_unique<SegmentStoreImpl>(runtime, std::move(options), port, true);
+    auto store = std::make_unique<SegmentStoreImpl>(runtime, std::move(options), true);
     Result<void> opened = co_await store->open(std::move(guard));
     co_return co_await started(std::move(store), std::move(opened));
 }
 
-Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime, SegmentStoreOptions options, Port port,
+Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime, SegmentStoreOptions options,
                                                                 std::unique_ptr<log::Logs> logs,
                                                                 std::unique_ptr<storage::ObjectStorage> storage) {
     // A node reads this number from ZooKeeper, so no setting has checked it.
@@ -85,12 +84,12 @@ Task<Result<std::unique_ptr<SegmentStore>>> SegmentStore::start(Runtime runtime,
         co_return refuse(std::to_string(options.containers) + " containers: it can be 1 to " +
                          std::to_string(*kContainerCount.max));
     }
-    auto store = std::make_unique<SegmentStoreImpl>(runtime, std::move(options), port, false);
+    auto store = std::make_unique<SegmentStoreImpl>(runtime, std::move(options), false);
     Result<void> opened = co_await store->open(std::move(logs), std::move(storage));
     co_return co_await started(std::move(store), std::move(opened));
 }
 
-SegmentStoreImpl::SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, Port port, bool with_journal)
+SegmentStoreImpl::SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, bool with_journal)
     : runtime_{runtime},
       options_{std::move(options)},
       commons_{options_, with_journal, count_loops(options_), count_container_loops(options_)},
@@ -99,8 +98,12 @@ SegmentStoreImpl::SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options,
     shards_.emplace_back(runtime_, commons_, 0);
     for (std::size_t loop = 1; loop < commons_.loops; ++loop)
         shards_.emplace_back(options_.loops->runtimes[loop - 1], commons_, loop);
-    auto factories = port(shards_);
-    for (std::size_t loop = 0; loop < commons_.loops; ++loop) shards_[loop].set_factory(std::move(factories[loop]));
+    for (Shard& shard : shards_) shard.connect(shards_);
+    MR_CHECK(!options_.ports.empty());
+    for (const Port& port : options_.ports) {
+        auto factories = port.make_factories(shards_);
+        for (std::size_t loop = 0; loop < commons_.loops; ++loop) shards_[loop].add_factory(std::move(factories[loop]));
+    }
 }
 
 void SegmentStoreImpl::tell(std::size_t loop, UniqueFunction<void(Shard&)> work) {
@@ -132,8 +135,8 @@ Task<Result<void>> SegmentStoreImpl::open(GuardStorage guard) {
     std::uint64_t segments = 0;
     for (const Shard::Report& report : reports()) segments += report.segments;
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(runtime_.clock.now() - began);
-    MR_LOG_INFO("segment store serves", {"address", listener_->local().to_string()},
-                {"containers", options_.containers}, {"segments", segments}, {"start_ms", took.count()});
+    MR_LOG_INFO("segment store serves", {"address", addresses()}, {"containers", options_.containers},
+                {"segments", segments}, {"start_ms", took.count()});
     co_return ok();
 }
 
@@ -146,8 +149,7 @@ Task<Result<void>> SegmentStoreImpl::open(std::unique_ptr<log::Logs> logs,
     MR_CO_TRY_VOID(co_await listen());
     for (std::size_t loop = 0; loop < commons_.container_loops; ++loop)
         tell(loop, [](Shard& shard) { shard.host()->start(); });
-    MR_LOG_INFO("segment store listens", {"address", listener_->local().to_string()},
-                {"containers", options_.containers});
+    MR_LOG_INFO("segment store listens", {"address", addresses()}, {"containers", options_.containers});
     co_return ok();
 }
 
@@ -304,24 +306,34 @@ Task<Result<void>> SegmentStoreImpl::open_containers() {
 }
 
 Task<Result<void>> SegmentStoreImpl::listen() {
-    MR_CO_TRY(listener_, co_await runtime_.network.listen(options_.listen));
+    for (const Port& port : options_.ports) {
+        MR_CO_TRY(std::unique_ptr<Listener> listener, co_await runtime_.network.listen(port.listen));
+        listeners_.push_back(std::move(listener));
+    }
     co_await collect_reports();
     if (options_.limits != nullptr) background_.spawn(runtime_.executor, [this] { return watch_stored_bytes(); });
-    listener_gate_.spawn(runtime_.executor, [this] { return accept_loop(); });
+    for (std::size_t port = 0; port < listeners_.size(); ++port)
+        listener_gate_.spawn(runtime_.executor, [this, port] { return accept_loop(port); });
     background_.spawn(runtime_.executor, [this] { return watch_space(); });
     background_.spawn(runtime_.executor, [this] { return watch_shards(); });
     keep_house();
     co_return ok();
 }
 
-Endpoint SegmentStoreImpl::local() const { return listener_->local(); }
+Endpoint SegmentStoreImpl::local_of(std::size_t port) const { return listeners_.at(port)->local(); }
+
+std::string SegmentStoreImpl::addresses() const {
+    std::string all;
+    for (const auto& listener : listeners_) all += (all.empty() ? "" : ",") + listener->local().to_string();
+    return all;
+}
 
 Task<void> SegmentStoreImpl::close() {
     closing_ = true;
     // The log still holds whatever an interrupted upload was moving.
     if (auto* whole = dynamic_cast<storage::LongTermStorage*>(storage_.get()))
         whole->give_up_after(std::chrono::seconds{2});
-    if (listener_) listener_->close();
+    for (const auto& listener : listeners_) listener->close();
     co_await listener_gate_.close();
     closed_.notify_all();
     co_await background_.close();
@@ -390,7 +402,7 @@ ContainerDirectory& SegmentStoreImpl::directory() {
 void SegmentStoreImpl::redirect(ContainerId container) {
     tell(loop_of(container), [container](Shard& shard) {
         shard.containers().set_moved(container);
-        shard.factory().redirect_writers(container);
+        shard.redirect_writers(container);
     });
     serve(container, false);
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A segment store hosts containers on event loops, and lets a Port serve them to clients. The logs live in the store's
-// own journal, unless the caller supplies them.
-// Thread rule: the executor of the runtime that start() gets, which is the main loop.
+// A segment store hosts containers on event loops, and lets its ports serve them to clients. The logs live in the
+// store's own journal, unless the caller supplies them. Thread rule: the executor of the runtime that start() gets,
+// which is the main loop.
 #pragma once
 
 #include <chrono>
@@ -68,7 +68,7 @@ struct SegmentStoreOptions {
         .initial = std::chrono::seconds{60}, .min = std::chrono::seconds{1}, .max = std::chrono::hours{1}};
 
     std::string data_directory;  // exists and is locked by the caller; the journal lies in <dir>/journal
-    Endpoint listen;             // port 0 picks a free port
+    std::vector<Port> ports;     // at least one
     std::uint32_t containers = kContainerCount.initial;  // fixed when the directory is formatted
     // The cache for appended data, shared by all containers.
     std::size_t cache_bytes = kCacheBytes.initial;
@@ -150,17 +150,19 @@ class SegmentStore {
 public:
     // Completes when every container serves or is halted, see halted(). Errors: those of Journal::open and
     // Network::listen, and the first corruption error if no container can serve.
-    static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options, Port port);
+    static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options);
     // Starts on logs and a storage that the caller has opened, as a cluster node does. Ignores the options for the
-    // storage directory and the journal. Completes as soon as the port is open; no container opens until serve() asks
+    // storage directory and the journal. Completes as soon as the ports are open; no container opens until serve() asks
     // for it. Errors: those of Network::listen.
-    static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options, Port port,
+    static Task<Result<std::unique_ptr<SegmentStore>>> start(Runtime runtime, SegmentStoreOptions options,
                                                              std::unique_ptr<log::Logs> logs,
                                                              std::unique_ptr<storage::ObjectStorage> storage);
 
     virtual ~SegmentStore() = default;
 
-    virtual Endpoint local() const = 0;
+    // The address of an entry of SegmentStoreOptions::ports.
+    virtual Endpoint local_of(std::size_t port) const = 0;
+    Endpoint local() const { return local_of(0); }
     // Stops accepting connections, commits the admitted operations, and closes the store.
     virtual Task<void> close() = 0;
 

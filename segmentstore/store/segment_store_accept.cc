@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Accepts the connections of the data port, and gives each to an event loop.
+// Accepts the connections of all ports, and gives each to an event loop.
 #include <utility>
 
 #include "common/runtime/crossing.h"
@@ -10,9 +10,9 @@
 
 namespace millrace::segmentstore {
 
-Task<void> SegmentStoreImpl::accept_loop() {
+Task<void> SegmentStoreImpl::accept_loop(std::size_t port) {
     for (;;) {
-        auto stream = co_await listener_->accept();
+        auto stream = co_await listeners_[port]->accept();
         if (closing_) co_return;
         if (!stream) {
             if (stream.error().is(ErrorCode::kClosed)) co_return;
@@ -31,7 +31,7 @@ Task<void> SegmentStoreImpl::accept_loop() {
             }
             continue;  // closes the connection
         }
-        start_session(std::move(stream).value());
+        start_session(port, std::move(stream).value());
     }
 }
 
@@ -41,7 +41,7 @@ Task<bool> SegmentStoreImpl::make_room_for_connection() {
     for (std::size_t asked = 0; asked < commons_.loops && options_.tokens; ++asked) {
         evicted_from_ = (evicted_from_ + 1) % commons_.loops;
         Shard& shard = shards_[evicted_from_];
-        const auto evict = [&shard]() -> Task<bool> { co_return shard.factory().evict_one(); };
+        const auto evict = [&shard]() -> Task<bool> { co_return shard.evict_one(); };
         if (!co_await (evicted_from_ == 0 ? evict() : on(shard.runtime().executor, evict))) continue;
         commons_.metrics.refused(Refusal::kEvicted).add();
         co_return true;
@@ -49,17 +49,18 @@ Task<bool> SegmentStoreImpl::make_room_for_connection() {
     co_return false;
 }
 
-void SegmentStoreImpl::start_session(std::unique_ptr<ByteStream> stream) {
+void SegmentStoreImpl::start_session(std::size_t port, std::unique_ptr<ByteStream> stream) {
     std::size_t loop = placement_.choose();
     if (loop != 0 && !options_.loops->move(*stream, shards_[loop].runtime().executor)) loop = 0;
     placement_.add(loop);
     commons_.metrics.connections_accepted.add();
     commons_.metrics.connections.set(static_cast<double>(placement_.total()));
-    if (loop == 0) return shards_.front().start_session(std::move(stream), [this] { on_session_ended(0); });
+    if (loop == 0) return shards_.front().start_session(port, std::move(stream), [this] { on_session_ended(0); });
     // tell() would drop the stream on the wrong loop while the store closes.
-    post(shards_[loop].runtime().executor, [this, loop, stream = std::move(stream)]() mutable {
-        shards_[loop].start_session(
-            std::move(stream), [this, loop] { post(runtime_.executor, [this, loop] { on_session_ended(loop); }); });
+    post(shards_[loop].runtime().executor, [this, loop, port, stream = std::move(stream)]() mutable {
+        shards_[loop].start_session(port, std::move(stream), [this, loop] {
+            post(runtime_.executor, [this, loop] { on_session_ended(loop); });
+        });
     });
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Implements SegmentStore: owns the logs, the long-term storage, the listener, and one Shard for each event loop.
+// Implements SegmentStore: owns the logs, the long-term storage, the listeners, and one Shard for each event loop.
 // Thread rule: the main loop.
 #pragma once
 
@@ -39,13 +39,13 @@ public:
     static constexpr std::chrono::seconds kShortAfter{5};
 
     // If `with_journal` is set, the store opens its own journal (see open()). Otherwise the caller supplies the logs.
-    SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, Port port, bool with_journal);
+    SegmentStoreImpl(Runtime runtime, SegmentStoreOptions options, bool with_journal);
 
     // For SegmentStore::start(). After an error, call close() to clean up.
     Task<Result<void>> open(GuardStorage guard);
     Task<Result<void>> open(std::unique_ptr<log::Logs> logs, std::unique_ptr<storage::ObjectStorage> storage);
 
-    Endpoint local() const override;
+    Endpoint local_of(std::size_t port) const override;
     Task<void> close() override;
     void serve(ContainerId container, bool here) override;
     void learn_containers() override;
@@ -79,6 +79,8 @@ private:
     void share_cache();
     Task<Result<void>> open_containers();
     Task<Result<void>> listen();
+    // The addresses of all ports, for the log.
+    std::string addresses() const;
 
     std::size_t loop_of(ContainerId container) const { return commons_.loop_of[container.number()]; }
     // Runs `work` at once on the main loop, or posts it to another loop. Other loops get no work once the store closes.
@@ -87,10 +89,10 @@ private:
     Task<void> visit(std::size_t loops, std::function<Task<void>(Shard&)> work);
 
     // Defined in segment_store_accept.cc.
-    Task<void> accept_loop();
+    Task<void> accept_loop(std::size_t port);
     // Whether another connection fits, perhaps in the place of one without a valid token.
     Task<bool> make_room_for_connection();
-    void start_session(std::unique_ptr<ByteStream> stream);
+    void start_session(std::size_t port, std::unique_ptr<ByteStream> stream);
     void on_session_ended(std::size_t loop);
 
     // Defined in segment_store_watch.cc.
@@ -124,9 +126,9 @@ private:
     JournalRoom journal_room_;
     FarStatuses far_statuses_{runtime_.executor, options_.containers, options_.container_changed};
 
-    std::deque<Shard> shards_;                // indexed by loop; the main one is first
-    std::vector<Shard::Report> far_reports_;  // of all shards but the first
-    std::unique_ptr<Listener> listener_;
+    std::deque<Shard> shards_;                          // indexed by loop; the main one is first
+    std::vector<Shard::Report> far_reports_;            // of all shards but the first
+    std::vector<std::unique_ptr<Listener>> listeners_;  // indexed by port
     // When keep_house() first saw that the journal had no room for appends.
     std::optional<MonotonicTime> short_since_;
     std::optional<Error> failure_;

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The seam between a store and the protocol that its clients speak. The store accepts connections and gives each to an
-// event loop. That loop's factory makes the session that serves it.
+// The seam between a store and the protocols that its clients speak. The store accepts connections and gives each to an
+// event loop. That loop's factory for the port makes the session that serves it.
 // Thread rule: the shard's loop.
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <memory>
 #include <vector>
 
@@ -47,7 +48,11 @@ public:
     virtual void redirect_writers(ContainerId container) = 0;
 };
 
-// Makes one factory for each shard, in the same order. The main loop calls it before any shard has work.
-using Port = std::vector<std::unique_ptr<SessionFactory>> (*)(std::deque<Shard>& shards);
+// An address at which a store speaks one protocol. All ports of a store share its limits on connections and memory.
+struct Port {
+    Endpoint listen;  // port 0 picks a free port
+    // Makes one factory for each shard, in the same order. The main loop calls it before any shard has work.
+    std::function<std::vector<std::unique_ptr<SessionFactory>>(std::deque<Shard>& shards)> make_factories;
+};
 
 }  // namespace millrace::segmentstore

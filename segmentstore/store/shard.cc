@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/limits/limits.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::segmentstore {
@@ -40,12 +41,47 @@ Shard::Shard(Runtime runtime, ShardCommons& commons, std::size_t loop)
                    .queued_less = {}},
       credits_{commons.options.admitted_bytes_max},
       cache_{commons.options.cache_bytes / commons.container_loops},
-      containers_{commons.options.containers} {
+      containers_{commons.options.containers},
+      pressure_{.runtime = runtime_,
+                .containers = containers_,
+                .credits = credits_,
+                .throttle = {runtime_.clock, containers_, credits_, commons.with_journal},
+                .metrics = commons.metrics,
+                .connections = &connections_,
+                .tenants = commons.options.limits != nullptr ? &commons.options.limits->tenants() : nullptr,
+                .loops = commons.loops,
+                .loop_of = commons.loop_of} {
+    set_reports();
     if (commons.container_loops > 1)
         credits_.share(commons.admitted_bytes, commons.options.admitted_bytes_max / 4 / commons.container_loops);
 }
 
 Shard::~Shard() { MR_CHECK(sessions_.empty()); }
+
+void Shard::set_reports() {
+    // Readers retry for as long as long-term storage is away.
+    pressure_.report_bad_read = [this, lines = std::make_shared<RateLimit>(kPeerLogLimit)](const Error& reason) {
+        metrics().errors.count(reason.code());
+        if (const auto dropped = lines->line(runtime_.clock.now())) {
+            MR_LOG_ERROR("committed bytes cannot be read", {"error", reason.to_string()}, {"lines_dropped", *dropped});
+        }
+    };
+    pressure_.report_storage_away = [this, lines = std::make_shared<RateLimit>(kPeerLogLimit)](
+                                        const std::string& segment, const Error& reason) {
+        metrics().errors.count(reason.code());
+        if (const auto dropped = lines->line(runtime_.clock.now())) {
+            MR_LOG_WARN("a returning writer or a seek waits for long-term storage", {"segment", segment},
+                        {"reason", reason.to_string()}, {"lines_dropped", *dropped});
+        }
+    };
+}
+
+void Shard::connect(std::deque<Shard>& shards) {
+    for (std::size_t loop = 0; loop < commons_.container_loops; ++loop) {
+        Shard& far = shards[loop];
+        pressure_.routes.push_back(&far == this ? nullptr : std::make_unique<Route>(pressure_, far.pressure_));
+    }
+}
 
 void Shard::report_bad_peer(const std::string& peer, const Error& reason) {
     commons_.metrics.protocol_errors.add();
@@ -82,20 +118,34 @@ void Shard::make_host(log::Logs& logs, storage::ObjectStorage& storage, Containe
             .all_hot_bytes = commons_.table_hot_bytes,
         });
     }
-    events.closed = [this](const container::Container& closed) { factory_->forget(closed); };
+    events.closed = [this](const container::Container& closed) {
+        for (const auto& factory : factories_) factory->forget(closed);
+    };
     host_ = std::make_unique<ContainerHost>(
         ContainerHost::Parts{runtime(), logs, storage, credits_, cache_, containers_, commons_.metrics},
         std::move(host_options), std::move(events));
 }
 
-void Shard::start_session(std::unique_ptr<ByteStream> stream, UniqueFunction<void()> ended) {
-    sessions_.push_back(factory_->make_session(std::move(stream)));
+void Shard::start_session(std::size_t port, std::unique_ptr<ByteStream> stream, UniqueFunction<void()> ended) {
+    sessions_.push_back(factories_[port]->make_session(std::move(stream)));
     session_gate_.spawn(runtime().executor,
                         [this, place = std::prev(sessions_.end()), ended = std::move(ended)]() mutable -> Task<void> {
                             co_await (*place)->run();
                             sessions_.erase(place);
                             ended();
                         });
+}
+
+bool Shard::evict_one() {
+    for (std::size_t asked = 0; asked < factories_.size(); ++asked) {
+        evicted_from_ = (evicted_from_ + 1) % factories_.size();
+        if (factories_[evicted_from_]->evict_one()) return true;
+    }
+    return false;
+}
+
+void Shard::redirect_writers(ContainerId container) {
+    for (const auto& factory : factories_) factory->redirect_writers(container);
 }
 
 void Shard::set_cache_budget(std::size_t bytes) {

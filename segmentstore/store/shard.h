@@ -7,6 +7,7 @@
 #pragma once
 
 #include <atomic>
+#include <deque>
 #include <functional>
 #include <list>
 #include <memory>
@@ -18,6 +19,7 @@
 #include "common/telemetry/rate_limit.h"
 #include "common/transport/connection_options.h"
 #include "segmentstore/container/container.h"
+#include "segmentstore/store/back_pressure.h"
 #include "segmentstore/store/container_host.h"
 #include "segmentstore/store/placement.h"
 #include "segmentstore/store/segment_store.h"
@@ -61,8 +63,10 @@ public:
     Shard(Runtime runtime, ShardCommons& commons, std::size_t loop);
     ~Shard();
 
-    // Call this first.
-    void set_factory(std::unique_ptr<SessionFactory> factory) { factory_ = std::move(factory); }
+    // Call this first. It lets the shard's sessions reach the containers of the other shards.
+    void connect(std::deque<Shard>& shards);
+    // Call this next, once for each port.
+    void add_factory(std::unique_ptr<SessionFactory> factory) { factories_.push_back(std::move(factory)); }
     // Lets the shard run containers. `logs` and `storage` belong to its loop, and must outlive it.
     void make_host(log::Logs& logs, storage::ObjectStorage& storage, ContainerHost::Options options,
                    ContainerHost::Events events);
@@ -77,7 +81,7 @@ public:
     container::AdmissionCredits& credits() { return credits_; }
     const container::AdmissionCredits& credits() const { return credits_; }
     container::DataCache& cache() { return cache_; }
-    SessionFactory& factory() { return *factory_; }
+    BackPressure& pressure() { return pressure_; }
 
     // Whether clients should look for the container at another store. Always false outside a cluster.
     bool is_elsewhere(ContainerId id) const;
@@ -86,7 +90,10 @@ public:
     void report_bad_peer(const std::string& peer, const Error& reason);
 
     // Serves a connection that already belongs to this loop, and calls `ended` afterwards.
-    void start_session(std::unique_ptr<ByteStream> stream, UniqueFunction<void()> ended);
+    void start_session(std::size_t port, std::unique_ptr<ByteStream> stream, UniqueFunction<void()> ended);
+    // These call SessionFactory's methods for the ports, which take turns in an eviction.
+    bool evict_one();
+    void redirect_writers(ContainerId container);
     void set_cache_budget(std::size_t bytes);
     Report report() const;
 
@@ -96,6 +103,8 @@ public:
     Task<void> close_sessions();
 
 private:
+    void set_reports();
+
     const Runtime runtime_;
     ShardCommons& commons_;
     transport::ConnectionResources connections_;
@@ -103,7 +112,9 @@ private:
     container::AdmissionCredits credits_;
     container::DataCache cache_;
     ContainerDirectory containers_;
-    std::unique_ptr<SessionFactory> factory_;
+    BackPressure pressure_;
+    std::vector<std::unique_ptr<SessionFactory>> factories_;  // indexed by port
+    std::size_t evicted_from_ = 0;  // the port that was last asked to make room for a connection
     std::optional<tables::Shared> tables_;
     std::unique_ptr<ContainerHost> host_;
     bool knows_its_containers_ = commons_.options.knows_its_containers;

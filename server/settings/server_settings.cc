@@ -6,6 +6,7 @@
 #include "common/base/text.h"
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/port/data_port.h"
 #include "segmentstore/storage/open/open_storage.h"
 #include "server/os/machine.h"
 
@@ -102,7 +103,7 @@ log_line::Level ServerSettings::level() const {
 segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
     segmentstore::SegmentStoreOptions options;
     options.data_directory = data_dir->text;
-    options.listen = {.host = *bind, .port = static_cast<std::uint16_t>(*segmentstore_port)};
+    options.ports = {segmentstore::data_port({.host = *bind, .port = static_cast<std::uint16_t>(*segmentstore_port)})};
     options.containers = static_cast<std::uint32_t>(*containers);
     options.cache_bytes = cache->bytes;
     options.journal.file_bytes = journal_file->bytes;

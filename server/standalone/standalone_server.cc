@@ -9,7 +9,6 @@
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/metadata/embedded/embedded_metadata_store.h"
 #include "controller/server/controller.h"
-#include "segmentstore/port/data_port.h"
 #include "segmentstore/storage/history/history_file.h"
 #include "segmentstore/storage/history/storage_history.h"
 #include "segmentstore/store/guarded_start.h"
@@ -104,9 +103,8 @@ Task<Result<void>> StandaloneServer::start() {
     MR_CO_TRY_VOID(co_await claim_storage());
     MR_CO_TRY(segmentstore::SegmentStoreOptions store_options, process_.complete(settings_.segment_store()));
     if (parts_ == ServerParts::kAll) store_options.ask_coordinator = controller::ask_through(controller_);
-    auto store =
-        co_await segmentstore::start_guarded(security_.data_runtime(), std::move(store_options),
-                                             segmentstore::data_port, std::bind_front(&StandaloneServer::guard, this));
+    auto store = co_await segmentstore::start_guarded(security_.data_runtime(), std::move(store_options),
+                                                      std::bind_front(&StandaloneServer::guard, this));
     if (!store) co_return port_error("segment store", settings_.segmentstore_port, std::move(store).error());
     store_ = std::move(store).value();
     MR_CO_TRY_VOID(co_await claim_storage());  // a new storage directory exists only now

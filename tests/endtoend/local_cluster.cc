@@ -63,14 +63,12 @@ void LocalCluster::start() {
         segmentstore::SegmentStoreOptions store_options;
         store_options.table_engine = keyvalue::make_rocksdb_engine();
         store_options.data_directory = directory_;
-        store_options.listen = {.host = "127.0.0.1", .port = segment_store_port_};
+        store_options.ports = {segmentstore::data_port({.host = "127.0.0.1", .port = segment_store_port_})};
         store_options.containers = 4;
         store_options.ask_coordinator = controller::ask_through(server_->controller);
         store_options.cache_bytes = 8 * 1024 * 1024;
         store_options.journal.file_bytes = 4 * 1024 * 1024;
-        server_->store =
-            expect(co_await segmentstore::SegmentStore::start(runtime, store_options, segmentstore::data_port),
-                   "segment store");
+        server_->store = expect(co_await segmentstore::SegmentStore::start(runtime, store_options), "segment store");
         segment_store_port_ = server_->store->local().port;
         controller::ControllerOptions controller_options;
         controller_options.stores_ask = true;

@@ -20,6 +20,7 @@ TOP = ("common", "proto", "segmentstore", "controller", "client", "server", "cli
 FORBIDDEN = [
     ("common/", ("segmentstore/", "controller/", "client/", "server/", "cli/", "tests/", "proto/")),
     ("segmentstore/", ("controller/", "client/", "server/", "cli/", "millrace/")),
+    ("segmentstore/cluster/", ("segmentstore/port/", "common/wire/")),
     ("segmentstore/store/", ("segmentstore/port/", "common/wire/")),
     ("controller/", ("segmentstore/", "client/", "server/", "cli/", "millrace/")),
     ("client/", ("segmentstore/", "controller/", "server/", "cli/")),

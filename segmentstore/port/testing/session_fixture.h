@@ -49,17 +49,21 @@ protected:
 
     // With `exclusive`, no other owner can take over the log. If there are several containers, only the first serves.
     explicit SessionTest(bool exclusive = true, std::uint32_t containers = 1, bool logs_share_a_journal = true)
-        : containers_{containers}, throttle_{world_.clock(), containers_, credits_, logs_share_a_journal} {
+        : containers_{containers},
+          pressure_{node_.runtime(),
+                    containers_,
+                    credits_,
+                    {world_.clock(), containers_, credits_, logs_share_a_journal},
+                    metrics_} {
         disk_.exclusive = exclusive;
         container_ = open_container(ContainerId{0}, log_);
         containers_.set_serving(ContainerId{0}, container_);
         options_.report_bad_peer = [this](const std::string&, const Error& why) {
             bad_peers_.push_back(why.to_string());
         };
-        options_.report_bad_read = [this](const Error& why) { bad_reads_.push_back(why.to_string()); };
-        options_.report_storage_away = [this](const std::string&, const Error&) { ++storage_waits_; };
-        shared_ = std::make_unique<SessionShared>(
-            SessionShared{options_, node_.runtime(), containers_, credits_, throttle_, metrics_});
+        pressure_.report_bad_read = [this](const Error& why) { bad_reads_.push_back(why.to_string()); };
+        pressure_.report_storage_away = [this](const std::string&, const Error&) { ++storage_waits_; };
+        shared_ = std::make_unique<SessionShared>(SessionShared{options_, pressure_});
     }
 
     ~SessionTest() override {
@@ -183,7 +187,7 @@ protected:
     container::DataCache cache_{8 * 1024 * 1024};
     ServerMetrics metrics_;
     ContainerDirectory containers_;
-    Throttle throttle_;
+    BackPressure pressure_;
     ContainerHandle container_;
     SessionOptions options_;
     std::unique_ptr<SessionShared> shared_;

@@ -39,7 +39,7 @@ protected:
         EXPECT_TRUE(authority_.load_keys(std::string(64, 'k')).ok());
         EXPECT_TRUE(world_.run([this] { return node_.runtime().disk.create_directories("/data"); }).ok());
         options_.data_directory = "/data";
-        options_.listen = {"127.0.0.1", 0};
+        options_.ports = {data_port({"127.0.0.1", 0})};
         // Tests look into the containers, so these must all run on the main loop.
         options_.containers = GetParam() == 1 ? 2 : 1;
         options_.cache_bytes = 64 << 20;
@@ -72,7 +72,7 @@ protected:
         });
     }
     void start() {
-        store_ = world_.run([this] { return SegmentStore::start(node_.runtime(), options_, data_port); }).value();
+        store_ = world_.run([this] { return SegmentStore::start(node_.runtime(), options_); }).value();
     }
     void stop() {
         for (Peer& peer : peers_) hang_up(peer);

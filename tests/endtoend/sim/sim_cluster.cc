@@ -121,7 +121,7 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         MR_CO_TRY_VOID(co_await process->runtime.disk.create_directories(kDirectory));
         segmentstore::SegmentStoreOptions options;
         options.data_directory = kDirectory;
-        options.listen = {.host = "0.0.0.0", .port = kStorePort};
+        options.ports = {segmentstore::data_port({.host = "0.0.0.0", .port = kStorePort})};
         options.containers = options_.containers;
         options.cache_bytes = 8 * 1024 * 1024;
         options.journal.file_bytes = 4 * 1024 * 1024;
@@ -132,8 +132,7 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         if (options_.seed / 2 % 2 == 1)
             options.loops =
                 &process->loops.emplace(world_, process->runtime, random_.between(1, 4), random_.next()).loops();
-        MR_CO_TRY(process->store,
-                  co_await segmentstore::SegmentStore::start(process->runtime, options, segmentstore::data_port));
+        MR_CO_TRY(process->store, co_await segmentstore::SegmentStore::start(process->runtime, options));
         process->reporter.emplace(process->runtime, *process->store, [this](const cluster::LoadReport& report) {
             const std::shared_ptr<Process>& other = machines_.back()->process;
             if (other && other->serving) other->controller->report_load(report);

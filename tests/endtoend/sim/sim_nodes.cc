@@ -11,6 +11,7 @@
 #include "common/cluster/records.h"
 #include "common/model/segment_name.h"
 #include "segmentstore/log/ledger/log_record_format.h"
+#include "segmentstore/port/data_port.h"
 #include "segmentstore/storage/history/storage_history.h"
 #include "server/node/disk_guard.h"
 #include "server/node/history_keeper.h"
@@ -412,7 +413,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
     if (process.disk) MR_CO_TRY_VOID(co_await process.disk->admit());
     if (machine.roles.store) {
         segmentstore::ClusterStoreOptions options;
-        options.store.listen = {host, kStorePort};
+        options.store.ports = {segmentstore::data_port({host, kStorePort})};
         options.store.cache_bytes = 8 * 1024 * 1024;
         if (world_.seed() % 3 == 0)
             options.store.loops = &process.loops.emplace(world_, process.runtime, 2, world_.fork_seed()).loops();

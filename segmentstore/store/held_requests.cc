@@ -1,22 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/port/held_requests.h"
+#include "segmentstore/store/held_requests.h"
 
 #include <algorithm>
 #include <utility>
 
 #include "common/runtime/mutant.h"
-#include "segmentstore/port/answers.h"
 
 namespace millrace::segmentstore {
 
-bool HeldRequests::has_to_wait(wire::FrameType type, ContainerId place) const {
+bool HeldRequests::has_to_wait(RequestKind kind, ContainerId place) const {
     if (shared_.containers.is_opening(place) || shared_.containers.is_paused(place)) return true;
-    if (keeps_order(type) && !requests_.empty()) {
+    if (keeps_order(kind) && !requests_.empty()) {
         const auto queue = requests_.lower_bound({place, {}});
         if (queue != requests_.end() && queue->first.first == place) return true;
     }
     const ContainerHandle& container = shared_.containers.find(place);
-    return container && !shared_.throttle.may_handle(type, *container);
+    return container && !shared_.throttle.may_handle(kind, *container);
 }
 
 bool HeldRequests::must_recall(ContainerId place, std::string_view segment,
@@ -27,22 +26,22 @@ bool HeldRequests::must_recall(ContainerId place, std::string_view segment,
 }
 
 bool HeldRequests::must_follow(ContainerId place, const Request& request) const {
-    if (requests_.size() == 1 || request.subject.segment.empty() || !keeps_order(request.type)) return false;
+    if (requests_.size() == 1 || request.subject.segment.empty() || !keeps_order(request.kind)) return false;
     const auto queue = requests_.find({place, request.subject.segment});
     if (queue == requests_.end() || MR_MUTANT("port.overtake_recall")) return false;
     return std::ranges::any_of(queue->second, [&request](const Request& earlier) {
         // The protocol keeps no order between different writers.
         if (request.subject.writer && earlier.subject.writer) return request.subject.writer == earlier.subject.writer;
-        return adds_to_log(earlier.type);
+        return adds_to_log(earlier.kind);
     });
 }
 
-void HeldRequests::hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer, Subject subject) {
+void HeldRequests::hold(RequestKind kind, ContainerId place, std::size_t bytes, Answer answer, Subject subject) {
     bytes += sizeof(Request) + subject.segment.size() + subject.ids.size() * sizeof(container::AttributeId);
-    if (shared_.containers.is_opening(place) && bytes_ + bytes > bytes_max()) return answer(kStoppedMessage);
+    if (shared_.containers.is_opening(place) && bytes_ + bytes > bytes_max()) return answer(Hindrance::kStopped);
     bytes_ += bytes;
     shared_.held_bytes += bytes;
-    enqueue({place, {}}, {type, bytes, shared_.runtime.clock.now(), std::move(answer), std::move(subject)});
+    enqueue({place, {}}, {kind, bytes, shared_.runtime.clock.now(), std::move(answer), std::move(subject)});
 }
 
 void HeldRequests::enqueue(QueueKey key, Request request) {
@@ -67,7 +66,7 @@ Task<void> HeldRequests::serve(QueueKey key) {
             continue;
         }
         forget(request);
-        request.answer(turn.refusal);
+        request.answer(turn.hindrance);
         fewer_.notify_all();
     }
     for (const Request& request : requests) forget(request);
@@ -75,30 +74,30 @@ Task<void> HeldRequests::serve(QueueKey key) {
     fewer_.notify_all();
 }
 
-Task<const char*> HeldRequests::recall(ContainerHandle container, const Request& request) {
+Task<Hindrance> HeldRequests::recall(ContainerHandle container, const Request& request) {
     Clock& clock = shared_.runtime.clock;
-    const char* refusal = kStorageAwayMessage;
+    Hindrance hindrance = Hindrance::kStorageAway;
     {
         const Permits::Permit permit = co_await recalls_.take();
-        if (stopped_) co_return kStoppedMessage;
+        if (stopped_) co_return Hindrance::kStopped;
         if (request.since >= storage_failed_at_) {
             const Result<void> recalled = co_await container->recall(request.subject.segment, request.subject.ids);
-            if (recalled) co_return nullptr;
+            if (recalled) co_return Hindrance::kNone;
             if (container->stopped()) {
-                refusal = kStoppedMessage;
+                hindrance = Hindrance::kStopped;
             } else if (recalled.error().is(ErrorCode::kCorrupt)) {
-                refusal = kPastLostMessage;
-                shared_.options.report_bad_read(recalled.error());
+                hindrance = Hindrance::kPastLost;
+                shared_.report_bad_read(recalled.error());
             } else {
                 storage_failed_at_ = clock.now();
-                shared_.options.report_storage_away(request.subject.segment, recalled.error());
+                shared_.report_storage_away(request.subject.segment, recalled.error());
             }
         }
     }
     // Clients would try again at once.
     const MonotonicTime until = request.since + kThrottledCheckEvery;
     while (!stopped_ && clock.now() < until) co_await fewer_.wait_until(clock, until);
-    co_return refusal;
+    co_return hindrance;
 }
 
 // Rechecks every condition after each wait, so all of them hold when it returns a claim.
@@ -125,11 +124,12 @@ Task<HeldRequests::Turn> HeldRequests::wait_for_turn(const QueueKey& key, const 
             continue;
         }
         if (must_recall(place, request)) {
-            if (const char* const refusal = co_await recall(container, request)) co_return Turn{refusal};
+            const Hindrance hindrance = co_await recall(container, request);
+            if (hindrance != Hindrance::kNone) co_return Turn{hindrance};
             continue;
         }
         std::optional<container::AdmissionCredits::Claim> claim{std::in_place, shared_.credits, request.bytes};
-        if (throttle.may_handle(request.type, *container)) co_return Turn{.claim = std::move(claim)};
+        if (throttle.may_handle(request.kind, *container)) co_return Turn{.claim = std::move(claim)};
         // Refuse the request, so that a stuck container does not block the others on this connection.
         if (are_too_many() && throttle.is_stuck(*container)) break;
         if (!std::exchange(throttled, true)) shared_.metrics.throttled.add();
@@ -143,7 +143,7 @@ Task<HeldRequests::Turn> HeldRequests::wait_for_turn(const QueueKey& key, const 
         const MonotonicTime refuses = throttle.refuses_from(*container).value_or(look);
         co_await shared_.credits.changed().wait_until(clock, std::min(look, refuses));
     }
-    co_return Turn{kStoppedMessage};
+    co_return Turn{Hindrance::kStopped};
 }
 
 Task<void> HeldRequests::wait_until_fewer() {

@@ -14,9 +14,8 @@
 #include <string_view>
 #include <utility>
 
-#include "common/transport/connection.h"
-#include "segmentstore/port/held_requests.h"
-#include "segmentstore/port/permit.h"
+#include "segmentstore/store/held_requests.h"
+#include "segmentstore/store/permit.h"
 
 namespace millrace::segmentstore {
 
@@ -33,9 +32,10 @@ public:
     static constexpr std::chrono::milliseconds kRefundTime{2};  // for a read's refund to arrive from another loop
     static constexpr std::chrono::seconds kKeepAliveEvery{3};
 
-    // The object's coroutines run in `gate`.
-    ConnectionLimits(SessionShared& shared, transport::Connection& connection, ReplyRoom& replies, Gate& gate)
-        : shared_{shared}, connection_{connection}, replies_{replies}, gate_{gate} {}
+    // The object's coroutines run in `gate`. During a long pause() it calls `keep_alive`, which tells the peer that the
+    // server lives.
+    ConnectionLimits(BackPressure& shared, UniqueFunction<void()> keep_alive, ReplyRoom& replies, Gate& gate)
+        : shared_{shared}, keep_alive_{std::move(keep_alive)}, replies_{replies}, gate_{gate} {}
     ConnectionLimits(const ConnectionLimits&) = delete;
     ConnectionLimits& operator=(const ConnectionLimits&) = delete;
     ~ConnectionLimits();
@@ -48,13 +48,13 @@ public:
     bool has_joined_any() const { return !joined_.empty(); }
 
     // Charges for the request if it may run now. Otherwise the caller must pass it to delay().
-    bool try_take(wire::FrameType type, const Permit& permit, const limits::Cost& cost) {
+    bool try_take(RequestKind kind, const Permit& permit, const limits::Cost& cost) {
         return !permit.tenant ||
-               (!queues_.contains(key_of(type, permit)) && permit.budget().try_take(cost, shared_.runtime.clock.now()));
+               (!queues_.contains(key_of(kind, permit)) && permit.budget().try_take(cost, shared_.runtime.clock.now()));
     }
     // Charges for the request and calls `run` when its turn has come, unless the connection ends first.
     // If the permit expires before that, calls `run` without a charge, and `run` must refuse the request.
-    void delay(wire::FrameType type, const Permit& permit, const limits::Cost& cost, std::size_t bytes,
+    void delay(RequestKind kind, const Permit& permit, const limits::Cost& cost, std::size_t bytes,
                UniqueFunction<void()> run);
 
     // A single request never stops the session from reading, so that keep-alives get their answer.
@@ -79,13 +79,13 @@ private:
     // Changes keep their order. Reads have a queue of their own, so that they do not wait for the rate of writes.
     using Key = std::pair<const limits::Budget*, bool>;
 
-    static Key key_of(wire::FrameType type, const Permit& permit) { return {&permit.budget(), keeps_order(type)}; }
+    static Key key_of(RequestKind kind, const Permit& permit) { return {&permit.budget(), keeps_order(kind)}; }
     Task<void> serve(Key key, Permit permit);
     Task<void> take_turn(const Permit& permit, limits::Cost cost, MonotonicTime until);
     void forget(const Request& request);
 
-    SessionShared& shared_;
-    transport::Connection& connection_;
+    BackPressure& shared_;
+    UniqueFunction<void()> keep_alive_;
     ReplyRoom& replies_;
     Gate& gate_;
     std::map<std::string_view, Joined> joined_;  // each key points into its tenant

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/port/connection_limits.h"
+#include "segmentstore/store/connection_limits.h"
 
 #include <algorithm>
-
-#include "common/wire/messages.h"
 
 namespace millrace::segmentstore {
 
@@ -26,9 +24,9 @@ Result<std::shared_ptr<limits::Tenant>> ConnectionLimits::join(std::string_view 
         found->second.until = std::max(found->second.until, until);
         return found->second.tenant;
     }
-    std::shared_ptr<limits::Tenant> tenant = shared_.options.tenants->of(scope);
+    std::shared_ptr<limits::Tenant> tenant = shared_.tenants->of(scope);
     if (!tenant->try_connect())
-        return Error{ErrorCode::kNoSpace, shared_.options.tenants->note_refusal(*tenant, limits::Limit::kConnections)};
+        return Error{ErrorCode::kNoSpace, shared_.tenants->note_refusal(*tenant, limits::Limit::kConnections)};
     if (joined_.size() == kScopesMax) joined_.extract(joined_.begin()).mapped().tenant->disconnect();
     joined_.emplace(tenant->scope, Joined{tenant, until});
     return tenant;
@@ -41,14 +39,14 @@ void ConnectionLimits::leave_expired(MonotonicTime time) {
     }
 }
 
-void ConnectionLimits::delay(wire::FrameType type, const Permit& permit, const limits::Cost& cost, std::size_t bytes,
+void ConnectionLimits::delay(RequestKind kind, const Permit& permit, const limits::Cost& cost, std::size_t bytes,
                              UniqueFunction<void()> run) {
     constexpr std::size_t kBytesPerRequest = 256;
     bytes += kBytesPerRequest;
     ++requests_;
     bytes_ += bytes;
     shared_.delayed_bytes += bytes;
-    const Key key = key_of(type, permit);
+    const Key key = key_of(kind, permit);
     const auto [queue, is_first] = queues_.try_emplace(key);
     queue->second.push_back({cost, bytes, permit.until, std::move(run)});
     if (is_first) gate_.spawn(shared_.runtime.executor, [this, key, permit] { return serve(key, permit); });
@@ -85,14 +83,14 @@ Task<void> ConnectionLimits::take_turn(const Permit& permit, limits::Cost cost, 
         const MonotonicTime now = clock.now();
         if (now >= until || budget.try_take(cost, now)) co_return;
         const auto [ready, limit] = budget.ready_at(cost);
-        if (first) shared_.options.tenants->note_delay(*permit.tenant, limit);
-        if (first && cost.written > 0 && shared_.delayed_bytes > kAllBytesMax / shared_.options.loops) {
+        if (first) shared_.tenants->note_delay(*permit.tenant, limit);
+        if (first && cost.written > 0 && shared_.delayed_bytes > kAllBytesMax / shared_.loops) {
             budget.take(cost, now);
             debtor_.emplace(permit, cost);
             co_return;
         }
         // A read is charged in full, and its handler refunds the rest. On another loop that takes a moment.
-        const bool awaits_refund = first && cost.read > 0 && shared_.options.loops > 1;
+        const bool awaits_refund = first && cost.read > 0 && shared_.loops > 1;
         const MonotonicTime check = now + (awaits_refund ? kRefundTime : kCheckInterval);
         co_await stop_.wait_until(clock, std::min(ready + head_start_of_others(now - since), check));
     }
@@ -109,7 +107,7 @@ Task<void> ConnectionLimits::pause() {
         // The peer's keep-alives are stuck behind its requests. A peer that takes any frame for its reply has only one
         // request under way, so it never gets these.
         if (now >= keep_alive_at) {
-            if (requests_ > 1) connection_.send_encoded([](ByteBuffer& out) { wire::encode(wire::KeepAlive{}, out); });
+            if (requests_ > 1) keep_alive_();
             keep_alive_at = now + kKeepAliveEvery;
         }
         co_await fewer_.wait_until(clock, debtor_ ? std::min(paid_at, now + kCheckInterval) : keep_alive_at);

@@ -2,29 +2,31 @@
 //
 // A Link lives on the session's loop, and its Remote on the handler's loop. They talk only through the route's
 // couriers, which keep the order. The link's last message is close(), and it destroys the remote after the answer.
-#include "segmentstore/port/far_handlers.h"
+#include "segmentstore/store/far_handlers.h"
 
 #include <algorithm>
 #include <list>
 #include <utility>
-
-#include "segmentstore/port/handler.h"
 
 namespace millrace::segmentstore {
 
 // Thread rule: the handler's loop, apart from construction and destruction.
 class FarHandlers::Remote final : Outlet {
 public:
-    Remote(Route& route, Link& link, std::string peer) : route_{route}, link_{link}, peer_{std::move(peer)} {}
+    Remote(FarHandlers& owner, std::size_t loop, Link& link)
+        : route_{*owner.shared_.routes[loop]},
+          link_{link},
+          peer_{owner.outlet_.peer()},
+          handler_{owner.make_handler_(loop, *this)} {}
 
-    Handler& handler() { return handler_; }
+    RequestHandler& handler() { return *handler_; }
     // Whether a read is on its way to the handler, or the handler has it. Any thread.
-    bool has_reads() const { return travelling_reads.load() > 0 || handler_.has_reads(); }
+    bool has_reads() const { return travelling_reads.load() > 0 || handler_->has_reads(); }
     std::atomic<std::size_t> travelling_reads{0};
 
     void take(HandlerCall call) {
         if (stopped_) return;
-        if (inbox_.empty() && handler_.has_room(call.type)) return run(call);
+        if (inbox_.empty() && handler_->has_room(call.kind)) return run(call);
         inbox_.push_back(std::move(call));
         if (inbox_.size() == 1) gate_.spawn(route_.far.runtime.executor, [this] { return serve_inbox(); });
     }
@@ -38,22 +40,22 @@ public:
 
     Task<void> wait_until_none_held() {
         while (!inbox_.empty() && !stopped_) co_await changed_.wait();
-        co_await handler_.wait_until_none_held();
+        co_await handler_->wait_until_none_held();
     }
     void stop() {
         stopped_ = true;
         changed_.notify_all();
-        handler_.stop();
+        handler_->stop();
     }
     void finish() {
         over_ = true;
         stop();
         if (route_.far.connections != nullptr) route_.far.connections->queued_less.notify_all();
-        handler_.finish();
+        handler_->finish();
     }
     Task<void> close() {
         co_await gate_.close();
-        co_await handler_.close();
+        co_await handler_->close();
     }
 
 private:
@@ -61,19 +63,19 @@ private:
     static constexpr std::size_t kConfirmFrom = 32 * 1024;
 
     void run(HandlerCall& call) {
-        handler_.forget_throttle_check();
-        call.run(handler_);
-        if (call.type == wire::FrameType::kReadSegment) --travelling_reads;
+        handler_->forget_throttle_check();
+        call.run(*handler_);
+        if (call.kind == RequestKind::kRead) --travelling_reads;
     }
 
     // Once a call is dropped, all later ones must be dropped too. Otherwise a writer's events would have a gap.
     Task<void> serve_inbox() {
         while (!inbox_.empty() && !stopped_) {
             HandlerCall& call = inbox_.front();
-            if (handler_.has_room(call.type)) {
+            if (handler_->has_room(call.kind)) {
                 run(call);
                 inbox_.pop_front();
-            } else if (!co_await handler_.wait_for_room(call.type)) {
+            } else if (!co_await handler_->wait_for_room(call.kind)) {
                 stop();
             }
         }
@@ -99,7 +101,7 @@ private:
         encode(frames);
         send(std::move(frames));
     }
-    void tell(UniqueFunction<void(SessionCalls&)> call) override;
+    void tell(UniqueFunction<void()> call) override;
 
     std::size_t queued_bytes() const override { return unconfirmed_; }
     bool has_drained(std::size_t at_most) const override {
@@ -134,13 +136,14 @@ private:
     bool over_ = false;
     Signal changed_;
     Gate gate_;
-    Handler handler_{route_.far, *this};
+    const std::unique_ptr<RequestHandler> handler_;
 };
 
 // Thread rule: the session's loop.
 class FarHandlers::Link {
 public:
-    Link(FarHandlers& owner, Route& route) : owner_{owner}, route_{route}, remote_{route, *this, owner.outlet_.peer()} {
+    Link(FarHandlers& owner, std::size_t loop)
+        : owner_{owner}, route_{*owner.shared_.routes[loop]}, remote_{owner, loop, *this} {
         send([](Remote& remote) { remote.handler().start(); });
     }
     ~Link() { set_untaken(0); }
@@ -166,7 +169,7 @@ public:
 
     void pass_on(HandlerCall call) {
         constexpr std::size_t kBytesPerCall = 256;
-        if (call.type == wire::FrameType::kReadSegment) ++remote_.travelling_reads;
+        if (call.kind == RequestKind::kRead) ++remote_.travelling_reads;
         set_untaken(untaken_ + call.bytes + kBytesPerCall);
         send([call = std::move(call)](Remote& remote) mutable { remote.take(std::move(call)); });
         ask_if_due();
@@ -177,11 +180,10 @@ public:
         owner_.outlet_.send(std::move(reply));
         update_clogged();
     }
-    void tell(UniqueFunction<void(SessionCalls&)> call) { owner_.outlet_.tell(std::move(call)); }
+    void tell(UniqueFunction<void()> call) { owner_.outlet_.tell(std::move(call)); }
     void confirm_when_drained(std::size_t bytes) {
         owner_.gate_.spawn(owner_.shared_.runtime.executor, [this, bytes]() -> Task<void> {
-            const std::size_t few = std::min(SegmentReads::kReadBelowQueued, owner_.shared_.options.send_queue_bytes);
-            if (!co_await owner_.outlet_.drained(few)) co_return;
+            if (!co_await owner_.outlet_.drained(owner_.few_bytes_)) co_return;
             update_clogged();
             send([bytes](Remote& remote) { remote.confirm_replies(bytes); });
         });
@@ -199,8 +201,8 @@ private:
     // Sends a call that only reports back once the handler has taken it, and so all calls before it.
     void ask_if_due() {
         if (untaken_ <= kSmallWindowBytes || owner_.stopped_ || std::exchange(is_asking_, true)) return;
-        HandlerCall marker{wire::FrameType::kKeepAlive, {}, 0, nullptr};
-        marker.run = [this, &route = route_, bytes = untaken_](Handler&) {
+        HandlerCall marker{RequestKind::kOther, {}, 0, nullptr};
+        marker.run = [this, &route = route_, bytes = untaken_](RequestHandler&) {
             route.back.send([this, bytes] {
                 is_asking_ = false;
                 set_untaken(untaken_ - bytes);
@@ -213,10 +215,10 @@ private:
     void set_untaken(std::size_t bytes) {
         // An idle link never learns that its last few calls were taken, so those do not count for the loop.
         const auto counted = [](std::size_t all) { return all - std::min(all, kSmallWindowBytes); };
-        SessionShared& shared = owner_.shared_;
+        BackPressure& shared = owner_.shared_;
         shared.travelling_bytes = shared.travelling_bytes - counted(untaken_) + counted(bytes);
         untaken_ = bytes;
-        const bool is_crowded = shared.travelling_bytes > kAllBytesMax / shared.options.loops;
+        const bool is_crowded = shared.travelling_bytes > kAllBytesMax / shared.loops;
         const bool is_full = untaken_ > (is_crowded ? kSmallWindowBytes : kWindowBytes);
         if (std::exchange(is_full_, is_full) == is_full) return;
         if (is_full)
@@ -246,11 +248,12 @@ void FarHandlers::Remote::ask_for_confirmation() {
     route_.back.send([&link = link_, bytes = unconfirmed_] { link.confirm_when_drained(bytes); });
 }
 
-void FarHandlers::Remote::tell(UniqueFunction<void(SessionCalls&)> call) {
+void FarHandlers::Remote::tell(UniqueFunction<void()> call) {
     route_.back.send([&link = link_, call = std::move(call)]() mutable { link.tell(std::move(call)); });
 }
 
-FarHandlers::FarHandlers(SessionShared& shared, Outlet& outlet) : shared_{shared}, outlet_{outlet} {}
+FarHandlers::FarHandlers(BackPressure& shared, Outlet& outlet, std::size_t few_bytes, MakeHandler make_handler)
+    : shared_{shared}, outlet_{outlet}, few_bytes_{few_bytes}, make_handler_{std::move(make_handler)} {}
 
 FarHandlers::~FarHandlers() { MR_CHECK(links_.empty()); }
 
@@ -258,7 +261,7 @@ void FarHandlers::pass_on(HandlerCall call) {
     if (stopped_) return;
     links_.resize(shared_.routes.size());
     const std::size_t loop = loop_of(call.place);
-    if (!links_[loop]) links_[loop] = std::make_unique<Link>(*this, *shared_.routes[loop]);
+    if (!links_[loop]) links_[loop] = std::make_unique<Link>(*this, loop);
     links_[loop]->pass_on(std::move(call));
 }
 
@@ -284,13 +287,8 @@ Task<void> FarHandlers::visit_all(std::function<Task<void>(Remote&)> work) {
     }
 }
 
-Task<std::vector<std::shared_ptr<SessionWriter>>> FarHandlers::retire_finished_writers() {
-    std::vector<std::shared_ptr<SessionWriter>> all;
-    co_await visit_all([&all](Remote& remote) -> Task<void> {
-        for (auto& writer : remote.handler().writers().retire_finished_writers()) all.push_back(std::move(writer));
-        co_return;
-    });
-    co_return all;
+Task<void> FarHandlers::visit(std::function<void(RequestHandler&)> work) {
+    co_await visit_all([&work](Remote& remote) -> Task<void> { co_return work(remote.handler()); });
 }
 
 Task<void> FarHandlers::wait_until_none_held() {

@@ -14,15 +14,11 @@
 #include <optional>
 
 #include "common/runtime/clock.h"
-#include "common/wire/catalogue.h"
 #include "segmentstore/container/admission.h"
 #include "segmentstore/store/container_directory.h"
+#include "segmentstore/store/request_kind.h"
 
 namespace millrace::segmentstore {
-
-bool adds_to_log(wire::FrameType type);
-// Whether a request must not overtake others of its kind. A set-up must stay behind the appends of the same writer.
-inline bool keeps_order(wire::FrameType type) { return adds_to_log(type) || type == wire::FrameType::kSetupAppend; }
 
 class Throttle {
 public:
@@ -38,9 +34,9 @@ public:
              bool logs_share_a_journal)
         : clock_{clock}, containers_{containers}, credits_{credits}, logs_share_a_journal_{logs_share_a_journal} {}
 
-    // Whether a request of this type can be handled now: it writes nothing, the log has room, or it will be refused
+    // Whether a request of this kind can be handled now: it writes nothing, the log has room, or it will be refused
     // anyway.
-    bool may_handle(wire::FrameType type, const container::Container& container) const;
+    bool may_handle(RequestKind kind, const container::Container& container) const;
     // Whether the reserve can admit an occasional throttled request although may_handle() is false.
     bool may_pass(const container::Container& container) const;
     // Whether memory and disk have room for an operation that eventually frees space.

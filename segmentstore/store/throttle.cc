@@ -1,50 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/port/throttle.h"
+#include "segmentstore/store/throttle.h"
 
 #include <algorithm>
 
 namespace millrace::segmentstore {
 
-namespace {
-
-// Creating a segment, setting its policy and committing transactions count as freeing space too, because the stream
-// cannot be truncated before such a step has ended.
-bool frees_space(wire::FrameType type) {
-    return type == wire::FrameType::kTruncateSegment || type == wire::FrameType::kSealSegment ||
-           type == wire::FrameType::kDeleteSegment || type == wire::FrameType::kCreateSegment ||
-           type == wire::FrameType::kUpdateSegmentPolicy || type == wire::FrameType::kMergeSegmentsBatch ||
-           type == wire::FrameType::kCreateTableSegment || type == wire::FrameType::kDeleteTableSegment;
-}
-
-}  // namespace
-
-bool adds_to_log(wire::FrameType type) {
-    switch (type) {
-        case wire::FrameType::kAppendBlockEnd:
-        case wire::FrameType::kConditionalAppend:
-        case wire::FrameType::kConditionalBlockEnd:
-        case wire::FrameType::kTruncateSegment:
-        case wire::FrameType::kUpdateSegmentAttribute:
-        case wire::FrameType::kUpdateSegmentPolicy:
-        case wire::FrameType::kCreateSegment:
-        case wire::FrameType::kSealSegment:
-        case wire::FrameType::kDeleteSegment:
-        case wire::FrameType::kCreateTableSegment:
-        case wire::FrameType::kDeleteTableSegment:
-        case wire::FrameType::kUpdateTableEntries:
-        case wire::FrameType::kRemoveTableKeys:
-        case wire::FrameType::kCreateTransientSegment:
-        case wire::FrameType::kMergeSegments:
-        case wire::FrameType::kMergeSegmentsBatch:
-            return true;
-        default:
-            return false;
-    }
-}
-
-bool Throttle::may_handle(wire::FrameType type, const container::Container& container) const {
-    if (!adds_to_log(type) || container.stopped() || may_add(container)) return true;
-    return frees_space(type) && credits_.available_to_free() && !refuses_from(container);
+bool Throttle::may_handle(RequestKind kind, const container::Container& container) const {
+    if (!adds_to_log(kind) || container.stopped() || may_add(container)) return true;
+    return kind == RequestKind::kFrees && credits_.available_to_free() && !refuses_from(container);
 }
 
 bool Throttle::may_add(const container::Container& container) const {

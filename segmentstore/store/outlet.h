@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// A Handler reaches its connection through an Outlet, because the connection may belong to another event loop.
+// A handler reaches its connection through an Outlet, because the connection may belong to another event loop.
 // Thread rule: the handler's loop.
 #pragma once
 
@@ -12,32 +12,8 @@
 #include "common/base/unique_function.h"
 #include "common/runtime/permits.h"
 #include "common/transport/connection.h"
-#include "segmentstore/port/answers.h"
 
 namespace millrace::segmentstore {
-
-// A handler calls these methods of its session. They concern the whole connection, of which a handler sees only a
-// part. Thread rule: the session's loop.
-class SessionCalls {
-public:
-    // Sends the queued replies, and then closes the connection.
-    virtual void end_after_drain() = 0;
-    // Does the same, unless the connection has users other than failed writers.
-    virtual void end_unless_in_use() = 0;
-    // Closes the connection at once.
-    virtual void shut(Error reason) = 0;
-    // Sends an error of a token or of a scope's limit.
-    virtual void refuse_request(const Asked& asked, const Error& error) = 0;
-    // Answers a writer's append after a transient error. Some clients set up again at once, others only after a
-    // disconnect, and none reports an error to its user. So the session closes the connection after a delay, unless it
-    // is still in use.
-    virtual void turn_away(const Asked& asked, const char* why) = 0;
-    // Like turn_away(), for a set-up request. Clients back off between set-ups that get no answer.
-    virtual void refuse_set_up(const Asked& asked, const char* why) = 0;
-
-protected:
-    ~SessionCalls() = default;
-};
 
 // A reply whose data is sent without a copy.
 struct ReplyParts {
@@ -56,7 +32,7 @@ public:
     virtual void send(ReplyParts frame) = 0;
     virtual void send_encoded(const std::function<void(ByteBuffer&)>& encode) = 0;
     // Runs `call` on the session's loop.
-    virtual void tell(UniqueFunction<void(SessionCalls&)> call) = 0;
+    virtual void tell(UniqueFunction<void()> call) = 0;
 
     virtual std::size_t queued_bytes() const = 0;
     virtual bool has_drained(std::size_t at_most) const = 0;
@@ -73,8 +49,7 @@ protected:
 class DirectOutlet final : public Outlet {
 public:
     // Set `is_shared` if the handlers of other loops also wait for the connection through this outlet.
-    DirectOutlet(transport::Connection& connection, SessionCalls& session, bool is_shared)
-        : connection_{connection}, session_{session}, is_shared_{is_shared} {}
+    DirectOutlet(transport::Connection& connection, bool is_shared) : connection_{connection}, is_shared_{is_shared} {}
 
     void send(ByteBuffer frames) override { connection_.send(std::move(frames)); }
     void send(ReplyParts frame) override {
@@ -88,7 +63,7 @@ public:
         connection_.send(std::move(frame.after));
     }
     void send_encoded(const std::function<void(ByteBuffer&)>& encode) override { connection_.send_encoded(encode); }
-    void tell(UniqueFunction<void(SessionCalls&)> call) override { call(session_); }
+    void tell(UniqueFunction<void()> call) override { call(); }
 
     std::size_t queued_bytes() const override { return connection_.queued_bytes(); }
     bool has_drained(std::size_t at_most) const override { return connection_.has_drained(at_most); }
@@ -107,7 +82,6 @@ private:
     }
 
     transport::Connection& connection_;
-    SessionCalls& session_;
     const bool is_shared_;
     Permits turns_{1};
 };

@@ -19,8 +19,7 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/permits.h"
 #include "common/runtime/signal.h"
-#include "common/wire/catalogue.h"
-#include "segmentstore/port/session_shared.h"
+#include "segmentstore/store/back_pressure.h"
 
 namespace millrace::segmentstore {
 
@@ -33,6 +32,14 @@ public:
 
 protected:
     ~ReplyRoom() = default;
+};
+
+// Why a held request cannot be served.
+enum class Hindrance : std::uint8_t {
+    kNone,
+    kStopped,      // its container has closed here, is stuck, or did not open in time
+    kStorageAway,  // it needs long-term storage, which does not answer
+    kPastLost,     // long-term storage has lost the attributes that it needs
 };
 
 class HeldRequests {
@@ -51,9 +58,8 @@ public:
     // The recalls of one connection that run at a time.
     static constexpr std::size_t kRecallsMax = 64;
 
-    // Called once, unless the connection ends first. `refusal` is null, or kStoppedMessage, kStorageAwayMessage or
-    // kPastLostMessage.
-    using Answer = UniqueFunction<void(const char* refusal)>;
+    // Called once, unless the connection ends first. With a hindrance, the caller must refuse the request.
+    using Answer = UniqueFunction<void(Hindrance)>;
 
     // The segment that a request concerns, and the attributes that it uses; see Container::must_recall().
     struct Subject {
@@ -63,14 +69,14 @@ public:
     };
 
     // The object's coroutines run in `gate`.
-    HeldRequests(SessionShared& shared, ReplyRoom& replies, Gate& gate)
+    HeldRequests(BackPressure& shared, ReplyRoom& replies, Gate& gate)
         : shared_{shared}, replies_{replies}, gate_{gate} {}
 
     // Whether a request must be held, either because it cannot run yet or because earlier requests are held.
-    bool has_to_wait(wire::FrameType type, ContainerId place) const;
+    bool has_to_wait(RequestKind kind, ContainerId place) const;
     // Whether a request must be held until these attributes have come back from long-term storage.
     bool must_recall(ContainerId place, std::string_view segment, std::span<const container::AttributeId> ids) const;
-    void hold(wire::FrameType type, ContainerId place, std::size_t bytes, Answer answer, Subject subject);
+    void hold(RequestKind kind, ContainerId place, std::size_t bytes, Answer answer, Subject subject);
 
     bool empty() const { return requests_.empty(); }
     bool are_too_many() const { return bytes_ > bytes_max(); }
@@ -83,7 +89,7 @@ public:
 
 private:
     struct Request {
-        wire::FrameType type{};
+        RequestKind kind{};
         std::size_t bytes = 0;
         MonotonicTime since;
         Answer answer;
@@ -92,14 +98,12 @@ private:
     // A container and a segment. The container's own queue has no segment.
     using QueueKey = std::pair<ContainerId, std::string>;
     struct Turn {
-        const char* refusal = nullptr;
+        Hindrance hindrance = Hindrance::kNone;
         bool steps_aside = false;
         std::optional<container::AdmissionCredits::Claim> claim{};
     };
 
-    std::size_t bytes_max() const {
-        return shared_.held_bytes > kAllBytesMax / shared_.options.loops ? kLittle : kBytesMax;
-    }
+    std::size_t bytes_max() const { return shared_.held_bytes > kAllBytesMax / shared_.loops ? kLittle : kBytesMax; }
     void forget(const Request& request) {
         bytes_ -= request.bytes;
         shared_.held_bytes -= request.bytes;
@@ -113,10 +117,9 @@ private:
     Task<void> serve(QueueKey key);
     // Waits until the request can be served, must be refused, or must step aside.
     Task<Turn> wait_for_turn(const QueueKey& key, const Request& request);
-    // Returns the refusal, or null.
-    Task<const char*> recall(ContainerHandle container, const Request& request);
+    Task<Hindrance> recall(ContainerHandle container, const Request& request);
 
-    SessionShared& shared_;
+    BackPressure& shared_;
     ReplyRoom& replies_;
     Gate& gate_;
     std::map<QueueKey, std::deque<Request>> requests_;  // a queue stays, even if empty, while it is being served
