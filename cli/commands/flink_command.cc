@@ -8,8 +8,8 @@
 #include "cli/flink/follower.h"
 #include "cli/input/secret_file.h"
 #include "common/base/base64.h"
+#include "common/http/client/http_client.h"
 #include "common/runtime/asio/asio_runtime.h"
-#include "segmentstore/storage/s3/http.h"
 #include "server/os/clocks.h"
 #include "server/os/wall_time.h"
 
@@ -40,7 +40,7 @@ Result<std::string> authorization(const FlinkFollowArguments& arguments) {
     return "Bearer " + token;
 }
 
-flink::Send flink_sender(storage::s3::Http& http, const storage::s3::Url& url, const FlinkFollowArguments& arguments,
+flink::Send flink_sender(web::Http& http, const web::Url& url, const FlinkFollowArguments& arguments,
                          std::string login) {
     return [&http, &arguments, url, login = std::move(login)](const std::string& path,
                                                               const std::string& body) mutable -> Result<flink::Reply> {
@@ -48,7 +48,7 @@ flink::Send flink_sender(storage::s3::Http& http, const storage::s3::Url& url, c
         if (can_read_again(arguments.token_file.value_or(arguments.password_file.value_or("")))) {
             if (const Result<std::string> fresh = authorization(arguments)) login = *fresh;
         }
-        storage::s3::Fields headers{{"content-type", "application/json"}};
+        web::Fields headers{{"content-type", "application/json"}};
         if (!login.empty()) headers["authorization"] = login;
         const auto reply = http.send({.method = body.empty() ? "GET" : "PUT",
                                       .url = url.to_string() + path,
@@ -56,7 +56,7 @@ flink::Send flink_sender(storage::s3::Http& http, const storage::s3::Url& url, c
                                       .body = as_bytes(body),
                                       .reply_bytes_max = 16 << 20,
                                       .silence_max = std::chrono::seconds{10},
-                                      .may_use_proxy = !storage::s3::is_loopback(url.host)});
+                                      .may_use_proxy = !web::is_loopback(url.host)});
         if (reply) return flink::Reply{reply->status, std::string{as_text(reply->body.view())}};
         if (!reply.error().is(ErrorCode::kFailedPrecondition)) return reply.error();
         return Error{ErrorCode::kFailedPrecondition,
@@ -66,7 +66,7 @@ flink::Send flink_sender(storage::s3::Http& http, const storage::s3::Url& url, c
 
 int follow_with_flink(const CommandLine& line, FlinkFollowArguments arguments) {
     const auto invalid = [&](const std::string& why) { return fail_usage(line, {ErrorCode::kInvalidArgument, why}); };
-    const auto url = storage::s3::Url::parse(arguments.address);
+    const auto url = web::Url::parse(arguments.address);
     if (!url) return invalid("--flink is not an address: " + url.error().detail());
     if (arguments.job && !flink::is_id(*arguments.job))
         return invalid("--job is not a job's id, which has 32 hex digits");
@@ -75,7 +75,7 @@ int follow_with_flink(const CommandLine& line, FlinkFollowArguments arguments) {
     if (arguments.user.has_value() != arguments.password_file.has_value())
         return invalid("--flink-user and --flink-password-file need each other");
     if (arguments.user && arguments.token_file) return invalid("give either --flink-user or --flink-token-file");
-    if ((arguments.user || arguments.token_file) && url->scheme != "https" && !storage::s3::is_loopback(url->host) &&
+    if ((arguments.user || arguments.token_file) && url->scheme != "https" && !web::is_loopback(url->host) &&
         !*line.client.allow_plaintext)
         return invalid("a login to another machine needs --flink https://..., or --allow-plaintext-credentials");
     const Result<std::string> login = authorization(arguments);
@@ -85,7 +85,7 @@ int follow_with_flink(const CommandLine& line, FlinkFollowArguments arguments) {
 
     return with_stream(line, arguments.stream, [&](const StreamName& stream, StreamManager& streams) -> int {
         AsioRuntime runtime;
-        storage::s3::Http http{runtime.bundle().clock, arguments.authorities};
+        web::Http http{runtime.bundle().clock, arguments.authorities, "--flink-ca"};
         bool prints = true;
         const auto say = [&](const std::string& sentence) {
             const std::string time = format_utc(std::chrono::floor<std::chrono::seconds>(instant_now()));

@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/text.h"
-#include "segmentstore/storage/s3/http.h"
+#include "common/http/client/http_client.h"
 
 namespace millrace::cli::flink {
 namespace {
@@ -53,7 +53,7 @@ Error refusal(const std::string& path, const Reply& reply, const Json& body) {
     if (why.empty() && !passes) return strange_reply(path);
     if (reply.status == 404 || mentions("FlinkJobNotFoundException")) return {ErrorCode::kNotFound, "no such job"};
     // Flink puts a stack trace behind the message.
-    const std::string shown = storage::s3::quotable(trimmed(std::string_view{why}.substr(0, why.find("\n\tat "))));
+    const std::string shown = web::quotable(trimmed(std::string_view{why}.substr(0, why.find("\n\tat "))));
     return {passes ? ErrorCode::kUnavailable : ErrorCode::kFailedPrecondition,
             "Flink answers with " + std::to_string(reply.status) + (shown.empty() ? "" : ": " + shown)};
 }
@@ -95,7 +95,7 @@ Result<std::vector<std::string>> FlinkRest::unfinished_jobs() {
 Result<Job> FlinkRest::job(const std::string& id) {
     const std::string path = "/jobs/" + id;
     MR_TRY(const Json details, ask(send_, path));
-    Job job{storage::s3::quotable(text_in(member(details, "state"))), {}};
+    Job job{web::quotable(text_in(member(details, "state"))), {}};
     if (job.state.empty()) return strange_reply(path);
     if (job.state != "RUNNING") return job;
     MR_TRY(const Json requirements, ask(send_, path + "/resource-requirements"));
@@ -109,7 +109,7 @@ Result<Job> FlinkRest::job(const std::string& id) {
                             parallelism_in(member(one, "maxParallelism")),
                             parallelism_in(member(bounds, "lowerBound")),
                             parallelism_in(member(bounds, "upperBound")),
-                            storage::s3::quotable(text_in(member(one, "name")))};
+                            web::quotable(text_in(member(one, "name")))};
         if (!is_id(vertex.id) || std::min({vertex.running, vertex.most, vertex.lower, vertex.upper}) == 0)
             return strange_reply(path);
         job.vertices.push_back(vertex);

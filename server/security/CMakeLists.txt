@@ -4,5 +4,5 @@
 millrace_library(security
   SOURCES agreement.cc first_secrets.cc http_guard.cc key_download.cc rpc_metrics.cc security.cc
     server_certificate.cc
-  USES access auth base cluster controller frontend http ledger limits metadata node os rpc rpc_grpc runtime
-    runtime_asio port storage_s3 store settings telemetry tls)
+  USES access auth base cluster controller frontend http http_client ledger limits metadata node os rpc rpc_grpc runtime
+    runtime_asio port store settings telemetry tls)

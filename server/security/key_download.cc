@@ -3,14 +3,12 @@
 
 #include <memory>
 
+#include "common/http/client/http_client.h"
 #include "common/runtime/asio/thread_pool.h"
-#include "segmentstore/storage/s3/http.h"
 #include "server/os/secret_files.h"
 
 namespace millrace::server {
 namespace {
-
-namespace web = storage::s3;
 
 constexpr std::chrono::seconds kDownloadLimit{15};
 
@@ -25,7 +23,7 @@ public:
 
     Task<Result<std::string>> fetch() {
         // A new client has its own time limit, and reads renewed authorities.
-        http_ = std::make_shared<web::Http>(clock_, authorities_);
+        http_ = std::make_shared<web::Http>(clock_, authorities_, "jwt-keys-ca");
         http_->give_up_after(kDownloadLimit);
         return run_blocking(thread_, [this, http = http_] { return download(*http); });
     }
@@ -43,21 +41,15 @@ private:
             request.headers["authorization"] = "Bearer " + token;
         }
         const Result<web::HttpReply> reply = http.send(request);
-        if (!reply) return explained(reply.error());
+        if (!reply && reply.error().is(ErrorCode::kClosed))
+            return Error{ErrorCode::kTimedOut, "no whole answer within 15 s"};
+        if (!reply) return reply.error();
         if (reply->succeeded()) return std::string{as_text(reply->body.view())};
         std::string why = "the provider answered with status " + std::to_string(reply->status);
         if (const std::string other = reply->header("location"); !other.empty())
             why += "; the server follows no redirect, so name " + web::quotable(other);
         if (reply->status == 401 || reply->status == 403) why += "; check jwt-keys-token-file";
         return Error{ErrorCode::kUnavailable, why};
-    }
-
-    // The HTTP client words these two errors for long-term storage.
-    static Error explained(const Error& error) {
-        if (error.is(ErrorCode::kClosed)) return {ErrorCode::kTimedOut, "no whole answer within 15 s"};
-        if (!error.is(ErrorCode::kFailedPrecondition)) return error;
-        return {error.code(), error.detail().substr(0, error.detail().rfind(". ")) +
-                                  ". jwt-keys-ca names the file of trusted certificates"};
     }
 
     Clock& clock_;

@@ -48,7 +48,8 @@ OUTSIDE = [
     (r"<(grpc|grpcpp)/", ("common/rpc/grpc/",)),
     (r"<spdlog/", ("common/telemetry/",)),
     (r"<CLI/", ("cli/",)),
-    (r"<(curl/|pugixml)", ("segmentstore/storage/s3/",)),
+    (r"<curl/", ("common/http/client/",)),
+    (r"<pugixml", ("segmentstore/storage/s3/",)),
     (
         r"<openssl/",
         (

@@ -151,7 +151,7 @@ Result<std::string> AwsSettings::region() const {
     if (region.empty()) region = "us-east-1";
     if (has_only(lower_case(region), "-_")) return region;
     return Error{ErrorCode::kInvalidArgument,
-                 "'" + quotable(region) + "' is not the name of a region; check AWS_REGION"};
+                 "'" + web::quotable(region) + "' is not the name of a region; check AWS_REGION"};
 }
 
 std::string AwsSettings::configured_endpoint(const std::string& service) const {
@@ -164,22 +164,22 @@ std::string AwsSettings::configured_endpoint(const std::string& service) const {
     return {};
 }
 
-Result<Url> AwsSettings::endpoint(const std::string& service) const {
+Result<web::Url> AwsSettings::endpoint(const std::string& service) const {
     if (const std::string configured = configured_endpoint(service); !configured.empty()) {
-        Result<Url> url = Url::parse(configured);
+        Result<web::Url> url = web::Url::parse(configured);
         if (!url) return std::move(url).error().while_doing("the endpoint (AWS_ENDPOINT_URL or endpoint_url)");
         return url;
     }
     MR_TRY(const std::string name, region());
-    return Url{"https", service + "." + name + (name.starts_with("cn-") ? ".amazonaws.com.cn" : ".amazonaws.com"), "",
-               ""};
+    return web::Url{"https", service + "." + name + (name.starts_with("cn-") ? ".amazonaws.com.cn" : ".amazonaws.com"),
+                    "", ""};
 }
 
-Result<Url> AwsSettings::bucket_url(const std::string& bucket) const {
-    MR_TRY(Url url, endpoint("s3"));
+Result<web::Url> AwsSettings::bucket_url(const std::string& bucket) const {
+    MR_TRY(web::Url url, endpoint("s3"));
     const std::string style = in_profile("s3.addressing_style");
     if (style != "path" && style != "virtual" && style != "auto" && !style.empty()) {
-        return Error{ErrorCode::kInvalidArgument, "addressing_style in AWS's config file is '" + quotable(style) +
+        return Error{ErrorCode::kInvalidArgument, "addressing_style in AWS's config file is '" + web::quotable(style) +
                                                       "'; it should be path, virtual or auto"};
     }
     // Other servers rarely have a host name for each bucket, and AWS's certificate covers no name with a dot.

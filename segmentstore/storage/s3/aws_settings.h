@@ -9,7 +9,8 @@
 #include <string>
 #include <string_view>
 
-#include "segmentstore/storage/s3/http.h"
+#include "common/http/client/http_client.h"
+#include "segmentstore/storage/s3/signature.h"
 
 namespace millrace::storage::s3 {
 
@@ -40,9 +41,9 @@ public:
     // kInvalidArgument for all three.
     Result<std::string> region() const;
     // The address of "s3" or "sts".
-    Result<Url> endpoint(const std::string& service) const;
+    Result<web::Url> endpoint(const std::string& service) const;
     // The bucket's name is part of the host or of the path.
-    Result<Url> bucket_url(const std::string& bucket) const;
+    Result<web::Url> bucket_url(const std::string& bucket) const;
 
 private:
     std::string configured_endpoint(const std::string& service) const;

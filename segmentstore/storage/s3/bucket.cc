@@ -22,7 +22,7 @@ std::string xml_escaped(std::string_view text) {
     return escaped;
 }
 
-Result<void> gone_or_error(Result<HttpReply> reply) {
+Result<void> gone_or_error(Result<web::HttpReply> reply) {
     if (reply || reply.error().is(ErrorCode::kNotFound)) return ok();
     return std::move(reply).error();
 }
@@ -34,7 +34,7 @@ Error Bucket::odd_reply(const std::string& name, const std::string& what) const 
 }
 
 Result<Bytes> Bucket::get(const std::string& name, std::size_t bytes_max) {
-    MR_TRY(HttpReply reply, client_->send({.method = "GET", .name = name, .reply_bytes_max = bytes_max}));
+    MR_TRY(web::HttpReply reply, client_->send({.method = "GET", .name = name, .reply_bytes_max = bytes_max}));
     return Bytes{std::move(reply.body)};
 }
 
@@ -44,7 +44,7 @@ Result<Bytes> Bucket::get_range(const std::string& name, std::uint64_t offset, s
         return Bytes{};
     }
     const std::string first = std::to_string(offset);
-    Result<HttpReply> reply =
+    Result<web::HttpReply> reply =
         client_->send({.method = "GET",
                        .name = name,
                        .headers = {{"range", "bytes=" + first + "-" + std::to_string(offset + length - 1)}},
@@ -63,13 +63,13 @@ Result<Bytes> Bucket::get_range(const std::string& name, std::uint64_t offset, s
     const std::string expected = "bytes " + first + "-" + std::to_string(offset + got - 1) + "/";
     if (!range.starts_with(expected) || got > length ||
         (got < length && parse_number<std::uint64_t>(range.substr(expected.size())) != offset + got)) {
-        return odd_reply(name, "does not have the requested range: " + quotable(range));
+        return odd_reply(name, "does not have the requested range: " + web::quotable(range));
     }
     return Bytes{std::move(reply->body)};
 }
 
-Result<HttpReply> Bucket::head(const std::string& name) {
-    Result<HttpReply> reply = client_->send({.method = "HEAD", .name = name});
+Result<web::HttpReply> Bucket::head(const std::string& name) {
+    Result<web::HttpReply> reply = client_->send({.method = "HEAD", .name = name});
     if (reply || !(reply.error().is(ErrorCode::kPermissionDenied) || reply.error().is(ErrorCode::kIo))) return reply;
     // A reply to HEAD has no body that names the cause. A GET has, and it renews credentials that have expired.
     MR_TRY_VOID(get_range(name, 0, 1));
@@ -77,14 +77,14 @@ Result<HttpReply> Bucket::head(const std::string& name) {
 }
 
 Result<std::uint64_t> Bucket::size(const std::string& name) {
-    MR_TRY(const HttpReply reply, head(name));
+    MR_TRY(const web::HttpReply reply, head(name));
     const std::optional<std::uint64_t> size = parse_number<std::uint64_t>(reply.header("content-length"));
     if (!size) return odd_reply(name, "has no length");
     return *size;
 }
 
 Result<void> Bucket::require_absent(const std::string& name) {
-    Result<HttpReply> found = head(name);
+    Result<web::HttpReply> found = head(name);
     if (found) return Error{ErrorCode::kAlreadyExists, client_->describe(name) + " exists already"};
     return gone_or_error(std::move(found));
 }
@@ -99,7 +99,7 @@ Result<std::vector<std::string>> Bucket::list(const std::string& folder, bool de
     if (!deep) request.query["delimiter"] = "/";
     std::vector<std::string> names;
     while (names.size() < enough) {
-        MR_TRY(const HttpReply reply, client_->send(request));
+        MR_TRY(const web::HttpReply reply, client_->send(request));
         const Xml page{reply.body.view()};
         for (const auto& keys : {page.each("Contents", "Key"), page.each("CommonPrefixes", "Prefix")}) {
             for (const std::string& key : keys) {
@@ -128,7 +128,7 @@ Result<void> Bucket::publish(Request request, const std::string& writer) {
     // Some servers ignore the condition. With them, this check finds all but a simultaneous writer.
     MR_TRY_VOID(require_absent(name));
     if (!refuses_conditions_) request.headers["if-none-match"] = "*";
-    Result<HttpReply> reply = client_->send(request);
+    Result<web::HttpReply> reply = client_->send(request);
     if (!reply && reply.error().is(ErrorCode::kUnsupported) && request.headers.erase("if-none-match") > 0) {
         reply = client_->send(request);
         if (reply && !refuses_conditions_.exchange(true)) {
@@ -137,7 +137,7 @@ Result<void> Bucket::publish(Request request, const std::string& writer) {
     }
     if (reply) return ok();
     if (reply.error().is(ErrorCode::kAlreadyExists) || reply.error().is(ErrorCode::kNotFound)) {
-        const Result<HttpReply> found = head(name);
+        const Result<web::HttpReply> found = head(name);
         if (found && found->header(kWriterHeader) == writer) return ok();
         if (found) return Error{ErrorCode::kAlreadyExists, client_->describe(name) + " exists already"};
         if (!found.error().is(ErrorCode::kNotFound)) return Error{found.error()}.with_unknown_fate();
@@ -160,7 +160,7 @@ Result<void> Bucket::overwrite(const std::string& name, ByteView contents) {
 }
 
 Result<void> Bucket::remove(const std::string& name) {
-    Result<HttpReply> reply = client_->send({.method = "DELETE", .name = name});
+    Result<web::HttpReply> reply = client_->send({.method = "DELETE", .name = name});
     if (reply) keeps_versions_ = reply->header("x-amz-delete-marker") == "true";
     if (keeps_versions_ && !warned_of_versions_.exchange(true)) {
         MR_LOG_WARN("the bucket keeps old versions of removed objects; add a lifecycle rule that expires them",
@@ -171,18 +171,18 @@ Result<void> Bucket::remove(const std::string& name) {
 
 Result<Upload> Bucket::begin_upload(const std::string& name) {
     Upload upload{name, "", new_writer()};
-    MR_TRY(const HttpReply reply, client_->send({.method = "POST",
-                                                 .name = name,
-                                                 .query = {{"uploads", ""}},
-                                                 .headers = {{kWriterHeader, upload.writer}},
-                                                 .expects = "InitiateMultipartUploadResult"}));
+    MR_TRY(const web::HttpReply reply, client_->send({.method = "POST",
+                                                      .name = name,
+                                                      .query = {{"uploads", ""}},
+                                                      .headers = {{kWriterHeader, upload.writer}},
+                                                      .expects = "InitiateMultipartUploadResult"}));
     upload.id = Xml{reply.body.view()}.text("UploadId");
     if (upload.id.empty()) return odd_reply(name, "names no upload");
     return upload;
 }
 
 Result<std::string> Bucket::put_part(const Upload& upload, std::size_t number, ByteView contents) {
-    MR_TRY(const HttpReply reply,
+    MR_TRY(const web::HttpReply reply,
            client_->send({.method = "PUT",
                           .name = upload.name,
                           .query = {{"partNumber", std::to_string(number)}, {"uploadId", upload.id}},
@@ -215,10 +215,10 @@ Result<void> Bucket::abort(const Upload& upload) {
 Result<void> Bucket::abort_all(const std::string& name) {
     const std::string key = client_->place().prefix + name;
     const auto abort_listed = [&]() -> Result<void> {
-        MR_TRY(const HttpReply reply, client_->send({.method = "GET",
-                                                     .name = std::nullopt,
-                                                     .query = {{"uploads", ""}, {"prefix", key}},
-                                                     .expects = "ListMultipartUploadsResult"}));
+        MR_TRY(const web::HttpReply reply, client_->send({.method = "GET",
+                                                          .name = std::nullopt,
+                                                          .query = {{"uploads", ""}, {"prefix", key}},
+                                                          .expects = "ListMultipartUploadsResult"}));
         const Xml page{reply.body.view()};
         const std::vector<std::string> keys = page.each("Upload", "Key");
         const std::vector<std::string> ids = page.each("Upload", "UploadId");

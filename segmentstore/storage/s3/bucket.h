@@ -55,7 +55,7 @@ public:
     Result<void> abort_all(const std::string& name);
 
 private:
-    Result<HttpReply> head(const std::string& name);
+    Result<web::HttpReply> head(const std::string& name);
     Result<void> publish(Request request, const std::string& writer);
     std::string new_writer();
     Error odd_reply(const std::string& name, const std::string& what) const;

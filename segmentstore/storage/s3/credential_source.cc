@@ -39,7 +39,7 @@ bool fits_header(std::string_view text) {
 
 // Plain HTTP is safe only on this machine, and to the agents of ECS and EKS.
 bool is_local_service(const std::string& host) {
-    return is_loopback(host) || host == "169.254.170.2" || host == "169.254.170.23" || host == "[fd00:ec2::23]";
+    return web::is_loopback(host) || host == "169.254.170.2" || host == "169.254.170.23" || host == "[fd00:ec2::23]";
 }
 
 }  // namespace
@@ -143,16 +143,16 @@ Result<CredentialSource::Found> CredentialSource::find() {
     return found;
 }
 
-Result<std::string> CredentialSource::ask(const HttpRequest& request, const std::string& source) {
+Result<std::string> CredentialSource::ask(const web::HttpRequest& request, const std::string& source) {
     const std::string doing = "get credentials from " + source;
     if (!std::ranges::all_of(request.headers, [](const auto& header) { return fits_header(header.second); })) {
         return no_credentials(doing + ": its token contains a line break or another odd character");
     }
-    Result<HttpReply> reply = http_.send(request);
+    Result<web::HttpReply> reply = http_.send(request);
     if (!reply) return std::move(reply).error().while_doing(doing);
     if (reply->succeeded()) return std::string{as_text(reply->body.view())};
     // Quote only the code, because a message may repeat the token.
-    const std::string code = quotable(Xml{reply->body.view()}.text("Error/Code"));
+    const std::string code = web::quotable(Xml{reply->body.view()}.text("Error/Code"));
     const bool passes =
         reply->status >= 500 || reply->status == 429 || code == "IDPCommunicationError" || code == "Throttling";
     return Error{
@@ -160,7 +160,7 @@ Result<std::string> CredentialSource::ask(const HttpRequest& request, const std:
         doing + ": it answers with status " + std::to_string(reply->status) + (code.empty() ? "" : ", " + code)};
 }
 
-Result<CredentialSource::Found> CredentialSource::ask_for_json(HttpRequest request, const std::string& source) {
+Result<CredentialSource::Found> CredentialSource::ask_for_json(web::HttpRequest request, const std::string& source) {
     request.reply_bytes_max = 64 * 1024;
     MR_TRY(const std::string body, ask(request, source));
     const auto json = nlohmann::json::parse(body, nullptr, false);
@@ -183,7 +183,7 @@ Result<CredentialSource::Found> CredentialSource::from_web_identity(const AwsSet
                                            {"RoleArn", role},
                                            {"RoleSessionName", session.empty() ? "millrace" : session},
                                            {"WebIdentityToken", *token}});
-    MR_TRY(const Url url, settings.endpoint("sts"));
+    MR_TRY(const web::Url url, settings.endpoint("sts"));
     const std::string source = "the role " + role + " at " + url.to_string();
     MR_TRY(const std::string body, ask({.method = "POST",
                                         .url = url.to_string() + "/",
@@ -200,11 +200,11 @@ Result<CredentialSource::Found> CredentialSource::from_web_identity(const AwsSet
 
 Result<CredentialSource::Found> CredentialSource::from_container(const AwsSettings& settings) {
     const std::string relative = settings.variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
-    HttpRequest request{.url = relative.empty() ? settings.variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")
-                                                : "http://169.254.170.2" + relative,
-                        .silence_max = kLocalSilenceMax,
-                        .may_use_proxy = false};
-    const Result<Url> url = Url::parse(request.url);
+    web::HttpRequest request{.url = relative.empty() ? settings.variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")
+                                                     : "http://169.254.170.2" + relative,
+                             .silence_max = kLocalSilenceMax,
+                             .may_use_proxy = false};
+    const Result<web::Url> url = web::Url::parse(request.url);
     if (!url || (url->scheme == "http" && !is_local_service(url->host))) {
         return Error{
             ErrorCode::kInvalidArgument,
@@ -228,17 +228,17 @@ Result<CredentialSource::Found> CredentialSource::from_instance(const AwsSetting
     if (::strcasecmp(settings.variable("AWS_EC2_METADATA_DISABLED").c_str(), "true") == 0)
         return no_credentials(advice);
     const std::string named = settings.either("AWS_EC2_METADATA_SERVICE_ENDPOINT", "ec2_metadata_service_endpoint");
-    Result<Url> url = Url::parse(named.empty() ? "http://169.254.169.254" : named);
+    Result<web::Url> url = web::Url::parse(named.empty() ? "http://169.254.169.254" : named);
     if (!url) return std::move(url).error().while_doing("AWS_EC2_METADATA_SERVICE_ENDPOINT");
     const std::string source = "the instance's role at " + url->authority();
     const auto explain = [&](const Error& error) {
         return kind_ || error.is(ErrorCode::kClosed) ? error : no_credentials(advice + " (" + error.detail() + ")");
     };
-    HttpRequest request{.method = "PUT",
-                        .url = url->to_string() + "/latest/api/token",
-                        .headers = {{"x-aws-ec2-metadata-token-ttl-seconds", "60"}},
-                        .silence_max = kLocalSilenceMax,
-                        .may_use_proxy = false};
+    web::HttpRequest request{.method = "PUT",
+                             .url = url->to_string() + "/latest/api/token",
+                             .headers = {{"x-aws-ec2-metadata-token-ttl-seconds", "60"}},
+                             .silence_max = kLocalSilenceMax,
+                             .may_use_proxy = false};
     const Result<std::string> token = ask(request, source);
     if (!token) return explain(token.error());
     request.method = "GET";

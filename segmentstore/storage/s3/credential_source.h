@@ -15,7 +15,7 @@ namespace millrace::storage::s3 {
 
 class CredentialSource {
 public:
-    CredentialSource(Http& http, Environment environment) : http_{http}, environment_{std::move(environment)} {}
+    CredentialSource(web::Http& http, Environment environment) : http_{http}, environment_{std::move(environment)} {}
 
     // Blocks while it asks a service. If a renewal fails, it returns the previous credentials until they expire.
     // Errors: kUnauthenticated (none exist, or a service refuses), kUnavailable, kInvalidArgument, kUnsupported,
@@ -36,13 +36,13 @@ private:
     Result<Found> from_web_identity(const AwsSettings& settings);
     Result<Found> from_container(const AwsSettings& settings);
     Result<Found> from_instance(const AwsSettings& settings);
-    Result<Found> ask_for_json(HttpRequest request, const std::string& source);
+    Result<Found> ask_for_json(web::HttpRequest request, const std::string& source);
     // Returns the body of a successful reply.
-    Result<std::string> ask(const HttpRequest& request, const std::string& source);
+    Result<std::string> ask(const web::HttpRequest& request, const std::string& source);
     // REQUIRES: mutex_.
     bool has_valid() const;
 
-    Http& http_;
+    web::Http& http_;
     const Environment environment_;
     std::mutex renewing_;  // held during a renewal, and for kind_
     std::optional<Kind> kind_;

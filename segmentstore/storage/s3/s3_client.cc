@@ -29,21 +29,21 @@ bool is_answer(const Error& error) {
 Result<std::unique_ptr<Client>> Client::make(Clock& clock, Place place, Options options, std::uint64_t seed) {
     MR_TRY(const AwsSettings settings, AwsSettings::read(options.environment));
     MR_TRY(std::string region, settings.region());
-    MR_TRY(Url url, settings.bucket_url(place.bucket));
-    if (url.scheme == "http" && !is_loopback(url.host)) {
+    MR_TRY(web::Url url, settings.bucket_url(place.bucket));
+    if (url.scheme == "http" && !web::is_loopback(url.host)) {
         MR_LOG_WARN("events travel to S3 in plain text; use an https endpoint", {"endpoint", url.authority()});
     }
     return std::unique_ptr<Client>{new Client{clock, std::move(place), std::move(options), seed, std::move(url),
                                               std::move(region), settings.either("AWS_CA_BUNDLE", "ca_bundle")}};
 }
 
-Client::Client(Clock& clock, Place place, Options options, std::uint64_t seed, Url url, std::string region,
+Client::Client(Clock& clock, Place place, Options options, std::uint64_t seed, web::Url url, std::string region,
                std::string ca_bundle)
     : place_{std::move(place)},
       options_{std::move(options)},
       url_{std::move(url)},
       region_{std::move(region)},
-      http_{clock, std::move(ca_bundle)},
+      http_{clock, std::move(ca_bundle), "AWS_CA_BUNDLE"},
       credentials_{http_, options_.environment},
       random_{seed} {}
 
@@ -52,13 +52,13 @@ std::uint64_t Client::random() {
     return random_.next();
 }
 
-Result<HttpReply> Client::send(const Request& request) {
+Result<web::HttpReply> Client::send(const Request& request) {
     const std::string payload_hash = sha256_hex(request.body);
     const MonotonicTime last_start = http_.clock().now() + options_.max_wait;
     Backoff backoff{options_.first_pause, Backoff::Duration::max()};
     bool renewed = false;
     for (int attempts = 1;; ++attempts) {
-        Result<HttpReply> reply = attempt(request, payload_hash);
+        Result<web::HttpReply> reply = attempt(request, payload_hash);
         if (reply) return reply;
         const Error& error = reply.error();
         // Unlike is_transient(), this leaves out kClosed, which means here that the storage is closing.
@@ -84,7 +84,7 @@ Result<HttpReply> Client::send(const Request& request) {
 }
 
 // kTimedOut means that the signature's time was wrong.
-Result<HttpReply> Client::attempt(const Request& request, const std::string& payload_hash) {
+Result<web::HttpReply> Client::attempt(const Request& request, const std::string& payload_hash) {
     MR_TRY(const Credentials credentials, credentials_.get());
     std::string path = url_.path;
     if (request.name || path.empty())
@@ -92,19 +92,19 @@ Result<HttpReply> Client::attempt(const Request& request, const std::string& pay
     const std::string query = encode_query(request.query);
     // An error's body may be longer than a short range.
     constexpr std::size_t kErrorBytesMax = 64 * 1024;
-    HttpRequest http{.method = request.method,
-                     .url = url_.scheme + "://" + url_.authority() + path + (query.empty() ? "" : "?" + query),
-                     .headers = request.headers,
-                     .body = request.body,
-                     .reply_bytes_max = std::max(request.reply_bytes_max, kErrorBytesMax),
-                     .silence_max = options_.silence_max};
+    web::HttpRequest http{.method = request.method,
+                          .url = url_.scheme + "://" + url_.authority() + path + (query.empty() ? "" : "?" + query),
+                          .headers = request.headers,
+                          .body = request.body,
+                          .reply_bytes_max = std::max(request.reply_bytes_max, kErrorBytesMax),
+                          .silence_max = options_.silence_max};
     http.headers["host"] = url_.authority();
     const WallTime signed_at = http_.clock().wall_now() + clock_offset_.load();
     sign({request.method, path, query, payload_hash, region_, signed_at}, credentials, http.headers);
 
     S3Metrics::requests(request.method).add();
     const MonotonicTime began = http_.clock().now();
-    Result<HttpReply> reply = http_.send(http);
+    Result<web::HttpReply> reply = http_.send(http);
     metrics_.seconds.observe(std::chrono::duration<double>{http_.clock().now() - began}.count());
     if (!reply) return reply;
     metrics_.received.add(reply->body.size());
@@ -119,8 +119,8 @@ Result<HttpReply> Client::attempt(const Request& request, const std::string& pay
     return explain(request, *reply, credentials);
 }
 
-std::optional<Error> Client::correct_clock(const HttpReply& reply, WallTime signed_at) {
-    const std::optional<WallTime> theirs = parse_http_date(reply.header("date"));
+std::optional<Error> Client::correct_clock(const web::HttpReply& reply, WallTime signed_at) {
+    const std::optional<WallTime> theirs = web::parse_http_date(reply.header("date"));
     if (!theirs || std::chrono::abs(*theirs - signed_at) < kSkewNoticed) return std::nullopt;
     const std::chrono::milliseconds offset = *theirs - http_.clock().wall_now();
     const std::string sentence =
@@ -133,11 +133,11 @@ std::optional<Error> Client::correct_clock(const HttpReply& reply, WallTime sign
     return Error{ErrorCode::kTimedOut, sentence + ", which refuses the request. Set the clock"};
 }
 
-Error Client::explain(const Request& request, const HttpReply& reply, const Credentials& credentials) const {
+Error Client::explain(const Request& request, const web::HttpReply& reply, const Credentials& credentials) const {
     const Xml body{reply.body.view()};
     const bool is_error = body.root() == "Error";
-    const std::string code = is_error ? quotable(without_secrets(body.text("Code"), credentials)) : "";
-    const std::string message = is_error ? quotable(without_secrets(body.text("Message"), credentials)) : "";
+    const std::string code = is_error ? web::quotable(without_secrets(body.text("Code"), credentials)) : "";
+    const std::string message = is_error ? web::quotable(without_secrets(body.text("Message"), credentials)) : "";
     const long status = reply.status;
     const std::string answer = "status " + std::to_string(status) + (code.empty() ? "" : ", " + code) +
                                (message.empty() ? "" : ": " + message);
@@ -161,8 +161,8 @@ Error Client::explain(const Request& request, const HttpReply& reply, const Cred
     std::string region = reply.header("x-amz-bucket-region");
     if (region.empty()) region = body.text("Region");
     if (status < 500 && !region.empty() && region != region_) {
-        return because(ErrorCode::kFailedPrecondition,
-                       "the bucket is in the region " + quotable(region) + ", not in " + region_ + ". Set AWS_REGION");
+        return because(ErrorCode::kFailedPrecondition, "the bucket is in the region " + web::quotable(region) +
+                                                           ", not in " + region_ + ". Set AWS_REGION");
     }
     if (status == 301 || code == "AuthorizationHeaderMalformed" || code == "IllegalLocationConstraintException") {
         return because(ErrorCode::kFailedPrecondition,

@@ -39,29 +39,29 @@ public:
     // kAlreadyExists (If-None-Match failed), kTruncated (the range begins after the end), kUnsupported (the server
     // lacks a feature). Others: kUnavailable, kUnauthenticated, kPermissionDenied, kFailedPrecondition (a wrong bucket,
     // region or clock), kNoSpace, kTooLarge, kIo, kClosed.
-    Result<HttpReply> send(const Request& request);
+    Result<web::HttpReply> send(const Request& request);
 
     const Place& place() const { return place_; }
     const Options& options() const { return options_; }
-    Http& http() { return http_; }
+    web::Http& http() { return http_; }
     std::uint64_t random();
     // "s3://BUCKET/PREFIX/name"
     std::string describe(const std::string& name) const { return place_.to_string() + "/" + name; }
 
 private:
-    Client(Clock& clock, Place place, Options options, std::uint64_t seed, Url url, std::string region,
+    Client(Clock& clock, Place place, Options options, std::uint64_t seed, web::Url url, std::string region,
            std::string ca_bundle);
 
-    Result<HttpReply> attempt(const Request& request, const std::string& payload_hash);
+    Result<web::HttpReply> attempt(const Request& request, const std::string& payload_hash);
     // Adopts the server's time if it is far from ours. Returns the error for that, or nothing.
-    std::optional<Error> correct_clock(const HttpReply& reply, WallTime signed_at);
-    Error explain(const Request& request, const HttpReply& reply, const Credentials& credentials) const;
+    std::optional<Error> correct_clock(const web::HttpReply& reply, WallTime signed_at);
+    Error explain(const Request& request, const web::HttpReply& reply, const Credentials& credentials) const;
 
     const Place place_;
     const Options options_;
-    const Url url_;
+    const web::Url url_;
     const std::string region_;
-    Http http_;
+    web::Http http_;
     CredentialSource credentials_;
     S3Metrics metrics_;
     std::atomic<std::chrono::milliseconds> clock_offset_{};  // the server's time minus ours

@@ -66,7 +66,7 @@ protected:
     // Only computes the address.
     std::string url(Fields variables, const std::string& bucket = "logs") {
         const Result<AwsSettings> settings = read(std::move(variables));
-        const Result<Url> found = settings ? settings->bucket_url(bucket) : settings.error();
+        const Result<web::Url> found = settings ? settings->bucket_url(bucket) : settings.error();
         return found ? found->to_string() : found.error().detail();
     }
 

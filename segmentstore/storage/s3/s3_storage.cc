@@ -54,7 +54,7 @@ Result<StorageId> S3Storage::read_or_make_mark(bool format) {
     MR_TRY(const std::vector<std::string> names, contents());
     if (!names.empty()) {
         return Error{ErrorCode::kFailedPrecondition, "'" + place_ + "' cannot become a long-term storage: it has '" +
-                                                         quotable(names.front()) + "' in it, and must be empty"};
+                                                         web::quotable(names.front()) + "' in it, and must be empty"};
     }
     StorageId id;
     for (std::byte& byte : id) byte = static_cast<std::byte>(bucket_.client().random());

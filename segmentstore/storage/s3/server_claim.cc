@@ -44,12 +44,13 @@ Result<ServerRecord> ServerRecord::decode(std::string_view text) {
 ServerClaim::ServerClaim(Bucket& bucket, const std::string& data_directory) : bucket_{bucket} {
     const std::string boot = bucket.client().http().clock().boot_id();
     struct stat directory{};
-    mine_.holder = quotable(!boot.empty() && ::stat(data_directory.c_str(), &directory) == 0
-                                ? boot + " " + std::to_string(directory.st_dev) + " " + std::to_string(directory.st_ino)
-                                : std::to_string(bucket.client().random()));
+    mine_.holder =
+        web::quotable(!boot.empty() && ::stat(data_directory.c_str(), &directory) == 0
+                          ? boot + " " + std::to_string(directory.st_dev) + " " + std::to_string(directory.st_ino)
+                          : std::to_string(bucket.client().random()));
     std::array<char, 256> host{};
     ::gethostname(host.data(), host.size() - 1);
-    mine_.description = quotable("'" + data_directory + "' on " + host.data());
+    mine_.description = web::quotable("'" + data_directory + "' on " + host.data());
 }
 
 Result<std::optional<ServerRecord>> ServerClaim::read() {
@@ -68,7 +69,7 @@ Result<void> ServerClaim::write(bool asks) {
 
 Error ServerClaim::in_use(const ServerRecord& other) const {
     return {ErrorCode::kFailedPrecondition,
-            "the server with " + quotable(other.description) + " uses the long-term storage '" +
+            "the server with " + web::quotable(other.description) + " uses the long-term storage '" +
                 bucket_.client().place().to_string() +
                 "'. Give each server a prefix of its own; a copy of a data directory needs a copy of the storage"};
 }
@@ -87,8 +88,8 @@ Result<void> ServerClaim::take(bool is_new) {
     if (is_new) return in_use(*found);
 
     const Options& options = bucket_.client().options();
-    Http& http = bucket_.client().http();
-    MR_LOG_INFO("asking whether the storage's last server still runs", {"server", quotable(found->description)},
+    web::Http& http = bucket_.client().http();
+    MR_LOG_INFO("asking whether the storage's last server still runs", {"server", web::quotable(found->description)},
                 {"wait_ms", options.claim_wait.count()});
     MR_TRY_VOID(write(true));
     const MonotonicTime until = http.clock().now() + options.claim_wait;

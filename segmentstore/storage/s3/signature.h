@@ -3,17 +3,16 @@
 // AWS Signature Version 4, as S3 uses it. Pure.
 #pragma once
 
-#include <map>
 #include <string>
 #include <string_view>
 
 #include "common/base/bytes.h"
+#include "common/http/client/http_client.h"
 #include "common/runtime/clock.h"
 
 namespace millrace::storage::s3 {
 
-// Headers by their lower-case names, or the parameters of a query.
-using Fields = std::map<std::string, std::string>;
+using web::Fields;
 
 struct Credentials {
     std::string key_id;

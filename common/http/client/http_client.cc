@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "segmentstore/storage/s3/http.h"
+#include "common/http/client/http_client.h"
 
 #include <curl/curl.h>
 
@@ -10,7 +10,7 @@
 
 #include "common/base/text.h"
 
-namespace millrace::storage::s3 {
+namespace millrace::web {
 
 namespace {
 
@@ -18,7 +18,7 @@ constexpr std::chrono::milliseconds kConnectLimit{5'000};
 // Ends a transfer that trickles, which the limit on silence would not.
 constexpr std::chrono::milliseconds kTransferLimit{600'000};
 
-Error given_up() { return {ErrorCode::kClosed, "the long-term storage is closing"}; }
+Error given_up() { return {ErrorCode::kClosed, "the HTTP client is closing"}; }
 
 bool has_system_bundle() { return curl_version_info(CURLVERSION_NOW)->cainfo != nullptr; }
 
@@ -122,7 +122,8 @@ struct Http::Transfer {
     }
 };
 
-Http::Http(Clock& clock, std::string ca_bundle) : clock_{clock}, ca_bundle_{std::move(ca_bundle)} {
+Http::Http(Clock& clock, std::string ca_bundle, std::string ca_setting)
+    : clock_{clock}, ca_bundle_{std::move(ca_bundle)}, ca_setting_{std::move(ca_setting)} {
     static const CURLcode initialized = curl_global_init(CURL_GLOBAL_DEFAULT);
     MR_CHECK(initialized == CURLE_OK);
 }
@@ -195,7 +196,8 @@ Result<HttpReply> Http::perform(void* handle, const HttpRequest& request) {
     if (transfer.ended) return *transfer.ended;
     const std::string why = quotable(detail[0] != '\0' ? detail.data() : curl_easy_strerror(code));
     if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE) {
-        return Error{ErrorCode::kFailedPrecondition, why + ". AWS_CA_BUNDLE names the file of trusted certificates"};
+        return Error{ErrorCode::kFailedPrecondition,
+                     why + ". " + ca_setting_ + " names the file of trusted certificates"};
     }
     if (code != CURLE_OK) return Error{ErrorCode::kUnavailable, why};
     curl_easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &transfer.reply.status);
@@ -223,4 +225,4 @@ bool Http::has_given_up() {
     return clock_.now() >= end_;
 }
 
-}  // namespace millrace::storage::s3
+}  // namespace millrace::web

@@ -6,15 +6,20 @@
 
 #include <chrono>
 #include <condition_variable>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "common/base/bytes.h"
 #include "common/base/result.h"
-#include "segmentstore/storage/s3/signature.h"
+#include "common/runtime/clock.h"
 
-namespace millrace::storage::s3 {
+namespace millrace::web {
+
+// Headers by their lower-case names, or the parameters of a query.
+using Fields = std::map<std::string, std::string>;
 
 struct Url {
     std::string scheme;  // "http" or "https"
@@ -60,7 +65,8 @@ std::string quotable(std::string_view text);
 class Http {
 public:
     // `ca_bundle` is a file of trusted certificates; empty: those of the system.
-    Http(Clock& clock, std::string ca_bundle);
+    // `ca_setting` is the setting that names the file. The error about an untrusted certificate mentions it.
+    Http(Clock& clock, std::string ca_bundle, std::string ca_setting);
     Http(const Http&) = delete;
     Http& operator=(const Http&) = delete;
     ~Http();
@@ -83,10 +89,11 @@ private:
 
     Clock& clock_;
     const std::string ca_bundle_;
+    const std::string ca_setting_;
     std::mutex mutex_;  // for the members below
     std::condition_variable end_moved_;
     MonotonicTime end_ = MonotonicTime::max();
     std::vector<void*> idle_;  // curl's handles, each with its open connections
 };
 
-}  // namespace millrace::storage::s3
+}  // namespace millrace::web
