@@ -9,6 +9,7 @@
 #include "cli/settings_options.h"
 #include "client/access/connector.h"
 #include "client/access/login.h"
+#include "common/base/error_reasons.h"
 
 namespace millrace::cli {
 namespace {
@@ -119,8 +120,7 @@ std::string login_advice(const CommandLine& line, const Error& error) {
         return line.client.profile_passed_over + ", so its credentials were not used.";
     }
     // Credentials would not help with a server that has no TLS, or a bad certificate.
-    if (error.detail().find("plain text") != std::string::npos || error.detail().starts_with("the certificate"))
-        return {};
+    if (error.is(ErrorReason::kUnsafePeer)) return {};
     if (!client::has_secret(options.credentials) && options.tls.certificate_file.empty()) {
         return "To log in, give --profile FILE, or --user NAME and --tls-ca FILE. A server with 'security = on' has "
                "written admin.profile into its secrets-dir.";

@@ -8,6 +8,7 @@
 #include "cli/client_login.h"
 #include "cli/help_format.h"
 #include "cli/settings_options.h"
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 #include "common/runtime/network.h"
 #include "common/telemetry/log_format.h"
@@ -31,19 +32,18 @@ std::string controller_advice(const ControllersSetting& controller) {
 
 // Empty unless the error says that a scope, a stream, a table or a reader group is missing.
 std::string missing_advice(const CommandLine& line, const Error& error) {
-    if (!error.is(ErrorCode::kNotFound) || !error.detail().ends_with(" does not exist")) return "";
-    std::vector<std::string_view> words = split(error.detail(), " '");
-    if (words[0] == "reader") words.erase(words.begin());
-    if (words.size() != 5) return "";
-    const std::string kind{words[0]};
-    const std::string name{words[1]};
-    if (kind == "stream" || kind == "table" || kind == "group") {
+    const std::optional<Missing> missing = missing_in(error);
+    if (!missing) return "";
+    const std::string& name = missing->name;
+    if (missing->kind != Missing::Kind::kScope) {
+        const std::string kind = missing->kind == Missing::Kind::kStream  ? "stream"
+                                 : missing->kind == Missing::Kind::kTable ? "table"
+                                                                          : "group";
         const std::string list =
             "'millrace " + kind + " list " + name.substr(0, name.find('/')) + "' shows the scope's " + kind + "s.";
         return line.command == "write" && kind == "stream" ? "'millrace stream create " + name + "' creates it; " + list
                                                            : list;
     }
-    if (kind != "scope") return "";
     const std::string list = "'millrace scope list' shows the scopes.";
     if (line.command.ends_with("delete")) return list;
     return "'millrace scope create " + name + "' creates it; " + list;
@@ -63,14 +63,14 @@ std::string data_advice(const CommandLine& line, const Error& error) {
     if (help.empty() || names_a_remedy(error.detail())) return "";
     const bool is_server = line.command == "standalone" || line.command == "node" || line.command == "segmentstore" ||
                            line.command == "controller";
-    const bool is_servers_data = is_server || error.detail().find("the record at /") != std::string::npos;
+    const bool is_servers_data = is_server || error.detail().find(kRecordAt) != std::string::npos;
     return is_servers_data || !error.is(ErrorCode::kCorrupt) ? "; " + std::string{help} : "";
 }
 
 // Empty unless the state of a node stands in the way of a change to the cluster.
 std::string node_advice(const CommandLine& line, const Error& error) {
     if (!line.command.starts_with("cluster ") || line.command == "cluster status" ||
-        !error.is(ErrorCode::kInvalidArgument) || error.detail().find("node ") == std::string::npos ||
+        !error.is(ErrorCode::kInvalidArgument) || error.detail().find(kNodeNumbered) == std::string::npos ||
         names_a_remedy(error.detail())) {
         return "";
     }
@@ -103,7 +103,7 @@ void add_retry_option(CLI::App& command, CommandLine& line) {
 int fail(const CommandLine& line, const Error& error) {
     std::cerr << "millrace" << (line.command.empty() ? "" : " ") << line.command << ": " << error.detail()
               << data_advice(line, error) << std::endl;
-    const bool asked_controller = line.settings == &line.client && error.detail().starts_with("controller");
+    const bool asked_controller = line.settings == &line.client && error.is(ErrorReason::kControllerAway);
     if (asked_controller && error.is(ErrorCode::kUnavailable)) {
         std::cerr << controller_advice(line.client.controller) << std::endl;
     }

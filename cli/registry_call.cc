@@ -2,6 +2,7 @@
 #include "cli/registry_call.h"
 
 #include "cli/controller_call.h"
+#include "common/base/error_reasons.h"
 #include "common/schema/registry_terms.h"
 
 namespace millrace::cli {
@@ -17,7 +18,8 @@ Result<records::SchemaReply> exchange_with_registry(const CommandLine& line, con
 Result<records::SchemaReply> unless_refused(records::SchemaReply reply) {
     if (reply.refusal() == 0) return reply;
     return Error{reply.refusal() / 100 == 404 ? ErrorCode::kNotFound : ErrorCode::kFailedPrecondition,
-                 join({reply.reasons().begin(), reply.reasons().end()}, "; ")};
+                 join({reply.reasons().begin(), reply.reasons().end()}, "; ")}
+        .because(reply.refusal() == schema::kNoSubject ? ErrorReason::kNoSubject : ErrorReason::kNone);
 }
 
 Result<records::SchemaReply> call_registry(const CommandLine& line, const records::SchemaRequest& request) {
@@ -38,7 +40,7 @@ Result<StreamSchema> fetch_stream_schema(const CommandLine& line, const StreamNa
     request.set_action(records::SchemaRequest::GET_VERSION);
     request.set_number(version);
     const Result<records::SchemaReply> reply = call_registry(line, request);
-    if (!reply && reply.error().detail().ends_with("has no schema")) {
+    if (!reply && reply.error().is(ErrorReason::kNoSubject)) {
         return Error{ErrorCode::kNotFound, "stream " + stream.to_string() +
                                                " has no schema; 'millrace schema register " + stream.to_string() +
                                                " FILE' gives it one"};

@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 
 namespace millrace::cli {
@@ -42,7 +43,7 @@ int list_scopes(const CommandLine& line, const ScopeArguments& arguments) {
     if (!scopes) return fail(line, scopes.error());
     if (!arguments.scope.empty()) {
         if (std::ranges::find(*scopes, arguments.scope) == scopes->end()) {
-            return fail(line, {ErrorCode::kNotFound, "scope '" + arguments.scope + "' does not exist"});
+            return fail(line, does_not_exist(Missing::Kind::kScope, "'" + arguments.scope + "'"));
         }
         *scopes = {arguments.scope};
     }

@@ -16,6 +16,7 @@
 #include "cli/input/stream_place.h"
 #include "cli/render/text_table.h"
 #include "cli/terminal.h"
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 #include "server/frontend/stream_json.h"
 #include "server/os/files.h"
@@ -242,7 +243,7 @@ int delete_stream(const CommandLine& line, const StreamArguments& arguments) {
         }
         if (const auto removed = streams.remove(name); !removed) {
             const Error& error = removed.error();
-            const bool is_active = error.detail().ends_with("seal it before deleting it");
+            const bool is_active = error.is(ErrorReason::kNotSealed);
             return fail(line, is_active ? Error{error.code(), error.detail() + ", or add --seal"} : error);
         }
         return print_done(line, name, "deleted");

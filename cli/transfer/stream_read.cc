@@ -13,6 +13,7 @@
 #include "cli/render/saved_file.h"
 #include "cli/transfer/group_read.h"
 #include "cli/transfer/last_events.h"
+#include "common/base/error_reasons.h"
 #include "server/os/files.h"
 #include "server/os/output.h"
 #include "server/os/signals.h"
@@ -63,7 +64,7 @@ EventFormat format_of(const CommandLine& line, const ReadArguments& arguments) {
 
 int fail_to_read(const CommandLine& line, const Error& error) {
     const int code = fail(line, error);
-    const bool is_about_until = error.detail().starts_with("the position to end at");
+    const bool is_about_until = error.is(ErrorReason::kEndPosition);
     // The start position or the current position is no longer valid for the stream.
     if (error.is(ErrorCode::kFailedPrecondition) && !is_about_until) {
         std::cerr << "Use --from head to get all remaining events, possibly with repeats, or --from tail to get only "

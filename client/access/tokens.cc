@@ -8,6 +8,7 @@
 #include "client/control/call_into.h"
 #include "client/segment/retry.h"
 #include "common/base/base64.h"
+#include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
 
 namespace millrace::client {
@@ -83,7 +84,8 @@ Task<Result<TokenPtr>> Tokens::get(Need need, std::function<bool()> stopping) {
     if (!answer || may_show(**answer, need.store)) co_return answer;
     co_return Error{ErrorCode::kUnauthenticated, "the client sends no token without TLS to segment store " +
                                                      need.store.to_string() +
-                                                     "; turn TLS on, or allow credentials in plain text"};
+                                                     "; turn TLS on, or allow credentials in plain text"}
+        .because(ErrorReason::kUnsafePeer);
 }
 
 void Tokens::interrupt() {
@@ -128,7 +130,7 @@ Task<Result<std::string>> Tokens::ask(Key key) {
     api::DelegationToken reply;
     const auto called = co_await call_into(controller_, "getDelegationToken", controller_.briefly(), request, reply);
     // The question changes nothing, so its fate must not become that of the caller's request.
-    if (!called) co_return Error{called.error().code(), called.error().detail()};
+    if (!called) co_return Error{called.error()}.not_applied();
     co_return reply.delegationtoken();
 }
 

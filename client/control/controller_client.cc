@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
 #include "proto/controller/refusal_reason.h"
@@ -91,12 +92,8 @@ StreamConfig config_of(const pb::StreamConfig& from) {
     return config;
 }
 
-Error no_such_scope(const std::string& scope) {
-    return Error{ErrorCode::kNotFound, "scope " + scope + " does not exist"};
-}
-Error no_such_stream(const StreamName& stream) {
-    return Error{ErrorCode::kNotFound, "stream " + stream.to_string() + " does not exist"};
-}
+Error no_such_scope(const std::string& scope) { return does_not_exist(Missing::Kind::kScope, scope); }
+Error no_such_stream(const StreamName& stream) { return does_not_exist(Missing::Kind::kStream, stream.to_string()); }
 // Returns the segments sorted by key. Fails unless they tile the key space or the list is empty.
 Result<std::vector<SegmentRange>> tiling(const pb::SegmentRanges& reply, const std::string& controller,
                                          const StreamName& stream) {
@@ -121,7 +118,8 @@ Error refusal(Error error, Fate before) {
     if (before == Fate::kNotApplied) return error;
     return Error{error.code(),
                  error.detail() + "; an earlier attempt may have taken effect, because its reply was lost",
-                 Fate::kUnknown};
+                 Fate::kUnknown}
+        .because(error.reason());
 }
 
 template <class Reply>
@@ -368,7 +366,8 @@ Task<Result<void>> ControllerClient::remove(StreamName stream) {
                     return no_such_stream(stream);
                 case pb::DeleteStreamStatus::STREAM_NOT_SEALED:
                     return Error{ErrorCode::kFailedPrecondition,
-                                 "stream " + stream.to_string() + " is not sealed; seal it before deleting it"};
+                                 "stream " + stream.to_string() + " is not sealed; seal it before deleting it"}
+                        .because(ErrorReason::kNotSealed);
                 default:
                     return refused("delete stream " + stream.to_string(), reply.status());
             }

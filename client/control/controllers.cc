@@ -9,6 +9,7 @@
 
 #include "client/control/controller_list.h"
 #include "client/segment/retry.h"
+#include "common/base/error_reasons.h"
 #include "common/base/transient.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
@@ -69,7 +70,8 @@ Error none_reached(const std::map<std::string, std::string>& failures, std::chro
     return Error{ErrorCode::kUnavailable,
                  (failures.size() == 1 ? "controller " : "controllers ") + addresses + " could not be reached for " +
                      spell_duration(tried_for) + ": " + reasons,
-                 fate};
+                 fate}
+        .because(ErrorReason::kControllerAway);
 }
 
 }  // namespace
@@ -162,7 +164,7 @@ Task<Result<Controllers::Answer>> Controllers::call(std::string method, std::str
                 co_return none_reached(failures, call_timeouts.tries + call_timeouts.reply, fate,
                                        call_timeouts.changes);
             }
-            co_return std::move(error).while_doing("controller " + address);
+            co_return std::move(error).while_doing("controller " + address).because(ErrorReason::kControllerAway);
         }
         co_await closing_.wait_until(runtime_.clock, runtime_.clock.now() + pause);
     }
@@ -177,7 +179,7 @@ Task<Result<std::string>> Controllers::attempt(MemberPtr member, std::string met
     if (call_timeouts.changes && several()) {
         const auto awake = co_await attempt(member, proto::controller_method("getControllerServerList"), "", reply_by,
                                             {call_timeouts.tries, call_timeouts.reply});
-        if (!is_answer(awake)) co_return Error{awake.error().code(), awake.error().detail()};
+        if (!is_answer(awake)) co_return Error{awake.error()}.not_applied();
         if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the client is closing"};
     }
 

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/control/call_into.h"
+#include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
 
 namespace millrace::client::group {
@@ -82,9 +83,7 @@ api::ReaderGroupInfo group_info(const GroupName& group, const Config& config) {
 
 }  // namespace
 
-Error no_such_group(const GroupName& group) {
-    return {ErrorCode::kNotFound, "reader group " + group.to_string() + " does not exist"};
-}
+Error no_such_group(const GroupName& group) { return does_not_exist(Missing::Kind::kGroup, group.to_string()); }
 
 Task<Result<Config>> create_group(ControllerClient& controller, GroupName group, Config config) {
     using Reply = api::CreateReaderGroupResponse;
@@ -93,7 +92,7 @@ Task<Result<Config>> create_group(ControllerClient& controller, GroupName group,
                                       to_message(group, config), reply));
     if (reply.status() == Reply::SUCCESS) co_return from_message(reply.config());
     if (reply.status() != Reply::SCOPE_NOT_FOUND) co_return failed_to("create", group);
-    co_return Error{ErrorCode::kNotFound, "scope " + group.scope + " does not exist"};
+    co_return does_not_exist(Missing::Kind::kScope, group.scope);
 }
 
 Task<Result<Config>> fetch_config(ControllerClient& controller, GroupName group) {

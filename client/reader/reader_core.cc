@@ -9,6 +9,7 @@
 #include "client/reader/check_position.h"
 #include "client/streams/saved_position.h"
 #include "client/streams/stream_admin.h"
+#include "common/base/error_reasons.h"
 
 namespace millrace::client {
 
@@ -39,10 +40,14 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
     }
     if (options.until) {
         const std::string what = "the position to end at";
-        MR_CO_TRY(const Standing standing, co_await find_saved_position(client, what, *options.until));
-        if (standing == Standing::kEarlierStream) {
+        const Result<Standing> standing = co_await find_saved_position(client, what, *options.until);
+        if (!standing && standing.error().is(ErrorCode::kFailedPrecondition))
+            co_return Error{standing.error()}.because(ErrorReason::kEndPosition);
+        if (!standing) co_return standing.error();
+        if (*standing == Standing::kEarlierStream) {
             co_return Error{ErrorCode::kFailedPrecondition,
-                            what + " belongs to an earlier stream " + stream.to_string() + ", which was deleted"};
+                            what + " belongs to an earlier stream " + stream.to_string() + ", which was deleted"}
+                .because(ErrorReason::kEndPosition);
         }
     }
     auto reader = std::make_shared<ReaderCore>(client, std::move(stream), std::move(options), std::move(start));

@@ -5,14 +5,14 @@
 
 #include <algorithm>
 
+#include "common/base/error_reasons.h"
+
 namespace millrace::client {
 
-// Tells a store's limit from the other causes of kNoSpace, such as a busy controller.
-constexpr std::string_view kLimitRefusal = "the segment store refused: ";
-
 std::optional<Error> limit_refusal(std::string_view message) {
-    if (!message.starts_with("limit exceeded: ")) return std::nullopt;
-    return Error{ErrorCode::kNoSpace, std::string{kLimitRefusal} + std::string{message}};
+    if (!message.starts_with(kLimitExceeded)) return std::nullopt;
+    return Error{ErrorCode::kNoSpace, "the segment store refused: " + std::string{message}}.because(
+        ErrorReason::kScopeLimit);
 }
 
 std::optional<Error> lost_bytes(std::string_view message) {
@@ -25,7 +25,7 @@ std::optional<Error> lost_bytes(std::string_view message) {
 bool is_worth_retry(const Error& error) {
     switch (error.code()) {
         case ErrorCode::kNoSpace:
-            return error.detail().find(kLimitRefusal) == std::string::npos;
+            return !error.is(ErrorReason::kScopeLimit);
         case ErrorCode::kInvalidArgument:
         case ErrorCode::kNotFound:
         case ErrorCode::kAlreadyExists:

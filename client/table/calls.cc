@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/control/call_into.h"
+#include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
 
 namespace millrace::client::table {
@@ -22,7 +23,7 @@ Result<Request> request_about(const TableName& name) {
     return request;
 }
 
-Error missing(const std::string& what) { return {ErrorCode::kNotFound, what + " does not exist"}; }
+Error no_such_table(const TableName& name) { return does_not_exist(Missing::Kind::kTable, name.to_string()); }
 
 Error controller_failed(const std::string& action) {
     return {ErrorCode::kInternal, "the controller failed to " + action + "; try again. Its log has the cause",
@@ -42,24 +43,23 @@ Task<Result<bool>> create_table(ControllerClient& controller, TableName name, Ta
     MR_CO_TRY_VOID(co_await call_into(controller, "createKeyValueTable", controller.for_workflow(), request, reply));
     if (reply.status() == Reply::SUCCESS) co_return true;
     if (reply.status() == Reply::TABLE_EXISTS) co_return false;
-    if (reply.status() == Reply::SCOPE_NOT_FOUND) co_return missing("scope " + name.scope);
+    if (reply.status() == Reply::SCOPE_NOT_FOUND) co_return does_not_exist(Missing::Kind::kScope, name.scope);
     co_return controller_failed("create table " + name.to_string());
 }
 
 Task<Result<Layout>> fetch_layout(ControllerClient& controller, TableName name) {
     using Reply = api::KeyValueTableConfigResponse;
-    const std::string table = "table " + name.to_string();
     MR_CO_TRY(const auto request, request_about<api::KeyValueTableInfo>(name));
     // Segments come first. If the table is replaced between the two calls, requests then fail with kNotFound, instead
     // of reaching the new table with the old key lengths.
     api::SegmentRanges ranges;
     const auto found =
         co_await call_into(controller, "getCurrentSegmentsKeyValueTable", controller.normally(), request, ranges);
-    if (!found) co_return found.error().is(ErrorCode::kNotFound) ? missing(table) : found.error();
+    if (!found) co_return found.error().is(ErrorCode::kNotFound) ? no_such_table(name) : found.error();
     Reply reply;
     MR_CO_TRY_VOID(
         co_await call_into(controller, "getKeyValueTableConfiguration", controller.normally(), request, reply));
-    if (reply.status() == Reply::TABLE_NOT_FOUND) co_return missing(table);
+    if (reply.status() == Reply::TABLE_NOT_FOUND) co_return no_such_table(name);
 
     Layout layout{name,
                   {ranges.segmentranges_size(), reply.config().primarykeylength(), reply.config().secondarykeylength()},
@@ -71,7 +71,7 @@ Task<Result<Layout>> fetch_layout(ControllerClient& controller, TableName name) 
         end = range.maxkey();
         layout.partitions.push_back({SegmentId{range.segmentid().segmentid()}, end});
     }
-    if (!valid || end != 1.0) co_return controller_failed("describe " + table);
+    if (!valid || end != 1.0) co_return controller_failed("describe table " + name.to_string());
     co_return layout;
 }
 
@@ -85,7 +85,7 @@ Task<Result<std::vector<std::string>>> list_tables(ControllerClient& controller,
         Reply reply;
         MR_CO_TRY_VOID(
             co_await call_into(controller, "listKeyValueTablesInScope", controller.normally(), request, reply));
-        if (reply.status() == Reply::SCOPE_NOT_FOUND) co_return missing("scope " + scope);
+        if (reply.status() == Reply::SCOPE_NOT_FOUND) co_return does_not_exist(Missing::Kind::kScope, scope);
         if (reply.status() != Reply::SUCCESS) co_return controller_failed("list the tables of scope " + scope);
         for (const api::KeyValueTableInfo& info : reply.kvtables()) names.push_back(info.kvtname());
         if (reply.kvtables().empty() || reply.continuationtoken().token() == request.continuationtoken().token()) break;
@@ -103,7 +103,7 @@ Task<Result<void>> delete_table(ControllerClient& controller, TableName name) {
               co_await call_into(controller, "deleteKeyValueTable", controller.for_workflow(), request, reply));
     if (reply.status() == Reply::SUCCESS) co_return ok();
     if (reply.status() != Reply::TABLE_NOT_FOUND) co_return controller_failed("delete table " + name.to_string());
-    co_return earlier == Fate::kUnknown ? ok() : missing("table " + name.to_string());
+    co_return earlier == Fate::kUnknown ? ok() : no_such_table(name);
 }
 
 Task<Result<void>> delete_scope_recursive(ControllerClient& controller, std::string scope) {

@@ -54,8 +54,9 @@ Task<Result<wire::Message>> TableCore::send(Call call) {
         const auto pause = retry.failed(std::move(reply).error(), subject());
         if (!pause) {
             const Error& last = pause.error();
-            if (updates_sent <= 0) co_return Error{last.code(), last.detail()};
-            co_return Error{last.code(), last.detail() + ". The update may have taken effect", Fate::kUnknown};
+            if (updates_sent <= 0) co_return Error{last}.not_applied();
+            co_return Error{last.code(), last.detail() + ". The update may have taken effect", Fate::kUnknown}.because(
+                last.reason());
         }
         co_await sleep_for(client_.runtime.clock, *pause);
     }

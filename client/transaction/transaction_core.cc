@@ -166,7 +166,8 @@ Task<Result<void>> TransactionCore::resolve_commit(Error failure) {
         }
     }
     const std::string verdict = commit_fate_ == Fate::kUnknown ? "may or may not be committed: " : "is not committed: ";
-    co_return Error{failure.code(), refusal(verdict).detail() + failure.detail(), commit_fate_};
+    co_return Error{failure.code(), refusal(verdict).detail() + failure.detail(), commit_fate_}.because(
+        failure.reason());
 }
 
 Task<Result<void>> TransactionCore::wait_until_visible(MonotonicTime deadline) {

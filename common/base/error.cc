@@ -67,6 +67,16 @@ Error Error::with_unknown_fate() && {
     return std::move(*this);
 }
 
+Error Error::not_applied() && {
+    fate_ = Fate::kNotApplied;
+    return std::move(*this);
+}
+
+Error Error::because(ErrorReason reason) && {
+    reason_ = reason;
+    return std::move(*this);
+}
+
 std::string Error::to_string() const {
     std::string text{millrace::to_string(code_)};
     if (!detail_.empty()) text.append(": ").append(detail_);

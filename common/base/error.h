@@ -44,6 +44,9 @@ enum class ErrorCode : std::uint16_t {
 // kNotApplied: the operation certainly had no effect. kUnknown: it may or may not have taken effect.
 enum class Fate : std::uint8_t { kNotApplied, kUnknown };
 
+// Millrace's own code tells some errors of one code apart by a reason. Reasons are not part of the public interface.
+enum class ErrorReason : std::uint8_t;
+
 std::string_view to_string(ErrorCode code);
 
 class [[nodiscard]] Error {
@@ -59,14 +62,20 @@ public:
 
     ErrorCode code() const { return code_; }
     Fate fate() const { return fate_; }
+    ErrorReason reason() const { return reason_; }
     const std::string& detail() const { return detail_; }
 
     bool is(ErrorCode code) const { return code_ == code; }
+    bool is(ErrorReason reason) const { return reason_ == reason; }
 
     // Returns this error with "<what>: " before its detail; used at module boundaries.
     Error while_doing(std::string_view what) &&;
     // Returns this error with its fate set to kUnknown.
     Error with_unknown_fate() &&;
+    // Returns this error with its fate set to kNotApplied, for a failed step that precedes the operation.
+    Error not_applied() &&;
+    // Returns this error with a reason.
+    Error because(ErrorReason reason) &&;
 
     // "<code>: <detail>", for log lines and terminals.
     std::string to_string() const;
@@ -74,6 +83,7 @@ public:
 private:
     ErrorCode code_;
     Fate fate_;
+    ErrorReason reason_{};
     std::string detail_;
 };
 

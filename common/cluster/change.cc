@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/error_reasons.h"
 #include "common/cluster/records.h"
 
 namespace millrace::cluster {
@@ -12,7 +13,7 @@ namespace {
 // Clients repeat a call that fails with kFailedPrecondition, which is useless here.
 Error not_allowed(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
-std::string node_name(NodeId node) { return "node " + std::to_string(node); }
+std::string node_name(NodeId node) { return kNodeNumbered + std::to_string(node); }
 
 Result<void> need_level(const ClusterState& state, std::uint32_t level, const std::string& what) {
     if (state.settings.level >= level) return ok();

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <string>
 
+#include "common/base/error_reasons.h"
 #include "common/cluster/state.h"
 #include "proto/records/cluster.pb.h"
 
@@ -56,7 +57,7 @@ Result<Record> parse_record(const std::string& bytes, const std::string& what) {
         return Error{ErrorCode::kCorrupt, what + " is damaged"};
     if (record.version() == kRecordVersion) return record;
     return Error{ErrorCode::kUnsupported,
-                 "a newer version of Millrace wrote " + what + " (layout " + std::to_string(record.version()) + ")"};
+                 kNewerVersionWrote + what + " (layout " + std::to_string(record.version()) + ")"};
 }
 
 }  // namespace millrace::cluster

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/error_reasons.h"
 #include "common/config/units.h"
 #include "common/model/segment_name.h"
 #include "common/telemetry/log.h"
@@ -98,7 +99,7 @@ void Tenants::note_delay(Tenant& tenant, Limit limit) {
 std::string Tenants::note_refusal(Tenant& tenant, Limit limit) {
     metrics_.refused[static_cast<std::size_t>(limit)]->add();
     log(tenant, limit);
-    return "limit exceeded: scope '" + tenant.scope + "' may " + what_it_allows(tenant, limit);
+    return std::string{kLimitExceeded} + "scope '" + tenant.scope + "' may " + what_it_allows(tenant, limit);
 }
 
 void Tenants::log(Tenant& tenant, Limit limit) {

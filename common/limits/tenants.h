@@ -47,7 +47,7 @@ public:
 
     // Both count the event, and log it now and then.
     void note_delay(Tenant& tenant, Limit limit);
-    // Returns the text for the client, which begins with "limit exceeded: ".
+    // Returns the text for the client, which begins with kLimitExceeded.
     std::string note_refusal(Tenant& tenant, Limit limit);
 
 private:

@@ -5,6 +5,7 @@
 #include <array>
 #include <charconv>
 
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 
 namespace millrace::log_line {
@@ -44,13 +45,6 @@ bool has_code(std::string_view error, ErrorCode code) {
     return error.starts_with(std::string{millrace::to_string(code)} + ": ");
 }
 
-// Parsers refuse a format with "a newer version wrote it", or name the one that this version "knows" or "reads".
-bool reports_newer_format(std::string_view error) {
-    const auto says = [&](const char* words) { return error.find(words) != std::string_view::npos; };
-    return has_code(error, ErrorCode::kUnsupported) && !says("Upgrade") &&
-           (says("a newer version") || says(" knows ") || says(" reads version ") || says(" reads up to "));
-}
-
 }  // namespace
 
 std::string_view help_for(std::string_view error) {
@@ -58,7 +52,7 @@ std::string_view help_for(std::string_view error) {
         return "see docs/operate/faults.md (in a cluster: repair.md); "
                "'millrace admin verify DATA-DIR' checks a standalone server";
     }
-    if (reports_newer_format(error))
+    if (has_code(error, ErrorCode::kUnsupported) && names_newer_format(error))
         return "upgrade Millrace to the version that wrote the data (docs/operate/upgrade.md)";
     return {};
 }

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/error_reasons.h"
 #include "common/tls/context.h"
 #include "common/tls/network.h"
 
@@ -287,7 +288,7 @@ private:
                           session_.peer() + " lists too many algorithms, protocols or authorities in its TLS hello"}};
         }
         if (refusal_.empty()) return failure;
-        return {reason::kCertificate, Error{ErrorCode::kUnauthenticated, refusal_}};
+        return {reason::kCertificate, Error{ErrorCode::kUnauthenticated, refusal_}.because(ErrorReason::kUnsafePeer)};
     }
 
     Failure broken(const Error& error) const {
@@ -298,7 +299,8 @@ private:
 
     Failure plain_text() const {
         return {reason::kPlainText,
-                Error{ErrorCode::kUnauthenticated, session_.peer() + " speaks plain text, not TLS"}};
+                Error{ErrorCode::kUnauthenticated, session_.peer() + " speaks plain text, not TLS"}.because(
+                    ErrorReason::kUnsafePeer)};
     }
 
     Failure interrupted() const {

@@ -4,6 +4,7 @@
 // something. The data path therefore pays only for testing a flag, and limits are accurate to a second.
 #include <algorithm>
 
+#include "common/base/error_reasons.h"
 #include "common/runtime/rare.h"
 #include "common/transport/connection.h"
 #include "common/wire/messages.h"
@@ -163,7 +164,8 @@ bool Connection::check_sending(MonotonicTime now) {
             end(EndReason::kWriteStalled,
                 Error{ErrorCode::kTimedOut, peer_ + " took " + std::to_string(took) + " bytes in " + seconds(held) +
                                                 " while " + std::to_string(queue_.bytes()) +
-                                                " wait for it, and others wait for memory"});
+                                                " wait for it, and others wait for memory"}
+                    .because(ErrorReason::kOthersNeedMemory));
             return false;
         }
         watch_.over_limit_since = now;

@@ -6,6 +6,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/error_reasons.h"
 #include "common/metadata/tree_rules.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
@@ -32,9 +33,8 @@ Result<ByteView> checked_body(ByteView bytes) {
         return Error{ErrorCode::kCorrupt, "its checksum does not match its contents"};
     }
     if (const std::uint32_t version = in.u32(); version != kCopyVersion && version != kVersionInParts) {
-        return Error{ErrorCode::kUnsupported, "it has format " + std::to_string(version) +
-                                                  "; this version of Millrace knows " +
-                                                  std::to_string(kVersionInParts)};
+        return Error{ErrorCode::kUnsupported,
+                     "it has format " + std::to_string(version) + kVersionKnows + std::to_string(kVersionInParts)};
     }
     return covered.subspan(kCopyHeadBytes);
 }

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <map>
 
+#include "common/base/error_reasons.h"
 #include "common/base/lines.h"
 #include "common/runtime/blocking_pool.h"
 #include "common/telemetry/log.h"
@@ -162,7 +163,7 @@ private:
         const Result<metadata::Node> scope = co_await nodes().get(path, metadata::Freshness::kLatest);
         if (!scope && !scope.error().is(ErrorCode::kNotFound)) co_return scope.error();
         if (!scope || scope->stat.version != store::kLiveScope) {
-            co_return Error{ErrorCode::kNotFound, "scope '" + request_.scope() + "' does not exist"};
+            co_return does_not_exist(Missing::Kind::kScope, "'" + request_.scope() + "'");
         }
         MR_CO_TRY(const auto record, store::parsed<records::ScopeRecord>(path, scope->value));
         nonce_ = record.nonce();

@@ -5,6 +5,7 @@
 #include <cmath>
 #include <set>
 
+#include "common/base/error_reasons.h"
 #include "common/metadata/tree_rules.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
@@ -60,7 +61,7 @@ Task<Result<std::shared_ptr<const records::EpochRecord>>> StreamStore::epoch_rec
     MR_CO_TRY(records::EpochRecord parsed_record, parsed<records::EpochRecord>(path, node->value));
     if (parsed_record.epoch() != static_cast<std::uint32_t>(epoch)) {
         co_return Error{ErrorCode::kCorrupt,
-                        "the record at " + path + " is of epoch " + std::to_string(parsed_record.epoch())};
+                        kRecordAt + path + " is of epoch " + std::to_string(parsed_record.epoch())};
     }
     auto record = std::make_shared<const records::EpochRecord>(std::move(parsed_record));
     epochs_.put(key, record, weight_of(*record));

@@ -3,6 +3,7 @@
 // Stores the list of streams with a retention policy, and each stream's cuts.
 #include <algorithm>
 
+#include "common/base/error_reasons.h"
 #include "common/telemetry/log.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
@@ -46,8 +47,7 @@ Task<Result<StoredRetention>> StreamStore::retention(StreamName name) {
     const std::string path = retention_path(name).node;
     MR_CO_TRY(const metadata::Node node, co_await metadata_.get(path, Freshness::kLatest));
     MR_CO_TRY(records::RetentionSetRecord record, parsed<records::RetentionSetRecord>(path, node.value));
-    if (auto sound = check_sound(record); !sound)
-        co_return std::move(sound).error().while_doing("the record at " + path);
+    if (auto sound = check_sound(record); !sound) co_return std::move(sound).error().while_doing(kRecordAt + path);
     co_return StoredRetention{std::move(record), node.stat.version};
 }
 
@@ -68,7 +68,7 @@ Task<Result<records::AgeClockRecord>> StreamStore::age_clock() {
     const bool sound =
         record.time_ms() >= 0 && record.uptime_ms() >= 0 && record.wall_ms() >= 0 &&
         std::all_of(record.off().begin(), record.off().end(), [](const auto& off) { return off.off_ms() >= 0; });
-    if (!sound) co_return Error{ErrorCode::kCorrupt, "the record at " + path + " has a negative time"};
+    if (!sound) co_return Error{ErrorCode::kCorrupt, kRecordAt + path + " has a negative time"};
     co_return record;
 }
 

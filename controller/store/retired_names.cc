@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "common/base/error_reasons.h"
 #include "common/runtime/mutant.h"
 #include "controller/store/paths.h"
 #include "controller/store/values.h"
@@ -14,7 +15,7 @@ Result<RetiredNames> RetiredNames::parse(const std::string& path, const std::str
     MR_TRY(names.record_, parsed<records::RetiredNamesRecord>(path, value));
     if (names.record_.names_size() != names.record_.next_numbers_size() ||
         names.record_.others_next_number() > kSharedNumberMax) {
-        return Error{ErrorCode::kCorrupt, "the record at " + path + " does not describe retired names"};
+        return Error{ErrorCode::kCorrupt, kRecordAt + path + " does not describe retired names"};
     }
     return names;
 }

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "common/base/error_reasons.h"
 #include "common/metadata/tree_rules.h"
 #include "controller/store/buckets.h"
 #include "controller/store/paths.h"
@@ -99,11 +100,11 @@ Task<Result<metadata::Version>> StreamStore::read_format() {
     MR_CO_TRY(const metadata::Node node, co_await metadata_.get(root, Freshness::kLatest));
     records::FormatRecord format;
     if (!format.ParseFromString(node.value)) {
-        co_return Error{ErrorCode::kCorrupt, "the record at " + root + " cannot be read"};
+        co_return Error{ErrorCode::kCorrupt, kRecordAt + root + " cannot be read"};
     }
     if (format.version() < kFirstFormatVersion || format.version() > kFormatVersion) {
         co_return Error{ErrorCode::kUnsupported, "the controller's metadata has format " +
-                                                     std::to_string(format.version()) + "; this version knows " +
+                                                     std::to_string(format.version()) + kVersionKnows +
                                                      std::to_string(kFormatVersion)};
     }
     format_ = std::move(format);
@@ -228,7 +229,7 @@ Task<Result<metadata::Node>> StreamStore::stream_node(StreamName name) {
 Result<StoredStream> StreamStore::to_stream(const StreamName& name, const metadata::Node& node) const {
     const std::string path = stream_path(name).node;
     MR_TRY(records::StreamRecord record, parsed<records::StreamRecord>(path, node.value));
-    if (auto sound = check_sound(record); !sound) return std::move(sound).error().while_doing("the record at " + path);
+    if (auto sound = check_sound(record); !sound) return std::move(sound).error().while_doing(kRecordAt + path);
     StoredStream stream{std::move(record), node.stat.version, node.stat.created, stream::kSecondLevelMaxEpoch};
     // The record itself may show that another controller has learnt of the level first.
     if (third_level() || stream.first_epoch() > 0 || stream.current_epoch() > stream::kSecondLevelMaxEpoch) {

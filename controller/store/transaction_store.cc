@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 #include "common/model/routing_hash.h"
 #include "common/runtime/mutant.h"
@@ -158,7 +159,7 @@ Result<records::TransactionsRecord> parse_transactions(const std::string& path, 
         record.recent_size() != record.recent_epochs_size() ||
         !std::is_sorted(record.open().begin(), record.open().end(),
                         [](const auto& a, const auto& b) { return a.number() < b.number(); })) {
-        return Error{ErrorCode::kCorrupt, "the lists in the record at " + path + " contradict each other"};
+        return Error{ErrorCode::kCorrupt, std::string{"the lists in "} + kRecordAt + path + " contradict each other"};
     }
     return record;
 }
@@ -182,7 +183,7 @@ Task<Result<void>> TransactionStore::read(StreamName name, StoredTransactions& i
     main = co_await streams_.metadata_.get(path);
     if (!main) co_return main.error().is(ErrorCode::kNotFound) ? ok() : Result<void>{main.error()};
     if (main->stat.created != created) co_return ok();  // the stream was deleted meanwhile
-    if (!node) co_return Error{ErrorCode::kCorrupt, "the record at " + path + " lacks its active node " + active_at};
+    if (!node) co_return Error{ErrorCode::kCorrupt, kRecordAt + path + " lacks its active node " + active_at};
     MR_CO_TRY(const TransactionsRecord active, parse_transactions(active_at, node->value));
     MR_CO_TRY(into.record, parse_transactions(path, main->value));
     for (const auto& [outcome, epoch] : unpack_outcomes(into.record)) add_recent(into.record, outcome, epoch);

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <string>
 
+#include "common/base/error_reasons.h"
 #include "common/base/result.h"
 #include "common/metadata/tree_rules.h"
 
@@ -17,11 +18,10 @@ inline constexpr std::uint32_t kRecordVersion = 1;
 template <class Record>
 Result<Record> parsed(const std::string& path, const std::string& value) {
     Record record;
-    if (!record.ParseFromString(value)) return Error{ErrorCode::kCorrupt, "the record at " + path + " cannot be read"};
+    if (!record.ParseFromString(value)) return Error{ErrorCode::kCorrupt, kRecordAt + path + " cannot be read"};
     if (record.version() > kRecordVersion) {
-        return Error{ErrorCode::kUnsupported, "the record at " + path + " has version " +
-                                                  std::to_string(record.version()) + "; this one knows " +
-                                                  std::to_string(kRecordVersion)};
+        return Error{ErrorCode::kUnsupported, kRecordAt + path + " has version " + std::to_string(record.version()) +
+                                                  kThisOneKnows + std::to_string(kRecordVersion)};
     }
     return record;
 }
@@ -35,7 +35,7 @@ std::string stored(Record record) {
 
 inline Result<void> fits(const std::string& path, const std::string& value) {
     if (value.size() <= metadata::kMaxValueBytes) return ok();
-    return Error{ErrorCode::kTooLarge, "the record at " + path + " would have " + std::to_string(value.size()) +
+    return Error{ErrorCode::kTooLarge, kRecordAt + path + " would have " + std::to_string(value.size()) +
                                            " bytes; at most " + std::to_string(metadata::kMaxValueBytes)};
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Stores the records of writers that report event time. Each writer has its own record, so writers do not compete.
+#include "common/base/error_reasons.h"
 #include "controller/store/paths.h"
 #include "controller/store/stream_store.h"
 #include "controller/store/values.h"
@@ -48,7 +49,7 @@ Task<Result<StoredWriter>> StreamStore::writer_at(std::string path, metadata::Fr
     if (!node) co_return node.error();
     MR_CO_TRY(records::WriterMarkRecord record, parsed<records::WriterMarkRecord>(path, node->value));
     if (record.position().segments_size() != record.position().offsets_size()) {
-        co_return Error{ErrorCode::kCorrupt, "the position in the record at " + path + " lacks an offset"};
+        co_return Error{ErrorCode::kCorrupt, std::string{"the position in "} + kRecordAt + path + " lacks an offset"};
     }
     co_return StoredWriter{path, std::move(record), node->stat.version};
 }

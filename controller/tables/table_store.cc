@@ -3,6 +3,7 @@
 
 #include <limits>
 
+#include "common/base/error_reasons.h"
 #include "controller/store/buckets.h"
 #include "controller/store/paths.h"
 #include "controller/store/values.h"
@@ -50,7 +51,7 @@ Task<Result<std::optional<StoredTable>>> TableStore::load(StreamName name) {
     if (!node) co_return node.error();
     MR_CO_TRY(auto record, store::parsed<records::KeyValueTableRecord>(path, node->value));
     if (!check_config(record) || !numbers_fit(record.first_number(), record.partitions())) {
-        co_return Error{ErrorCode::kCorrupt, "the record at " + path + " does not describe a valid table"};
+        co_return Error{ErrorCode::kCorrupt, kRecordAt + path + " does not describe a valid table"};
     }
     co_return std::optional{StoredTable{std::move(name), std::move(record), node->stat.version}};
 }

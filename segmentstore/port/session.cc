@@ -7,6 +7,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "common/base/error_reasons.h"
 #include "common/transport/hello.h"
 #include "segmentstore/port/access.h"
 #include "segmentstore/port/unsupported.h"
@@ -33,7 +34,7 @@ Error with_limit_setting(const Error& error, transport::EndReason why) {
     if (why == transport::EndReason::kNothingCame) setting = "first-frame-timeout-seconds";
     if (why == transport::EndReason::kFrameStalled) setting = "incomplete-frame-timeout-seconds";
     // A peer that reads too slowly while memory is short ends for the same reason, but no setting helps it.
-    if (why == transport::EndReason::kWriteStalled && !error.detail().ends_with("memory"))
+    if (why == transport::EndReason::kWriteStalled && !error.is(ErrorReason::kOthersNeedMemory))
         setting = "write-stall-timeout-seconds";
     return setting == nullptr ? error : Error{error.code(), error.detail() + "; " + setting + " sets the limit"};
 }

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/base/binary.h"
+#include "common/base/error_reasons.h"
 #include "common/runtime/mutant.h"
 
 namespace millrace::container {
@@ -33,8 +34,8 @@ Result<EntryHeader> decode_entry_header(ByteView body) {
     header.continuing_bytes = in.u32();
     if (in.failed()) return Error{ErrorCode::kCorrupt, "it is shorter than an entry's header"};
     if (format > kContainerFormat) {
-        return Error{ErrorCode::kUnsupported, "its format is " + std::to_string(format) +
-                                                  ", this version reads up to " + std::to_string(kContainerFormat)};
+        return Error{ErrorCode::kUnsupported,
+                     "its format is " + std::to_string(format) + kVersionReadsUpTo + std::to_string(kContainerFormat)};
     }
     if (format != kContainerFormat || (flags & ~kFirstOfEpoch) != 0 || zero != 0 ||
         header.continuing_bytes > in.remaining()) {

@@ -2,6 +2,7 @@
 #include "segmentstore/state/snapshot.h"
 
 #include "common/base/binary.h"
+#include "common/base/error_reasons.h"
 #include "segmentstore/state/index_page.h"
 
 namespace millrace::container {
@@ -95,7 +96,7 @@ Result<Anchor> decode_anchor(ByteView bytes) {
     anchor.body_bytes = in.u64();
     anchor.body_crc = in.u32();
     if (!in.failed() && version > kAnchorVersion) {
-        return Error{ErrorCode::kUnsupported, "a newer version of Millrace wrote the anchor of this log"};
+        return Error{ErrorCode::kUnsupported, std::string{kNewerVersionWrote} + "the anchor of this log"};
     }
     if (in.failed() || in.remaining() > 0 || version != kAnchorVersion) {
         return snapshot_corrupt("the anchor of the log has an unknown form");
@@ -212,8 +213,7 @@ Result<Snapshot> decode_snapshot(ByteView body) {
     LittleEndianReader in{body};
     const std::uint32_t version = in.u32();
     if (!in.failed() && version > kCompactedSnapshotVersion) {
-        return Error{ErrorCode::kUnsupported, "the snapshot has version " + std::to_string(version) +
-                                                  ", this program reads version " +
+        return Error{ErrorCode::kUnsupported, "the snapshot has version " + std::to_string(version) + kProgramReads +
                                                   std::to_string(kCompactedSnapshotVersion)};
     }
     Snapshot snapshot;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/error_reasons.h"
 #include "segmentstore/storage/long_term_storage.h"
 
 namespace millrace::storage {
@@ -31,7 +32,7 @@ Result<StorageId> decode_storage_mark(ByteView bytes) {
     const std::uint32_t crc = in.u32();
     if (in.failed() || as_text(text) != kMarkText) return Error{ErrorCode::kCorrupt, "it is not a storage mark"};
     if (version > kMarkVersion) {
-        return Error{ErrorCode::kUnsupported, "a newer version of Millrace wrote it (version " +
+        return Error{ErrorCode::kUnsupported, std::string{kNewerVersionWrote} + "it (version " +
                                                   std::to_string(version) + ", this one knows up to " +
                                                   std::to_string(kMarkVersion) + ")"};
     }

@@ -5,6 +5,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/error_reasons.h"
 #include "common/runtime/fresh_directory.h"
 #include "segmentstore/storage/history/history_folder.h"
 #include "segmentstore/store/store_moved.h"
@@ -94,7 +95,7 @@ Result<StoreFormat> decode_store_format(ByteView bytes) {
                      "'millrace cluster import' has moved this directory's data into a cluster. Use that cluster"};
     }
     if (version > kStoreFormat) {
-        return Error{ErrorCode::kUnsupported, "a newer version of Millrace wrote it (format " +
+        return Error{ErrorCode::kUnsupported, std::string{kNewerVersionWrote} + "it (format " +
                                                   std::to_string(version) + ", this version knows up to " +
                                                   std::to_string(kStoreFormat) + ")"};
     }

@@ -3,6 +3,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/error_reasons.h"
 
 namespace millrace::tables {
 
@@ -18,7 +19,7 @@ Result<void> take_version(LittleEndianReader& in, const char* what) {
     const std::uint8_t version = in.u8();
     if (version == kTablesVersion) return ok();
     if (version == 0) return malformed(what);
-    return Error{ErrorCode::kUnsupported, "a newer version of Millrace wrote " + std::string{what}};
+    return Error{ErrorCode::kUnsupported, kNewerVersionWrote + std::string{what}};
 }
 
 void append_big_endian(std::string& key, std::uint64_t number) {

@@ -5,6 +5,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/error_reasons.h"
 #include "common/model/segment_name.h"
 
 namespace millrace::tiering {
@@ -39,8 +40,8 @@ Result<void> check_block(ByteView bytes, std::size_t size, std::size_t fields, s
     }
     // Check the version after the checksum, so that a flipped bit is not mistaken for a newer version.
     if (version != kObjectVersion) {
-        return Error{ErrorCode::kUnsupported, "the object has version " + std::to_string(version) +
-                                                  ", this program reads version " + std::to_string(kObjectVersion)};
+        return Error{ErrorCode::kUnsupported, "the object has version " + std::to_string(version) + kProgramReads +
+                                                  std::to_string(kObjectVersion)};
     }
     return ok();
 }

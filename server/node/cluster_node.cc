@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 #include "common/base/transient.h"
 #include "common/cluster/status.h"
@@ -275,7 +276,7 @@ std::vector<cluster::Trouble> ClusterNode::store_troubles() const {
     const std::string storage = store_->storage_trouble();
     const bool cannot_heal = registration_.containers.under_replicated > 0 && !storage.empty();
     const std::string logs = store_->store().journal_trouble();
-    const bool waits_in_doubt = logs.find("(it may have lost entries)") != std::string::npos;
+    const bool waits_in_doubt = logs.find(kMayHaveLostEntries) != std::string::npos;
     troubles.insert(troubles.end(),
                     {{"damage", store_->store().halted()},
                      {"logs", logs},

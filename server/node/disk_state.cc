@@ -6,6 +6,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/error_reasons.h"
 
 namespace millrace::server {
 namespace {
@@ -40,7 +41,7 @@ Result<DiskState> decode_disk_state(ByteView bytes) {
     }
     if (version == kDiskVersion) return state;
     return Error{ErrorCode::kUnsupported,
-                 "a newer version of Millrace wrote it (format " + std::to_string(version) + ")"};
+                 std::string{kNewerVersionWrote} + "it (format " + std::to_string(version) + ")"};
 }
 
 Task<Result<DiskState>> DiskStateFile::load() {

@@ -7,6 +7,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/error_reasons.h"
 
 namespace millrace::server {
 namespace {
@@ -36,7 +37,7 @@ Result<NodeIdentity> decode_identity(ByteView bytes) {
     const bool ours = as_text(in.bytes(kIdentityMagic.size())) == kIdentityMagic;
     const std::uint32_t version = in.u32();
     if (ours && version > kIdentityVersion) {
-        return Error{ErrorCode::kUnsupported, "a newer version of Millrace wrote it (format " +
+        return Error{ErrorCode::kUnsupported, std::string{kNewerVersionWrote} + "it (format " +
                                                   std::to_string(version) + ", this version knows " +
                                                   std::to_string(kIdentityVersion) + ")"};
     }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "common/base/error_reasons.h"
 #include "common/keyvalue/rocksdb/core.h"
 #include "common/keyvalue/rocksdb/engine_on.h"
 #include "common/keyvalue/rocksdb/errors.h"
@@ -24,8 +25,8 @@ Result<void> check_format(DbHandle& handle) {
     const rocksdb::Status read = handle.db->Get(rocksdb::ReadOptions{}, text(kFormatKey), &found);
     if (read.ok()) {
         if (found == kFormat) return ok();
-        return Error{ErrorCode::kUnsupported, "the store " + directory + " has format " + found +
-                                                  "; this version knows " + std::string{kFormat}};
+        return Error{ErrorCode::kUnsupported,
+                     "the store " + directory + " has format " + found + kVersionKnows + std::string{kFormat}};
     }
     if (!read.IsNotFound()) return to_error(read, "reading the format of " + directory);
     const std::unique_ptr<rocksdb::Iterator> first{handle.db->NewIterator(rocksdb::ReadOptions{})};

@@ -13,6 +13,7 @@
 #include <set>
 #include <utility>
 
+#include "common/base/error_reasons.h"
 #include "common/metadata/embedded/rows.h"
 #include "common/metadata/tree_rules.h"
 #include "common/metadata/watch_table.h"
@@ -284,7 +285,7 @@ Task<Result<void>> EmbeddedStore::begin() {
         batch.put(kPositionKey, encode_position(published_));
     } else if (*found[0] != kFormatValue) {
         co_return Error{ErrorCode::kUnsupported, "the metadata in " + options_.directory + " has format " + *found[0] +
-                                                     "; this version knows " + std::string{kFormatValue}};
+                                                     kVersionKnows + std::string{kFormatValue}};
     } else {
         MR_CO_TRY(published_, position_of(found[1]));
         MR_CO_TRY(std::vector<std::string> paths, co_await left_ephemerals());

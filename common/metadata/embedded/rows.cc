@@ -2,6 +2,7 @@
 #include "common/metadata/embedded/rows.h"
 
 #include "common/base/binary.h"
+#include "common/base/error_reasons.h"
 #include "common/metadata/tree_rules.h"
 
 namespace millrace::metadata::embedded {
@@ -16,8 +17,8 @@ Error broken(const std::string& what) {
 }
 
 Error from_later_version(const std::string& what, unsigned version, unsigned known) {
-    return {ErrorCode::kUnsupported, "the row for " + what + " has version " + std::to_string(version) +
-                                         "; this one knows " + std::to_string(known)};
+    return {ErrorCode::kUnsupported,
+            "the row for " + what + " has version " + std::to_string(version) + kThisOneKnows + std::to_string(known)};
 }
 
 }  // namespace

@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/error_reasons.h"
 #include "common/metadata/tree_rules.h"
 #include "common/metadata/zookeeper/library_log.h"
 #include "common/metadata/zookeeper/node_names.h"
@@ -364,8 +365,8 @@ Task<Result<void>> ZooKeeperSession::claim(Deadline deadline) {
     }
     if (found.error) co_return std::move(*found.error);
     if (found.node->value == kFormat) co_return ok();
-    co_return Error{ErrorCode::kUnsupported, tree + " has format '" + found.node->value.substr(0, 32) +
-                                                 "'; this version knows " + std::string{kFormat}};
+    co_return Error{ErrorCode::kUnsupported, tree + " has format '" + found.node->value.substr(0, 32) + "'" +
+                                                 kVersionKnows + std::string{kFormat}};
 }
 
 Task<void> ZooKeeperSession::close() {

@@ -2,6 +2,7 @@
 #include "segmentstore/log/bookie/ledger_state.h"
 
 #include "common/base/binary.h"
+#include "common/base/error_reasons.h"
 #include "segmentstore/log/ledger/ledger_header.h"
 
 namespace millrace::bookie {
@@ -36,7 +37,7 @@ Result<LedgerState> decode_state(ByteView bytes) {
     const std::uint8_t version = in.u8();
     if (version > kStateVersion) {
         return Error{ErrorCode::kUnsupported, "the state of a ledger has version " + std::to_string(version) +
-                                                  ", this program reads version " + std::to_string(kStateVersion)};
+                                                  kProgramReads + std::to_string(kStateVersion)};
     }
     const unsigned flags = in.u8();
     LedgerState state;

@@ -3,6 +3,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/error_reasons.h"
 #include "common/base/text.h"
 #include "segmentstore/log/journal/journal_variant.h"
 
@@ -47,7 +48,7 @@ Error other_version(std::uint32_t found, std::uint32_t wanted) {
         return {ErrorCode::kUnsupported,
                 has + ": `millrace standalone` wrote it, and a node of a cluster needs a directory of its own"};
     }
-    return {ErrorCode::kUnsupported, has + ", this program reads version " + std::to_string(wanted)};
+    return {ErrorCode::kUnsupported, has + kProgramReads + std::to_string(wanted)};
 }
 
 }  // namespace
@@ -129,8 +130,8 @@ Result<BatchHeader> decode_batch_header(ByteView bytes, std::uint64_t salt) {
         return corrupt("the batch header fails its checksum");
     }
     if (version != kBatchVersion) {
-        return Error{ErrorCode::kUnsupported, "the batch has version " + std::to_string(version) +
-                                                  ", this program reads version " + std::to_string(kBatchVersion)};
+        return Error{ErrorCode::kUnsupported, "the batch has version " + std::to_string(version) + kProgramReads +
+                                                  std::to_string(kBatchVersion)};
     }
     const std::uint64_t headers = std::uint64_t{header.record_count} * RecordHeader::kBytes;
     const std::uint64_t used = BatchHeader::kBytes + std::uint64_t{header.records_bytes};

@@ -5,6 +5,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/check.h"
+#include "common/base/error_reasons.h"
 
 namespace millrace::ledger {
 
@@ -55,7 +56,7 @@ Result<LedgerHeader> decode_header(ByteView payload) {
     const std::uint16_t version = in.u16();
     if (version > kHeaderVersion)
         return Error{ErrorCode::kUnsupported, "a ledger's header has version " + std::to_string(version) +
-                                                  "; this program knows " + std::to_string(kHeaderVersion)};
+                                                  kVersionKnows + std::to_string(kHeaderVersion)};
     if (version == 0 || payload.size() != LedgerHeader::kBytes)
         return Error{ErrorCode::kCorrupt, "a ledger's header is damaged"};
     LedgerHeader header;

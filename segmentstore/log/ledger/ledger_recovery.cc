@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/error_reasons.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
@@ -245,7 +246,7 @@ std::string TailReader::trouble() const {
         const Member& m = members_[i];
         if ((end_.is_witness(i) && !m.unsure) || end_.is_lost(i)) continue;
         missing += (missing.empty() ? "" : ", ") + m.id +
-                   (m.unsure       ? " (it may have lost entries)"
+                   (m.unsure       ? kMayHaveLostEntries
                     : m.headerless ? " (it has lost the ledger)"
                                    : "");
     }

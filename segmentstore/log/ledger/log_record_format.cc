@@ -7,6 +7,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/error_reasons.h"
 #include "proto/records/log.pb.h"
 
 namespace millrace::ledger {
@@ -85,8 +86,8 @@ Result<StoredRecord> decode_record(ContainerId log, std::string_view value) {
     if (!record.ParseFromString(std::string{covered})) return damaged("cannot be read");
     if (record.version() > kLayout) {
         return Error{ErrorCode::kUnsupported, "the record of log " + to_string(log) + " has layout " +
-                                                  std::to_string(record.version()) +
-                                                  "; this version of Millrace knows " + std::to_string(kLayout)};
+                                                  std::to_string(record.version()) + kVersionKnows +
+                                                  std::to_string(kLayout)};
     }
     if (record.log() != log.number()) return damaged("belongs to log " + std::to_string(record.log()));
 

@@ -5,6 +5,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/error_reasons.h"
 #include "common/runtime/mutant.h"
 
 namespace millrace::storage {
@@ -35,7 +36,7 @@ Result<ByteView> unsealed(std::string_view magic, ByteView bytes) {
     const ByteView body = in.bytes(in.remaining() - 4);
     if (as_text(found) != magic || in.u32() != crc32c(bytes.first(bytes.size() - 4))) return damaged;
     if (version == kHistoryVersion) return body;
-    return Error{ErrorCode::kUnsupported, "a newer version of Millrace wrote it (version " + std::to_string(version) +
+    return Error{ErrorCode::kUnsupported, std::string{kNewerVersionWrote} + "it (version " + std::to_string(version) +
                                               ", this one knows " + std::to_string(kHistoryVersion) + ")"};
 }
 

@@ -8,6 +8,7 @@
 #include <cstdio>
 
 #include "common/base/crc32c.h"
+#include "common/base/error_reasons.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::storage::s3 {
@@ -34,7 +35,7 @@ Result<ServerRecord> ServerRecord::decode(std::string_view text) {
         rest.remove_prefix(std::min(rest.size(), line.size() + 1));
     }
     if (lines[0].starts_with(kRecordTitle) && !lines[0].substr(kRecordTitle.size()).starts_with("1 ")) {
-        return Error{ErrorCode::kUnsupported, "a newer version of Millrace wrote it"};
+        return Error{ErrorCode::kUnsupported, std::string{kNewerVersionWrote} + "it"};
     }
     const ServerRecord record{lines[1] == "asks", std::string{lines[2]}, std::string{lines[3]}};
     if (record.encode() != text) return Error{ErrorCode::kCorrupt, "its checksum does not match its contents"};
