@@ -10,14 +10,49 @@
 
 namespace millrace {
 
-inline constexpr std::uint32_t kFirstLevel = 1;
-// Built-in bookies, drained nodes and pinned containers.
+// No release has made a cluster of level 1, so this version refuses one.
 inline constexpr std::uint32_t kSecondLevel = 2;
-// Compaction of long-term storage (snapshot 3), and metadata that does not grow with a stream's age.
 inline constexpr std::uint32_t kThirdLevel = 3;
-// Checks of long-term storage on request, and the removal of unknown objects.
 inline constexpr std::uint32_t kFourthLevel = 4;
+inline constexpr std::uint32_t kOldestLevel = kSecondLevel;
 inline constexpr std::uint32_t kNewestLevel = kFourthLevel;
+
+// A record, frame or rule that the nodes of an older version would not understand.
+struct Feature {
+    std::uint32_t level = 0;  // the first level that allows it
+};
+
+constexpr bool allows(std::uint32_t level, Feature feature) { return level >= feature.level; }
+
+namespace feature {
+
+// Compaction of long-term storage, with snapshot 3.
+inline constexpr Feature kCompaction{kThirdLevel};
+// A flush and an erasure on request.
+inline constexpr Feature kChores{kThirdLevel};
+// Metadata that does not grow with a stream's age: old epochs and empty buckets go.
+inline constexpr Feature kBoundedMetadata{kThirdLevel};
+// Copies of the metadata in several parts.
+inline constexpr Feature kCopiesInParts{kThirdLevel};
+// Transactions keep their records in several nodes, and gather their commits.
+inline constexpr Feature kCheapTransactions{kThirdLevel};
+// A store creates a transaction's segment at its first use.
+inline constexpr Feature kFirstUse{kThirdLevel};
+inline constexpr Feature kSchemaRegistry{kThirdLevel};
+inline constexpr Feature kZones{kThirdLevel};
+// Stores report the work of their containers, and the leader places containers by it.
+inline constexpr Feature kPlacementByLoad{kThirdLevel};
+// Controllers divide the streams finely, and tell each other what has changed. Periodic work slows as a cluster grows.
+inline constexpr Feature kLargeClusters{kThirdLevel};
+// Nodes evict a silent peer without waiting for ZooKeeper's session.
+inline constexpr Feature kEviction{kThirdLevel};
+// `millrace cluster trust-disks`.
+inline constexpr Feature kTrustDisks{kThirdLevel};
+
+// Checks of long-term storage on request, and the removal of unknown objects.
+inline constexpr Feature kStorageChecks{kFourthLevel};
+
+}  // namespace feature
 
 // Returns the level in force, which may rise at any time.
 using FeatureLevel = std::function<std::uint32_t()>;

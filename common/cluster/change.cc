@@ -15,9 +15,9 @@ Error not_allowed(std::string why) { return {ErrorCode::kInvalidArgument, std::m
 
 std::string node_name(NodeId node) { return kNodeNumbered + std::to_string(node); }
 
-Result<void> need_level(const ClusterState& state, std::uint32_t level, const std::string& what) {
-    if (state.settings.level >= level) return ok();
-    return not_allowed(what + " needs feature level " + std::to_string(level) + ", but the cluster has level " +
+Result<void> need_level(const ClusterState& state, Feature needed, const std::string& what) {
+    if (allows(state.settings.level, needed)) return ok();
+    return not_allowed(what + " needs feature level " + std::to_string(needed.level) + ", but the cluster has level " +
                        std::to_string(state.settings.level) +
                        ". Upgrade all nodes, then run 'millrace cluster finish-upgrade'");
 }
@@ -28,7 +28,6 @@ Result<void> need_known(const ClusterState& state, NodeId node) {
 }
 
 Result<void> pin(ClusterState& state, ContainerId container, NodeId node) {
-    MR_TRY_VOID(need_level(state, kSecondLevel, "moving a container"));
     if (container.number() >= state.containers()) {
         return Error{ErrorCode::kNotFound, "the cluster has no container " + to_string(container) +
                                                "; its containers are 0 to " + std::to_string(state.containers() - 1)};
@@ -55,7 +54,6 @@ Result<void> pin(ClusterState& state, ContainerId container, NodeId node) {
 }
 
 Result<void> drain(ClusterState& state, NodeId node) {
-    MR_TRY_VOID(need_level(state, kSecondLevel, "draining a node"));
     MR_TRY_VOID(need_known(state, node));
     state.map.drained.insert(node);
     if (std::ranges::any_of(state.members, [&](const auto& one) { return state.may_have_containers(one.second); })) {
@@ -86,7 +84,6 @@ std::size_t built_in_bookies(const ClusterState& state) {
 
 Result<void> change_log(ClusterState& state, LogKind log, std::size_t apache_bookies) {
     if (log == state.settings.log) return ok();
-    MR_TRY_VOID(need_level(state, kSecondLevel, "a log on built-in bookies"));
     const auto bookies_for = [&](LogKind kind) {
         return (kind == LogKind::kBuiltIn ? 0 : apache_bookies) +
                (kind == LogKind::kBookKeeper ? 0 : built_in_bookies(state));
@@ -120,7 +117,7 @@ Result<void> finish_upgrade(ClusterState& state) {
 }
 
 Result<void> trust_disks(ClusterState& state) {
-    if (state.settings.level < kThirdLevel) {
+    if (!allows(state.settings.level, feature::kTrustDisks)) {
         return not_allowed(
             "trusting all disks needs feature level 3. Run 'millrace cluster finish-upgrade' first, or restart each "
             "node with --trust-disk");
@@ -161,12 +158,13 @@ Result<void> apply_to(ClusterState& state, const Change& change, std::size_t apa
         case Change::Kind::kFlush:
         case Change::Kind::kErase:
         case Change::Kind::kSweep:
-            MR_TRY_VOID(need_level(state, kThirdLevel, change.kind == Change::Kind::kFlush ? "a flush" : "an erasure"));
+            MR_TRY_VOID(
+                need_level(state, feature::kChores, change.kind == Change::Kind::kFlush ? "a flush" : "an erasure"));
             ++state.settings.chores[chore_of(change).value()];
             return ok();
         case Change::Kind::kCheckStorage:
         case Change::Kind::kRemoveUnknown:
-            MR_TRY_VOID(need_level(state, kFourthLevel, "a search for unknown objects"));
+            MR_TRY_VOID(need_level(state, feature::kStorageChecks, "a search for unknown objects"));
             ++state.settings.chores[chore_of(change).value()];
             return ok();
         case Change::Kind::kRollCall:

@@ -106,11 +106,9 @@ TEST_F(ClusterChangeTest, AnotherKindOfLogMustNotCostACopy) {
 }
 
 TEST_F(ClusterChangeTest, NewFeaturesWaitForTheEndOfTheUpgrade) {
-    state_.settings.level = state_.members[2].report.level = kFirstLevel;
+    state_.settings.level = state_.members[2].report.level = kSecondLevel;
     EXPECT_THAT(obstacles(), IsEmpty());
-    for (const Change::Kind kind : {kMove, kDrain, kSetLog}) {
-        EXPECT_THAT(apply({kind, 1, ContainerId{1}, LogKind::kBoth}), HasSubstr("finish-upgrade"));
-    }
+    EXPECT_THAT(apply({kErase}), HasSubstr("finish-upgrade"));
     EXPECT_THAT(apply({kFinishUpgrade}), HasSubstr("node 2 runs an older version"));
     const Member old = state_.members.extract(2).mapped();
     EXPECT_THAT(apply({kFinishUpgrade}), HasSubstr("node 2 is gone"));
@@ -133,25 +131,23 @@ TEST_F(ClusterChangeTest, TroublesAndMissingCopiesAreObstacles) {
                 ElementsAre("node 1 is starting", "node 2: the disk is full", HasSubstr("too few bookies")));
 }
 
-TEST_F(ClusterChangeTest, OnlyNodesThatKnowRollCallsMustAnswer) {
+TEST_F(ClusterChangeTest, EveryNodeMustAnswerARollCall) {
     EXPECT_EQ(apply({kRollCall}), "done");
     state_.members[1].report.roll_call = state_.settings.roll_call;
-    state_.members[2].report.level = kFirstLevel;
+    state_.members[2].report.roll_call = state_.settings.roll_call;
     EXPECT_THAT(roll_call_obstacles(status_of(state_), 1), ElementsAre("node 3 has not answered"));
 }
 
-TEST_F(ClusterChangeTest, ChoresNeedTheThirdLevelWhichFollowsEitherOlderOne) {
-    for (const std::uint32_t level : {kFirstLevel, kSecondLevel}) {
-        state_.settings.level = level;
-        state_.members[2].report.level = kSecondLevel;
-        EXPECT_THAT(apply({kErase}), HasSubstr("needs feature level 3"));
-        EXPECT_THAT(apply({kFinishUpgrade}), HasSubstr("node 2 runs an older version"));
-        state_.members[2].report.level = kNewestLevel;
-        EXPECT_EQ(apply({kFinishUpgrade}), "done");
-        EXPECT_EQ(state_.settings.level, kNewestLevel);
-        EXPECT_EQ(apply({kErase}), "done");
-    }
-    EXPECT_THAT(state_.settings.chores.all, ElementsAre(0, 2, 0, 0, 0));
+TEST_F(ClusterChangeTest, ChoresNeedTheThirdLevel) {
+    state_.settings.level = kSecondLevel;
+    state_.members[2].report.level = kSecondLevel;
+    EXPECT_THAT(apply({kErase}), HasSubstr("needs feature level 3"));
+    EXPECT_THAT(apply({kFinishUpgrade}), HasSubstr("node 2 runs an older version"));
+    state_.members[2].report.level = kNewestLevel;
+    EXPECT_EQ(apply({kFinishUpgrade}), "done");
+    EXPECT_EQ(state_.settings.level, kNewestLevel);
+    EXPECT_EQ(apply({kErase}), "done");
+    EXPECT_THAT(state_.settings.chores.all, ElementsAre(0, 1, 0, 0, 0));
     EXPECT_EQ(state_.settings.chores.listed(), kThirdLevelChores);
     state_.settings.level = kThirdLevel;
     for (const Chore chore : {Chore::kCheck, Chore::kRemoveUnknown})

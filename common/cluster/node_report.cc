@@ -75,7 +75,7 @@ void set_report(records::NodeReport* record, const NodeReport& report) {
 
 NodeReport to_report(const records::NodeReport& record) {
     NodeReport report{.software = record.software(),
-                      .level = std::max(record.level(), kFirstLevel),
+                      .level = record.level(),
                       .logs_on_built_in = record.logs_on_built_in(),
                       .logs_on_bookkeeper = record.logs_on_bookkeeper(),
                       .roll_call = record.roll_call(),

@@ -43,7 +43,7 @@ struct NodeReport {
     static constexpr std::size_t kTroublesMax = 8;
     static constexpr std::size_t kTroubleBytesMax = 400;
 
-    std::string software{};              // the version of Millrace; nodes of level 1 do not report it
+    std::string software{};              // the version of Millrace
     std::uint32_t level = kNewestLevel;  // the highest feature level that the node knows
     // The node's troubles, most important first. The cluster does not count as healthy while a node has one.
     std::vector<Trouble> troubles{};

@@ -16,15 +16,15 @@ namespace millrace::cluster {
 
 inline constexpr std::string_view kSettingsPath = "/cluster";
 
-using millrace::kFirstLevel;
 using millrace::kFourthLevel;
 using millrace::kNewestLevel;
+using millrace::kOldestLevel;
 using millrace::kSecondLevel;
 using millrace::kThirdLevel;
 
 // The levels at which a process can work.
 struct Levels {
-    std::uint32_t oldest = kFirstLevel;
+    std::uint32_t oldest = kOldestLevel;
     std::uint32_t newest = kNewestLevel;
 };
 // kUnsupported: the process is too old or too new for a cluster of this level. `cluster` names it in the message.

@@ -105,6 +105,8 @@ TEST(ClusterStateTest, RecordsWithoutTheNewerFieldsAreOfLevelOne) {
 }
 
 TEST(ClusterStateTest, AProcessRefusesALevelThatItDoesNotKnow) {
+    EXPECT_FALSE(check_level(1, "it").ok());
+    EXPECT_TRUE(check_level(2, "it").ok());
     EXPECT_TRUE(check_level(2, "it", {2, 3}).ok());
     EXPECT_TRUE(check_level(3, "it", {2, 3}).ok());
     EXPECT_NE(check_level(4, "it", {2, 3}).error().detail().find("newer version"), std::string::npos);

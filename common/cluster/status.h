@@ -36,9 +36,9 @@ struct Status {
     std::uint32_t containers = 0;
     std::uint32_t under_replicated = 0;
     NodeId leader = kNoNode;
-    std::uint32_t level = kFirstLevel;
+    std::uint32_t level = kOldestLevel;
     LogKind log = LogKind::kBookKeeper;
-    std::vector<Place> places{};  // by container; empty if a controller of level 1 answered
+    std::vector<Place> places{};  // by container; empty for a standalone server
     std::uint64_t roll_call = 0;
     ByChore<std::uint64_t> chores{};
     std::uint32_t copies = 0;  // 0 if an older controller or a standalone server answered

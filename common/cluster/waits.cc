@@ -59,7 +59,7 @@ Obstacles serving_obstacles(const Status& status) {
 Obstacles roll_call_obstacles(const Status& status, std::uint64_t roll_call) {
     Obstacles all;
     for (const Status::Node& node : status.nodes) {
-        if (node.state == NodeState::kGone || node.report.level < kSecondLevel) continue;
+        if (node.state == NodeState::kGone) continue;
         if (node.report.roll_call < roll_call) all.push_back("node " + std::to_string(node.id) + " has not answered");
     }
     return all;

@@ -17,7 +17,7 @@ using Obstacles = std::vector<std::string>;
 
 // The cluster is healthy when it can lose any one node.
 Obstacles health_obstacles(const Status& status);
-// Every node has reported after this roll call. Nodes of level 1 never answer one, and do not count.
+// Every node has reported after this roll call.
 Obstacles roll_call_obstacles(const Status& status, std::uint64_t roll_call);
 // Every running node has finished or skipped this request. A status that does not know the request, such as that of a
 // restarted standalone server, has no obstacles either.

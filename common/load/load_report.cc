@@ -15,7 +15,7 @@ bool may_hold_groups(const Member& member) { return member.controller && member.
 
 // The controller with the highest claim holds the group. All nodes must compute the same numbers.
 std::uint64_t claim_on(std::uint32_t group, NodeId node, std::uint32_t level) {
-    if (level < kThirdLevel) {
+    if (!allows(level, feature::kLargeClusters)) {
         return murmur3_x64_128(as_bytes(std::to_string(node) + " " + std::to_string(group % kCoarseNameGroups)), 0);
     }
     // This is the last step of MurmurHash3, which is cheap enough for all groups and nodes.
@@ -68,7 +68,8 @@ const Member* holder_of(const ClusterState& state, std::uint32_t group) {
 }
 
 std::vector<NodeId> holders_of(const ClusterState& state) {
-    const std::uint32_t distinct = state.settings.level < kThirdLevel ? kCoarseNameGroups : kNameGroups;
+    const std::uint32_t distinct =
+        !allows(state.settings.level, feature::kLargeClusters) ? kCoarseNameGroups : kNameGroups;
     std::vector<NodeId> holders;
     std::vector<std::uint64_t> highest(distinct);
     for (const auto& [id, member] : state.members) {
@@ -98,7 +99,7 @@ std::map<NodeId, LoadReport> divide(LoadReport report, const ClusterState& state
     for (std::uint32_t group = 0; group < kNameGroups; ++group) part_for(holders[group]).groups[group] = true;
     for (auto& [name, stream] : report.streams)
         part_for(holders[name_group_of(name)]).streams.emplace(name, std::move(stream));
-    if (state.settings.level >= kThirdLevel) part_for(state.leader()).work = std::move(report.work);
+    if (allows(state.settings.level, feature::kPlacementByLoad)) part_for(state.leader()).work = std::move(report.work);
     return parts;
 }
 

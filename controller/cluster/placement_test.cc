@@ -88,9 +88,10 @@ TEST(ContainerPlacement, BalancesWithTheFewestMoves) {
 TEST(ContainerPlacement, ADrainedOrOutdatedStoreIsTheLastResort) {
     for (const bool drained : {true, false}) {
         cluster::ClusterState state = cluster_of({1, 2}, {1, 2, 2});
-        state.settings.level = cluster::kSecondLevel;
+        state.settings.level = cluster::kThirdLevel;
+        state.members[1].report.level = state.members[2].report.level = cluster::kThirdLevel;
         if (drained) state.map.drained = {1};
-        if (!drained) state.members[1].report.level = cluster::kFirstLevel;
+        if (!drained) state.members[1].report.level = cluster::kSecondLevel;
         EXPECT_THAT(place_containers(state, {.gone = {}, .stable = {1, 2}}).assigned, ElementsAre(2, 2, 2));
         state.members[2].containers.unservable.emplace(0);
         EXPECT_THAT(place_containers(state, {.gone = {}, .stable = {1, 2}}).assigned, ElementsAre(1, 2, 2));

@@ -26,20 +26,12 @@ bool ClusterShare::is_registered() const {
     return view_.session().get() == &session_ && view_.is_registered_here(node_);
 }
 
-// Controllers of level 1 do not support shares: their leader does all the work, and the others do none.
-bool ClusterShare::is_divided() const {
-    return std::ranges::all_of(view_.state().members, [](const auto& one) {
-        return !one.second.controller || one.second.report.level >= cluster::kSecondLevel;
-    });
-}
-
 bool ClusterShare::leads() const { return is_registered() && view_.state().leader() == node_; }
 
-bool ClusterShare::is_empty() const { return is_divided() ? !is_registered() : !leads(); }
+bool ClusterShare::is_empty() const { return !is_registered(); }
 
 bool ClusterShare::holds(const StreamName& stream) const {
     if (is_empty()) return false;
-    if (!is_divided()) return true;
     const cluster::Member* const holder = cluster::holder_of(view_.state(), cluster::name_group_of(stream));
     return holder != nullptr && holder->id == node_;
 }

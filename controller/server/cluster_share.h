@@ -33,7 +33,6 @@ public:
 
 private:
     bool is_registered() const;
-    bool is_divided() const;
 
     Clock& clock_;
     rpc::Rpc& rpc_;

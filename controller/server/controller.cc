@@ -64,7 +64,7 @@ public:
         : runtime_{runtime},
           options_{std::move(options)},
           metadata_{metadata},
-          store_{change_log_, runtime.clock, [this] { return third_level(); }},
+          store_{change_log_, runtime.clock, [this] { return level(); }},
           stores_{reach_stores(runtime, options_, metadata.session())},
           engine_{runtime, store_, *stores_.segments, options_.epochs_before_head},
           share_{share_of(runtime, rpc, metadata, options_)},
@@ -186,8 +186,8 @@ public:
     }
 
 private:
-    bool third_level() const {
-        return !options_.cluster || options_.cluster->view->state().settings.level >= cluster::kThirdLevel;
+    std::uint32_t level() const {
+        return options_.cluster ? options_.cluster->view->state().settings.level : kNewestLevel;
     }
 
     Task<Result<void>> resume() {
@@ -228,7 +228,7 @@ private:
     Task<Result<std::string>> take_report(std::string body) {
         MR_CO_TRY(const cluster::LoadReport report, cluster::decode_load_report(body));
         report_load(report);
-        co_return scaler_.is_idle() && third_level() ? cluster::idle_reply() : std::string{};
+        co_return scaler_.is_idle() && allows(level(), feature::kLargeClusters) ? cluster::idle_reply() : std::string{};
     }
 
     Task<Result<std::string>> share_usage(std::string body) {
@@ -285,9 +285,7 @@ private:
     transactions::Transactions transactions_;
     tables::TableService tables_{runtime_, change_log_, store_, *stores_.segments, engine_};
     workflow::Tidying tidying_{runtime_, store_, engine_.shedding(), *share_};
-    schemas::Registry registry_{
-        runtime_, change_log_,
-        [this] { return options_.cluster ? options_.cluster->view->state().settings.level : kNewestLevel; }};
+    schemas::Registry registry_{runtime_, change_log_, [this] { return level(); }};
     std::optional<Leader> leader_;
     std::unique_ptr<rpc::Server> server_;
     bool calls_ended_ = false;

@@ -158,14 +158,6 @@ Result<stream::Epoch> follow(const stream::Epoch& before, const records::EpochRe
     return epoch;
 }
 
-std::vector<stream::Segment> segments_created_in(const records::EpochRecord& record) {
-    std::vector<stream::Segment> created;
-    for (const auto& segment : record.segments()) {
-        if (segment.created_epoch() == record.epoch()) created.push_back(to_segment(segment));
-    }
-    return created;
-}
-
 bool may_begin_removal(const records::StreamRecord& record) {
     return record.intent_case() == records::StreamRecord::INTENT_NOT_SET;
 }

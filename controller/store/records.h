@@ -37,9 +37,6 @@ records::EpochRecord to_history(const records::EpochRecord& full);
 // Builds the epoch after `before` from a full or a difference record. Errors: kCorrupt if the record does not fit.
 Result<stream::Epoch> follow(const stream::Epoch& before, const records::EpochRecord& record);
 
-// The segments that the epoch itself created.
-std::vector<stream::Segment> segments_created_in(const records::EpochRecord& record);
-
 // Whether a deletion can begin: no workflow is running, except perhaps the stream's creation.
 bool may_begin_removal(const records::StreamRecord& record);
 // Records the intent to delete. A fully created stream counts as sealed from now on. REQUIRES: may_begin_removal().

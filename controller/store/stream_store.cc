@@ -76,7 +76,7 @@ Task<Result<void>> StreamStore::change(std::vector<Operation> operations, Purpos
 Task<Result<void>> StreamStore::change_and_prune(std::vector<Operation> operations, std::vector<std::string> buckets) {
     std::vector<Operation> pruning = operations;
     // Older controllers fail if a bucket vanishes while they list it.
-    if (!third_level()) buckets.clear();
+    if (!allows(feature::kBoundedMetadata)) buckets.clear();
     for (std::string& bucket : buckets) {
         MR_CO_TRY(const std::optional<metadata::Stat> stat, co_await metadata_.stat(bucket));
         const auto leaves = [&bucket](const Operation& one) {
@@ -112,14 +112,14 @@ Task<Result<metadata::Version>> StreamStore::read_format() {
 }
 
 Task<Result<bool>> StreamStore::has_newest_format() {
-    while (format_.version() < kFormatVersion && third_level()) MR_CO_TRY_VOID(co_await open());
+    while (format_.version() < kFormatVersion && allows(feature::kBoundedMetadata)) MR_CO_TRY_VOID(co_await open());
     co_return format_.version() == kFormatVersion;
 }
 
 Task<Result<void>> StreamStore::open() {
     const std::string root{kRoot};
     records::FormatRecord wanted;
-    wanted.set_version(third_level() ? kFormatVersion : kThirdFormatVersion);
+    wanted.set_version(allows(feature::kBoundedMetadata) ? kFormatVersion : kThirdFormatVersion);
     Result<metadata::Version> found = co_await read_format();
     if (!found && found.error().is(ErrorCode::kNotFound)) {
         records::FormatRecord fresh = wanted;
@@ -232,7 +232,8 @@ Result<StoredStream> StreamStore::to_stream(const StreamName& name, const metada
     if (auto sound = check_sound(record); !sound) return std::move(sound).error().while_doing(kRecordAt + path);
     StoredStream stream{std::move(record), node.stat.version, node.stat.created, stream::kSecondLevelMaxEpoch};
     // The record itself may show that another controller has learnt of the level first.
-    if (third_level() || stream.first_epoch() > 0 || stream.current_epoch() > stream::kSecondLevelMaxEpoch) {
+    if (allows(feature::kBoundedMetadata) || stream.first_epoch() > 0 ||
+        stream.current_epoch() > stream::kSecondLevelMaxEpoch) {
         stream.last_epoch =
             std::min(stream.first_epoch(), stream::kMaxEpoch - stream::kKeptEpochsMax) + stream::kKeptEpochsMax;
     }

@@ -17,6 +17,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/feature_level.h"
 #include "common/base/recent.h"
 #include "common/metadata/metadata_store.h"
 #include "common/metadata/settled_store.h"
@@ -66,13 +67,14 @@ inline constexpr std::size_t kPageNames = 1000;
 
 class StreamStore {
 public:
-    // A node of a cluster passes `third_level`, which reports whether the cluster has reached cluster::kThirdLevel.
-    StreamStore(metadata::MetadataStore& metadata, Clock& clock, std::function<bool()> third_level = {})
-        : metadata_{metadata, clock}, third_level_{std::move(third_level)} {}
+    // A node of a cluster passes the cluster's level. Without one, the store uses all features.
+    StreamStore(metadata::MetadataStore& metadata, Clock& clock, FeatureLevel level = {})
+        : metadata_{metadata, clock}, level_{std::move(level)} {}
 
-    // Whether the records and rules of feature level 3 may be written. The answer can turn true at any time, and never
+    // Whether the records and rules of a feature may be written. The answer can turn true at any time, and never
     // turns back. Another controller may learn it earlier, so code that reads must accept such records at any level.
-    bool third_level() const { return !third_level_ || third_level_(); }
+    bool allows(Feature feature) const { return millrace::allows(level(), feature); }
+    std::uint32_t level() const { return level_ ? level_() : kNewestLevel; }
 
     // Initializes an empty store, or checks and upgrades the format of an existing one. kUnsupported: a newer version
     // wrote it.
@@ -81,7 +83,7 @@ public:
     // Whether the tree is known to hold nothing that earlier versions left (records::FormatRecord::tidy).
     Task<Result<bool>> is_tidy();
     // Moves the records of single deleted streams into those of their buckets, and marks the tree as tidy.
-    // kClosed: `stopped` has returned true. REQUIRES: third_level().
+    // kClosed: `stopped` has returned true. REQUIRES: allows(feature::kBoundedMetadata).
     Task<Result<void>> finish_tidying(std::function<bool()> stopped);
 
     // Errors: kAlreadyExists.
@@ -127,7 +129,7 @@ public:
     Task<Result<stream::Epoch>> epoch(StreamName name, std::shared_ptr<const StoredStream> stream, std::int32_t epoch);
     // Drops the oldest kept chunk of epochs, and returns the stream as it is then. Epoch 0 stays, because its segment
     // numbers tell the stream from earlier ones of its name. Errors: as for update().
-    // REQUIRES: third_level(); the current epoch lies in a later chunk.
+    // REQUIRES: allows(feature::kBoundedMetadata); the current epoch lies in a later chunk.
     Task<Result<StoredStream>> drop_chunk(StreamName name, StoredStream was);
 
     // Removes the history of a stream that is being deleted.
@@ -245,7 +247,7 @@ private:
     };
 
     metadata::SettledStore metadata_;
-    const std::function<bool()> third_level_;
+    const FeatureLevel level_;
     records::FormatRecord format_;                    // as last read or written
     std::shared_ptr<const Subscribers> subscribers_;  // the cached result; null before the first read
     Permits reading_subscribers_{1};

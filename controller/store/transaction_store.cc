@@ -241,7 +241,7 @@ Task<Result<void>> TransactionStore::save(StreamName name, StoredTransactions& s
         if (now && now->version == *state.version) co_return ok();
         co_return Error{ErrorCode::kVersionMismatch, "the transactions of '" + name.to_string() + "' have changed"};
     }
-    const Layout layout = layout_of(state, streams_.third_level());
+    const Layout layout = layout_of(state, streams_.allows(feature::kCheapTransactions));
     std::vector<metadata::Operation> operations = operations_for(name, state, layout);
     // A later stream of this name has another active node, so that node's version also proves the stream's identity.
     if (!state.split) operations.emplace_back(state.same_stream);

@@ -313,7 +313,8 @@ private:
 
     struct Process {
         explicit Process(Cluster& cluster)
-            : store{cluster.metadata, cluster.node_->runtime().clock, [&cluster] { return cluster.third_level; }},
+            : store{cluster.metadata, cluster.node_->runtime().clock,
+                    [&cluster] { return cluster.third_level ? kNewestLevel : kSecondLevel; }},
               engine{cluster.node_->runtime(), store, cluster.segments, cluster.epochs_before_head},
               retention{cluster.node_->runtime(), store, cluster.segments, engine},
               service{cluster.node_->runtime(), store, cluster.segments, engine, topology} {}

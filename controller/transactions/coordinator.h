@@ -33,7 +33,7 @@ struct Context {
 
     // A store of an older version would not ask, and its controller would not know the answer.
     bool creates_on_first_use() const {
-        return stores_ask && (streams.third_level() || MR_MUTANT("transactions.first_use_below_level"));
+        return stores_ask && (streams.allows(feature::kFirstUse) || MR_MUTANT("transactions.first_use_below_level"));
     }
 };
 

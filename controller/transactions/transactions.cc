@@ -87,7 +87,7 @@ Task<Result<bool>> Transactions::prepare_step(StreamName name, store::StoredStre
         if (Book{state}.allows_step()) {
             if (stream.record.has_remove()) {
                 MR_CO_TRY_VOID(co_await context_.store.remove(name, std::move(state)));
-            } else if (context_.streams.third_level() && gathering_ < workflow::kRunsAtOnce / 2) {
+            } else if (context_.streams.allows(feature::kCheapTransactions) && gathering_ < workflow::kRunsAtOnce / 2) {
                 // A waiting roll keeps its turn, so half of the turns stay free for other workflows.
                 ++gathering_;
                 const Result<void> gathered = co_await gather_commits(name, std::move(state));

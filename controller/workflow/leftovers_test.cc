@@ -109,7 +109,8 @@ bool old_check_passes(bool slow_is_at_third_level) {
     const StreamName name = numbered_stream(0);
     cluster.make_scope("s");
     cluster.create(name, 2);
-    store::StreamStore slow{cluster.metadata, cluster.world().clock(), [=] { return slow_is_at_third_level; }};
+    store::StreamStore slow{cluster.metadata, cluster.world().clock(),
+                            [=] { return slow_is_at_third_level ? kThirdLevel : kSecondLevel; }};
     store::TransactionStore transactions{slow};
     const metadata::Check same = cluster.world().run([&] { return transactions.load(name); }).value().same_stream;
     cluster.third_level = !slow_is_at_third_level;

@@ -148,9 +148,8 @@ Task<bool> HandOvers::redirect_if_moved(ContainerId container) {
 bool HandOvers::has_owner_to_wait_for(ContainerId container) const {
     return std::ranges::any_of(view_.state().members, [&](const auto& one) {
         const cluster::ContainerReport& has = one.second.containers;
-        // A node of level 1 releases nothing, and one that declines the container cannot commit.
-        return one.first != node_ && one.second.report.level >= cluster::kSecondLevel &&
-               has.serving.contains(container) && !has.released.contains(container) &&
+        // A node that declines the container cannot commit.
+        return one.first != node_ && has.serving.contains(container) && !has.released.contains(container) &&
                !has.unservable.contains(container);
     });
 }

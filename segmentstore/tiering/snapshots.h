@@ -45,7 +45,9 @@ public:
     // The log has no operation up to this one any more.
     container::Lsn truncated_through() const { return truncated_through_; }
     // Another node may have learnt first that the new formats are allowed, so a snapshot in them is proof too.
-    bool has_new_formats() const { return loaded_new_format_ || (options_.level && options_.level() >= kThirdLevel); }
+    bool has_new_formats() const {
+        return loaded_new_format_ || (options_.level && allows(options_.level(), feature::kCompaction));
+    }
 
     // The objects that earlier owners planned may still appear until `end`, so they are removed now and again at `end`.
     void expect_late_objects_until(MonotonicTime end) { late_objects_end_ = end; }

@@ -55,7 +55,7 @@ struct TieringOptions {
     // A storage that has not answered for this long is reported as trouble.
     std::chrono::nanoseconds stuck_after = std::chrono::seconds{30};
 
-    // Decides which formats the container may write. It compacts from kThirdLevel on; empty means never.
+    // Decides which formats the container may write. See feature::kCompaction; empty means never.
     FeatureLevel level{};
     // Deleted and truncated bytes leave long-term storage within this time. It also limits max_age and grace.
     std::chrono::nanoseconds erase_within = std::chrono::hours{24};

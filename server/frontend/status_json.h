@@ -9,7 +9,7 @@
 
 namespace millrace::server {
 
-// A standalone server and a controller of feature level 1 send only the counts.
+// A standalone server sends only the counts.
 inline bool has_details(const cluster::Status& status) { return !status.places.empty(); }
 
 std::string status_as_json(const cluster::Status& status);

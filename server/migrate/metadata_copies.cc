@@ -145,7 +145,8 @@ Task<Result<bool>> store_if_changed(Runtime runtime, storage::LongTermStorage& s
                                     MetadataCopy copy, bool is_all, const std::optional<MetadataCopy>& base) {
     PartWriter writer{storage, name};
     records::ClusterSettings settings;
-    const bool may_split = settings.ParseFromString(copy.settings) && settings.version() >= cluster::kThirdLevel;
+    const bool may_split =
+        settings.ParseFromString(copy.settings) && allows(settings.version(), feature::kCopiesInParts);
     if (base && base->in_parts) {
         MR_CO_TRY_VOID(co_await writer.update(base->nodes, std::move(copy.nodes), is_all));
         copy.in_parts = true;

@@ -210,7 +210,7 @@ Task<void> ClusterNode::wait_for_next_round() {
 }
 
 Task<Result<std::vector<bool>>> ClusterNode::ask_coordinator(StreamName stream, std::vector<std::string> segments) {
-    const auto is_below = [this] { return view_.state().settings.level < cluster::kThirdLevel; };
+    const auto is_below = [this] { return !allows(view_.state().settings.level, feature::kFirstUse); };
     // A controller may have seen the level rise before this node.
     if (is_below()) MR_CO_TRY_VOID(co_await view_.refresh(Deadline::after(runtime_.clock, std::chrono::seconds{3})));
     if (is_below()) co_return std::vector<bool>(segments.size());

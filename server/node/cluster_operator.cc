@@ -63,7 +63,7 @@ Task<Result<Status>> ClusterOperator::wait_healthy(Deadline deadline) {
         co_await sleep_for(clock_, kSteady);
         MR_CO_TRY(const Status steady, co_await wait_until([](const Status&) { return Obstacles{}; }, deadline));
         if (has_trouble(steady)) continue;
-        // A standalone server and a controller of level 1 make no roll calls.
+        // A standalone server makes no roll calls.
         if (steady.places.empty()) co_return steady;
         const Result<Status> called = co_await change({.kind = cluster::Change::Kind::kRollCall});
         if (is_refused(called) || (!called && deadline.passed(clock_))) co_return called;
@@ -77,7 +77,7 @@ Task<Result<Status>> ClusterOperator::wait_healthy(Deadline deadline) {
         };
         MR_CO_TRY(const Status fresh, co_await wait_until(answered, deadline));
         if (has_trouble(fresh)) continue;
-        if (fresh.level < kFourthLevel) co_return fresh;
+        if (!allows(fresh.level, feature::kStorageChecks)) co_return fresh;
         cluster::ChoreTally check{cluster::Chore::kCheck};
         const Result<Status> checked = co_await run_chore(check, deadline);
         if (is_refused(checked) || (!checked && deadline.passed(clock_))) co_return checked;

@@ -281,12 +281,12 @@ TEST_F(Moves, TheRegistrationOfACrashedNodeIsNoSignOfHealth) {
     EXPECT_EQ(waited_for_.substr(0, waited_for_.find('\n')), "node 3 has not answered");
 }
 
-TEST_F(Moves, AClusterOfTheFirstLevelHandsOverButRefusesNewFeatures) {
+TEST_F(Moves, AClusterOfTheOldestLevelHandsOverButRefusesNewFeatures) {
     start();
-    set_level(cluster::kFirstLevel);
+    set_level(cluster::kOldestLevel);
     restart(2);
     EXPECT_EQ(wait_healthy(), "done");
-    EXPECT_THAT(change({kDrain, 3}), HasSubstr("finish-upgrade"));
+    EXPECT_THAT(change({cluster::Change::Kind::kFlush}), HasSubstr("finish-upgrade"));
     EXPECT_EQ(change({kFinishUpgrade}), "done");
     EXPECT_EQ(change({kDrain, 3}), "done");
     EXPECT_LT(longest_wait_ms(), 300);
