@@ -48,12 +48,9 @@ std::optional<std::chrono::seconds> life_of_token(std::string_view token) {
 }
 
 bool put_token(wire::Message& message, const Token& token) {
-    return std::visit(
-        [&](auto& request) {
-            if constexpr (requires { request.delegation_token; }) request.delegation_token = token.text;
-            return requires { request.delegation_token; };
-        },
-        message);
+    std::string* const place = wire::token_in(message);
+    if (place != nullptr) *place = token.text;
+    return place != nullptr;
 }
 
 bool Tokens::may_show(const Token& token, const Endpoint& store) const {

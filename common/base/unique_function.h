@@ -25,7 +25,8 @@ public:
         requires(!std::is_same_v<std::decay_t<F>, UniqueFunction> &&
                  std::is_invocable_r_v<R, std::decay_t<F>&, Args...>)
     UniqueFunction(F&& f)  // NOLINT(google-explicit-constructor,bugprone-forwarding-reference-overload)
-        : target_{std::make_unique<Target<std::decay_t<F>>>(std::forward<F>(f))} {}
+                           // std::make_unique would compile a std::unique_ptr of its own for every lambda.
+        : target_{static_cast<Base*>(new Target<std::decay_t<F>>(std::forward<F>(f)))} {}
 
     explicit operator bool() const { return target_ != nullptr; }
     R operator()(Args... args) {

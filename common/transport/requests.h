@@ -17,14 +17,8 @@ namespace millrace::transport {
 
 // Returns -1 for a message without a request id.
 inline wire::RequestId request_id_of(const wire::Message& message) {
-    return std::visit(
-        [](const auto& m) -> wire::RequestId {
-            if constexpr (requires { m.request_id; })
-                return m.request_id;
-            else
-                return -1;
-        },
-        message);
+    const wire::RequestId* const id = wire::request_id_in(message);
+    return id != nullptr ? *id : -1;
 }
 
 using Reply = OneShot<Result<wire::Message>>;

@@ -77,7 +77,8 @@ TEST(Sockets, CarryTheHandshakeAndMessagesBothWays) {
         for (int i = 0; i < 2000; ++i) {
             wire::Message message;
             do {
-                message = wire::testing::random_message(dice.below(std::variant_size_v<wire::Message>), dice, 5000);
+                message =
+                    wire::testing::random_message(dice.below(std::variant_size_v<wire::MessageVariant>), dice, 5000);
             } while (std::holds_alternative<wire::Hello>(message));
             ByteBuffer bytes;
             wire::encode(message, bytes);

@@ -2,11 +2,11 @@
 #
 # wire: the frames between clients and segment stores: encode, decode, appends out of blocks; no sockets.
 millrace_library(wire NO_PCH
-  SOURCES append_assembler.cc decode.cc describe.cc encode.cc event.cc frame.cc utf.cc
+  SOURCES any_message.cc append_assembler.cc decode.cc describe.cc encode.cc event.cc frame.cc utf.cc
   USES base model)
 add_subdirectory(testing)
 millrace_test(wire
-  SOURCES append_assembler_test.cc event_test.cc messages_test.cc utf_test.cc
+  SOURCES any_message_test.cc append_assembler_test.cc event_test.cc messages_test.cc utf_test.cc
   USES wire wire_testing)
 millrace_test(wire_page SOURCES page_test.cc USES wire)
 if(TARGET millrace_wire_page_test)

@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 #include <type_traits>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -39,20 +40,42 @@ template <class T, class... Alternatives>
 inline constexpr bool is_alternative<T, std::variant<Alternatives...>> = (std::is_same_v<T, Alternatives> || ...);
 }  // namespace detail
 
-// Holds any message; a Hello by default.
 #define MR_WIRE_ALTERNATIVE(name, code, sender) , name
-using Message = detail::VariantOf<void MR_WIRE_MESSAGES(MR_WIRE_ALTERNATIVE)>::Type;
+using MessageVariant = detail::VariantOf<void MR_WIRE_MESSAGES(MR_WIRE_ALTERNATIVE)>::Type;
 #undef MR_WIRE_ALTERNATIVE
 
 // Any one of the alternatives of Message.
 template <class T>
-concept MessageType = detail::is_alternative<T, Message>;
+concept MessageType = detail::is_alternative<T, MessageVariant>;
+
+// Holds any message; a Hello by default. std::get_if() and its relatives work as they do for the variant.
+// The special members are defined in one file, because each takes seconds to compile for so many alternatives.
+// So does a std::visit(); prefer the functions below.
+class Message final : public MessageVariant {
+public:
+    Message();
+    template <MessageType T>
+    Message(T message);  // NOLINT(google-explicit-constructor)
+    template <MessageType T>
+    explicit Message(std::in_place_type_t<T> type);
+    Message(const Message& other);
+    Message(Message&& other) noexcept;
+    Message& operator=(const Message& other);
+    Message& operator=(Message&& other) noexcept;
+    ~Message();
+
+    bool operator==(const Message& other) const;
+};
 
 // Whether clients send this message type to servers.
 template <MessageType T>
 inline constexpr bool kIsRequest = sender_of(T::kType) == Sender::kClient;
 
 FrameType type_of(const Message& message);
+// These return null if the message has no such field.
+const RequestId* request_id_in(const Message& message);
+RequestId* request_id_in(Message& message);
+std::string* token_in(Message& message);
 
 // Payloads share the frame's memory. Decoded strings are always valid UTF-8: malformed bytes cause kBadRequest, and
 // unpaired surrogates become U+FFFD. Allocates at most five times the payload's size. Errors: kUnsupported (an unknown

@@ -22,7 +22,7 @@ using testing::golden_writer;
 using testing::GoldenFrame;
 using testing::random_message;
 
-constexpr std::size_t kKinds = std::variant_size_v<Message>;
+constexpr std::size_t kKinds = std::variant_size_v<MessageVariant>;
 
 ByteBuffer frame_bytes(const Message& message) {
     ByteBuffer out;

@@ -96,14 +96,8 @@ Task<Result<wire::Message>> WireSegments::ask(wire::Message message, Deadline de
     if (closed_) co_return no_longer(store_);
 
     wire::RequestId id = kPingId;
-    std::visit(
-        [&](auto& request) {
-            if constexpr (requires { request.request_id; }) id = request.request_id = ++last_request_id_;
-            if constexpr (requires { request.delegation_token; }) {
-                if (token_) request.delegation_token = token_();
-            }
-        },
-        message);
+    if (wire::RequestId* const place = wire::request_id_in(message)) id = *place = ++last_request_id_;
+    if (std::string* const place = wire::token_in(message); place != nullptr && token_) *place = token_();
     transport::Reply reply;
     to->requests.expect(id, reply);
     ByteBuffer frame;

@@ -150,11 +150,7 @@ private:
     std::optional<wire::Message> as_told(wire::RequestId id) {
         if (!reply_with) return std::nullopt;
         wire::Message told = *reply_with;
-        std::visit(
-            [id](auto& m) {
-                if constexpr (requires { m.request_id; }) m.request_id = id;
-            },
-            told);
+        if (wire::RequestId* const place = wire::request_id_in(told)) *place = id;
         return told;
     }
 

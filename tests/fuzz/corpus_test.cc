@@ -64,7 +64,8 @@ TEST(Fuzz, SurvivesConversationsAndTheirMutations) {
     for (int i = 0; i < 100; ++i) {
         ByteBuffer input = append_conversation(dice);
         for (std::size_t n = dice.below(6); n > 0; --n) {
-            wire::encode(wire::testing::random_message(dice.below(std::variant_size_v<wire::Message>), dice), input);
+            wire::encode(wire::testing::random_message(dice.below(std::variant_size_v<wire::MessageVariant>), dice),
+                         input);
         }
         for (const auto& [entry, run] : entries()) {
             run(input);

@@ -70,18 +70,21 @@ public:
     // the seed, because an unfinished coroutine cannot be destroyed.
     template <class F, class Awaitable = std::invoke_result_t<F&>, class T = typename Awaitable::value_type>
     T run(F start, std::chrono::nanoseconds limit = std::chrono::hours{24}) {
+        bool ended = false;
         if constexpr (std::is_void_v<T>) {
-            auto ended = std::make_shared<bool>(false);
-            spawn([ended, start = std::move(start)]() mutable -> Task<void> {
+            spawn([&ended, start = std::move(start)]() mutable -> Task<void> {
                 co_await start();
-                *ended = true;
+                ended = true;
             });
-            if (!run_until([ended] { return *ended; }, limit)) stuck();
+            run_until_ended(ended, limit);
         } else {
-            auto value = std::make_shared<std::optional<T>>();
-            spawn([value, start = std::move(start)]() mutable -> Task<void> { value->emplace(co_await start()); });
-            if (!run_until([value] { return value->has_value(); }, limit)) stuck();
-            return std::move(**value);
+            std::optional<T> value;
+            spawn([&ended, &value, start = std::move(start)]() mutable -> Task<void> {
+                value.emplace(co_await start());
+                ended = true;
+            });
+            run_until_ended(ended, limit);
+            return std::move(*value);
         }
     }
 
@@ -98,6 +101,9 @@ public:
     std::uint64_t events() const { return trace_.events(); }
 
 private:
+    void run_until_ended(const bool& ended, std::chrono::nanoseconds limit) {
+        if (!run_until([&ended] { return ended; }, limit)) stuck();
+    }
     void spawn_named(const Executor& executor, UniqueFunction<Task<void>()> start, std::string name);
     [[noreturn]] void stuck() const;
 

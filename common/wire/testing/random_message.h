@@ -101,14 +101,14 @@ private:
 
 template <std::size_t Index = 0>
 Message random_message(std::size_t alternative, Dice& dice, std::size_t max_data_bytes = 40) {
-    if constexpr (Index < std::variant_size_v<Message>) {
+    if constexpr (Index < std::variant_size_v<MessageVariant>) {
         if (alternative != Index) return random_message<Index + 1>(alternative, dice, max_data_bytes);
-        std::variant_alternative_t<Index, Message> message;
+        std::variant_alternative_t<Index, MessageVariant> message;
         RandomFiller filler{dice, max_data_bytes};
-        std::variant_alternative_t<Index, Message>::walk(filler, message);
+        std::variant_alternative_t<Index, MessageVariant>::walk(filler, message);
         return message;
     } else {
-        MR_CHECK(alternative < std::variant_size_v<Message>);
+        MR_CHECK(alternative < std::variant_size_v<MessageVariant>);
         return {};
     }
 }
