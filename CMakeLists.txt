@@ -30,7 +30,7 @@ if(MILLRACE_CLIENT_ONLY)
   return()
 endif()
 add_subdirectory(segmentstore)
-# Events do not pass through the controller and the server's own code, and hardly through that of the commands.
+# Only the events of HTTP and of the commands pass through these folders.
 set(MILLRACE_OPTIMIZE size)
 add_subdirectory(controller)
 add_subdirectory(server)

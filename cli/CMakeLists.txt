@@ -27,14 +27,17 @@ millrace_library(cli
   USES access auth base bookie client cluster config controller frontend http http_client inspect keyvalue_rocksdb limits load log
     migrate model node node_process os process proto rpc rpc_grpc runtime runtime_asio schema security settings store
     standalone state storage_s3 tables telemetry tls transport wire
-  LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2})
-target_include_directories(millrace_cli PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/include)
+  LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2}
+  UNOPTIMIZED commands/ command_tree.cc completion.cc help_format.cc reference_page.cc run.cc settings_options.cc
+  # These handle passwords.
+  EXCEPT commands/flink_command.cc commands/secrets_command.cc commands/user_command)
 # A new commit recompiles only one small file.
-set(commit_header ${CMAKE_CURRENT_BINARY_DIR}/include/cli/commit.h)
-add_custom_target(millrace_commit BYPRODUCTS ${commit_header}
-  COMMAND ${CMAKE_COMMAND} -DSOURCE=${CMAKE_SOURCE_DIR} -DOUTPUT=${commit_header} -P ${CMAKE_SOURCE_DIR}/cmake/MillraceCommit.cmake)
+set(commit_source ${CMAKE_CURRENT_BINARY_DIR}/commit.cc)
+add_custom_target(millrace_commit BYPRODUCTS ${commit_source}
+  COMMAND ${CMAKE_COMMAND} -DSOURCE=${CMAKE_SOURCE_DIR} -DOUTPUT=${commit_source} -P ${CMAKE_SOURCE_DIR}/cmake/MillraceCommit.cmake)
 add_dependencies(millrace_cli millrace_commit)
-set_source_files_properties(commands/version_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+target_sources(millrace_cli PRIVATE ${commit_source})
+set_source_files_properties(${commit_source} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
 
 add_executable(millrace main.cc)
 # Only the program chooses an allocator. Libraries leave that to their users, and sanitizers bring their own.

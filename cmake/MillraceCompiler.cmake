@@ -20,7 +20,7 @@ option(MILLRACE_POINTER_CHECKS "with the address sanitizer: also check the type 
 option(MILLRACE_UNITY "compile sources in batches: a much faster clean build" ON)
 set(CMAKE_UNITY_BUILD ${MILLRACE_UNITY})
 # A batch reads its headers and optimizes their templates only once. The preset "dev" compiles each source alone.
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 16)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 32)
 
 if(MILLRACE_CLIENT_ONLY)
   # An enclosing project chooses its own optimisation, linker and compiler cache. Its warnings and linters do not apply
@@ -33,8 +33,8 @@ else()
     -Wthread-safety -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough
     -Wno-gnu-zero-variadic-macro-arguments)
   set(linker -fuse-ld=mold)
-  # Of several copies of a template, the linker keeps the first. With the libraries in front, a test's unoptimised copy
-  # never replaces the product's. For mold, the order means nothing else.
+  # Of several copies of a template, the linker keeps the first. With the libraries in front, an unoptimised copy
+  # never replaces an optimised one. For mold, the order means nothing else.
   set(CMAKE_CXX_LINK_EXECUTABLE
     "<CMAKE_CXX_COMPILER> <FLAGS> <CMAKE_CXX_LINK_FLAGS> <LINK_FLAGS> <LINK_LIBRARIES> <OBJECTS> -o <TARGET>")
   set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1")

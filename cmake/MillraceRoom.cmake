@@ -5,14 +5,16 @@
 
 include(MillraceTiers)
 
-# The release build has three levels. A CMakeLists.txt sets this variable to choose one for its folder and those below.
+# A CMakeLists.txt sets this variable to "speed" or "size", for its folder and those below.
 set(MILLRACE_OPTIMIZE speed)
+option(MILLRACE_OPTIMIZE_ALL "optimise the code that runs once too, as the packages and the image do" OFF)
 if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT MILLRACE_CLIENT_ONLY)
   set(MILLRACE_FLAGS_size -Os)
+  set(MILLRACE_FLAGS_once -O0)
   set(MILLRACE_FLAGS_tests -O0 -g0)
 endif()
 
-# millrace_compile(<target> speed|size|tests [NO_PCH]): gives a target our flags, and the precompiled header of its level.
+# millrace_compile(<target> speed|size|once|tests [NO_PCH]): gives a target our flags, and the precompiled header of its level.
 function(millrace_compile target level)
   target_link_libraries(${target} PUBLIC millrace_flags Threads::Threads)
   target_compile_options(${target} PRIVATE ${MILLRACE_FLAGS_${level}} -fpch-instantiate-templates)
@@ -22,8 +24,8 @@ function(millrace_compile target level)
 endfunction()
 
 # Clang accepts a precompiled header only at the level of optimisation that made it.
-set(levels speed size tests)
-set(headers pch.h pch.h pch_tests.h)
+set(levels speed size once tests)
+set(headers pch.h pch.h pch.h pch_tests.h)
 foreach(level header IN ZIP_LISTS levels headers)
   add_library(millrace_pch_${level} STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/pch.cc)
   millrace_compile(millrace_pch_${level} ${level} NO_PCH)
@@ -61,13 +63,28 @@ else()
   option(MILLRACE_LINK_TESTS "link each room alone" ON)
 endif()
 
-# millrace_library(<room> SOURCES a.cc b.cc [USES room...] [LIBRARIES external...] [NO_PCH])
+# millrace_library(<room> SOURCES a.cc b.cc [USES room...] [LIBRARIES external...] [NO_PCH]
+#                  [UNOPTIMIZED prefix... [EXCEPT prefix...]])
 # Makes millrace_<room>. USES names rooms (their millrace_ prefix left out) that headers or sources
-# include; LIBRARIES names external targets.
+# include; LIBRARIES names external targets. UNOPTIMIZED names the sources that run once for each command or start, by the
+# beginning of their paths; "." names all.
 function(millrace_library room)
-  cmake_parse_arguments(ROOM "NO_PCH" "" "SOURCES;USES;LIBRARIES" ${ARGN})
+  cmake_parse_arguments(ROOM "NO_PCH" "" "SOURCES;USES;LIBRARIES;UNOPTIMIZED;EXCEPT" ${ARGN})
   millrace_record(library ${room} "${ROOM_SOURCES}" "${ROOM_USES}" "")
   set(target millrace_${room})
+  set(once "")
+  if(ROOM_UNOPTIMIZED AND MILLRACE_FLAGS_once AND NOT MILLRACE_OPTIMIZE_ALL)
+    set(once ${ROOM_SOURCES})
+    list(JOIN ROOM_UNOPTIMIZED | prefixes)
+    list(FILTER once INCLUDE REGEX "^(${prefixes})")
+    foreach(prefix IN LISTS ROOM_EXCEPT)
+      list(FILTER once EXCLUDE REGEX "^${prefix}")
+    endforeach()
+    list(REMOVE_ITEM ROOM_SOURCES ${once})
+  endif()
+  if(NOT ROOM_SOURCES)
+    set(ROOM_SOURCES ${PROJECT_SOURCE_DIR}/cmake/pch.cc)  # an empty file; a library needs one
+  endif()
   add_library(${target} STATIC ${ROOM_SOURCES})
   if(room MATCHES "_testing$")
     set(MILLRACE_OPTIMIZE size)
@@ -75,6 +92,13 @@ function(millrace_library room)
   millrace_compile(${target} ${MILLRACE_OPTIMIZE} ${ARGN})
   list(TRANSFORM ROOM_USES PREPEND millrace_)
   target_link_libraries(${target} PUBLIC ${ROOM_USES} ${ROOM_LIBRARIES})
+  if(once)
+    # These objects go into each program directly, and so stand behind all libraries; see CMAKE_CXX_LINK_EXECUTABLE.
+    add_library(${target}_once OBJECT ${once})
+    millrace_compile(${target}_once once ${ARGN})
+    target_link_libraries(${target}_once PRIVATE ${ROOM_USES} ${ROOM_LIBRARIES})
+    target_sources(${target} INTERFACE "$<$<STREQUAL:$<TARGET_PROPERTY:TYPE>,EXECUTABLE>:$<TARGET_OBJECTS:${target}_once>>")
+  endif()
   if(MILLRACE_CLIENT_ONLY)
     # Only what the client needs is built.
     set_target_properties(${target} PROPERTIES EXCLUDE_FROM_ALL ON)

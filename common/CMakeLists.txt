@@ -14,7 +14,7 @@ if(NOT MILLRACE_CLIENT_ONLY)
   add_subdirectory(limits)
   add_subdirectory(schema)
 endif()
-# Events do not pass through these rooms.
+# Only the events of HTTP pass through these rooms.
 set(MILLRACE_OPTIMIZE size)
 add_subdirectory(config)
 if(NOT MILLRACE_CLIENT_ONLY)

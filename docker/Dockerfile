@@ -50,7 +50,8 @@ WORKDIR /src
 COPY scripts/packages.sh scripts/install-build.sh scripts/
 RUN [ -n "$EXECUTABLE" ] || scripts/install-build.sh
 COPY . .
-RUN { [ -n "$EXECUTABLE" ] || CCACHE_DISABLE=1 scripts/build.sh release millrace; } \
+RUN { [ -n "$EXECUTABLE" ] || { cmake --preset release -DMILLRACE_OPTIMIZE_ALL=ON \
+    && CCACHE_DISABLE=1 scripts/build.sh release millrace; }; } \
     && install --strip -m 755 "${EXECUTABLE:-build/release/bin/millrace}" /millrace \
     && rm -rf build
 

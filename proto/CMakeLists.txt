@@ -18,6 +18,8 @@ target_include_directories(millrace_proto PUBLIC ${PROJECT_SOURCE_DIR})
 target_include_directories(millrace_proto PRIVATE ${PROJECT_BINARY_DIR}/generated/proto)
 target_link_libraries(millrace_proto PUBLIC millrace_model protobuf::libprotobuf Threads::Threads)
 target_compile_options(millrace_proto PRIVATE ${MILLRACE_FLAGS_size})
+target_precompile_headers(millrace_proto PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_proto.h)
+target_compile_options(millrace_proto PRIVATE -fpch-instantiate-templates "SHELL:-Xclang -fno-pch-timestamp")
 set_target_properties(millrace_proto PROPERTIES UNITY_BUILD OFF)
 file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/generated/proto)
 

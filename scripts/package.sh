@@ -9,6 +9,10 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 "$root/scripts/install-build.sh"
 install_packages "packaging tools" install-packaging.log dpkg-dev file
+# The option stays in force for later builds in build/release.
+mkdir -p "$logs"
+cmake --preset release -S "$root" -DMILLRACE_OPTIMIZE_ALL=ON >"$logs/package.log" 2>&1 ||
+    die "package.sh: configuring failed (log: $logs/package.log)."
 "$root/scripts/build.sh" release millrace millrace_client_shared
 log=$logs/package.log
 rm -rf "$root/build/release/packages"
