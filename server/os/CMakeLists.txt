@@ -4,5 +4,5 @@
 millrace_library(os
   SOURCES cgroups.cc clocks.cc files.cc machine.cc output.cc secret_files.cc signals.cc storage_lock.cc wall_time.cc
   USES base runtime telemetry
-  LIBRARIES re2::re2)
+  LIBRARIES ${MILLRACE_RE2})
 millrace_test(os SOURCES machine_test.cc storage_lock_test.cc USES os)
