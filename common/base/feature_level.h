@@ -51,6 +51,8 @@ inline constexpr Feature kTrustDisks{kThirdLevel};
 
 // Checks of long-term storage on request, and the removal of unknown objects.
 inline constexpr Feature kStorageChecks{kFourthLevel};
+// The registry stores the setting normalize, schemas of over 128 KiB, and subjects beyond ASCII.
+inline constexpr Feature kWiderSchemas{kFourthLevel};
 
 }  // namespace feature
 

@@ -459,8 +459,10 @@ private:
         });
         if (reply.refusal() != 0) co_return reply;
         const std::uint32_t level = registry_.level_();
-        if (!snapshot_->stat && level < kThirdLevel) co_return level_refusal("schemas need feature level 3");
-        if (const std::string part = fourth_level_part(request_); !part.empty() && level < kFourthLevel)
+        if (!snapshot_->stat && !allows(level, feature::kSchemaRegistry))
+            co_return level_refusal("schemas need feature level 3");
+        if (const std::string part = fourth_level_part(request_);
+            !part.empty() && !allows(level, feature::kWiderSchemas))
             co_return level_refusal(part + " needs feature level 4");
         std::vector<metadata::Operation> operations{
             metadata::Check{store::scope_path(request_.scope()).node, store::kLiveScope}};
@@ -503,7 +505,8 @@ Task<Result<std::string>> Registry::call(std::string_view method, std::string bo
     if (const Reply refused = check_form(request); refused.refusal() != 0) co_return refused.SerializeAsString();
     request.DiscardUnknownFields();
     // Below level 4 nothing has normalize on, so there is nothing to store.
-    if (request.normalize() == schema::kOff && level_() < kFourthLevel) request.set_normalize(schema::kUnset);
+    if (request.normalize() == schema::kOff && !allows(level_(), feature::kWiderSchemas))
+        request.set_normalize(schema::kUnset);
     const Error busy{ErrorCode::kUnavailable, "the schema registry is busy; try again"};
     if (calls_ == kCallsMax) co_return busy;
 
