@@ -6,6 +6,7 @@ TEST_TIER=night adds what only scripts/nightly.sh runs. MILLRACE_SEED chooses ot
 
 import contextlib
 import glob
+import itertools
 import json
 import os
 import random
@@ -216,7 +217,9 @@ class StandaloneTest(SecureCase):
         self.assertNotIn("Epoll", self.java.log.read_text())
 
     def test_groups(self):
-        self.run_cases("sharing", "processing", "checkpoints", "merges", "bounds", "losses", "names", kind="group")
+        self.run_cases(
+            "sharing", "processing", "checkpoints", "slowHalf", "merges", "bounds", "losses", "names", kind="group"
+        )
 
     @tiers.second
     def test_groups_with_lost_streams_and_retention(self):
@@ -402,6 +405,11 @@ class MixedGroupTest(GroupCase, SecureCase):
         return server
 
     def scale(self, times):
+        # The new segments take their keys from several readers, so they must wait for the slowest.
+        old = json.loads(self.cli("stream", "describe", STREAM, "-o", "json"))["segments"]
+        bounds = [0, *sorted(self.chance.random() for _ in range(3)), 1]
+        ranges = ",".join(f"{low:.6f}-{high:.6f}" for low, high in itertools.pairwise(bounds))
+        self.cli("stream", "scale", STREAM, "--seal", ",".join(str(one["id"]) for one in old), "--ranges", ranges)
         for _ in range(times):
             scale(self.controller, self.chance, 4)
         self.wait_for_every_key()
@@ -463,6 +471,28 @@ class MixedGroupTest(GroupCase, SecureCase):
         self.assertIn({"reader": "frozen", "rejoined": True}, self.lines())
         self.assertNotIn("payload", next(line for line in self.lines() if line["reader"] == "frozen"))
         self.judge_group("frozen")
+
+    @tiers.night
+    @needs_zookeeper
+    def test_dead_nodes(self):
+        self.chance = random.Random(SEED)
+        nodes = self.secure_cluster("--token-life-seconds", "6")
+        self.begin_group(",".join(nodes[number].controller.removeprefix("tls://") for number in NUMBERS))
+        self.cli("scope", "create", "s")
+        self.cli("stream", "create", STREAM, "--segments", "4")
+        self.connect(self.controller, *self.admin)
+        self.java.do("join", self.out, "java", 600)
+        cpp = self.join_with_cpp("cpp", 600)
+        self.feed()
+        for number in NUMBERS:
+            self.wait_for_readers("java", "cpp")
+            nodes.kill(number)
+            self.wait_for_every_key()
+            self.scale(1)
+            nodes.restart(number)
+            nodes.wait_until_shared_by(*NUMBERS)
+        self.judge_group()
+        self.assertEqual(cpp.wait(PATIENCE_S), 0)
 
     def test_each_side_resets_to_the_checkpoint_of_the_other(self):
         self.start_group()

@@ -33,6 +33,7 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
@@ -267,15 +268,33 @@ final class GroupCases {
         }
     }
 
-    /** Both streams have the same segment ids, and the group starts where each merge waits for its second half. */
+    /** A merged segment waits for the reader that has not read its half. */
+    void slowHalf() {
+        rescale(stream, 2);
+        groups.create(group, GroupConfig.of(stream).from(streams.tail(stream)).checkpointEvery(Duration.ZERO));
+        try (GroupReader quick = join("quick");
+                GroupReader slow = join("slow")) {
+            await("a half each", () -> groups.describe(group).readers().equals(Map.of("quick", 1, "slow", 1)));
+            List<String> events = write(stream);
+            rescale(stream, 1);
+            events.addAll(write(stream));
+            Supplier<Set<SegmentId>> active =
+                    () -> groups.describe(group).positions().get(0).offsets().keySet();
+            List<String> read = readUntil(texts -> active.get().size() == 1, quick);
+            equal(1, active.get().iterator().next().epoch());
+            read.addAll(readUntil(texts -> read.size() + texts.size() == events.size(), quick, slow));
+            sameByKey(events, read);
+        }
+    }
+
+    /** The group starts where the merges of both streams wait for their second halves. */
     void merges() {
         GroupConfig config = GroupConfig.of(stream, other);
         List<String> events = new ArrayList<>();
         for (StreamName which : List.of(stream, other)) {
             rescale(which, 2);
             Position upperHalf = new Position(which, Map.of(SegmentId.of(1, 2), 0L));
-            // Only one stream is slow, so that the other completes the same id first.
-            for (int round = which == stream ? 0 : -20; round < 1; ++round) write(which);
+            write(which);
             rescale(which, 1);
             write(which);
             streams.seal(which);
