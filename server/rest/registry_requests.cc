@@ -29,13 +29,15 @@ Result<void> refuse_fields(const Body& body, std::string_view names) {
 }
 
 Result<void> check_parameters(const Call& call) {
-    for (const char* const name : {"aliases", "defaultToGlobal", "deleted", "deletedAsNegative", "deletedOnly",
-                                   "fetchMaxId", "force", "latestOnly", "normalize", "permanent", "verbose"}) {
+    for (const char* const name :
+         {"aliases", "defaultToGlobal", "deleted", "deletedAsNegative", "deletedOnly", "deleted_only", "fetchMaxId",
+          "force", "latestOnly", "normalize", "permanent", "verbose"}) {
         const std::string word = lower_case(call.text(name));
         if (!word.empty() && word != "true" && word != "false")
             return bad_input(std::string{name} + " must be true or false");
     }
-    for (const char* const name : {"associationType", "findTags", "lifecycle", "referenceFormat", "resourceType"}) {
+    for (const char* const name :
+         {"associationType", "findTags", "lifecycle", "referenceFormat", "reference_format", "resourceType"}) {
         if (!call.text(name).empty()) return bad_input("this registry does not support " + std::string{name});
     }
     if (is_set(call, "force")) return bad_input("this registry does not support force; set the compatibility NONE");
@@ -113,7 +115,11 @@ HttpResponse refusal_reply(std::uint32_t code, const std::string& message) {
     return json_reply({{"error_code", code}, {"message", message}}, static_cast<int>(code < 1000 ? code : code / 100));
 }
 
-bool is_set(const Call& call, const std::string& parameter) { return lower_case(call.text(parameter)) == "true"; }
+bool is_set(const Call& call, const std::string& parameter) {
+    // Confluent's client for Python has its own spelling.
+    if (parameter == "deletedOnly" && is_set(call, "deleted_only")) return true;
+    return lower_case(call.text(parameter)) == "true";
+}
 
 std::optional<HttpResponse> read_request(const Call& call, SchemaRequest& request) {
     if (const Result<void> known = check_parameters(call); !known) return refusal_reply(400, known.error().detail());
