@@ -51,10 +51,12 @@ final class BatchEnumerator implements SplitEnumerator<Split, Planner.State> {
     @Override
     public void handleSourceEvent(int subtask, SourceEvent event) {
         if (event instanceof Messages.Hello) {
-            context.sendEventToSourceReader(subtask, new Messages.Orders(true, List.of(), Set.of(), List.of()));
+            context.sendEventToSourceReader(
+                    subtask, new Messages.Orders(true, List.of(), Set.of(), List.of(), Set.of(), List.of()));
         } else if (event instanceof Messages.Finished finished) {
             List<Long> ids = finished.splits().stream().map(Split::id).toList();
-            context.sendEventToSourceReader(subtask, new Messages.Orders(false, ids, Set.of(), ids));
+            context.sendEventToSourceReader(
+                    subtask, new Messages.Orders(false, ids, Set.of(), ids, Set.of(), List.of()));
         } else {
             return;
         }
@@ -76,7 +78,9 @@ final class BatchEnumerator implements SplitEnumerator<Split, Planner.State> {
     }
 
     @Override
-    public void addReader(int subtask) {}
+    public void addReader(int subtask) {
+        context.sendEventToSourceReader(subtask, new Messages.RollCall());
+    }
 
     @Override
     public void handleSplitRequest(int subtask, @Nullable String host) {}

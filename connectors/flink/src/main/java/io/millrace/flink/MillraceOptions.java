@@ -6,6 +6,7 @@ import java.util.List;
 import java.util.Locale;
 import org.apache.flink.configuration.ConfigOption;
 import org.apache.flink.configuration.ConfigOptions;
+import org.apache.flink.configuration.MemorySize;
 
 /** The connector's options. Tables take them by their keys, and the builders through {@code set}. */
 public final class MillraceOptions {
@@ -37,6 +38,21 @@ public final class MillraceOptions {
         }
     }
 
+    /** The ways in which a job can take checkpoints. */
+    public enum Checkpoints {
+        ALIGNED,
+        UNALIGNED,
+        /** A streaming job without periodic checkpoints. */
+        NONE,
+        /** A job in batch mode. */
+        BATCH;
+
+        @Override
+        public String toString() {
+            return word(this);
+        }
+    }
+
     public static final ConfigOption<String> STREAM = text("stream", "SCOPE/STREAM");
     public static final ConfigOption<String> CONTROLLER =
             text("controller", "HOST:PORT,HOST:PORT, with tls:// in front for TLS; 127.0.0.1:9090 by default");
@@ -48,7 +64,16 @@ public final class MillraceOptions {
             text("tls-server-name", "The name in every server's certificate");
     public static final ConfigOption<String> USER = text("user", "The user's name");
     public static final ConfigOption<String> PASSWORD = text("password", "The user's password");
+    public static final ConfigOption<String> PASSWORD_FILE = text("password-file", "A file with the user's password");
     public static final ConfigOption<String> TOKEN_FILE = text("token-file", "A file with a bearer token");
+    public static final ConfigOption<Duration> TIMEOUT = ConfigOptions.key("timeout")
+            .durationType()
+            .noDefaultValue()
+            .withDescription("How long a call or a first connection may take; the profile's, or 10 s");
+    public static final ConfigOption<Duration> RETRY_TIMEOUT = ConfigOptions.key("retry-timeout")
+            .durationType()
+            .noDefaultValue()
+            .withDescription("How long to reconnect to a segment store; the profile's, or 0 for no limit");
 
     public static final ConfigOption<String> START = ConfigOptions.key("scan.start")
             .stringType()
@@ -58,12 +83,19 @@ public final class MillraceOptions {
     public static final ConfigOption<Boolean> KEY_ORDER = ConfigOptions.key("scan.key-order")
             .booleanType()
             .defaultValue(true)
-            .withDescription("Refuse unaligned checkpoints, which can reorder a key's events");
+            .withDescription("Keep each key's events in order, which needs aligned checkpoints");
     public static final ConfigOption<Boolean> SKIP_TRUNCATED = ConfigOptions.key("scan.skip-truncated")
             .booleanType()
             .defaultValue(false)
             .withDescription("Go on if a truncation has deleted unread events");
+    public static final ConfigOption<Checkpoints> CHECKPOINTS = ConfigOptions.key("scan.checkpoints")
+            .enumType(Checkpoints.class)
+            .noDefaultValue()
+            .withDescription("How the job takes checkpoints; counts only if the source cannot see that");
+    public static final ConfigOption<MemorySize> READER_MEMORY = memory("scan.memory", "Each subtask's read-ahead");
 
+    public static final ConfigOption<MemorySize> WRITER_MEMORY =
+            memory("sink.memory", "The memory for each subtask's unacknowledged events");
     public static final ConfigOption<Delivery> DELIVERY = ConfigOptions.key("sink.delivery-guarantee")
             .enumType(Delivery.class)
             .defaultValue(Delivery.AT_LEAST_ONCE)
@@ -82,15 +114,44 @@ public final class MillraceOptions {
             .noDefaultValue()
             .withDescription("The columns of a table's routing key, separated by semicolons");
 
-    static final List<ConfigOption<?>> CONNECTION =
-            List.of(CONTROLLER, PROFILE, TLS_CA, TLS_CERT, TLS_KEY, TLS_SERVER_NAME, USER, PASSWORD, TOKEN_FILE);
-    static final List<ConfigOption<?>> SCAN_AND_SINK =
-            List.of(START, END, KEY_ORDER, SKIP_TRUNCATED, DELIVERY, LEASE, LOST_TRANSACTION, ROUTING_KEY);
+    static final List<ConfigOption<?>> CONNECTION = List.of(
+            CONTROLLER,
+            PROFILE,
+            TLS_CA,
+            TLS_CERT,
+            TLS_KEY,
+            TLS_SERVER_NAME,
+            USER,
+            PASSWORD,
+            PASSWORD_FILE,
+            TOKEN_FILE,
+            TIMEOUT,
+            RETRY_TIMEOUT);
+    static final List<ConfigOption<?>> SCAN_AND_SINK = List.of(
+            START,
+            END,
+            KEY_ORDER,
+            SKIP_TRUNCATED,
+            CHECKPOINTS,
+            READER_MEMORY,
+            WRITER_MEMORY,
+            DELIVERY,
+            LEASE,
+            LOST_TRANSACTION,
+            ROUTING_KEY);
 
     private MillraceOptions() {}
 
     private static ConfigOption<String> text(String key, String description) {
         return ConfigOptions.key(key).stringType().noDefaultValue().withDescription(description);
+    }
+
+    /** Eight slots with a source and a sink each take half the heap of Flink's default task manager. */
+    private static ConfigOption<MemorySize> memory(String key, String description) {
+        return ConfigOptions.key(key)
+                .memoryType()
+                .defaultValue(MemorySize.ofMebiBytes(16))
+                .withDescription(description);
     }
 
     private static String word(Enum<?> value) {

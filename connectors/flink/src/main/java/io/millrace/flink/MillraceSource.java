@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace.flink;
 
+import io.millrace.MillraceException;
 import io.millrace.SegmentSpan;
 import java.util.List;
 import java.util.Objects;
@@ -89,8 +90,8 @@ public final class MillraceSource<T>
 
     @Override
     public SplitEnumerator<Split, Planner.State> createEnumerator(SplitEnumeratorContext<Split> context) {
-        Checkpointing checkpointing = Checkpointing.of(context);
-        return checkpointing == Checkpointing.BATCH
+        Checkpointing checkpointing = Checkpointing.of(context, settings);
+        return checkpointing.mode() == MillraceOptions.Checkpoints.BATCH
                 ? new BatchEnumerator(context, settings)
                 : new StreamEnumerator(context, settings, checkpointing, null);
     }
@@ -98,12 +99,19 @@ public final class MillraceSource<T>
     @Override
     public SplitEnumerator<Split, Planner.State> restoreEnumerator(
             SplitEnumeratorContext<Split> context, Planner.State state) {
-        return new StreamEnumerator(context, settings, Checkpointing.of(context), state);
+        return new StreamEnumerator(context, settings, Checkpointing.of(context, settings), state);
     }
 
     @Override
     public int inferParallelism(Context context) {
-        List<SegmentSpan> spans = BatchEnumerator.spans(settings);
+        List<SegmentSpan> spans;
+        try {
+            spans = BatchEnumerator.spans(settings);
+        } catch (MillraceException failure) {
+            if (failure.code() != MillraceException.Code.UNAVAILABLE) throw failure;
+            // The number is only advice, and the enumerator asks the server again.
+            return context.getParallelismInferenceUpperBound();
+        }
         long bytes = spans.stream().mapToLong(span -> span.end() - span.begin()).sum();
         long wanted = Math.min(spans.size(), bytes / Math.max(1, context.getDataVolumePerTask()) + 1);
         return (int) Math.max(1, Math.min(wanted, context.getParallelismInferenceUpperBound()));

@@ -7,7 +7,9 @@ import io.millrace.MillraceException;
 import io.millrace.Position;
 import io.millrace.StreamName;
 import io.millrace.Streams;
+import java.io.IOException;
 import java.io.Serializable;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
@@ -16,6 +18,7 @@ import java.time.format.DateTimeParseException;
 import java.util.function.Function;
 import org.apache.flink.configuration.ConfigOption;
 import org.apache.flink.configuration.Configuration;
+import org.jspecify.annotations.Nullable;
 
 /** The checked options of a source, sink or catalog. Every error names its option. */
 final class Settings implements Serializable {
@@ -26,12 +29,17 @@ final class Settings implements Serializable {
     /** Reads no file, because the files may exist only on the machines that run the job. */
     Settings(Configuration given) {
         options = new Configuration(given);
-        needsBoth(MillraceOptions.USER, MillraceOptions.PASSWORD);
+        boolean hasFile = has(MillraceOptions.PASSWORD_FILE);
+        if (hasFile && has(MillraceOptions.PASSWORD)) {
+            throw invalid(MillraceOptions.PASSWORD_FILE, "give either a password or its file");
+        }
+        needsBoth(MillraceOptions.USER, hasFile ? MillraceOptions.PASSWORD_FILE : MillraceOptions.PASSWORD);
         needsBoth(MillraceOptions.TLS_CERT, MillraceOptions.TLS_KEY);
-        if (has(MillraceOptions.PASSWORD) && has(MillraceOptions.TOKEN_FILE)) {
+        if (has(MillraceOptions.USER) && has(MillraceOptions.TOKEN_FILE)) {
             throw invalid(MillraceOptions.TOKEN_FILE, "give either a password or a token");
         }
-        configure(ClientOptions.of("127.0.0.1:9090"));
+        configure(ClientOptions.of("127.0.0.1:9090"), hasFile ? "unread" : get(MillraceOptions.PASSWORD));
+        get(MillraceOptions.CHECKPOINTS);
         Duration lease = get(MillraceOptions.LEASE);
         if (lease.compareTo(Duration.ofSeconds(10)) < 0 || lease.compareTo(Duration.ofDays(1)) > 0) {
             throw invalid(
@@ -60,6 +68,11 @@ final class Settings implements Serializable {
         return options.contains(option);
     }
 
+    /** Returns the option as the user wrote it. */
+    String text(ConfigOption<?> option) {
+        return options.toMap().get(option.key());
+    }
+
     boolean isBounded() {
         return has(MillraceOptions.END);
     }
@@ -73,7 +86,26 @@ final class Settings implements Serializable {
         ClientOptions client = has(MillraceOptions.PROFILE)
                 ? parse(MillraceOptions.PROFILE, file -> ClientOptions.fromProfile(Path.of(file)))
                 : ClientOptions.of("127.0.0.1:9090");
-        return MillraceClient.create(configure(client));
+        return MillraceClient.create(configure(client, password()));
+    }
+
+    @Nullable
+    String password() {
+        return has(MillraceOptions.PASSWORD_FILE)
+                ? secret(MillraceOptions.PASSWORD_FILE)
+                : get(MillraceOptions.PASSWORD);
+    }
+
+    /** Returns the first line of the option's file, as it is now. */
+    String secret(ConfigOption<String> file) {
+        try {
+            return Files.readString(Path.of(get(file)))
+                    .lines()
+                    .findFirst()
+                    .orElseThrow(() -> invalid(file, "the file is empty"));
+        } catch (IOException failure) {
+            throw invalid(file, failure.toString());
+        }
     }
 
     /** Returns the way to find the position of {@code scan.start} or {@code scan.end}. */
@@ -98,23 +130,27 @@ final class Settings implements Serializable {
         }
     }
 
-    private ClientOptions configure(ClientOptions client) {
+    private ClientOptions configure(ClientOptions client, @Nullable String password) {
         apply(MillraceOptions.CONTROLLER, client::controllers);
         apply(MillraceOptions.TLS_CA, file -> client.trust(Path.of(file)));
         apply(
                 MillraceOptions.TLS_CERT,
                 file -> client.certificate(Path.of(file), Path.of(get(MillraceOptions.TLS_KEY))));
         apply(MillraceOptions.TLS_SERVER_NAME, client::serverName);
-        apply(MillraceOptions.USER, user -> client.password(user, get(MillraceOptions.PASSWORD)));
+        apply(MillraceOptions.USER, user -> client.password(user, password));
         apply(MillraceOptions.TOKEN_FILE, file -> client.tokenFile(Path.of(file)));
+        apply(MillraceOptions.TIMEOUT, client::connectTimeout);
+        apply(MillraceOptions.RETRY_TIMEOUT, client::retryTimeout);
+        parse(MillraceOptions.READER_MEMORY, size -> client.readerMemory(size.getBytes()));
+        parse(MillraceOptions.WRITER_MEMORY, size -> client.writerMemory(size.getBytes()));
         return client;
     }
 
-    private void apply(ConfigOption<String> option, Function<String, ClientOptions> setter) {
+    private <V> void apply(ConfigOption<V> option, Function<V, ClientOptions> setter) {
         if (has(option)) parse(option, setter);
     }
 
-    private <T> T parse(ConfigOption<String> option, Function<String, T> parser) {
+    private <V, T> T parse(ConfigOption<V> option, Function<V, T> parser) {
         try {
             return parser.apply(get(option));
         } catch (MillraceException | IllegalArgumentException refusal) {

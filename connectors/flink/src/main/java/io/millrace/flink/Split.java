@@ -30,7 +30,11 @@ record Split(
     /** Reading this much takes longer than the wait for a typical checkpoint. */
     static final long LARGE_BYTES = 64 << 20;
 
-    /** Tells whether a move to another subtask is worth the wait for a checkpoint. */
+    /** Names no segment. It stands in the state of a reader without splits, and for a hold without a segment. */
+    static final Split PLACEHOLDER = new Split(
+            SegmentId.of(Integer.MAX_VALUE, Integer.MAX_VALUE).value(), 0, 1, 0, SegmentSpan.OPEN, Kind.SMALL, null);
+
+    /** Tells whether a move to another subtask is worth its cost. */
     enum Kind {
         /** The segment is sealed, and soon read. */
         SMALL,
@@ -69,6 +73,10 @@ record Split(
 
     Split at(long newOffset) {
         return new Split(id, low, high, newOffset, end, kind, successors);
+    }
+
+    Split until(long newEnd) {
+        return new Split(id, low, high, offset, Math.max(offset, newEnd), kind, successors);
     }
 
     Split finish(List<Split> next) {

@@ -107,6 +107,7 @@ final class SplitReader<T> implements SourceReader<T, Split> {
     private final List<Split> unreported = new ArrayList<>();
     private final Set<String> paused = new HashSet<>();
     private final SplitWatermarks watermarks = new SplitWatermarks();
+    private final HandOver handOver = new HandOver();
 
     private final Queue<Runnable> mail = new ConcurrentLinkedQueue<>();
     private volatile boolean hasNews = true;
@@ -115,7 +116,8 @@ final class SplitReader<T> implements SourceReader<T, Split> {
 
     private SegmentReader.@Nullable Events batch;
     private Reading batchOf;
-    private boolean started;
+    private long frozenAt;
+    private boolean greeted;
     private boolean welcomed;
     private boolean noMoreSplits;
     private long completed;
@@ -144,15 +146,13 @@ final class SplitReader<T> implements SourceReader<T, Split> {
 
     @Override
     public void start() {
-        started = true;
-        context.sendSourceEventToCoordinator(new Messages.Hello(List.copyOf(restored)));
         background.scheduleWithFixedDelay(this::measure, TICK_MS, TICK_MS, TimeUnit.MILLISECONDS);
     }
 
     @Override
     public void addSplits(List<Split> splits) {
         splits.forEach(split -> watermarks.open(split.id()));
-        if (!started) {
+        if (!greeted) {
             restored.addAll(splits);
             return;
         }
@@ -238,6 +238,7 @@ final class SplitReader<T> implements SourceReader<T, Split> {
         for (Runnable letter = mail.poll(); letter != null; letter = mail.poll()) letter.run();
         if (!unreported.isEmpty()) context.sendSourceEventToCoordinator(new Messages.Finished(List.copyOf(unreported)));
         unreported.clear();
+        advanceHandOver(output);
         if (completed > 0) context.sendSourceEventToCoordinator(new Messages.Completed(completed));
         completed = 0;
         if (welcomed) watermarks.apply(output);
@@ -245,17 +246,53 @@ final class SplitReader<T> implements SourceReader<T, Split> {
         tickIsDue = false;
         watermarks.renewHolds(output);
         Map<Long, Messages.Milestone> reached = new HashMap<>();
+        // An idle subtask wakes only when each of its outputs has a watermark.
+        boolean allFlow = !watermarks.hasHolds()
+                && reading.values().stream()
+                        .allMatch(one -> one.milestone().compareTo(Messages.Milestone.FLOWING) >= 0);
         reading.forEach((id, one) -> {
             Messages.Milestone now = one.milestone();
-            if (now.compareTo(one.reported) <= 0) return;
+            if (now.compareTo(one.reported) <= 0 || now == Messages.Milestone.FLOWING && !allFlow) return;
             one.reported = now;
             reached.put(id, now);
         });
         if (!noMoreSplits) context.sendSourceEventToCoordinator(new Messages.Progress(reached, meanEventBytes()));
     }
 
+    private void advanceHandOver(ReaderOutput<T> output) {
+        Messages.HandedOver handed = handOver.leaving();
+        for (Split split : handed.splits()) {
+            reading.remove(split.id());
+            watermarks.hold(split.id());
+        }
+        if (!handed.splits().isEmpty()) context.sendSourceEventToCoordinator(handed);
+        long now = System.nanoTime();
+        if (handOver.isUnderWay()) {
+            watermarks.freeze(output);
+            frozenAt = now;
+        } else if (now - frozenAt > FLOWING_AFTER_NANOS) {
+            watermarks.thaw();
+        }
+        for (Split split : handOver.resuming(now)) {
+            LOG.info(
+                    "Segment {} of {} stays here, because its checkpoint did not complete in time",
+                    split.splitId(),
+                    stream);
+            segments.add(List.of(reading.get(split.id()).unread()));
+        }
+    }
+
+    private void stopFetching(Reading one) {
+        segments.remove(one.split.segment());
+        if (batchOf == one) batch = null;
+    }
+
     @Override
     public void handleSourceEvents(SourceEvent event) {
+        if (event instanceof Messages.RollCall) {
+            greeted = true;
+            context.sendSourceEventToCoordinator(new Messages.Hello(List.copyOf(restored)));
+        }
         if (event instanceof Messages.Unassigned bytes) unassigned = bytes;
         if (!(event instanceof Messages.Orders orders)) return;
         if (orders.welcome()) {
@@ -269,6 +306,7 @@ final class SplitReader<T> implements SourceReader<T, Split> {
         orders.release().forEach(watermarks::release);
         watermarks.letIdle(orders.quiet());
         orders.forget().forEach(finished::remove);
+        handOver.obey(orders);
         wake();
     }
 
@@ -276,16 +314,33 @@ final class SplitReader<T> implements SourceReader<T, Split> {
     public List<Split> snapshotState(long checkpoint) {
         List<Split> splits = new ArrayList<>(restored);
         splits.addAll(finished.values());
-        reading.values().forEach(one -> splits.add(one.split.at(one.offset)));
-        return splits;
+        splits.addAll(handOver.unconfirmed());
+        List<Split> running = new ArrayList<>();
+        for (Reading one : reading.values()) {
+            Split split = one.split.at(one.offset);
+            splits.add(split);
+            if (!one.ended && !paused.contains(split.splitId())) running.add(split);
+        }
+        handOver.barrier(checkpoint, running, System.nanoTime())
+                .forEach(split -> stopFetching(reading.get(split.id())));
+        if (handOver.isUnderWay()) wake();
+        // A HybridSource would restart a reader without splits on its first source, which has ended.
+        return splits.isEmpty() ? List.of(Split.PLACEHOLDER) : splits;
     }
 
-    /** The report waits for the next poll, which never comes after a stop with a savepoint. */
+    /** The reports wait for the next poll, which never comes after a stop with a savepoint. */
     @Override
     public void notifyCheckpointComplete(long checkpoint) {
-        if (finished.isEmpty() && !watermarks.hasHolds()) return;
+        handOver.complete(checkpoint, System.nanoTime());
+        if (finished.isEmpty() && !watermarks.hasHolds() && !handOver.isUnderWay()) return;
         completed = checkpoint;
         wake();
+    }
+
+    @Override
+    public void notifyCheckpointAborted(long checkpoint) {
+        handOver.abort(checkpoint);
+        if (handOver.isUnderWay()) wake();
     }
 
     @Override
@@ -301,8 +356,8 @@ final class SplitReader<T> implements SourceReader<T, Split> {
             String id = one.split.splitId();
             if (one.ended) continue;
             if (toPause.contains(id) && paused.add(id)) {
-                segments.remove(one.split.segment());
-                if (batchOf == one) batch = null;
+                // Flink remembers the pause under the split's name, so a paused split stays here.
+                if (!handOver.cancel(one.split.id())) stopFetching(one);
             } else if (toResume.contains(id) && paused.remove(id)) {
                 segments.add(List.of(one.unread()));
             }

@@ -17,11 +17,12 @@ final class SplitWatermarks {
 
     void open(long segment) {
         open.add(segment);
+        held.remove(segment);
         released.remove(segment);
         idle = false;
     }
 
-    /** The split is finished, but keeps its output until its release. */
+    /** The split is finished or handed over, but keeps its output until its release. */
     void hold(long segment) {
         held.add(segment);
     }
@@ -29,6 +30,19 @@ final class SplitWatermarks {
     void release(long segment) {
         held.remove(segment);
         if (open.contains(segment)) released.add(segment);
+    }
+
+    /** A split that waits for its hand-over has no events, so a strategy with idleness would let the watermark pass. */
+    void freeze(ReaderOutput<?> output) {
+        long id = Split.PLACEHOLDER.id();
+        if (held.contains(id)) return;
+        open(id);
+        hold(id);
+        output.createOutputForSplit(name(id));
+    }
+
+    void thaw() {
+        if (held.contains(Split.PLACEHOLDER.id())) release(Split.PLACEHOLDER.id());
     }
 
     /** These holds stand in for quiet segments, so the job's strategy decides whether they become idle. */

@@ -20,6 +20,7 @@ import org.slf4j.LoggerFactory;
 final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, Planner.Readers {
     private static final Logger LOG = LoggerFactory.getLogger(StreamEnumerator.class);
     private static final long MEASURE_EVERY_MS = 2000;
+    private static final long WATCH_EVERY_MS = 1000;
 
     private final SplitEnumeratorContext<Split> context;
     private final Settings settings;
@@ -35,6 +36,14 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
     private double meanEventBytes;
     private boolean planIsDue;
     private boolean ended;
+    private volatile boolean closed;
+    private volatile int delayedSplits;
+    /** The ticks for which a checkpoint has been needed, and none has begun. */
+    private int ticksInNeed;
+    /** In a HybridSource, the last completed checkpoint belongs to an earlier source. */
+    private boolean followsAnotherSource;
+
+    private long firstCheckpoint = Long.MAX_VALUE;
 
     StreamEnumerator(
             SplitEnumeratorContext<Split> context,
@@ -45,13 +54,15 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
         this.settings = settings;
         this.checkpointing = checkpointing;
         this.restored = restored;
+        followsAnotherSource = checkpointing.isWrapped() && restored == null;
     }
 
     /** Waits for the server, so that even the first checkpoint has a position. */
     @Override
     public void start() {
         StreamName stream = settings.stream();
-        if (checkpointing == Checkpointing.UNALIGNED && settings.get(MillraceOptions.KEY_ORDER)) {
+        boolean keepsOrder = settings.get(MillraceOptions.KEY_ORDER);
+        if (checkpointing.mode() == MillraceOptions.Checkpoints.UNALIGNED && keepsOrder) {
             throw Settings.invalid(
                     MillraceOptions.KEY_ORDER,
                     "unaligned checkpoints can reorder the events of a key when " + stream + " scales. Turn off"
@@ -63,8 +74,8 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
                     "the restored state belongs to stream " + restored.stream() + ", not to " + stream
                             + ". Give the source another uid");
         }
-        boolean hasCheckpoints = checkpointing != Checkpointing.NONE;
-        if (!hasCheckpoints && context.currentParallelism() > 1) {
+        boolean hasCheckpoints = checkpointing.mode() != MillraceOptions.Checkpoints.NONE;
+        if (keepsOrder && !hasCheckpoints && context.currentParallelism() > 1) {
             LOG.warn("The job takes no checkpoints, so one subtask reads all of {} to keep its keys in order", stream);
         }
         client = settings.connect();
@@ -75,17 +86,36 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
                         splitsAt(MillraceOptions.START),
                         List.of(),
                         settings.isBounded() ? splitsAt(MillraceOptions.END) : List.of());
-        planner = new Planner(frontier, context.currentParallelism(), hasCheckpoints);
+        planner = new Planner(frontier, context.currentParallelism(), hasCheckpoints, keepsOrder);
+        context.metricGroup().gauge("segmentsAwaitingCheckpoint", () -> delayedSplits);
         context.metricGroup()
                 .setUnassignedSplitsGauge(() -> (long) frontier.waiting().size());
         Lookahead lookahead = new Lookahead(client.segments(), stream);
         context.callAsync(
-                () -> unassignedBytes = lookahead.unassignedBytes(frontier),
+                () -> unassignedBytes = closed ? 0 : lookahead.unassignedBytes(frontier),
                 (bytes, failure) -> {
                     if (failure != null) LOG.debug("Cannot measure the backlog of {}", stream, failure);
                 },
                 MEASURE_EVERY_MS / 2,
                 MEASURE_EVERY_MS);
+        context.callAsync(() -> null, (none, failure) -> watch(), WATCH_EVERY_MS, WATCH_EVERY_MS);
+    }
+
+    /** A job with short intervals takes its checkpoints before the second tick, and gets no extra ones. */
+    private void watch() {
+        if (closed || !hasAllReaders() || !planner.needsCheckpoint() && !followsAnotherSource) {
+            ticksInNeed = 0;
+        } else if (++ticksInNeed >= 2) {
+            if (ticksInNeed == 2 && delayedSplits > 0) {
+                LOG.info("{} merged segments of {} wait for a checkpoint", delayedSplits, settings.stream());
+            }
+            checkpointing.hasten();
+        }
+    }
+
+    /** Flink unregisters a failed reader some time before it resets it. */
+    private boolean hasAllReaders() {
+        return context.registeredReaders().size() >= context.currentParallelism();
     }
 
     private List<Split> splitsAt(ConfigOption<String> option) {
@@ -106,7 +136,9 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
                 reportedBytes = unassignedBytes;
                 context.sendEventToSourceReader(0, new Messages.Unassigned(reportedBytes, meanEventBytes));
             }
-        } else if (!planIsDue) {
+            if (progress.reached().isEmpty()) return;
+        }
+        if (!planIsDue) {
             // One plan then serves all reports in the queue.
             planIsDue = true;
             context.runInCoordinatorThread(this::plan);
@@ -115,10 +147,11 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
 
     private void plan() {
         planIsDue = false;
-        // Flink unregisters a failed reader some time before it resets it. The reader's return brings the next plan.
-        if (context.registeredReaders().size() < context.currentParallelism()) return;
+        // A missing reader's return brings the next plan.
+        if (closed || !hasAllReaders()) return;
         planner.plan(this);
         frontier = planner.state();
+        delayedSplits = planner.delayedSplits();
     }
 
     @Override
@@ -140,23 +173,54 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
 
     @Override
     public void addSplitsBack(List<Split> splits, int subtask) {
-        if (planner != null) planner.reset(subtask, splits);
+        if (planner == null) return;
+        if (followsAnotherSource) throw wentBack(subtask);
+        planner.reset(subtask, splits);
     }
 
     @Override
     public Planner.State snapshotState(long checkpoint) {
         if (planner == null) throw new IllegalStateException("the source of " + settings.stream() + " did not start");
+        // A HybridSource leaves a reader's restored splits out of its state until it has started that reader.
+        if (checkpointing.isWrapped() && !hasAllReaders()) {
+            throw new IllegalStateException("not all readers of " + settings.stream() + " have started yet");
+        }
+        ticksInNeed = 0;
+        firstCheckpoint = Math.min(firstCheckpoint, checkpoint);
         return planner.snapshot(checkpoint);
     }
 
+    /** Readers that have ended report no checkpoint. */
     @Override
-    public void addReader(int subtask) {}
+    public void notifyCheckpointComplete(long checkpoint) {
+        if (planner == null) return;
+        planner.settle(checkpoint);
+        if (checkpoint >= firstCheckpoint) followsAnotherSource = false;
+    }
 
+    /** A HybridSource passes the failure of a subtask on only if that subtask got splits since the last checkpoint. */
     @Override
-    public void handleSplitRequest(int subtask, @Nullable String host) {}
+    public void addReader(int subtask) {
+        if (planner == null) return;
+        planner.reset(subtask, List.of());
+        context.sendEventToSourceReader(subtask, new Messages.RollCall());
+    }
+
+    /** Only the reader of another source asks for splits. */
+    @Override
+    public void handleSplitRequest(int subtask, @Nullable String host) {
+        if (followsAnotherSource) throw wentBack(subtask);
+    }
+
+    /** An exception makes Flink restore the enumerators too. */
+    private IllegalStateException wentBack(int subtask) {
+        return new IllegalStateException("subtask " + subtask + " failed before the first checkpoint of "
+                + settings.stream() + ", so the whole job must restart: an earlier source may have to read again");
+    }
 
     @Override
     public void close() {
+        closed = true;
         if (client != null) client.close();
     }
 }

@@ -11,10 +11,12 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.Random;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
@@ -38,7 +40,11 @@ final class PlannerSimulation implements Planner.Readers {
         DROP_RETURNED_SPLITS,
         DROP_RESTORED_SPLITS_BEFORE_THE_WELCOME,
         RELEASE_THE_WATERMARK_AT_ONCE,
-        CLAIM_TO_HAVE_CAUGHT_UP
+        CLAIM_TO_HAVE_CAUGHT_UP,
+        HAND_OVER_AT_THE_BARRIER,
+        READ_ON_AFTER_THE_BARRIER,
+        FORGET_A_HAND_OVER_AT_ONCE,
+        DROP_THE_HOLD_OF_A_HAND_OVER
     }
 
     private record Item(int key, int number, long time) {}
@@ -63,10 +69,14 @@ final class PlannerSimulation implements Planner.Readers {
 
         final List<Assignment> assignments = new ArrayList<>();
         final List<Item> output = new ArrayList<>();
+        final HandOver handOver = new HandOver();
         long watermark = -1;
         boolean idle;
         boolean welcomed;
         boolean ended;
+        boolean registered;
+        /** A task that has ended takes part in one more checkpoint, and has no state in later ones. */
+        long endedIn = Long.MAX_VALUE;
 
         Reader(List<Split> state) {
             reports.add(new Messages.Hello(state));
@@ -78,6 +88,12 @@ final class PlannerSimulation implements Planner.Readers {
     private final Mistake mistake;
     private final boolean shuffles;
     private final boolean hasCheckpoints;
+    private final boolean keepsOrder;
+    /** A HybridSource passes on only a failure that returns splits. */
+    private final boolean isWrapped;
+
+    private final int eventsMax;
+    private final Set<Item> arrived = new HashSet<>();
     private final TreeMap<Long, Stored> stream = new TreeMap<>();
     private final int[] written = new int[KEYS];
     private final int[] expected;
@@ -91,13 +107,21 @@ final class PlannerSimulation implements Planner.Readers {
     private long lastCheckpoint;
     private long clock;
     private long watermark;
+    private long nanos;
+    /** The completed checkpoint that the planner has not heard of yet, or 0. */
+    private long unannounced;
+
+    int handOvers;
 
     PlannerSimulation(long seed, Mistake mistake) {
         random = new Random(seed * 0x9E3779B97F4A7C15L);
         this.mistake = mistake;
         shuffles = random.nextInt(3) > 0;
         hasCheckpoints = random.nextInt(10) > 0;
-        int epochs = 1 + random.nextInt(25);
+        keepsOrder = random.nextInt(4) > 0;
+        isWrapped = random.nextInt(3) == 0;
+        eventsMax = random.nextBoolean() ? 2 : 30;
+        int epochs = 1 + random.nextInt(eventsMax == 2 ? 25 : 8);
         int lastEpoch = random.nextInt(3) == 0 ? random.nextInt(epochs) : -1;
         List<Split> current = cut(0, 0, KEYS);
         List<Split> head = List.copyOf(current);
@@ -141,7 +165,7 @@ final class PlannerSimulation implements Planner.Readers {
     /** Every segment gets an event, because a quiet one stalls Flink's watermark in any source. */
     private void write(List<Split> current) {
         for (Split split : current) {
-            for (int left = 1 + random.nextInt(2); left > 0; --left) {
+            for (int left = 1 + random.nextInt(eventsMax); left > 0; --left) {
                 int key = random.nextInt((int) (split.low() * KEYS), (int) (split.high() * KEYS));
                 stream.get(split.id()).events.add(new Item(key, written[key]++, ++clock));
             }
@@ -151,9 +175,11 @@ final class PlannerSimulation implements Planner.Readers {
     /** Throws if an event is lost, doubled, reordered or late, or if the job stalls. */
     void run() throws IOException {
         restart();
-        int faultsUntil = random.nextInt(3000);
+        int faultsUntil = random.nextInt(8000);
         int faultEvery = 30 << random.nextInt(6);
-        for (int step = 0; !Arrays.stream(readers).allMatch(reader -> reader.ended); ++step) {
+        for (int step = 0;
+                !Arrays.stream(readers).allMatch(reader -> hasCheckpoints ? isGone(reader) : reader.ended);
+                ++step) {
             assertTrue("the job stalls", step < faultsUntil + 200_000);
             if (step < faultsUntil && random.nextInt(faultEvery) == 0) fail();
             act(random.nextInt(readers.length));
@@ -162,13 +188,44 @@ final class PlannerSimulation implements Planner.Readers {
         assertEquals("events are lost", Arrays.toString(expected), Arrays.toString(delivered));
     }
 
+    private boolean isGone(Reader reader) {
+        return complete != null && reader.endedIn <= complete.id;
+    }
+
+    private boolean allAreRegistered() {
+        return Arrays.stream(readers).allMatch(reader -> reader.registered);
+    }
+
+    private void announce() {
+        if (unannounced > 0) planner.settle(unannounced);
+        unannounced = 0;
+    }
+
+    private void advanceHandOver(Reader reader) {
+        Messages.HandedOver handed = reader.handOver.leaving();
+        for (Split split : handed.splits()) {
+            reader.reading.remove(split.id());
+            if (mistake == Mistake.DROP_THE_HOLD_OF_A_HAND_OVER) reader.times.remove(split.id());
+            ++handOvers;
+        }
+        if (!handed.splits().isEmpty()) reader.reports.add(handed);
+        reader.handOver.resuming(nanos);
+    }
+
     private void act(int index) throws IOException {
         Reader reader = readers[index];
-        switch (random.nextInt(12)) {
+        nanos += HandOver.PATIENCE_NANOS / 200;
+        switch (random.nextInt(13)) {
             case 0, 1 -> {
-                if (!reader.reports.isEmpty()) planner.report(index, reader.reports.remove());
+                if (!reader.registered && mistake != Mistake.SKIP_THE_RESET) planner.reset(index, List.of());
+                if (reader.registered && !reader.reports.isEmpty()) planner.report(index, reader.reports.remove());
+                reader.registered = true;
             }
-            case 2 -> planner.plan(this);
+            case 2 -> {
+                if (random.nextInt(4) == 0) announce();
+                if (allAreRegistered()) planner.plan(this);
+            }
+            case 7 -> advanceHandOver(reader);
             case 3, 4 -> {
                 if (!reader.inbox.isEmpty()) reader.inbox.remove().run();
             }
@@ -184,14 +241,16 @@ final class PlannerSimulation implements Planner.Readers {
     private void read(Reader reader) {
         if (reader.reading.isEmpty()) return;
         Split split = List.copyOf(reader.reading.values()).get(random.nextInt(reader.reading.size()));
+        if (reader.handOver.isStopped(split.id()) && mistake != Mistake.READ_ON_AFTER_THE_BARRIER) return;
         Stored stored = stream.get(split.id());
         if (split.offset() < Math.min(split.end(), stored.events.size())) {
             Item event = stored.events.get((int) split.offset());
             long before = Stream.concat(reader.output.stream(), sentBeforeBarrier(reader))
                     .filter(other -> other.key == event.key)
                     .count();
-            assertEquals("an event may overtake another", delivered[event.key] + before, event.number);
-            assertTrue("an event is late", !shuffles || event.time > watermark);
+            if (keepsOrder) assertEquals("an event may overtake another", delivered[event.key] + before, event.number);
+            // Without order and checkpoints, the source cannot know when the network has delivered an event.
+            assertTrue("an event is late", !shuffles || !keepsOrder && !hasCheckpoints || event.time > watermark);
             reader.output.add(event);
             reader.times.put(split.id(), event.time);
             reader.reading.put(split.id(), split.at(split.offset() + 1));
@@ -229,11 +288,12 @@ final class PlannerSimulation implements Planner.Readers {
     }
 
     private void reportProgress(Reader reader) {
-        if (reader.reports.size() > 3) return;
+        if (reader.reports.size() > 3 || reader.ended) return;
         Map<Long, Messages.Milestone> reached = new HashMap<>();
+        boolean allFlow = reader.times.size() == reader.reading.size() && !reader.times.containsValue(-1L);
         reader.reading.forEach((id, split) -> {
             Stored stored = stream.get(id);
-            if (reader.times.get(id) >= 0) reached.put(id, Messages.Milestone.FLOWING);
+            if (allFlow) reached.put(id, Messages.Milestone.FLOWING);
             if (stored.successors.isEmpty() && split.offset() == stored.events.size()
                     || mistake == Mistake.CLAIM_TO_HAVE_CAUGHT_UP) {
                 reached.put(id, Messages.Milestone.CAUGHT_UP);
@@ -246,8 +306,8 @@ final class PlannerSimulation implements Planner.Readers {
     private void advanceWatermark(Reader reader) {
         if (!reader.welcomed) return;
         long slowest = reader.times.values().stream().min(Long::compare).orElse(-1L);
-        if (reader.times.isEmpty()) reader.idle = true;
         if (slowest > reader.watermark && slowest >= watermark) reader.idle = false;
+        if (reader.times.isEmpty() || reader.ended) reader.idle = true;
         reader.watermark = Math.max(reader.watermark, slowest);
         Arrays.stream(readers)
                 .filter(one -> !one.idle)
@@ -259,7 +319,8 @@ final class PlannerSimulation implements Planner.Readers {
     private void advanceCheckpoint(int index) throws IOException {
         Reader reader = readers[index];
         if (pending == null) {
-            if (random.nextInt(4) > 0) return;
+            if (random.nextInt(4) > 0 || isWrapped && !allAreRegistered()) return;
+            announce();
             byte[] state = Formats.ENUMERATOR.serialize(planner.snapshot(++lastCheckpoint));
             pending = new Checkpoint(lastCheckpoint, state, new TreeMap<>(), new ArrayList<>());
             if (mistake == Mistake.TRUST_AN_INCOMPLETE_CHECKPOINT) {
@@ -272,7 +333,12 @@ final class PlannerSimulation implements Planner.Readers {
             List<Split> state = new ArrayList<>(reader.restored);
             state.addAll(reader.finished.values());
             state.addAll(reader.reading.values());
-            pending.readers.put(index, state);
+            if (mistake != Mistake.FORGET_A_HAND_OVER_AT_ONCE) state.addAll(reader.handOver.unconfirmed());
+            if (state.isEmpty()) state.add(Split.PLACEHOLDER);
+            pending.readers.put(index, isGone(reader) ? List.of() : state);
+            if (reader.ended) reader.endedIn = Math.min(reader.endedIn, pending.id);
+            reader.handOver.barrier(pending.id, reader.reading.values(), nanos);
+            if (mistake == Mistake.HAND_OVER_AT_THE_BARRIER) reader.handOver.complete(pending.id, nanos);
             pending.output.addAll(reader.output);
             beforeBarrier.put(reader, List.copyOf(reader.output));
             reader.output.clear();
@@ -282,23 +348,33 @@ final class PlannerSimulation implements Planner.Readers {
             pending = null;
             deliver(complete.output);
             beforeBarrier.clear();
+            unannounced = complete.id;
             for (Reader one : readers) {
                 one.assignments.removeIf(assignment -> assignment.afterCheckpoint < complete.id);
                 boolean waits = !one.finished.isEmpty() || one.times.size() > one.reading.size();
                 boolean notifies = waits || mistake != Mistake.NONE;
                 // Flink may lose a notification.
-                if (notifies && random.nextInt(4) > 0) one.reports.add(new Messages.Completed(complete.id));
+                if (one.ended || random.nextInt(4) == 0) continue;
+                one.handOver.complete(complete.id, nanos);
+                if (notifies) one.reports.add(new Messages.Completed(complete.id));
             }
         }
     }
 
     private void deliver(List<Item> output) {
-        for (Item event : output) assertEquals("an event is doubled or lost", delivered[event.key]++, event.number);
+        for (Item event : output) {
+            assertTrue("an event is doubled", arrived.add(event));
+            if (keepsOrder) assertEquals("an event is lost", delivered[event.key], event.number);
+            ++delivered[event.key];
+        }
     }
 
     private void abortCheckpoint() {
         pending = null;
         for (Reader reader : readers) {
+            if (random.nextBoolean() && (complete == null || complete.id < lastCheckpoint)) {
+                reader.handOver.abort(lastCheckpoint);
+            }
             reader.output.addAll(0, sentBeforeBarrier(reader).toList());
             openGate(reader);
         }
@@ -323,7 +399,7 @@ final class PlannerSimulation implements Planner.Readers {
             List<Split> returned =
                     readers[index].assignments.stream().map(Assignment::split).toList();
             if (mistake == Mistake.DROP_RETURNED_SPLITS) returned = List.of();
-            if (mistake != Mistake.SKIP_THE_RESET) planner.reset(index, returned);
+            if (mistake != Mistake.SKIP_THE_RESET && !(isWrapped && returned.isEmpty())) planner.reset(index, returned);
             readers[index] = new Reader(complete == null ? List.of() : complete.readers.get(index));
         }
         watermark = -1;
@@ -345,13 +421,15 @@ final class PlannerSimulation implements Planner.Readers {
             }
             complete = new Checkpoint(complete.id, complete.planner, states, List.of());
         }
-        planner = new Planner(state, readers.length, hasCheckpoints);
+        planner = new Planner(state, readers.length, hasCheckpoints, keepsOrder);
+        unannounced = 0;
         Arrays.setAll(readers, index -> new Reader(states.get(index)));
         watermark = -1;
     }
 
     private void send(int subtask, Consumer<Reader> event) {
         Reader reader = readers[subtask];
+        assertFalse("an event goes to a finished task", reader.ended);
         boolean isGated = pending != null && !pending.readers.containsKey(subtask);
         (isGated ? reader.gated : reader.inbox).add(() -> {
             assertFalse("an event reaches a finished task", reader.ended);
@@ -377,6 +455,7 @@ final class PlannerSimulation implements Planner.Readers {
             reader.welcomed |= orders.welcome();
             orders.release().forEach(reader.times::remove);
             orders.forget().forEach(reader.finished::remove);
+            reader.handOver.obey(orders);
         });
     }
 

@@ -2,6 +2,7 @@
 package io.millrace.flink;
 
 import static org.junit.Assert.assertEquals;
+import static org.junit.Assert.assertFalse;
 import static org.junit.Assert.assertTrue;
 
 import io.millrace.KeyRange;
@@ -24,15 +25,28 @@ public class PlannerTest {
 
     @Test
     public void everyEventArrivesOnceInOrderAndInTime() {
+        int handOvers = 0;
         for (long seed = FIRST; seed < FIRST + SEEDS; ++seed) {
-            Throwable failure = failureOf(seed, PlannerSimulation.Mistake.NONE);
-            if (failure != null) throw new AssertionError("seed " + seed + ": " + failure, failure);
+            PlannerSimulation simulation = new PlannerSimulation(seed, PlannerSimulation.Mistake.NONE);
+            try {
+                simulation.run();
+            } catch (AssertionError | IOException | RuntimeException failure) {
+                throw new AssertionError("seed " + seed + ": " + failure, failure);
+            }
+            handOvers += simulation.handOvers;
         }
+        assertTrue(handOvers + " hand-overs", SEEDS < 100 || handOvers > SEEDS / 4);
     }
 
     @Test
-    public void aSuccessorThatIsRestoredBeforeItsPredecessorStaysFinished() throws IOException {
-        new PlannerSimulation(1800, PlannerSimulation.Mistake.NONE).run();
+    public void aSuccessorThatIsRestoredBeforeItsPredecessorStaysFinished() {
+        Split first = split(0, 0, 0, 1, Split.Kind.SMALL);
+        Split second = split(1, 1, 0, 1, Split.Kind.SMALL);
+        Split third = split(2, 2, 0, 1, Split.Kind.SMALL);
+        Planner planner = new Planner(new Planner.State("s/t", List.of(), List.of(first), List.of()), 2, true, true);
+        planner.report(0, new Messages.Hello(List.of(second.finish(List.of(third)))));
+        planner.report(1, new Messages.Hello(List.of(first.finish(List.of(second)))));
+        assertEquals(List.of(third), planner.state().waiting());
     }
 
     @Test
@@ -55,12 +69,20 @@ public class PlannerTest {
     /** Records where each segment starts. */
     private static final class Placement implements Planner.Readers {
         final Map<String, Integer> owners = new TreeMap<>();
-        final Set<Long> released = new HashSet<>();
+        final Set<String> released = new HashSet<>();
         final Map<Integer, Set<Long>> quiet = new TreeMap<>();
+        final Map<Integer, Set<Long>> surplus = new TreeMap<>();
+        final Map<Long, Split> assigned = new TreeMap<>();
+        final Set<Integer> ended = new HashSet<>();
         final Planner planner;
 
         Placement(int parallelism, Split... first) {
-            planner = new Planner(new Planner.State("s/t", List.of(first), List.of(), List.of()), parallelism, true);
+            this(parallelism, true, true, first);
+        }
+
+        Placement(int parallelism, boolean hasCheckpoints, boolean keepsOrder, Split... first) {
+            Planner.State state = new Planner.State("s/t", List.of(first), List.of(), List.of());
+            planner = new Planner(state, parallelism, hasCheckpoints, keepsOrder);
             for (int subtask = 0; subtask < parallelism; ++subtask) report(subtask, new Messages.Hello(List.of()));
         }
 
@@ -71,6 +93,11 @@ public class PlannerTest {
 
         void checkpoint(long id) {
             planner.snapshot(id);
+            new TreeMap<>(surplus)
+                    .forEach((subtask, ids) -> report(
+                            subtask,
+                            new Messages.HandedOver(
+                                    id, ids.stream().sorted().map(assigned::get).toList())));
             report(0, new Messages.Completed(id));
         }
 
@@ -81,16 +108,20 @@ public class PlannerTest {
         @Override
         public void assign(int subtask, List<Split> splits) {
             splits.forEach(split -> owners.put(split.splitId(), subtask));
+            splits.forEach(split -> assigned.put(split.id(), split));
         }
 
         @Override
         public void order(int subtask, Messages.Orders orders) {
-            released.addAll(orders.release());
+            orders.release().forEach(id -> released.add(new SegmentId(id) + " on " + subtask));
             quiet.put(subtask, orders.quiet());
+            surplus.put(subtask, orders.handOver());
         }
 
         @Override
-        public void end(int subtask) {}
+        public void end(int subtask) {
+            ended.add(subtask);
+        }
     }
 
     private static Split split(int epoch, int number, double low, double high, Split.Kind kind) {
@@ -137,10 +168,12 @@ public class PlannerTest {
             job.checkpoint(1);
             job.finish(moved, heir);
             job.checkpoint(2);
-            assertEquals(Set.of(moved.id()), job.released);
+            assertEquals(Set.of("0.0 on 0", "1.2 on 1"), job.released);
+            assertFalse(job.planner.needsCheckpoint());
             job.report(1, event);
+            assertEquals(event == caughtUp, job.planner.needsCheckpoint());
             job.checkpoint(3);
-            assertEquals(Set.of(moved.id(), whole.id()), job.released);
+            assertEquals(Set.of("0.0 on 0", "1.2 on 1", "1.2 on 0"), job.released);
         }
     }
 
@@ -154,28 +187,108 @@ public class PlannerTest {
         job.checkpoint(1);
         job.report(1, new Messages.Progress(Map.of(moved.id(), Messages.Milestone.QUIET), 0));
         job.checkpoint(2);
-        assertEquals(Set.of(whole.id()), job.quiet.get(0));
+        assertEquals(Set.of(moved.id()), job.quiet.get(0));
         job.finish(moved, heir);
         job.checkpoint(3);
         assertEquals(Set.of(), job.quiet.get(0));
-        assertEquals(Set.of(moved.id()), job.released);
+        assertEquals(Set.of("0.0 on 0", "1.2 on 1"), job.released);
         job.report(1, new Messages.Progress(Map.of(heir.id(), Messages.Milestone.CAUGHT_UP), 0));
         job.checkpoint(4);
-        assertEquals(Set.of(moved.id(), whole.id()), job.released);
+        assertEquals(Set.of("0.0 on 0", "1.2 on 1", "1.2 on 0"), job.released);
+    }
+
+    private static void splitInThree(Placement job, Split whole) {
+        Split.Kind kind = whole.kind();
+        job.finish(whole, split(1, 1, 0, 0.3, kind), split(1, 2, 0.3, 0.6, kind), split(1, 3, 0.6, 1, kind));
     }
 
     @Test
-    public void theTailAndLargeSegmentsSpreadAfterACheckpoint() {
+    public void theTailAndLargeSegmentsStartAtOnceAndSpreadAtABarrier() {
         for (Split.Kind kind : List.of(Split.Kind.TAIL, Split.Kind.LARGE)) {
             Split whole = split(0, 0, 0, 1, kind);
             Placement job = new Placement(3, whole);
-            job.planner.snapshot(1);
-            job.finish(whole, split(1, 1, 0, 0.3, kind), split(1, 2, 0.3, 0.6, kind), split(1, 3, 0.6, 1, kind));
-            job.planner.snapshot(2);
-            job.report(0, new Messages.Completed(1));
-            assertEquals(Map.of("1.1", 0), job.owners);
-            job.report(0, new Messages.Completed(2));
+            splitInThree(job, whole);
+            assertEquals(Map.of("1.1", 0, "1.2", 0, "1.3", 0), job.owners);
+            assertFalse(job.planner.needsCheckpoint());
+            job.checkpoint(1);
             assertEquals(Map.of("1.1", 0, "1.2", 1, "1.3", 2), job.owners);
+            assertTrue(job.surplus.values().stream().allMatch(Set::isEmpty));
         }
+    }
+
+    @Test
+    public void withoutOrderNothingWaitsForACheckpoint() {
+        for (boolean hasCheckpoints : List.of(true, false)) {
+            Split whole = split(0, 0, 0, 1, Split.Kind.TAIL);
+            Placement job = new Placement(3, hasCheckpoints, false, whole);
+            splitInThree(job, whole);
+            assertEquals(Map.of("1.1", 0, "1.2", 1, "1.3", 2), job.owners);
+            for (Split part : List.copyOf(job.assigned.values()).subList(1, 4)) {
+                job.finish(part, split(2, 4, 0, 1, Split.Kind.TAIL));
+            }
+            assertEquals(Set.of("2.4"), job.owners.keySet());
+        }
+    }
+
+    @Test
+    public void withoutOrderASegmentThatEndsTwiceStartsItsSuccessorsOnce() {
+        Split whole = split(0, 0, 0, 1, Split.Kind.TAIL);
+        Split left = split(1, 1, 0, 0.5, Split.Kind.TAIL);
+        Split right = split(1, 2, 0.5, 1, Split.Kind.TAIL);
+        Placement job = new Placement(2, true, false, whole);
+        job.finish(whole.at(10), left, right);
+        job.finish(right);
+        job.planner.reset(0, List.of(whole, left));
+        job.report(0, new Messages.Hello(List.of()));
+        job.checkpoint(1);
+        Planner restored = new Planner(job.planner.state(), 1, true, false);
+        restored.report(0, new Messages.Hello(List.of(whole.at(10).finish(List.of(left, right)))));
+        assertEquals(List.of(left), restored.state().waiting());
+        job.finish(whole.at(10), left, right);
+        assertEquals(Set.of("1.1"), job.owners.keySet());
+    }
+
+    @Test
+    public void aMergeAcrossSubtasksAsksForACheckpoint() {
+        Split left = split(0, 0, 0, 0.5, Split.Kind.TAIL);
+        Split right = split(0, 1, 0.5, 1, Split.Kind.TAIL);
+        Placement job = new Placement(2, left, right);
+        job.finish(left, split(1, 2, 0, 1, Split.Kind.TAIL));
+        assertFalse(job.planner.needsCheckpoint());
+        job.finish(right, split(1, 2, 0, 1, Split.Kind.TAIL));
+        assertEquals(1, job.planner.delayedSplits());
+        assertTrue(job.planner.needsCheckpoint());
+        job.checkpoint(1);
+        assertFalse(job.planner.needsCheckpoint());
+    }
+
+    @Test
+    public void theJobEndsWithoutACheckpointAndAFailedSubtaskRepeatsItsWorkAlone() {
+        Split left = split(0, 0, 0, 0.5, Split.Kind.SMALL);
+        Split right = split(0, 1, 0.5, 1, Split.Kind.SMALL);
+        Placement job = new Placement(2, left, right);
+        job.finish(left);
+        assertEquals(Set.of(), job.ended);
+        job.finish(right);
+        assertEquals(Set.of(0, 1), job.ended);
+        job.planner.reset(1, List.of(right));
+        job.report(1, new Messages.Hello(List.of()));
+        assertEquals(Map.of("0.1", 1), job.owners);
+    }
+
+    @Test
+    public void aReaderResumesWhenACheckpointTakesUnusuallyLong() {
+        List<Split> splits = List.of(split(0, 0, 0, 1, Split.Kind.TAIL));
+        long slow = 10 * HandOver.PATIENCE_NANOS;
+        HandOver reader = new HandOver();
+        reader.obey(new Messages.Orders(false, List.of(), Set.of(), List.of(), Set.of(0L), List.of()));
+        assertEquals(splits, reader.barrier(1, splits, 0));
+        assertEquals(splits, reader.resuming(HandOver.PATIENCE_NANOS + 1));
+        reader.complete(1, slow);
+        assertEquals(List.of(), reader.leaving().splits());
+        reader.barrier(2, splits, 2 * slow);
+        assertEquals(List.of(), reader.resuming(3 * slow));
+        reader.complete(2, 3 * slow);
+        assertEquals(splits, reader.leaving().splits());
     }
 }
