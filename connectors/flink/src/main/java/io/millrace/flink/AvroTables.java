@@ -3,6 +3,7 @@ package io.millrace.flink;
 
 import java.io.IOException;
 import java.lang.reflect.InvocationTargetException;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
@@ -19,6 +20,7 @@ import org.apache.flink.table.catalog.ResolvedSchema;
 import org.apache.flink.table.catalog.exceptions.CatalogException;
 import org.apache.flink.table.factories.FactoryUtil;
 import org.apache.flink.table.types.DataType;
+import org.apache.flink.table.types.logical.BigIntType;
 import org.apache.flink.table.types.logical.LogicalType;
 import org.apache.flink.table.types.logical.RowType;
 
@@ -44,20 +46,35 @@ record AvroTables(ClassLoader loader) {
         }
         Map<String, String> options = new TreeMap<>(table.getOptions());
         options.remove(FactoryUtil.CONNECTOR.key(), MillraceTableFactory.IDENTIFIER);
+        options.keySet().removeAll(StreamPolicies.KEYS);
         for (String key : options.keySet()) {
             if (KEPT.contains(key)) continue;
             throw new CatalogException("a table of this catalog cannot have the option '" + key + "'; it can have "
-                    + new TreeSet<>(KEPT) + ". For other tables, use CREATE TEMPORARY TABLE");
+                    + new TreeSet<>(KEPT) + " and " + new TreeSet<>(StreamPolicies.KEYS)
+                    + ". For other tables, use CREATE TEMPORARY TABLE");
         }
         table.getDistribution()
                 .filter(by -> !by.getBucketKeys().isEmpty())
                 .ifPresent(by -> options.put(MillraceOptions.ROUTING_KEY.key(), String.join(";", by.getBucketKeys())));
         RowType row = (RowType) columns.toPhysicalRowDataType().getLogicalType();
-        SinkTable.keyOf(new Settings(Configuration.fromMap(options)), row);
-        ObjectNode schema = (ObjectNode) parse(
-                convert("convertToSchema", LogicalType.class, row.copy(false)).toString());
+        SinkTable.keyOf(new Settings(Configuration.fromMap(options)), row, List.of());
+        List<RowType.RowField> fields = row.getFields().stream()
+                .map(field -> TimeColumns.avroTypeOf(field.getType()) == null
+                        ? field
+                        : new RowType.RowField(
+                                field.getName(), new BigIntType(field.getType().isNullable())))
+                .toList();
+        ObjectNode schema = (ObjectNode) parse(schemaOf(new RowType(false, fields)));
+        for (int i = 0; i < fields.size(); ++i) {
+            String time = TimeColumns.avroTypeOf(row.getTypeAt(i));
+            if (time != null) TimeColumns.mark((ObjectNode) schema.get("fields").get(i), time);
+        }
         if (!options.isEmpty()) schema.set(OPTIONS, Registry.JSON.valueToTree(options));
         return schema.toString();
+    }
+
+    String schemaOf(RowType row) {
+        return convert("convertToSchema", LogicalType.class, row).toString();
     }
 
     /** Takes the registry's description of a version. */
@@ -67,10 +84,29 @@ record AvroTables(ClassLoader loader) {
         if (!version.path("references").isEmpty()) {
             throw new CatalogException("its schema refers to other schemas, which Flink's format cannot resolve");
         }
-        DataType row = (DataType) convert(
-                "convertToDataType", String.class, version.path("schema").asText());
+        String schema = version.path("schema").asText();
+        DataType row = storedRowOf(schema);
+        JsonNode fields = fieldsOf(schema);
+        List<String> names = DataType.getFieldNames(row);
+        List<DataType> types = DataType.getFieldDataTypes(row);
+        Schema.Builder columns = Schema.newBuilder();
+        for (int i = 0; i < names.size(); ++i) {
+            columns.column(names.get(i), TimeColumns.columnOf(fields.path(i), types.get(i)));
+        }
+        return columns.build();
+    }
+
+    /** Returns the row as the format sees it. */
+    DataType storedRowOf(String schema) {
+        DataType row = (DataType) convert("convertToDataType", String.class, schema);
         if (!(row.getLogicalType() instanceof RowType)) throw new CatalogException("its schema is not a record");
-        return Schema.newBuilder().fromRowDataType(row).build();
+        return row;
+    }
+
+    /** The record may be a member of a union with null. */
+    static JsonNode fieldsOf(String schema) {
+        JsonNode record = parse(schema);
+        return record.isArray() ? record.findPath("fields") : record.path("fields");
     }
 
     /** A stranger may have written the schema, so it must not be able to set an address or a file. */

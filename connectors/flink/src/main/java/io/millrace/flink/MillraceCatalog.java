@@ -3,7 +3,7 @@ package io.millrace.flink;
 
 import io.millrace.MillraceClient;
 import io.millrace.MillraceException;
-import io.millrace.StreamConfig;
+import io.millrace.Position;
 import io.millrace.StreamName;
 import io.millrace.Streams;
 import java.util.List;
@@ -123,13 +123,13 @@ final class MillraceCatalog extends TablesOnlyCatalog {
         options.putAll(registry.formatOptions(stream, schema));
         options.put(FactoryUtil.CONNECTOR.key(), MillraceTableFactory.IDENTIFIER);
         options.put(MillraceOptions.STREAM.key(), stream.toString());
-        for (ConfigOption<String> option : MillraceCatalogFactory.CONNECTION) {
-            if (settings.has(option)) options.put(option.key(), settings.get(option));
+        for (ConfigOption<?> option : MillraceCatalogFactory.CONNECTION) {
+            if (settings.has(option)) options.put(option.key(), settings.text(option));
         }
         return CatalogTable.newBuilder().schema(columns).options(options).build();
     }
 
-    /** Registers the schema first, so that a refused schema leaves no stream behind. */
+    /** Creates the stream first. A schema would make a table of another's stream, and DROP TABLE would delete that. */
     @Override
     public void createTable(ObjectPath path, CatalogBaseTable table, boolean ifNotExists)
             throws TableAlreadyExistException, DatabaseNotExistException {
@@ -143,10 +143,34 @@ final class MillraceCatalog extends TablesOnlyCatalog {
         String schema = avro.schemaOf(resolved);
         Configuration options = Configuration.fromMap(AvroTables.optionsOf(schema));
         Settings.ofStream(options.set(MillraceOptions.STREAM, stream.toString()));
-        StreamConfig config = StreamConfig.of(
-                resolved.getDistribution().flatMap(by -> by.getBucketCount()).orElse(1));
-        registry.register(stream, schema);
-        streams().create(stream, config);
+        int segments =
+                resolved.getDistribution().flatMap(by -> by.getBucketCount()).orElse(1);
+        if (!streams().create(stream, StreamPolicies.of(segments, table.getOptions()))) {
+            if (ifNotExists) return;
+            throw new CatalogException("stream " + stream + " exists, but has no schema, so it is not a table. Choose"
+                    + " another name, or give the stream a schema with 'millrace schema register'");
+        }
+        try {
+            registry.register(stream, schema);
+        } catch (RuntimeException refusal) {
+            try {
+                deleteIfEmpty(stream);
+            } catch (MillraceException failure) {
+                refusal.addSuppressed(failure);
+            }
+            throw refusal;
+        }
+    }
+
+    /** A writer may have found the new stream. The second look follows the seal, which stops all writers. */
+    private void deleteIfEmpty(StreamName stream) {
+        Position empty = streams().head(stream);
+        if (!empty.equals(streams().tail(stream))) return;
+        streams().seal(stream);
+        if (client.segments().states(stream, List.copyOf(empty.offsets().keySet())).stream()
+                .allMatch(state -> state.stored().end() == 0)) {
+            streams().delete(stream);
+        }
     }
 
     @Override

@@ -22,12 +22,15 @@ public final class MillraceCatalogFactory implements CatalogFactory {
             .noDefaultValue()
             .withDescription("The scope of names without one");
     /** The format avro-confluent needs the login too, and takes neither a profile nor a certificate in PEM files. */
-    static final List<ConfigOption<String>> CONNECTION = List.of(
+    static final List<ConfigOption<?>> CONNECTION = List.of(
             MillraceOptions.CONTROLLER,
             MillraceOptions.TLS_CA,
             MillraceOptions.USER,
             MillraceOptions.PASSWORD,
-            MillraceOptions.TOKEN_FILE);
+            MillraceOptions.PASSWORD_FILE,
+            MillraceOptions.TOKEN_FILE,
+            MillraceOptions.TIMEOUT,
+            MillraceOptions.RETRY_TIMEOUT);
 
     @Override
     public String factoryIdentifier() {

@@ -10,16 +10,22 @@ import org.apache.flink.api.connector.sink2.CommitterInitContext;
 import org.apache.flink.api.connector.sink2.SinkWriter;
 import org.apache.flink.api.connector.sink2.SupportsCommitter;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
+import org.apache.flink.api.connector.source.Boundedness;
 import org.apache.flink.configuration.ConfigOption;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
+import org.apache.flink.streaming.api.connector.sink2.SupportsPreWriteTopology;
+import org.apache.flink.streaming.api.datastream.DataStream;
+import org.apache.flink.streaming.api.transformations.WithBoundedness;
 import org.jspecify.annotations.Nullable;
+import org.slf4j.LoggerFactory;
 
 /**
  * Writes to an existing stream, at least once or exactly once. To keep the order of a routing key, use {@code keyBy}
  * with the same key before the sink.
  */
-public final class MillraceSink<T> extends SinkBase<T> implements SupportsCommitter<TransactionCommitter.Prepared> {
+public final class MillraceSink<T> extends SinkBase<T>
+        implements SupportsCommitter<TransactionCommitter.Prepared>, SupportsPreWriteTopology<T> {
     private static final long serialVersionUID = 1;
 
     /** Chooses a record's routing key. */
@@ -33,6 +39,7 @@ public final class MillraceSink<T> extends SinkBase<T> implements SupportsCommit
     private final Settings settings;
     private final SerializationSchema<T> schema;
     private final RoutingKey<T> key;
+    private boolean mayNeverCommit;
 
     MillraceSink(Settings settings, SerializationSchema<T> schema, RoutingKey<T> key) {
         this.settings = settings;
@@ -81,8 +88,31 @@ public final class MillraceSink<T> extends SinkBase<T> implements SupportsCommit
         }
     }
 
+    /** Adds nothing to the job. A sink can see the job's settings only here. */
+    @Override
+    public DataStream<T> addPreWriteTopology(DataStream<T> input) {
+        mayNeverCommit = settings.get(MillraceOptions.DELIVERY) == MillraceOptions.Delivery.EXACTLY_ONCE
+                && !input.getExecutionEnvironment().getCheckpointConfig().isCheckpointingEnabled()
+                && input.getTransformation().getTransitivePredecessors().stream()
+                        .anyMatch(step -> step instanceof WithBoundedness source
+                                && source.getBoundedness() == Boundedness.CONTINUOUS_UNBOUNDED);
+        warnOfMissingCheckpoints();
+        return input;
+    }
+
+    /** This is no refusal, because a seal ends even an endless input, and the sink then commits. */
+    private void warnOfMissingCheckpoints() {
+        if (!mayNeverCommit) return;
+        LoggerFactory.getLogger(MillraceSink.class)
+                .error(
+                        "The exactly-once sink writes nothing visible to {} while its input lasts, because the job"
+                                + " takes no checkpoints. Set execution.checkpointing.interval",
+                        settings.stream());
+    }
+
     @Override
     public SinkWriter<T> createWriter(WriterInitContext context) throws IOException {
+        warnOfMissingCheckpoints();
         try {
             schema.open(context.asSerializationSchemaInitializationContext());
         } catch (Exception failure) {

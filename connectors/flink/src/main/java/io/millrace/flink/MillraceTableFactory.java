@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace.flink;
 
+import java.util.Arrays;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Set;
 import org.apache.flink.api.common.RuntimeExecutionMode;
 import org.apache.flink.api.common.serialization.DeserializationSchema;
@@ -43,6 +45,7 @@ public final class MillraceTableFactory implements DynamicTableSourceFactory, Dy
     public Set<ConfigOption<?>> optionalOptions() {
         Set<ConfigOption<?>> options = new HashSet<>(MillraceOptions.CONNECTION);
         options.addAll(MillraceOptions.SCAN_AND_SINK);
+        options.add(CatalogFormat.ENABLED);
         options.add(FactoryUtil.SOURCE_PARALLELISM);
         options.add(FactoryUtil.SINK_PARALLELISM);
         return options;
@@ -56,7 +59,11 @@ public final class MillraceTableFactory implements DynamicTableSourceFactory, Dy
         Configuration options = validated(helper, context, format.getChangelogMode());
         boolean isBatch = context.getConfiguration().get(ExecutionOptions.RUNTIME_MODE) == RuntimeExecutionMode.BATCH;
         if (isBatch && !options.contains(MillraceOptions.END)) options.set(MillraceOptions.END, "latest");
-        return new SourceTable(Settings.ofStream(options), format, context.getPhysicalRowDataType());
+        Settings settings = Settings.ofStream(options);
+        if (settings.get(CatalogFormat.ENABLED)) {
+            format = CatalogFormat.of(settings, context).decoding();
+        }
+        return new SourceTable(settings, format, context.getPhysicalRowDataType());
     }
 
     @Override
@@ -66,7 +73,18 @@ public final class MillraceTableFactory implements DynamicTableSourceFactory, Dy
                 helper.discoverEncodingFormat(SerializationFormatFactory.class, FactoryUtil.FORMAT);
         Settings settings = Settings.ofStream(validated(helper, context, format.getChangelogMode()));
         DataType row = context.getPhysicalRowDataType();
-        return new SinkTable(settings, format, row, SinkTable.keyOf(settings, (RowType) row.getLogicalType()));
+        RowType columns = (RowType) row.getLogicalType();
+        List<String> identity = Arrays.stream(context.getPrimaryKeyIndexes())
+                .mapToObj(columns.getFieldNames()::get)
+                .toList();
+        // Without a primary key, a change names the row that it retracts by all its columns.
+        if (identity.isEmpty() && !format.getChangelogMode().containsOnly(RowKind.INSERT)) {
+            identity = columns.getFieldNames();
+        }
+        if (settings.get(CatalogFormat.ENABLED)) {
+            format = CatalogFormat.of(settings, context).encoding();
+        }
+        return new SinkTable(settings, format, row, SinkTable.keyOf(settings, columns, identity));
     }
 
     private static Configuration validated(FactoryUtil.TableFactoryHelper helper, Context context, ChangelogMode mode) {

@@ -49,14 +49,18 @@ final class Registry {
         if (!address.matches("https?://([A-Za-z0-9.-]+|\\[[0-9A-Fa-f:]+])(:\\d{1,5})?")) {
             throw Settings.invalid(MillraceCatalogFactory.REGISTRY, "write http://HOST:PORT or https://HOST:PORT");
         }
-        boolean hasSecret = settings.has(MillraceOptions.PASSWORD) || settings.has(MillraceOptions.TOKEN_FILE);
-        if (hasSecret && !address.matches("https:.*|http://(localhost|127\\.[\\d.]+|\\[::1])(:.*)?")) {
-            throw Settings.invalid(MillraceCatalogFactory.REGISTRY, "a login to another machine needs https://");
-        }
+        checkLoginTo(address, settings);
         HttpClient.Builder client =
                 HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(TIMEOUT);
         if (settings.has(MillraceOptions.TLS_CA)) client.sslContext(trusting(settings.get(MillraceOptions.TLS_CA)));
         http = client.build();
+    }
+
+    static void checkLoginTo(String url, Settings settings) {
+        boolean hasSecret = settings.has(MillraceOptions.USER) || settings.has(MillraceOptions.TOKEN_FILE);
+        if (hasSecret && !url.matches("https:[^,]*|http://(localhost|127\\.[\\d.]+|\\[::1])(:\\d+)?(/[^,]*)?")) {
+            throw Settings.invalid(MillraceCatalogFactory.REGISTRY, "a login to another machine needs https://");
+        }
     }
 
     /** Returns the names for which the scope has a schema. */
@@ -91,19 +95,13 @@ final class Registry {
         format.put("url", address + "/registry/" + stream.scope());
         format.put("subject", stream.stream() + SUFFIX);
         format.put("schema", schema);
-        if (settings.has(MillraceOptions.USER)) {
-            format.put("basic-auth.credentials-source", "USER_INFO");
-            format.put("basic-auth.user-info", userAndPassword());
-        } else if (settings.has(MillraceOptions.TOKEN_FILE)) {
-            format.put("bearer-auth.credentials-source", "STATIC_TOKEN");
-            format.put("bearer-auth.token", token());
-        }
         if (settings.has(MillraceOptions.TLS_CA)) {
             format.put("ssl.truststore.location", settings.get(MillraceOptions.TLS_CA));
             format.put("properties.schema.registry.ssl.truststore.type", "PEM");
         }
-        Map<String, String> options = new HashMap<>(Map.of(FactoryUtil.FORMAT.key(), "avro-confluent"));
-        format.forEach((key, value) -> options.put("avro-confluent." + key, value));
+        Map<String, String> options = new HashMap<>(
+                Map.of(FactoryUtil.FORMAT.key(), CatalogFormat.NAME, CatalogFormat.ENABLED.key(), "true"));
+        format.forEach((key, value) -> options.put(CatalogFormat.NAME + "." + key, value));
         return options;
     }
 
@@ -118,10 +116,12 @@ final class Registry {
                 .header("Content-Type", "application/vnd.schemaregistry.v1+json")
                 .method(method, HttpRequest.BodyPublishers.ofString(Objects.requireNonNullElse(body, "")));
         if (settings.has(MillraceOptions.USER)) {
-            byte[] login = userAndPassword().getBytes(UTF_8);
+            byte[] login = (settings.get(MillraceOptions.USER) + ":" + settings.password()).getBytes(UTF_8);
             request.header("Authorization", "Basic " + Base64.getEncoder().encodeToString(login));
         } else if (settings.has(MillraceOptions.TOKEN_FILE)) {
-            request.header("Authorization", "Bearer " + token());
+            request.header(
+                    "Authorization",
+                    "Bearer " + settings.secret(MillraceOptions.TOKEN_FILE).strip());
         }
         try {
             HttpResponse<InputStream> reply = http.send(request.build(), HttpResponse.BodyHandlers.ofInputStream());
@@ -137,19 +137,6 @@ final class Registry {
         } catch (InterruptedException interrupt) {
             Thread.currentThread().interrupt();
             throw new CatalogException(interrupt);
-        }
-    }
-
-    private String userAndPassword() {
-        return settings.get(MillraceOptions.USER) + ":" + settings.get(MillraceOptions.PASSWORD);
-    }
-
-    private String token() {
-        try {
-            return Files.readString(Path.of(settings.get(MillraceOptions.TOKEN_FILE)))
-                    .strip();
-        } catch (IOException failure) {
-            throw Settings.invalid(MillraceOptions.TOKEN_FILE, failure.toString());
         }
     }
 

@@ -2,6 +2,7 @@
 package io.millrace.flink;
 
 import java.util.HexFormat;
+import java.util.List;
 import java.util.Objects;
 import java.util.StringJoiner;
 import org.apache.flink.api.common.serialization.SerializationSchema;
@@ -24,12 +25,37 @@ record SinkTable(
         MillraceSink.RoutingKey<RowData> key)
         implements DynamicTableSink {
 
+    /**
+     * All changes of a row must get the same key, or a reader could see them out of order.
+     *
+     * @param identity the columns that all changes of a row share; empty for a format without changes
+     */
+    static MillraceSink.RoutingKey<RowData> keyOf(Settings settings, RowType row, List<String> identity) {
+        if (!settings.has(MillraceOptions.ROUTING_KEY)) {
+            if (identity.isEmpty()) return any -> null;
+            return keyOf(
+                    row,
+                    identity.stream()
+                            .filter(name -> isPlain(row.getTypeAt(row.getFieldIndex(name))))
+                            .toList());
+        }
+        List<String> names = settings.get(MillraceOptions.ROUTING_KEY);
+        MillraceSink.RoutingKey<RowData> key = keyOf(row, names);
+        if (identity.isEmpty() || identity.containsAll(names)) return key;
+        throw Settings.invalid(
+                MillraceOptions.ROUTING_KEY,
+                "an update of a column outside the primary key " + identity + " would move its row to another segment,"
+                        + " and out of order. Use only columns of the primary key, or remove the option");
+    }
+
+    private static boolean isPlain(LogicalType type) {
+        return type.is(LogicalTypeFamily.PREDEFINED);
+    }
+
     /** A text column alone gives the same key as that text does in any other writer. */
-    static MillraceSink.RoutingKey<RowData> keyOf(Settings settings, RowType row) {
-        if (!settings.has(MillraceOptions.ROUTING_KEY)) return any -> null;
-        RowData.FieldGetter[] columns = settings.get(MillraceOptions.ROUTING_KEY).stream()
-                .map(name -> getter(row, name))
-                .toArray(RowData.FieldGetter[]::new);
+    private static MillraceSink.RoutingKey<RowData> keyOf(RowType row, List<String> names) {
+        RowData.FieldGetter[] columns =
+                names.stream().map(name -> getter(row, name)).toArray(RowData.FieldGetter[]::new);
         return record -> {
             StringJoiner key = new StringJoiner(";");
             for (RowData.FieldGetter column : columns) {
@@ -48,7 +74,7 @@ record SinkTable(
                     "the table has no column '" + name + "'; its columns are " + row.getFieldNames());
         }
         LogicalType type = row.getTypeAt(index);
-        if (!type.is(LogicalTypeFamily.PREDEFINED)) {
+        if (!isPlain(type)) {
             throw Settings.invalid(MillraceOptions.ROUTING_KEY, "column '" + name + "' has the nested type " + type);
         }
         return RowData.createFieldGetter(type, index);

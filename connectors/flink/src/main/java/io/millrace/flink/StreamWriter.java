@@ -58,8 +58,12 @@ final class StreamWriter<T> implements CommittingSinkWriter<T, TransactionCommit
     }
 
     @Override
-    public void write(T record, Context context) throws InterruptedException {
+    public void write(T record, Context context) throws IOException, InterruptedException {
         byte[] payload = schema.serialize(record);
+        if (payload == null) {
+            throw new IOException("cannot write to stream " + stream + ": the serializer has made no bytes of a record,"
+                    + " as the format raw does for NULL. Filter such records out before the sink");
+        }
         String routingKey = key.of(record);
         if (events == null) open();
         if (routingKey == null) {
@@ -107,6 +111,8 @@ final class StreamWriter<T> implements CommittingSinkWriter<T, TransactionCommit
     @Override
     public void close() {
         if (transaction != null) Outages.tidyUp(transaction::abort);
+        // Flink has flushed all that a checkpoint or the job's end covers.
+        if (events != null) events.abandon();
         client.close();
     }
 }
