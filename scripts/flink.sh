@@ -7,13 +7,14 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 usage="Usage: scripts/flink.sh COMMAND
   jar                 print the path of the connector's jar
+  install [OPTION...] put the jar into Maven's local repository, as io.millrace:millrace-flink-FLINK_VERSION
   sql [ARGUMENT...]   run Flink's SQL client: at its prompt, or with -f FILE
   run Job.java [Other.java...] [ARGUMENT...]
                       compile a program, and run it with Flink, the connector and the jars in CLASSPATH
   classpath           print the class path of Flink and the connector
 Each command first builds the connector, if it has changed. FLINK_VERSION is 2.3 (the default) or 1.20."
 case ${1:-} in
-jar | sql | classpath) ;;
+jar | install | sql | classpath) ;;
 run) [[ ${2:-} == *.java ]] || die "$usage" ;;
 -h | --help | help) say "$usage" && exit ;;
 *) die "$usage" ;;
@@ -40,7 +41,7 @@ mkdir -p "$target" "$logs"
     # Libraries of an older version must not stay on the class path.
     rm -rf "${built:?}"/{done,lib,programs}
     mvn -B -f "$root/connectors" -Plocal -Dflink="$version" -Dmillrace.build="$target/client" \
-        -Dmillrace.flink.build="$target" -Dtest='io.millrace.flink.*Test' -Dsurefire.failIfNoSpecifiedTests=false \
+        -Dmillrace.flink.build="$target" -DskipTests \
         package >"$log" 2>&1 </dev/null || die "$(grep -m 20 ERROR "$log")"$'\n'"flink.sh: Maven failed; see $log."
     say "$wanted" >"$built/done"
 ) 9>"$target/lock"
@@ -53,6 +54,14 @@ for package in lang net io nio text time util util.concurrent util.concurrent.at
 done
 case $1 in
 jar) say "$jar" ;;
+install)
+    # The jar contains all that Flink does not provide, so its POM names no dependency.
+    release=$(sed -n 's|^  <version>\(.*\)</version>|\1|p' "$root/connectors/flink/pom.xml")
+    (cd "$built" && mvn -B -q org.apache.maven.plugins:maven-install-plugin:3.1.4:install-file -Dfile="$jar" \
+        -DgroupId=io.millrace -DartifactId="millrace-flink-$version" -Dversion="$release" -Dpackaging=jar \
+        -DgeneratePom=true "${@:2}" >&2)
+    say "io.millrace:millrace-flink-$version:$release"
+    ;;
 classpath) say "$classpath" ;;
 run)
     shift

@@ -20,7 +20,7 @@
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
 #   java_client our Java client: ten kills, groups with C++ and Pravega, a failing cluster, 10,000 segments, a million fuzzed inputs
-#   flink       our Flink connector on both versions: kills, a secure cluster, the quick start, 30,000 seeds of the enumerator
+#   flink       our Flink connector on both versions: kills, a secure cluster, the quick start, 30,000 seeds, Flink's suites and distribution
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories, on full disks
 #   epochs      a stream that keeps a million epochs through kill -9 and then drops them (hours); a stream of 3,000 segments
@@ -172,11 +172,10 @@ night_java_client() {
 night_flink() {
     scripts/build.sh release millrace
     for version in 1.20 2.3; do
-        FLINK_VERSION=$version FLINK_LONG=1 python3 -B "$system/clients/flink_connector_test.py"
+        FLINK_VERSION=$version TEST_TIER=night python3 -B "$system/clients/flink_connector_test.py"
         FLINK_VERSION=$version scripts/quickstart.sh --flink
     done
-    java -Dseeds=30000 -Dseed="$((RANDOM * 30000))" -cp "build/connectors/2.3/test-classes:build/connectors/2.3/classes:build/connectors/2.3/lib/*" \
-        org.junit.runner.JUnitCore io.millrace.flink.PlannerTest
+    FLINK_VERSION=2.3 TEST_TIER=night python3 -B "$system/clients/flink_outside_test.py"
 }
 
 night_s3() {

@@ -23,10 +23,12 @@
   </properties>
 
   <dependencies>
+    <!-- The jar contains the client, so a program that depends on the connector must not get it again. -->
     <dependency>
       <groupId>io.millrace</groupId>
       <artifactId>millrace-client</artifactId>
       <version>${project.version}</version>
+      <optional>true</optional>
     </dependency>
     <dependency>
       <groupId>org.apache.flink</groupId>

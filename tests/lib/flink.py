@@ -139,6 +139,10 @@ class Job:
     def checkpoints(self):
         return self.rest("/checkpoints")
 
+    def checkpoint(self):
+        trigger = self.rest("/checkpoints", {})["request-id"]
+        wait_for(lambda: self.rest(f"/checkpoints/{trigger}").get("operation"), "a checkpoint", pause_s=0.1)
+
     def parallelism(self):
         return self.rest()["vertices"][0]["parallelism"]
 

@@ -1,84 +1,58 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Our connector (connectors/flink) in a real Flink, against real servers. Building it also runs its unit tests.
+"""Our connector (connectors/flink): its unit tests, and jobs in a real Flink against real servers.
 
-FLINK_VERSION chooses 2.3 or 1.20. FLINK_LONG=1 adds what only scripts/nightly.sh runs.
+FLINK_VERSION chooses 2.3 or 1.20.
 """
 
+import base64
 import contextlib
 import glob
+import http.server
 import json
 import os
 import random
 import re
-import shutil
 import subprocess
-import tempfile
+import threading
 import time
 import unittest
-import urllib.request
 from pathlib import Path
 from unittest import mock
 
-from lib import ROOT, flink
-from lib.flink import KEYS, Flink, Lines, Refused
-from lib.harness import MILLRACE, PATIENCE_S, Server, SystemTest, reserve_port, run, spawn, succeed, wait_for
+from flink_connector.flow_cases import FlowTest, HybridTest  # noqa: F401
+from flink_connector.table_cases import CatalogTest, SqlTest  # noqa: F401
+from lib import ROOT, flink, tiers
+from lib.flink import KEYS, Flink, Lines
+from lib.flink_case import AT_LEAST_ONCE, INTERVAL, NO_PERIODIC, RESTARTS, RESTORE, FlinkCase, shared
+from lib.harness import MILLRACE, PATIENCE_S, Server, reserve_port, run, spawn, wait_for
 from lib.nodes import NUMBERS, needs_zookeeper
 from lib.releases import files_of_releases, java_breaks, java_surface, unpack
-from lib.secure import Secrets, SecureTest, secure_server, write_private
-
-only_long = unittest.skipUnless(os.environ.get("FLINK_LONG"), "takes long, so only scripts/nightly.sh runs it")
-RESTARTS = {
-    "restart-strategy.type": "fixed-delay",
-    "restart-strategy.fixed-delay.attempts": 3,
-    "restart-strategy.fixed-delay.delay": "0s",
-}
-RESTORE = "execution.state-recovery.path"
-INTERVAL = "execution.checkpointing.interval"
-shared = {}
+from lib.secure import SecureTest, write_private
 
 
-def setUpModule():
-    """A virtual machine and a cluster take long to start, so the cases share them."""
-    shared["jar"] = flink.build()
-    directory = tempfile.mkdtemp(prefix="millrace-test-")
-    unittest.addModuleCleanup(shutil.rmtree, directory, ignore_errors=True)
-    shared["flink"] = Flink(f"{directory}/flink")
-    unittest.addModuleCleanup(shared["flink"].close)
-    # Small buffers fill with few events.
-    shared["cluster"] = shared["flink"].cluster(**{"taskmanager.memory.segment-size": "4kb"})
-    shared["server"] = Server(f"{directory}/data").start()
-    unittest.addModuleCleanup(shared["server"].close)
-
-
-def with_clause(options):
-    return ", ".join(f"'{name}' = '{value}'" for name, value in options.items())
-
-
-class FlinkCase(SystemTest):
-    def setUp(self):
-        super().setUp()
-        self.cluster = shared["cluster"]
-        self.controller = shared["server"].controller
-
-    def lines(self, segments=1):
-        return Lines(self.controller, self._testMethodName.replace("_", "-"), segments)
-
-    def start(self, lines, options=None):
-        job = self.cluster.start(lines.options | (options or {}))
-        self.addCleanup(job.cancel)
-        return job
-
-    def write_through_scales(self, lines, *counts):
-        for count in counts:
-            lines.write(200)
-            lines.scale(count)
-        lines.write(200)
-
-    def transactions(self, lines, status):
-        return re.findall(rf"^(\S{{36}})\s+{status}\b", lines.cli("transaction", "list", lines.output), re.MULTILINE)
+class UnitTest(unittest.TestCase):
+    @tiers.both
+    def test_the_planner_the_settings_and_the_formats(self):
+        built = flink.build().parent
+        seeds = tiers.seeds(100, 400, 30_000)
+        first = seeds.start + (random.randrange(1 << 40) if tiers.AT_NIGHT else 0)
+        classes = [
+            f"io.millrace.flink.{path.stem}" for path in built.glob("test-classes/io/millrace/flink/*Test.class")
+        ]
+        self.assertGreaterEqual(len(classes), 3)
+        path = f"{built}/test-classes:{built}/classes:{built}/lib/*"
+        java = ["java", f"-Dseed={first}", f"-Dseeds={len(seeds)}", "-cp", path, "org.junit.runner.JUnitCore"]
+        done = subprocess.run(
+            [*java, *classes],
+            env=os.environ | ({} if tiers.AT_NIGHT else flink.SHORT_RUN),
+            capture_output=True,
+            text=True,
+        )
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
 
 class SourceTest(FlinkCase):
+    @tiers.first
     def test_a_failure_in_a_merge_under_back_pressure_and_a_rescale(self):
         lines = self.lines(2)
         lines.write(100)
@@ -111,7 +85,7 @@ class SourceTest(FlinkCase):
         for segments in (1, 3, 1):
             if segments != len(lines.segments()):
                 lines.scale(segments)
-            # The successor that stays runs far ahead of those that wait for a checkpoint.
+            # The successor that stays runs far ahead of those that move.
             lines.write(1000)
             newest = len(lines.written)
             wait_for(lambda: watermark_passes(newest), "the watermark")
@@ -142,7 +116,7 @@ class SourceTest(FlinkCase):
         lines, job, staying = self.split_off_a_quiet_segment({"idle-ms": 2000})
         lines.wait_for_watermark(job, staying)
 
-    @only_long
+    @tiers.night
     def test_watermark_alignment_does_not_stall_a_scale(self):
         lines = self.lines(2)
         self.write_through_scales(lines, 1, 4, 2, 3)
@@ -218,10 +192,11 @@ class SinkTest(FlinkCase):
     def prepare(self, lines, options):
         """Returns a job, and a savepoint with a transaction that is not committed."""
         lines.write(100)
-        job = self.start(lines, {INTERVAL: "1d", "execution.checkpointing.min-pause": "1d"} | options)
+        job = self.start(lines, NO_PERIODIC | options)
         job.wait_for(lambda: job.metric("in.numRecordsIn") == 100, "the events")
         return job, {RESTORE: job.savepoint()} | options
 
+    @tiers.first
     def test_a_restore_commits_and_a_cancellation_aborts(self):
         lines = self.lines()
         job, restore = self.prepare(lines, {"parallelism.default": 1, "no-shuffle": True})
@@ -231,6 +206,37 @@ class SinkTest(FlinkCase):
         wait_for(lambda: self.transactions(lines, "aborted"), "the abort of the unprepared transaction")
         self.assertEqual(lines.read(), [])
         lines.check(self.start(lines, restore), counted=False)
+
+    def test_a_job_without_checkpoints_says_that_it_commits_only_at_its_end(self):
+        lines = self.lines()
+        lines.write(10)
+        job = self.start(lines, {INTERVAL: None})
+        job.wait_for(lambda: f"nothing visible to {lines.output}" in shared["flink"].log.read_text(), "the warning")
+        lines.cli("stream", "seal", lines.input)
+        job.finish()
+        lines.check(job)
+
+    @tiers.night
+    def test_eight_subtasks_outlast_an_outage_in_the_default_heap(self):
+        server = self.server()
+        self.controller = server.controller
+        lines = self.lines()
+        options = flink.SHORT_RUN["JDK_JAVA_OPTIONS"] + " -Xmx512m -XX:+ExitOnOutOfMemoryError"
+        with contextlib.closing(Flink(self.path("flink"), {"JDK_JAVA_OPTIONS": options})) as process:
+            self.cluster = process.cluster()
+            job = self.start(lines, AT_LEAST_ONCE | {"flood": 1000, "parallelism.default": 8, INTERVAL: None})
+            job.wait_for(lambda: job.metric("Writer.numRecordsIn"), "the first events")
+            server.freeze()
+            counts = []
+
+            def is_blocked():
+                counts.append(job.metric("Writer.numRecordsIn"))
+                return counts[-4:] == [counts[-1]] * 4
+
+            job.wait_for(is_blocked, "the writers to fill their memory", pause_s=1)
+            server.thaw()
+            job.wait_for(lambda: job.metric("Writer.numRecordsIn") > counts[-1], "the writers to go on")
+            self.assertEqual(job.failures(), [])
 
     def test_an_unknown_transaction_fails_the_job(self):
         lines = self.lines()
@@ -242,7 +248,7 @@ class SinkTest(FlinkCase):
         lines.write(1)
         self.start(lines, restore | {"sink.lost-transaction": "skip-unknown"}).wait_for(lines.read, "the next line")
 
-    @only_long
+    @tiers.night
     def test_a_transaction_lives_while_its_job_runs_and_then_expires(self):
         lines = self.lines()
         job, restore = self.prepare(lines, {"parallelism.default": 1, "sink.transaction-lease": "10s"})
@@ -274,6 +280,7 @@ class ReleasedTest(FlinkCase):
         for path in files_of_releases("flink-classes.txt"):
             self.assertEqual(java_breaks(Path(path).read_text(), now), [], path)
 
+    @tiers.first
     def test_a_savepoint_commits_its_transactions_and_goes_on(self):
         for savepoint in map(Path, files_of_releases("savepoint")):
             data = unpack(savepoint.with_name("clients.tar.xz"), self.directory)
@@ -291,141 +298,6 @@ class ReleasedTest(FlinkCase):
             self.assertEqual(sum(one.replace("-", "") in state for one in self.transactions(lines, "committed")), 2)
 
 
-class SqlTest(FlinkCase):
-    def table(self, stream, columns, **options):
-        options = {"connector": "millrace", "controller": self.controller, "stream": stream, "format": "json"} | options
-        self.cluster.sql(f"CREATE TABLE t ({columns}) WITH ({with_clause(options)})")
-
-    def test_one_table_serves_batch_and_streaming(self):
-        lines = self.lines(4)
-        columns = """k STRING, n INT, segment STRING METADATA VIRTUAL, `offset` BIGINT METADATA VIRTUAL,
-            at_time AS TO_TIMESTAMP_LTZ(n, 0), WATERMARK FOR at_time AS at_time"""
-        options = {"sink.routing-key": "k", "sink.delivery-guarantee": "exactly-once"}
-        self.cluster.session({"execution.runtime-mode": "batch", INTERVAL: None})
-        self.table(lines.input, columns, **options)
-        self.cluster.sql("INSERT INTO t VALUES ('ä', 1), ('ä', 2), ('b', 3)")
-        run("write", lines.input, "--key", "ä", controller=self.controller, stdin='{"k":"ä","n":4}'.encode())
-        lines.scale(1)
-        run("write", lines.input, controller=self.controller, stdin=b'{"k":"b","n":70}')
-        rows = self.cluster.sql("SELECT k, SUM(n), COUNT(DISTINCT segment), MIN(`offset`) FROM t GROUP BY k")
-        self.assertEqual(sorted(row[:3] for row in rows), [["b", "73", "2"], ["ä", "7", "1"]])
-        self.assertIn("0", [row[3] for row in rows])
-
-        self.cluster.session({})
-        self.table(lines.input, columns, **options)
-        windows = "TABLE(TUMBLE(TABLE t, DESCRIPTOR(at_time), INTERVAL '1' MINUTE))"
-        # The source does not end, so only a watermark can close the window.
-        query = f"SELECT SUM(n) FROM {windows} GROUP BY window_start, window_end"
-        self.assertEqual(self.cluster.sql(query, rows=1), [["10"]])
-        for hint, rows in (("'scan.end' = '2200-01-01T00:00Z'", 5), ("'scan.end' = '2001-01-01T00:00Z'", 0)):
-            self.assertEqual(len(self.cluster.sql(f"SELECT n FROM t /*+ OPTIONS({hint}) */")), rows)
-
-    def test_a_bad_option_names_itself(self):
-        for name, value in (("scan.strat", "latest"), ("scan.start", "soon"), ("sink.routing-key", "other")):
-            self.cluster.session({})
-            self.table("s/t", "k STRING", **{name: value})
-            with self.assertRaisesRegex(Refused, f"invalid option '{name}'|Unsupported options:\\s+{name}"):
-                self.cluster.sql("INSERT INTO t SELECT * FROM t")
-
-    def test_a_bad_event_names_its_position(self):
-        lines = self.lines()
-        lines.write(1)
-        self.cluster.session({})
-        self.table(lines.input, "k STRING")
-        with self.assertRaisesRegex(Refused, f"cannot decode the event at {lines.input}:0.0@0"):
-            self.cluster.sql("SELECT * FROM t")
-
-
-class CatalogTest(FlinkCase):
-    def use_catalog(self, server, mode, **options):
-        self.cluster.session({"execution.runtime-mode": mode} | ({INTERVAL: None} if mode == "batch" else {}))
-        options = {"type": "millrace", "controller": server.controller, "registry": f"http://{server.http}"} | options
-        self.cluster.sql(f"CREATE CATALOG m WITH ({with_clause(options)})")
-        self.cluster.sql("USE CATALOG m")
-
-    def registry(self, path, body=None):
-        data = None if body is None else json.dumps(body).encode()
-        url = f"http://{shared['server'].http}/registry/{path}"
-        with urllib.request.urlopen(urllib.request.Request(url, data, {"Content-Type": "application/json"})) as reply:
-            return json.load(reply)
-
-    def test_streams_with_schemas_are_tables(self):
-        sql = self.cluster.sql
-        self.use_catalog(shared["server"], "batch")
-        sql("CREATE DATABASE `my-shop`")
-        sql("USE `my-shop`")
-        columns = "`select` STRING NOT NULL, n BIGINT, price DECIMAL(6, 2), tags ARRAY<STRING>"
-        sql(f"CREATE TABLE `orders.v-1` ({columns}) DISTRIBUTED BY (`select`) INTO 4 BUCKETS")
-        values = "('it''s; --', 9007199254740993, 1.5, ARRAY['ä']), ('b', CAST(NULL AS BIGINT), 2, ARRAY['x'])"
-        sql(f"INSERT INTO `orders.v-1` VALUES {values}")
-        described = succeed("stream", "describe", "my-shop/orders.v-1", controller=self.controller)
-        self.assertIn(b"4 segments", described)
-        self.assertIn("'sink.routing-key' = 'select'", sql("SHOW CREATE TABLE `orders.v-1`")[0][0])
-        subject = "my-shop/subjects/orders.v-1-value/versions"
-        self.assertEqual(self.registry(subject), [1])
-
-        schema = json.loads(self.registry(f"{subject}/1")["schema"])
-        schema["fields"].append({"name": "shop", "type": "string", "default": "web"})
-        # A schema must not be able to send the job, and its password, to another address.
-        schema["flinkOptions"]["controller"] = "not an address"
-        self.registry(subject, {"schema": json.dumps(schema)})
-        rows = [["b", None, "2.00", "x", "web"], ["it's; --", "9007199254740993", "1.50", "ä", "web"]]
-        query = "SELECT `select`, n, price, tags[1], shop FROM `my-shop`.`orders.v-1`"
-        self.assertCountEqual(sql(query), rows)
-        self.use_catalog(shared["server"], "streaming", **{"default-database": "my-shop"})
-        self.assertCountEqual(sql(query, rows=2), rows)
-
-        for stream in ("plain", "json"):
-            succeed("stream", "create", f"my-shop/{stream}", controller=self.controller)
-        self.registry("my-shop/subjects/json-value/versions", {"schemaType": "JSON", "schema": "{}"})
-        for statement, reason in (
-            ("SELECT * FROM plain", "'plain' not found"),
-            ("SELECT * FROM `../x?y`", "not found"),
-            ("SELECT * FROM `json`", "its schema is JSON"),
-            ('CREATE TABLE t (`a"b` INT)', 'Illegal character in: a"b'),
-            ("CREATE TABLE t (a INT, b AS a + 1)", "only plain columns"),
-            ("CREATE TABLE t (a INT) WITH ('format' = 'csv')", "cannot have the option 'format'"),
-            ("CREATE TABLE t (a INT) WITH ('scan.start' = 'soon')", "invalid option 'scan.start'"),
-            ("CREATE TABLE `orders.v-1` (a INT)", "already exists"),
-            ("DROP DATABASE `my-shop` CASCADE", "not empty|currently in use"),
-        ):
-            with self.assertRaisesRegex(Refused, reason):
-                sql(statement)
-        self.assertEqual(sql("SHOW TABLES"), [["json"], ["orders.v-1"]])
-        sql("DROP TABLE `orders.v-1`")
-        self.assertEqual(succeed("stream", "list", "my-shop", controller=self.controller).split(), [b"json", b"plain"])
-        self.assertEqual(self.registry("my-shop/subjects"), ["json-value"])
-
-    def test_the_format_avro_confluent_registers_evolves_writes_and_reads(self):
-        lines = self.lines()
-        options = {"connector": "millrace", "controller": self.controller, "stream": lines.input}
-        options |= {"format": "avro-confluent", "avro-confluent.subject": "in-value"}
-        options["avro-confluent.url"] = f"http://{shared['server'].http}/registry/{lines.scope}"
-        self.cluster.session({"execution.runtime-mode": "batch", INTERVAL: None})
-        for name, columns in (("v1", "n INT"), ("v2", "n BIGINT, note STRING"), ("v3", "n STRING")):
-            self.cluster.sql(f"CREATE TABLE {name} ({columns}) WITH ({with_clause(options)})")
-        self.cluster.sql("INSERT INTO v1 VALUES (1)")
-        self.cluster.sql("INSERT INTO v2 VALUES (2, 'new')")
-        with self.assertRaisesRegex(Refused, "error code: 409"):
-            self.cluster.sql("INSERT INTO v3 VALUES ('three')")
-        self.assertEqual(self.registry(f"{lines.scope}/subjects/in-value/versions"), [1, 2])
-        self.assertEqual(self.cluster.sql("SELECT * FROM v2"), [["1", None], ["2", "new"]])
-        decoded = lines.cli("read", lines.input, "--decode").splitlines()
-        self.assertEqual([json.loads(line)["n"] for line in decoded], [1, 2])
-
-    @only_long
-    def test_a_secure_server(self):
-        secrets = Secrets(self.path("secrets"))
-        server = self.enterContext(contextlib.closing(secure_server(self.path("data"), secrets))).start()
-        options = {"registry": f"https://{server.http}", "tls-ca": secrets.pem}
-        self.use_catalog(server, "batch", **options, user="admin", password=secrets.passwords["admin"])
-        for statement in ("CREATE DATABASE s", "CREATE TABLE s.t (n INT)", "INSERT INTO s.t VALUES (7)"):
-            self.cluster.sql(statement)
-        token = write_private(self.path("token"), secrets.bearer("admin"))
-        self.use_catalog(server, "batch", **options, **{"token-file": token})
-        self.assertEqual(self.cluster.sql("SELECT * FROM s.t"), [["7"]])
-
-
 class FollowTest(FlinkCase):
     def follow(self, lines, *options):
         return run("flink", "follow", lines.input, *options, controller=self.controller)
@@ -441,13 +313,70 @@ class FollowTest(FlinkCase):
         self.refused(self.follow(lines, "--flink", nobody, "--timeout", "1"), 1, "cannot use Flink")
         for bad in (("--job", "../x"), ("--job", ""), ("--flink", "ftp://x"), ("--min", "3", "--max", "2")):
             self.refused(self.follow(lines, *bad), 2, bad[0])
+        for bad in (("--pin", ""), ("--flink-user", "alone")):
+            self.refused(self.follow(lines, *bad), 2, bad[0])
 
-    def test_the_job_follows_its_stream(self):
+    def test_a_proxy_gets_the_current_login(self):
+        lines = self.lines()
+        secret = write_private(self.path("secret"), "first\n")
+        seen = []
+
+        class Proxy(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                seen.append(self.headers["Authorization"])
+                write_private(secret, "second\n")
+                self.send_error(503 if len(seen) == 1 else 401)
+
+            def log_message(self, *_):
+                pass
+
+        proxy = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Proxy))
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        self.addCleanup(proxy.shutdown)
+        address = ("--flink", f"http://127.0.0.1:{proxy.server_port}", "--timeout", "60")
+        for login in (("--flink-token-file", secret), ("--flink-user", "ada", "--flink-password-file", secret)):
+            self.refused(self.follow(lines, *address, *login), 1, "401. Give a valid login")
+        self.assertEqual(seen, ["Bearer first", "Bearer second", f"Basic {base64.b64encode(b'ada:second').decode()}"])
+
+    def use_the_adaptive_scheduler(self):
         prefix = "jobmanager.adaptive-scheduler."
         quick = ("scaling-interval.min", "executing.cooldown-after-rescaling", "resource-stabilization-timeout")
         quick += ("executing.resource-stabilization-timeout", "submission.resource-stabilization-timeout")
         settings = {"jobmanager.scheduler": "adaptive", **{prefix + name: "100ms" for name in quick}}
         self.cluster = shared["flink"].cluster(3, **settings)
+
+    @tiers.night
+    def test_a_slow_job_grows_beyond_its_segments_and_its_pinned_sink_stays(self):
+        self.use_the_adaptive_scheduler()
+        lines = self.lines()
+        # Two subtasks count 40 lines a second.
+        job = self.start(lines, RESTARTS | {"pause-us": 50_000, "pin-sink": True, INTERVAL: "1h"})
+        follower = spawn(
+            "flink",
+            "follow",
+            lines.input,
+            "--flink",
+            self.cluster.url,
+            "--max",
+            "3",
+            controller=self.controller,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
+        self.enterContext(follower)
+        self.addCleanup(follower.kill)
+
+        def bounds():
+            return sorted(one["parallelism"]["upperBound"] for one in job.rest("/resource-requirements").values())
+
+        job.wait_for(lambda: job.state() == "RUNNING", "the start")
+        wait_for(lambda: lines.write(2000) and bounds() == [1, 3, 3], "a step up", seconds=2 * PATIENCE_S, pause_s=2)
+        follower.terminate()
+        said = follower.communicate(timeout=PATIENCE_S)[0]
+        self.assertRegex(said, r"(?s)Writer.* keeps its own parallelism 1.*scaling up from 2 to 3: 'Source: in")
+
+    def test_the_job_follows_its_stream(self):
+        self.use_the_adaptive_scheduler()
         lines = self.lines()
         job = self.start(lines, RESTARTS | {"parallelism.default": 1})
         command = ("flink", "follow", lines.input, "--flink", self.cluster.url)
@@ -466,7 +395,7 @@ class FollowTest(FlinkCase):
         self.assertEqual(follower.returncode, 0)
 
 
-@only_long
+@tiers.night
 class KillTest(FlinkCase):
     def test_the_server_and_the_job_manager(self):
         server = self.server()
@@ -497,7 +426,7 @@ class KillTest(FlinkCase):
         lines.check(self.start(lines, restore))
 
 
-@only_long
+@tiers.night
 @needs_zookeeper
 class SecureClusterTest(FlinkCase, SecureTest):
     def test_a_killed_node_does_not_restart_the_job(self):
@@ -557,14 +486,14 @@ class PageTest(FlinkCase):
     def test_sql(self):
         self.assertRegex(self.run_section("SQL in five minutes", self.server()), r"\|\s+ada \|\s+42 \|")
 
-    @only_long
+    @tiers.night
     def test_the_catalog(self):
         self.assertRegex(self.run_section("The catalog", self.server()), r"\|\s+1234 \|")
 
-    @only_long
+    @tiers.night
     def test_the_elastic_job(self):
         self.assertIn("4 segments: the job runs with parallelism 4", self.run_section("An elastic job", self.server()))
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

@@ -26,9 +26,14 @@ import org.apache.flink.api.common.state.CheckpointListener;
 import org.apache.flink.api.common.state.ValueState;
 import org.apache.flink.api.common.state.ValueStateDescriptor;
 import org.apache.flink.api.common.typeinfo.Types;
+import org.apache.flink.api.connector.source.Source;
 import org.apache.flink.configuration.ConfigOption;
 import org.apache.flink.configuration.ConfigOptions;
 import org.apache.flink.configuration.Configuration;
+import org.apache.flink.connector.base.source.hybrid.HybridSource;
+import org.apache.flink.connector.file.src.FileSource;
+import org.apache.flink.connector.file.src.reader.TextLineInputFormat;
+import org.apache.flink.core.fs.Path;
 import org.apache.flink.runtime.minicluster.MiniCluster;
 import org.apache.flink.runtime.minicluster.MiniClusterConfiguration;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
@@ -92,6 +97,13 @@ public final class Driver {
             case "sql" -> {
                 return query(request.get("sql"), Long.parseLong(request.get("rows")));
             }
+            case "submit" -> {
+                return tables.executeSql(request.get("sql"))
+                        .getJobClient()
+                        .orElseThrow()
+                        .getJobID()
+                        .toString();
+            }
             case "options" -> {
                 List<String> facts = describe("table", new MillraceTableFactory());
                 facts.addAll(describe("catalog", new MillraceCatalogFactory()));
@@ -132,7 +144,7 @@ public final class Driver {
         return rows;
     }
 
-    /** Copies lines "KEY TIME", and with a shuffle appends the key's count and the watermark. */
+    /** Copies lines "KEY TIME", and with a shuffle appends the key's count and the watermark. A "file" comes first. */
     private static String start(Map<String, String> options) throws Exception {
         var source = MillraceSource.builder(options.get("from"), new SimpleStringSchema());
         var sink = MillraceSink.builder(options.get("to"), new SimpleStringSchema());
@@ -151,15 +163,29 @@ public final class Driver {
             watermarks = watermarks.withWatermarkAlignment("all", drift, Duration.ofMillis(100));
         }
         StreamExecutionEnvironment flink = new StreamExecutionEnvironment(Configuration.fromMap(options));
-        DataStream<String> lines = flink.fromSource(source.build(), watermarks, "in")
+        if (options.containsKey("flood")) {
+            String filler = " " + "x".repeat(Integer.parseInt(options.get("flood")));
+            flink.fromSequence(0, Long.MAX_VALUE).map(number -> number + filler).sinkTo(sink.build());
+            return flink.executeAsync().getJobID().toString();
+        }
+        Source<String, ?, ?> input = source.build();
+        if (options.containsKey("file")) {
+            var file = FileSource.forRecordStreamFormat(new TextLineInputFormat(), new Path(options.get("file")));
+            input = HybridSource.builder(file.build()).addSource(source.build()).build();
+        }
+        DataStream<String> lines = flink.fromSource(input, watermarks, "in", Types.STRING)
                 .uid("in")
-                .map(new FailOnce(options.get("from"), Long.parseLong(options.getOrDefault("fail-at", "-1"))));
+                .map(new FailOnce(
+                        options.get("from"),
+                        Long.parseLong(options.getOrDefault("fail-at", "-1")),
+                        Integer.parseInt(options.getOrDefault("fail-after-checkpoints", "2"))));
         if (!options.containsKey("no-shuffle")) {
             lines = lines.keyBy(Driver::keyOf)
                     .process(new Count(Long.parseLong(options.getOrDefault("pause-us", "0"))))
                     .uid("count");
         }
-        lines.sinkTo(sink.routingKey(Driver::keyOf).build()).uid("out");
+        var end = lines.sinkTo(sink.routingKey(Driver::keyOf).build()).uid("out");
+        if (options.containsKey("pin-sink")) end.setParallelism(1);
         return flink.executeAsync().getJobID().toString();
     }
 
@@ -177,10 +203,12 @@ public final class Driver {
 
         private final String stream;
         private final long failAt;
+        private final int checkpointsMin;
         private boolean hasRead;
         private int checkpoints;
 
-        FailOnce(String stream, long failAt) {
+        FailOnce(String stream, long failAt, int checkpointsMin) {
+            this.checkpointsMin = checkpointsMin;
             this.stream = stream;
             this.failAt = failAt;
         }
@@ -189,7 +217,7 @@ public final class Driver {
         public String map(String line) throws InterruptedException {
             hasRead = true;
             if (failAt < 0 || timeOf(line) < failAt || FAILED.contains(stream)) return line;
-            if (checkpoints >= 2 && FAILED.add(stream)) throw new IllegalStateException("planned failure");
+            if (checkpoints >= checkpointsMin && FAILED.add(stream)) throw new IllegalStateException("planned failure");
             Thread.sleep(100);
             return line;
         }
