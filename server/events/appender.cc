@@ -5,8 +5,8 @@
 
 #include "client/streams/saved_position.h"
 #include "client/streams/stream_admin.h"
+#include "client/writer/block.h"
 #include "common/auth/crypto.h"
-#include "common/wire/event.h"
 #include "server/events/writing.h"
 
 namespace millrace::server::events {
@@ -127,19 +127,19 @@ Task<Result<std::shared_ptr<const Layout>>> Appender::layout_of(const StreamName
 
 Task<Result<std::size_t>> Appender::bytes_beyond_one_block(const StreamName& stream, const Batch& batch,
                                                            bool is_numbered) {
-    // The size of a writer's blocks, unless an event is larger.
-    constexpr std::size_t kWriterBlockBytes = 1024 * 1024;
     MR_CO_TRY(const auto layout, co_await layout_of(stream, false));
-    std::map<SegmentId, std::size_t> by_segment;
+    std::map<SegmentId, std::size_t> last_blocks;
     std::size_t all = 0;
-    std::size_t block = 0;
     for (const Batch::Event& event : batch.events) {
-        const std::size_t size = event.size + wire::kEventHeaderBytes;
-        const std::size_t sum = by_segment[layout->segment_of(event.key)] += size;
+        const std::size_t size = client::Block::framed_bytes(event.size);
+        std::size_t& block = last_blocks[layout->segment_of(event.key)];
+        block = is_numbered || block + size <= client::Block::kFullBytes ? block + size : size;
         all += size;
-        block = std::max({block, size, is_numbered ? sum : std::min(sum, kWriterBlockBytes)});
     }
-    co_return all - block;
+    // Any segment may come last.
+    std::size_t smallest = all;
+    for (const auto& [segment, block] : last_blocks) smallest = std::min(smallest, block);
+    co_return all - smallest;
 }
 
 Task<Result<WriterTicket>> Appender::issue_writer(const StreamName& stream, std::string user) {

@@ -26,8 +26,8 @@ public:
     Task<Result<void>> append_atomically(const StreamName& stream, const Batch& batch, MonotonicTime ends_at);
     Task<Result<Verdict>> append_once(const NumberedRequest& request, const Batch& batch);
 
-    // A store lets one block pass at once, and delays the others until that is paid for. Returns the framed bytes that
-    // are not in the batch's largest block. `is_numbered`: each segment gets a single block.
+    // A store delays each block until the earlier ones are paid for. Returns the most framed bytes that can precede
+    // the batch's last block. `is_numbered`: each segment gets a single block.
     Task<Result<std::size_t>> bytes_beyond_one_block(const StreamName& stream, const Batch& batch, bool is_numbered);
 
     // Stores nothing: the ticket itself says where the writer's history begins.

@@ -115,18 +115,16 @@ Task<Result<std::optional<HttpResponse>>> await_rate(Call& call, const events::B
     const StreamName stream = call.stream();
     MR_CO_TRY(const std::size_t delayed, co_await transfer.lease.session.appender.bytes_beyond_one_block(
                                              stream, batch, is_numbered && !is_transaction));
-    // A transaction gives up on a store that delays it for the time of its retries.
-    const std::chrono::nanoseconds time =
-        std::min<std::chrono::nanoseconds>(transfer.time, is_transaction ? kRetryTime : transfer.time);
-    if (pace.delay_after(Limit::kWrite, delayed) > time * 9 / 10) {
-        const std::chrono::duration<double> usable = time * 9 / 10 + limits::Rate::kBurst;
+    const std::chrono::nanoseconds time = transfer.time / 20 * 19;
+    if (pace.delay_after(Limit::kWrite, delayed) > time) {
+        const std::chrono::duration<double> usable = time + limits::Rate::kBurst;
         const auto safe = static_cast<std::uint64_t>(usable.count() * static_cast<double>(pace.limit(Limit::kWrite)));
         co_return Refusal{
             error_reply(413, pace.name(Limit::kWrite) + ", so this batch cannot be stored in time; send at most " +
                                  with_commas(safe) + " bytes in a request, counting 8 more for each event")};
     }
     // A scope that had to wait has saved nothing up.
-    const auto needed = pace.delay_after(Limit::kWrite, delayed + pace.limit(Limit::kWrite)) + transfer.time / 10;
+    const auto needed = pace.delay_after(Limit::kWrite, delayed + pace.limit(Limit::kWrite)) + (transfer.time - time);
     const MonotonicTime until = transfer.ends_at - std::chrono::round<std::chrono::nanoseconds>(needed);
     if (co_await pace.take_write(framed_bytes(batch), until)) co_return Refusal{};
     co_return Refusal{pace.refusal(Limit::kWrite, "this attempt has stored nothing")};

@@ -10,12 +10,12 @@ import select
 import subprocess
 import sys
 import time
-import unittest
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
 import requests
+from lib import tiers
 from lib.harness import PATIENCE_S, SystemTest, connect, run
 from lib.http_events import Stream
 from lib.pages import blocks_of
@@ -174,6 +174,7 @@ class FormTest(ClientsCase):
         self.assertEqual(subprocess.run(["node", "-e", program, url], capture_output=True).stdout, b"200\n")
 
 
+@tiers.second
 class SendersTest(ClientsCase):
     def test_a_body_gets_time_while_it_makes_progress(self):
         self.start("--http-request-timeout-seconds", "2", "--http-idle-seconds", "100ms")
@@ -205,6 +206,20 @@ class SendersTest(ClientsCase):
         # This client reads only after it has sent everything.
         self.answers(self.post(bytes(40 * MIB)), 413, "8388608")
 
+    def test_a_slow_reader_keeps_its_connection(self):
+        self.start("--http-connections-max", "2")
+        self.stream.append(b"x" * (8 * MIB))
+        with ExitStack() as stack:
+            reader = stack.enter_context(connect(self.running.http))
+            reader.sendall(f"GET {self.stream.path}/page HTTP/1.1\r\n\r\n".encode())
+            select.select([reader], [], [], PATIENCE_S)
+            # These younger connections must yield to the probe.
+            for _ in range(2):
+                stack.enter_context(connect(self.running.http))
+            self.assertEqual(self.rest("getHealth"), {"status": "serving"})
+            self.assertEqual(len(json.loads(reply_on(reader)[1])["events"][0]["text"]), 8 * MIB)
+
+    @tiers.first
     def test_a_burst_waits_and_the_registry_keeps_connections(self):
         self.start("--http-connections-max", "8", "--http-request-timeout-seconds", "100")
         schema = self.rest("registerSchema", body_of(record(("v", "long"))), scope="shop", subject="a")
@@ -252,4 +267,4 @@ class FollowersTest(ClientsCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

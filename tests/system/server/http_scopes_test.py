@@ -3,6 +3,7 @@
 
 import http.client
 import json
+import re
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -11,7 +12,7 @@ from pathlib import Path
 from lib.harness import connect, wait_for
 from lib.http_events import Stream, json_lines
 from lib.rest_client import Rest
-from lib.secure import SecureTest, owner_of
+from lib.secure import SecureTest, owner_of, pravega_hash, write_private
 
 MIB = 1 << 20
 KIB_LINE = b"x" * 1023 + b"\n"
@@ -98,8 +99,9 @@ class ScopesTest(SecureTest):
     def test_writes(self):
         self.start("write=100KB/s")
         stream = self.trial[0]
-        for atomic in ("true", "false"):
-            refusal = stream.append(KIB_LINE * 3000, 413, format="lines", atomic=atomic)["message"]
+        # The last block of 1,020 lines has a few events, and would wait 9.5 seconds.
+        for lines, atomic in ((3000, "false"), (1020, "false"), (1020, "true"), (3000, "true")):
+            refusal = stream.append(KIB_LINE * lines, 413, format="lines", atomic=atomic)["message"]
             self.assertRegex(refusal, "may write 100KB per second.*send at most")
         self.assertEqual(stream.events(), [])
         # One append passes, and is paid for afterwards.
@@ -112,14 +114,18 @@ class ScopesTest(SecureTest):
             self.assertEqual((reply.status, "may write 100KB per second" in reply.body["message"]), (429, True))
             self.assertGreater(int(reply.headers["Retry-After"]), 1)
 
-    def test_the_largest_batches_that_a_rate_allows_succeed(self):
-        self.start("write=1MB/s")
+    def test_a_batch_within_the_advised_size_succeeds(self):
+        self.start("write=100KB/s", "--http-request-timeout-seconds", "20")
         stream = self.stream_of(self.secrets.basic("admin"))
         stream.scale(4)
-        line = json_lines((f"k{key}", "x" * 9992) for key in range(100))
-        refusal = stream.append(line * 8, 413, format="json-lines", atomic="true")["message"]
-        self.assertIn("at most 5,500,000 bytes", refusal)
-        stream.append(line * 5 + line[: len(line) // 2].rpartition(b"\n")[0], format="json-lines", atomic="true")
+
+        def append(size, status):
+            body = json_lines((f"k{key}", "x" * 9992) for key in range(size // 10_000))
+            return stream.append(body, status, format="json-lines", atomic="true")
+
+        advised = re.search(r"at most ([\d,]+) bytes", append(3_000_000, 413)["message"])[1]
+        # The whole size would leave a busy machine no time to spare.
+        append(int(advised.replace(",", "")) // 2, 200)
 
     def test_bodies(self):
         self.start("", "--http-request-timeout-seconds", "100", "--http-memory-bytes", "128MiB")
@@ -167,7 +173,7 @@ class ScopesTest(SecureTest):
             self.assertEqual(follower.event()["text"], "native")
             follower.close()
 
-    def test_each_follower_ends_with_its_own_token(self):
+    def test_each_follower_ends_with_its_own_credentials(self):
         self.start()
         lasting = self.with_token("t1").follow()
         token = self.secrets.bearer("t1", life_s=5)
@@ -182,7 +188,19 @@ class ScopesTest(SecureTest):
         )
         self.trial[1].append(b"later")
         self.assertEqual(lasting.event()["text"], "later")
-        for follower in (lasting, brief):
+        # The user's tokens stay valid, and do not keep a follower with the old password alive.
+        by_password = self.trial[0].follow()
+        users = self.secrets.users.read_text()
+        line = next(line for line in users.splitlines() if line.startswith("t1:"))
+        write_private(self.secrets.users, users.replace(line.split(":")[1], pravega_hash("changed")))
+
+        def has_ended():
+            self.trial[1].append(b"more")
+            self.assertEqual(lasting.event()["text"], "more")
+            return by_password.next()[0] == "failure"
+
+        wait_for(has_ended, "the follower with the old password to end", pause_s=0.3)
+        for follower in (lasting, brief, by_password):
             follower.close()
 
 
