@@ -47,8 +47,10 @@ Task<Result<TransactionId>> prepare_batch(client::ClientCore& client, const Stre
     const Result<void> written = co_await write_batch(client.runtime.clock, *transaction->events(), batch, ends_at);
     if (!written) {
         (void)co_await transaction->abort();
-        const bool was_aborted = written.error().is(ErrorCode::kFailedPrecondition);
-        co_return Error{was_aborted ? ErrorCode::kUnavailable : written.error().code(), written.error().detail()};
+        if (written.error().is(ErrorCode::kFailedPrecondition)) {  // the controller has aborted it
+            co_return Error{ErrorCode::kUnavailable, written.error().detail()};
+        }
+        co_return Error{written.error()}.not_applied();
     }
     co_await transaction->close();
     co_return transaction->id();

@@ -94,7 +94,8 @@ HttpResponse verdict_reply(const events::Verdict& verdict, std::int64_t sequence
 }
 
 Error with_advice(const Error& error, const std::string& advice) {
-    return error.fate() == Fate::kUnknown ? Error{error.code(), error.detail() + "; " + advice} : error;
+    if (error.fate() != Fate::kUnknown) return error;
+    return Error{error.code(), error.detail() + "; " + advice}.because(error.reason());
 }
 
 std::size_t framed_bytes(const events::Batch& batch) {

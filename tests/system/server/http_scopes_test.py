@@ -127,6 +127,14 @@ class ScopesTest(SecureTest):
         # The whole size would leave a busy machine no time to spare.
         append(int(advised.replace(",", "")) // 2, 200)
 
+    def test_stored_bytes(self):
+        self.start("stored=0")
+        stream = self.trial[0]
+        for atomic in ("false", "true"):
+            query = {"format": "json-lines", "atomic": atomic, "writer": stream.writer(), "sequence": 1}
+            self.assertIn("may store 0", stream.append(json_lines([("a", "1"), ("b", "2")]), 429, **query)["message"])
+        self.the_other_scope_works()
+
     def test_bodies(self):
         self.start("", "--http-request-timeout-seconds", "100", "--http-memory-bytes", "128MiB")
         heads = (f"Content-Length: {8 * MIB}", "Expect: 100-continue")
