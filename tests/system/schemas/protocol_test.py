@@ -211,6 +211,7 @@ class ProtocolTest(RegistryCase):
         check = "/registry/s/compatibility/subjects/none/versions/1"
         self.assert_refusal(40402, "none", "POST", check, numbered(0))
 
+    @tiers.second
     def test_names_types_and_sizes(self):
         for subject in ("my orders", "Bestellübersicht 注文", "a/b?c#d%"):
             self.assertEqual(self.add(numbered(0), subject), self.find(numbered(0), subject))
@@ -328,6 +329,7 @@ class ReachTest(SecureTest):
         waited = self.secrets.run(self.running.controller, "cluster", "wait-healthy", user="writer")
         self.refused(waited, 1, "needs READ")
 
+    @tiers.second
     def test_finding_counts_as_a_request_of_the_scope_but_not_for_strangers(self):
         Path(self.path("limits")).write_text("s requests=4/s\n")
         owner, stranger = self.start("--limits-file", self.path("limits"), owner=owner_of("s"), other=owner_of("other"))
