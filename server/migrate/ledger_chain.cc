@@ -36,6 +36,12 @@ public:
         return ways_;
     }
 
+    // See Chain::ambiguous.
+    std::optional<Quorum> dropped_by(Way way) const {
+        if (!way || *way == links_.size() || common_from(*way) > 0) return std::nullopt;
+        return stretch_at(*way).entries[links_[*way].entry].quorum;
+    }
+
 private:
     const Stretch& stretch_at(std::size_t at) const { return stretches_[links_[at].stretch]; }
 
@@ -59,7 +65,8 @@ private:
         std::vector<std::size_t> places(std::min(links_.size(), kOverlapMax));
         std::iota(places.begin(), places.end(), links_.size() - places.size());
         // The entries in the middle of a large event may be alike, so the longest match is the likeliest.
-        std::ranges::sort(places, {}, [this](std::size_t at) { return std::pair{SIZE_MAX - common_from(at), at}; });
+        // Of equal ones, the latest contradicts the fewest entries.
+        std::ranges::sort(places, std::greater{}, [this](std::size_t at) { return std::pair{common_from(at), at}; });
         for (const std::size_t at : places) {
             const std::size_t same = common_from(at);
             if (same == next_.entries.size()) {
@@ -122,12 +129,16 @@ Chain join_stretches(std::span<const Stretch> stretches, std::uint32_t first, co
     for (chain.end = first; chain.end < stretches.size(); ++chain.end) {
         const Stretch& next = stretches[chain.end];
         if (next.entries.empty()) continue;
-        const std::vector<Way> ways = Joint{stretches, chain.links, next}.ways();
+        Joint joint{stretches, chain.links, next};
+        const std::vector<Way> ways = joint.ways();
         if (ways.empty()) break;
-        if (ways.size() > 1) chain.ambiguous[chain.end] = ways.size();
+        for (const Way way : ways) {
+            if (ways.size() > 1) chain.ambiguous[chain.end].push_back(joint.dropped_by(way));
+        }
         const auto chosen = choices.find(chain.end);
         const Way way = ways[chosen != choices.end() && chosen->second < ways.size() ? chosen->second : 0];
         if (!way) continue;
+        if (joint.dropped_by(way).value_or(Quorum::kNo) != Quorum::kNo) chain.last_guess = chain.end;
         chain.links.resize(*way);
         for (std::uint32_t entry = 0; entry < next.entries.size(); ++entry) chain.links.push_back({chain.end, entry});
     }

@@ -7,6 +7,7 @@
 #include <compare>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -17,9 +18,13 @@ namespace millrace::migrate {
 // A hash of a log entry. Its lowest bit says whether the entry is the first of an owner.
 std::uint64_t fingerprint_of(ByteView entry);
 
+// Whether enough disks have an entry for its acknowledgement. kPerhaps: that depends on the absent ones.
+enum class Quorum : std::uint8_t { kNo, kPerhaps, kYes };
+
 struct OldEntry {
     bookie::BookieView* disk = nullptr;
     bookie::BookieView::Entry place;  // its summary is the fingerprint
+    Quorum quorum = Quorum::kPerhaps;
 };
 
 inline bool begins_epoch(const OldEntry& entry) { return (entry.place.summary & 1) != 0; }
@@ -43,8 +48,11 @@ struct Link {
 struct Chain {
     std::vector<Link> links;
     std::uint32_t end = 0;  // the first stretch that lies behind a certain gap, or the number of stretches
-    // The stretches that fit in several ways, and the number of those ways.
-    std::map<std::uint32_t, std::size_t> ambiguous;
+    // The stretches that fit in several ways. A way that drops entries although no copy contradicts them has the
+    // quorum of the first of those.
+    std::map<std::uint32_t, std::vector<std::optional<Quorum>>> ambiguous;
+    // The last stretch for which the chain has dropped, in that manner, an entry that may have been acknowledged.
+    std::optional<std::uint32_t> last_guess;
 };
 
 // By stretch: which of its ways to take. The default is the first, which is the most likely one.

@@ -15,6 +15,16 @@ namespace {
 
 using bookie::BookieView;
 
+// `unseen` disks have no sound copy of the ledger, and may have had any entry.
+void note_quorums(std::vector<OldEntry>& entries, std::size_t acks, std::size_t unseen) {
+    std::map<ledger::EntryId, std::size_t> holders;
+    for (const OldEntry& entry : entries) ++holders[entry.place.id];
+    for (OldEntry& entry : entries) {
+        const std::size_t count = holders[entry.place.id];
+        entry.quorum = count >= acks ? Quorum::kYes : count + unseen >= acks ? Quorum::kPerhaps : Quorum::kNo;
+    }
+}
+
 // Cuts the ledger at each entry that no disk has.
 void add_stretches(Stretch blank, std::vector<OldEntry> entries, ledger::EntryId confirmed, std::vector<Stretch>& out) {
     // Reading on from the same disk uses its read-ahead.
@@ -41,7 +51,8 @@ Task<Result<OldDisks>> OldDisks::open(Runtime runtime, std::vector<std::string> 
                                       std::vector<controller::backup::Finding>& findings) {
     OldDisks old;
     old.cluster_ = to_hex(as_bytes(cluster.cluster()));
-    old.witnesses_ = cluster.copies() - std::min(cluster.copies(), cluster.acks()) + 1;
+    old.copies_ = cluster.copies();
+    old.acks_ = std::min(cluster.copies(), cluster.acks());
     std::map<std::uint32_t, std::string> nodes;
     for (const std::string& directory : directories) {
         const auto refuse = [&directory](const std::string& why) {
@@ -95,7 +106,9 @@ std::vector<Stretch> OldDisks::stretches_of(ContainerId id) const {
             confirmed = std::max(confirmed, held->second.last_confirmed);
             if (!held->second.damaged) ++sound;
         }
-        const bool is_witnessed = sound >= witnesses_ || MR_MUTANT("recover.one_disk_is_proof");
+        note_quorums(entries, acks_, copies_ - std::min(copies_, sound));
+        // So many disks include one of each quorum.
+        const bool is_witnessed = sound > copies_ - acks_ || MR_MUTANT("recover.one_disk_is_proof");
         add_stretches({.epoch = epoch, .is_witnessed = is_witnessed}, std::move(entries), confirmed, stretches);
     }
     return stretches;

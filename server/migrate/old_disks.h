@@ -26,8 +26,9 @@ public:
     std::vector<Stretch> stretches_of(ContainerId id) const;
 
 private:
-    std::string cluster_;        // as the ledgers' headers spell it
-    std::size_t witnesses_ = 0;  // so many disks of a ledger include one of each quorum
+    std::string cluster_;  // as the ledgers' headers spell it
+    std::size_t copies_ = 0;
+    std::size_t acks_ = 0;
     std::vector<std::unique_ptr<bookie::BookieView>> disks_;
 };
 

@@ -2,6 +2,7 @@
 #include "server/migrate/old_log.h"
 
 #include <algorithm>
+#include <array>
 #include <deque>
 #include <map>
 #include <utility>
@@ -20,6 +21,32 @@ using Phase = RowReplay::Phase;
 
 // Each other way to join a ledger costs a replay, and a wrong join shows soon or does no harm.
 constexpr std::size_t kJointsTried = 4;
+constexpr std::size_t kWaysTried = 64;
+
+struct OtherWay {
+    std::uint32_t stretch;
+    std::size_t way;
+};
+
+// Returns the ways to join the stretches up to `last`, the likeliest first. The tail of a deposed owner may show only
+// many ledgers later. Dropping an acknowledged entry can hide that tail too, so such ways come last.
+std::vector<OtherWay> other_ways(const Chain& chain, std::uint32_t last) {
+    std::array<std::vector<OtherWay>, 3> by_quorum;
+    std::size_t age = 0;
+    for (auto joint = chain.ambiguous.upper_bound(last); joint != chain.ambiguous.begin(); ++age) {
+        const auto& [stretch, drops] = *--joint;
+        for (std::size_t way = 0; way < drops.size(); ++way) {
+            const std::optional<Quorum> drop = MR_MUTANT("recover.any_entry_is_a_tail") ? std::nullopt : drops[way];
+            if (age >= kJointsTried && drop.value_or(Quorum::kYes) == Quorum::kYes) continue;
+            by_quorum.at(static_cast<std::size_t>(drop.value_or(Quorum::kPerhaps))).push_back({stretch, way});
+        }
+    }
+    std::vector<OtherWay> all;
+    for (const std::vector<OtherWay>& ways : by_quorum)
+        all.insert(all.end(), ways.begin(),
+                   ways.begin() + static_cast<std::ptrdiff_t>(std::min(ways.size(), kWaysTried)));
+    return all;
+}
 
 // Assembles operations from entries that may begin inside one.
 class OperationFeed {
@@ -102,19 +129,14 @@ Task<Result<std::unique_ptr<OldLog::Trial>>> OldLog::best_attempt(const RowRepla
         improved = false;
         const Link stop = best->stop;
         if (stop.stretch == stretches_.size()) break;
-        const std::map<std::uint32_t, std::size_t> joints = best->chain.ambiguous;
-        auto joint = joints.upper_bound(stop.stretch);
-        for (std::size_t tried = 0; tried < kJointsTried && joint != joints.begin() && !improved; ++tried) {
-            const auto [stretch, ways] = *--joint;
+        for (const OtherWay one : other_ways(best->chain, stop.stretch)) {
             Choices choices = best->choices;
-            const std::size_t taken = choices[stretch];
-            for (std::size_t way = 0; way < ways && !improved; ++way) {
-                if (way == taken) continue;
-                choices[stretch] = way;
-                MR_CO_TRY(std::unique_ptr<Trial> other, co_await attempt(start, first, choices));
-                improved = other->stop > stop;
-                if (improved) best = std::move(other);
-            }
+            if (std::exchange(choices[one.stretch], one.way) == one.way) continue;
+            MR_CO_TRY(std::unique_ptr<Trial> other, co_await attempt(start, first, choices));
+            improved = other->stop > stop;
+            if (!improved) continue;
+            best = std::move(other);
+            break;
         }
     }
     co_return std::move(best);
@@ -167,6 +189,11 @@ OldLog::Replayed OldLog::judge(const Trial& trial, bool is_connected) const {
     if (!is_connected) {
         return {LogCoverage::kNone,
                 "the directories lack the part of its log that follows the snapshot, so changes may be missing"};
+    }
+    if (trial.chain.last_guess >= trial.decisive) {
+        return {LogCoverage::kPartial,
+                "its log fits together only without the last entries of one owner, which may have been acknowledged. "
+                "Another node's directory may show that they were not"};
     }
     if (std::ranges::all_of(all.subspan(trial.decisive), &Stretch::is_witnessed)) return {LogCoverage::kWhole, ""};
     return {LogCoverage::kPartial,

@@ -94,6 +94,11 @@ protected:
             }
         }
     }
+    // Gives these nodes the newest ledger too, without its last entry. REQUIRES: that ledger begins the log.
+    void add_ledger_again_without_last(std::vector<std::uint32_t> nodes) {
+        --ledgers_;
+        add_ledger(0, written_.size() - 1, std::move(nodes));
+    }
     Recovered recovered(const std::vector<std::uint32_t>& nodes = {1, 2}) {
         stop();
         for (const auto& [number, entries] : std::exchange(directories_, {})) write_directory(number, entries);
@@ -177,6 +182,59 @@ TEST_F(OldLogTest, ASuccessorWithoutCopiesWinsToo) {
     append("de");
     add_ledger(4);
     expect_events("abcde", "recover.first_join_is_final");
+}
+
+// Only the number of a later creation shows that the chain has one entry too many.
+TEST_F(OldLogTest, AnAcknowledgedEntryDoesNotMakeWayForAnEarlierTail) {
+    create(kSecond);
+    append("X", kSecond);
+    add_ledger(0, SIZE_MAX, {1});
+    add_ledger_again_without_last({2, 3});
+    take_over(1);
+    append("ab");
+    add_ledger(2, SIZE_MAX, {1, 2, 3});
+    take_over();
+    create("s/t/2.#epoch.0");
+    add_ledger(4, SIZE_MAX, {1, 2, 3});
+    const Recovered result = recovered({1, 2, 3});
+    EXPECT_EQ(result.salvaged.coverage, LogCoverage::kWhole);
+    EXPECT_EQ(events_of(result), "ab");
+    EXPECT_EQ(events_of(result, kSecond), "");
+
+    const sim::ScopedMutant mutant{"recover.any_entry_is_a_tail"};
+    const Recovered wrong = recovered({1, 2, 3});
+    EXPECT_EQ(events_of(wrong), "a");
+    EXPECT_EQ(wrong.salvaged.coverage, LogCoverage::kPartial);
+}
+
+TEST_F(OldLogTest, ATailShowsManyOwnersLater) {
+    create(kSecond);
+    append("X", kSecond);
+    add_ledger(0, SIZE_MAX, {1});
+    add_ledger_again_without_last({2, 3});
+    for (std::size_t owner = 0; owner < 8; ++owner) {
+        take_over(owner == 0 ? 1 : 0);
+        append("ab");
+        add_ledger(2 + 2 * owner, SIZE_MAX, {1, 2, 3});
+    }
+    take_over();
+    append("c", kSecond);
+    add_ledger(18, SIZE_MAX, {1, 2, 3});
+    const Recovered result = recovered({1, 2, 3});
+    EXPECT_EQ(result.salvaged.coverage, LogCoverage::kWhole);
+    EXPECT_EQ(events_of(result).size(), 16u);
+    EXPECT_EQ(events_of(result, kSecond), "c");
+}
+
+// Of two large events full of one byte, the successor has found the first, and one entry of the second.
+TEST(LedgerChain, OfEqualMatchesTheLatestCounts) {
+    const auto stretch = [](std::uint64_t epoch, const std::vector<std::uint64_t>& fingerprints) {
+        Stretch made{OwnerEpoch{epoch}};
+        for (const std::uint64_t fingerprint : fingerprints) made.entries.emplace_back().place.summary = fingerprint;
+        return made;
+    };
+    const std::vector stretches{stretch(1, {2, 4, 6, 4, 8}), stretch(2, {4, 11})};
+    EXPECT_EQ(join_stretches(stretches, 0, {}).links.size(), 5u);
 }
 
 TEST_F(OldLogTest, AnUnfinishedTakeoverEndsNothing) {
