@@ -276,6 +276,21 @@ TEST_P(StorageMistakes, NothingIsRemovedWhileAnObjectIsLost) {
     EXPECT_EQ(storage.objects().contains(stray), !GetParam());
 }
 
+TEST_F(StorageLosses, NothingIsRemovedWhileAnObjectIsCutShort) {
+    fill(9);
+    const ObjectName stray = put_stray({OwnerEpoch{1}, 1});
+    const ObjectName member = members_of(index()).front();
+    const Bytes bytes = storage.objects().at(member);
+    for (const std::size_t kept : {std::size_t{0}, bytes.size() - 1}) {
+        lose(member);
+        storage.put(member, bytes.slice(0, kept));
+        const Result<void> removed = remove_unknown({stray});
+        ASSERT_FALSE(removed.ok()) << kept;
+        EXPECT_THAT(removed.error().detail(), HasSubstr(member.to_string() + " is damaged"));
+        EXPECT_TRUE(storage.objects().contains(stray));
+    }
+}
+
 TEST_P(StorageMistakes, ADeposedOwnerReportsNothing) {
     plant("storage.check_without_ownership");
     disk.exclusive = false;

@@ -10,6 +10,7 @@
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/tiering/index_rebuilder.h"
+#include "segmentstore/tiering/object_writer.h"
 
 namespace millrace::tiering {
 
@@ -44,6 +45,14 @@ Task<Result<bool>> is_damaged_snapshot(Steps& steps, storage::ObjectStorage& sto
         done += piece.size();
     }
     co_return crc != anchor.body_crc;
+}
+
+// Reads an object's lists, but not its events. That finds an object that a restore has cut short.
+Task<Result<void>> read_outline(storage::ObjectStorage& storage, storage::ObjectName name) {
+    MR_CO_TRY(const Bytes head, co_await storage.read(name, 0, kObjectHeaderBytes));
+    MR_CO_TRY(const ObjectHeader header, decode_object_header(head.view()));
+    if (header.kind == ObjectKind::kData) MR_CO_TRY_VOID(co_await read_footer(storage, name));
+    co_return ok();
 }
 
 }  // namespace
@@ -121,8 +130,6 @@ Task<Result<StorageFindings>> StorageCheck::check() {
     Census census;
     // Each listed object was planned before the listing ended. So the table knows it, unless it was removed since.
     MR_CO_TRY(census.listed, co_await parts_.storage->list(parts_.steps.id()));
-    for (const auto& [id, object] : parts_.objects.objects())
-        census.known[id] = {id, is_needed(id), object.role == ObjectTable::Role::kIndex && object.in_use()};
     MR_CO_TRY_VOID(co_await count_members(census));
     MR_CO_TRY_VOID(co_await find_missing(census));
     MR_CO_TRY_VOID(co_await find_unknown(census));
@@ -134,6 +141,8 @@ Task<Result<StorageFindings>> StorageCheck::check() {
 }
 
 Task<Result<void>> StorageCheck::count_members(Census& census) {
+    for (const auto& [id, object] : parts_.objects.objects())
+        census.known[id] = {id, is_needed(id), object.role == ObjectTable::Role::kIndex && object.in_use()};
     // Members are older than their index, so this order visits those that it adds.
     for (auto at = census.known.end(); at != census.known.begin();) {
         const ObjectId id = (--at)->first;
@@ -256,6 +265,18 @@ Task<Result<void>> StorageCheck::remove_unknown(std::vector<storage::ObjectName>
                         "object " + findings.unknown.back().to_string() +
                             " is newer than its container's state, so another server may be using this storage. If "
                             "none is, delete that object by hand"};
+    }
+    Census census;
+    MR_CO_TRY_VOID(co_await count_members(census));
+    for (const auto& [id, known] : census.known) {
+        if (!known.is_needed || MR_MUTANT("storage.remove_last_copy")) continue;
+        if (parts_.steps.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+        const Result<void> read = co_await read_outline(*parts_.storage, parts_.steps.name_of(id));
+        if (read || !is_needed(census.chain(id).back())) continue;
+        if (!is_loss(read.error())) co_return read;
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "object " + parts_.steps.name_of(id).to_string() +
+                            " is damaged, and an unknown object may be the last copy of its events"};
     }
     for (const storage::ObjectName& name : doomed) {
         if (parts_.steps.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
