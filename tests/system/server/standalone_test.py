@@ -396,7 +396,8 @@ class StandaloneTest(SystemTest):
                 got = connection.recv(65536)
                 self.assertTrue(got.startswith(b"HTTP/1.1" + answer), got[:100])
         body = server.get("/metrics")[1]
-        self.assertRegex(body, r'millrace_telemetry_http_responses_total\{class="4xx"\} [3-9]')
+        # The peers that were closed in the middle of a request line got a 408, which counts too.
+        self.assertRegex(body, r'millrace_telemetry_http_responses_total\{class="4xx"\} ([3-9]|1[0-3])\n')
         self.assertRegex(body, r"millrace_telemetry_http_evicted_total [1-9]")
 
     def test_many_idle_connections_do_no_harm(self):
