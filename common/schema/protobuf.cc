@@ -2,6 +2,7 @@
 //
 // Protobuf behind the interface of schema.h. The library parses and links .proto files. It trusts its input, so this
 // file first refuses whatever would overflow its stack or take it quadratic time.
+#include <optional>
 #include <set>
 
 #include <google/protobuf/compiler/parser.h>
@@ -13,6 +14,7 @@
 #include "common/base/lines.h"
 #include "common/schema/formats.h"
 #include "common/schema/protobuf_forms.h"
+#include "common/schema/protobuf_kinds.h"
 #include "common/schema/protobuf_known.h"
 #include "common/schema/protobuf_rules.h"
 #include "common/schema/protobuf_values.h"
@@ -148,6 +150,7 @@ public:
             }
         }
         MR_TRY(file_, add("default", source.text));
+        kinds_.emplace(*file_);
         if (gpb::FileDescriptorProto unused; !is_binary(source.text, unused)) {
             given_text_ = without_byte_order_mark(source.text);
         }
@@ -169,6 +172,10 @@ public:
         for (const std::string& name : undefined_options_) {
             all.push_back("no import defines the option " + shown(name) + " in this form, so it is only kept as text");
         }
+        if (file_->message_type_count() + file_->enum_type_count() + file_->extension_count() == 0 &&
+            file_->service_count() + file_->public_dependency_count() == 0) {
+            all.emplace_back("the schema defines no message; note that only a line feed ends a // comment");
+        }
         const gpb::Descriptor* const nested = protobuf::message_behind_a_map(*file_);
         if (nested != nullptr && !given_text_.empty() && given_text_.find("map_entry") == std::string::npos) {
             all.push_back("Java numbers the nested message " + nested->full_name() +
@@ -184,13 +191,17 @@ public:
     }
 
     Result<void> encode(const Json& value, std::string_view message, std::string& out, Dialect dialect) const override {
-        const gpb::Descriptor* type = file_->message_type_count() > 0 ? file_->message_type(0) : nullptr;
-        if (!message.empty()) {
-            type = pool_.FindMessageTypeByName(std::string{message});
-            if (type == nullptr) type = pool_.FindMessageTypeByName(file_->package() + "." + std::string{message});
-        }
-        if (type == nullptr || type->file() != file_ || type->options().map_entry()) {
+        const gpb::Descriptor* type = message.empty() ? kinds_->kind_of(value) : message_named(message);
+        if (type == nullptr)
             return invalid("the schema has no message" + (message.empty() ? "" : " " + shown(message)));
+        const Json* const label = label_in(value, *type);
+        if (label != nullptr) {
+            const gpb::Descriptor* const named = message_named(label->text.substr(label->text.rfind('/') + 1));
+            if (named == nullptr) return invalid("field @type: the schema has no message " + shown(label->text));
+            if (!message.empty() && named != type) {
+                return invalid("field @type: expected " + type->full_name() + ", found " + label->described());
+            }
+            type = named;
         }
         std::vector<int> indexes;
         for (const gpb::Descriptor* at = type; at != nullptr; at = at->containing_type())
@@ -199,10 +210,26 @@ public:
         if (indexes == std::vector{0}) indexes.clear();
         append_zigzag(out, std::ssize(indexes));
         for (auto index = indexes.rbegin(); index != indexes.rend(); ++index) append_zigzag(out, *index);
-        return protobuf::Codec{pool_, factory_, dialect}.encode(*type, value, out);
+        return protobuf::Codec{pool_, factory_, dialect}.encode(*type, value, label, out);
     }
 
 private:
+    // Returns null unless the file itself has the message.
+    const gpb::Descriptor* message_named(std::string_view name) const {
+        const gpb::Descriptor* type = pool_.FindMessageTypeByName(std::string{name});
+        if (type == nullptr) type = pool_.FindMessageTypeByName(file_->package() + "." + std::string{name});
+        return type == nullptr || type->file() != file_ || type->options().map_entry() ? nullptr : type;
+    }
+
+    // Returns the member that names the event's message, or null.
+    static const Json* label_in(const Json& value, const gpb::Descriptor& type) {
+        const Json* const label = value.find("@type");
+        for (int i = 0; label != nullptr && i < type.field_count(); ++i) {
+            if (type.field(i)->json_name() == label->key) return nullptr;
+        }
+        return label;
+    }
+
     Result<void> check_sizes(const gpb::Message& part) {
         const auto too_much = [](int most, const char* what) {
             return Error{ErrorCode::kTooLarge, "the schema has over " + std::to_string(most) + " " + what};
@@ -330,7 +357,12 @@ private:
             if (written == nullptr) return invalid("it names no message of its schema");
             const gpb::Descriptor* const type = pool_.FindMessageTypeByName(written->full_name());
             if (type == nullptr) return invalid("the reader lacks the message " + written->full_name());
-            return protobuf::Codec{pool_, factory_, dialect}.decode(*type, body, out);
+            const std::size_t inside = out.size() + 1;
+            MR_TRY_VOID((protobuf::Codec{pool_, factory_, dialect}.decode(*type, body, out)));
+            if (dialect == Dialect::kPlain && kinds_->needs_name(*type)) {
+                out.insert(inside, R"("@type":")" + type->full_name() + (out[inside] == '}' ? "\"" : "\","));
+            }
+            return ok();
         }};
     }
 
@@ -343,6 +375,7 @@ private:
     gpb::DescriptorPool pool_;
     mutable gpb::DynamicMessageFactory factory_{&pool_};  // has its own lock
     const gpb::FileDescriptor* file_ = nullptr;
+    std::optional<protobuf::EventKinds> kinds_;
     std::string given_text_;
     // These two belong to the file that was added last. The library has not seen these options.
     std::vector<std::string> option_texts_;

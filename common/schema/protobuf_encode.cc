@@ -310,11 +310,12 @@ private:
 
 }  // namespace
 
-Result<void> Codec::encode(const gpb::Descriptor& type, const Json& value, std::string& out) const {
+Result<void> Codec::encode(const gpb::Descriptor& type, const Json& value, const Json* ignored,
+                           std::string& out) const {
     Walk walk{message_steps_for(value.size())};
     MessageFiller filler{*this, walk};
     const std::size_t before = out.size();
-    if (!filler.write(type, value, nullptr, out)) return walk.error();
+    if (!filler.write(type, value, ignored, out)) return walk.error();
     const std::string_view bytes = std::string_view{out}.substr(before);
     if (filler.print_steps() <= message_steps_for(bytes.size()) || bytes.size() > kEncodedEventBytesMax) return ok();
     for (const Dialect printed : {Dialect::kPlain, Dialect::kNative}) {

@@ -122,6 +122,7 @@ TEST(ProtobufForms, TakesTheOptionsThatConfluentsParserTakes) {
                                                          HasSubstr("(confluent.field_meta)"), HasSubstr("(d)")));
     EXPECT_EQ(undefined.printed(undefined.body(R"({"a":1})")), R"({"a":1})");
     EXPECT_THAT(refusal(proto3("message M { int32 a = 1 [packd = true]; }")), HasSubstr("packd"));
+    EXPECT_THAT(Trial{proto3("// A.\rmessage M {}")}.schema->remarks(), ElementsAre(HasSubstr("no message")));
     EXPECT_THAT(refusal({Format::kProtobuf, "// A.\nedition = '2023';"}), HasSubstr("editions are not supported"));
 }
 
@@ -167,6 +168,28 @@ TEST(ProtobufValues, PrintsWhatItsInputTakesBack) {
     const std::string text = trial.printed(trial.body(R"({"b":1,"m":{"1":1,"1.0":2},"[e]":3})"));
     EXPECT_EQ(text, R"({"a":null,"b":1,"m":{"1":2},"[e]":3})");
     EXPECT_EQ(trial.printed(trial.body(text)), text);
+}
+
+TEST(ProtobufValues, TellTheMessagesOfAFileApart) {
+    const Trial trial{proto3(
+        "package p; message Created { int32 id = 1; int32 n = 2; message Ping {} } message Deleted { int32 id = 1; }"
+        "message Paid { int32 sum = 1; } message In { int32 at = 1; } message Out { int32 at = 1; }")};
+    for (const auto& [message, json] :
+         std::vector<std::pair<std::string, std::string>>{{"Created", R"({"id":0,"n":0})"},
+                                                          {"Created.Ping", R"({"@type":"p.Created.Ping"})"},
+                                                          {"Deleted", R"({"@type":"p.Deleted","id":0})"},
+                                                          {"Paid", R"({"sum":0})"},
+                                                          {"In", R"({"@type":"p.In","at":0})"},
+                                                          {"Out", R"({"@type":"p.Out","at":0})"}}) {
+        const std::string body = trial.body("{}", kPlain, message).value();
+        EXPECT_EQ(trial.printed(body), json);
+        EXPECT_EQ(trial.printed(body, kNative), "{}");
+        EXPECT_EQ(trial.body(json).value(), body);
+        EXPECT_EQ(trial.body(json, kPlain, message).value(), body);
+    }
+    EXPECT_EQ(trial.printed(trial.body(R"({"at":1})")), "field at: p.Created has no such field");
+    EXPECT_THAT(trial.printed(trial.body(R"({"@type":"p.In"})", kPlain, "Out")), HasSubstr("expected p.Out"));
+    EXPECT_THAT(trial.printed(trial.body(R"({"@type":"p.No"})")), HasSubstr("no message 'p.No'"));
 }
 
 TEST(ProtobufValues, DecodesWhateverItEncodes) {

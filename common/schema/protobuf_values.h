@@ -20,7 +20,8 @@ namespace gpb = google::protobuf;
 
 struct Codec {
     // Both append to `out`. encode() refuses a value that decode() could not print in both dialects.
-    Result<void> encode(const gpb::Descriptor& type, const Json& value, std::string& out) const;
+    // `ignored` is null, or a member of the value that names no field.
+    Result<void> encode(const gpb::Descriptor& type, const Json& value, const Json* ignored, std::string& out) const;
     Result<void> decode(const gpb::Descriptor& type, std::string_view bytes, std::string& out) const;
 
     // Returns the type that the URL of an Any names, or null.
