@@ -223,6 +223,9 @@ night_schemas() {
     TEST_TIER=night build/schemas/bin/python -B "$system/schemas/avro_values_test.py"
     TEST_TIER=night build/schemas/bin/python -B "$system/schemas/avro_spellings_test.py"
     TEST_TIER=night build/schemas/bin/python -B "$system/schemas/protocol_test.py"
+    TEST_TIER=night build/schemas/bin/python -B "$system/schemas/protobuf_test.py"
+    scripts/build.sh release millrace_schema_test
+    TEST_TIER=night ctest --test-dir build/release/common/schema --output-on-failure
 }
 night_upgrade() {
     local sample commit older

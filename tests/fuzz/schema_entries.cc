@@ -9,9 +9,10 @@
 namespace millrace::fuzz {
 namespace {
 
-// Returns whether the body decodes or reaches a limit. The output must be JSON, though a map may repeat a key.
-bool decodes(const schema::Schema& reader, const schema::Schema& writer, std::string_view body) {
-    const Result<schema::Decoder> decoder = reader.decoder_for(writer);
+// Returns whether the body decodes or reaches a limit. The output must be JSON, though Avro's map may repeat a key.
+bool decodes(const schema::Schema& reader, const schema::Schema& writer, std::string_view body,
+             schema::Dialect dialect = schema::Dialect::kPlain) {
+    const Result<schema::Decoder> decoder = reader.decoder_for(writer, dialect);
     if (!decoder) return decoder.error().is(ErrorCode::kTooLarge);
     const ByteBuffer own = own_buffer(as_bytes(body));
     std::string text;
@@ -48,12 +49,14 @@ void schemas(ByteView input) {
     const auto syntax = format == schema::Format::kJson ? schema::Json::Syntax::kStrict : schema::Json::Syntax::kEvent;
     const auto value = schema::Json::parse(take_until(rest, '~'), syntax);
     if (!writer) return;
-    MR_CHECK(!may_conflict(**writer, **writer) || format == schema::Format::kJson);
+    MR_CHECK(!may_conflict(**writer, **writer));
     MR_CHECK(schema::Schema::parse({format, (*writer)->text()}).ok());
+    MR_CHECK(!(*writer)->meaning(true).empty());
+    for (const std::string& remark : (*writer)->remarks()) MR_CHECK(!remark.empty());
 
     std::string body;
     if (value && (*writer)->encode(*value, "", body)) {
-        MR_CHECK(decodes(**writer, **writer, body) || format == schema::Format::kProtobuf);
+        MR_CHECK(decodes(**writer, **writer, body));
     }
     if (format == schema::Format::kAvro) {
         MR_CHECK(!(*writer)->meaning(false).empty());
@@ -65,6 +68,7 @@ void schemas(ByteView input) {
         changed.resize(std::max(body.size(), at + rest.size()));
         for (std::size_t i = 0; i < rest.size(); ++i) changed[at + i] ^= rest[i];
         decodes(**writer, **writer, changed);
+        if (format == schema::Format::kProtobuf) decodes(**writer, **writer, changed, schema::Dialect::kNative);
     }
     if (reader && !may_conflict(**reader, **writer)) decodes(**reader, **writer, body);
 }

@@ -146,6 +146,7 @@ class ValidationTest(SchemaTest):
         counts = "minimum exclusiveMaximum multipleOf minLength maxLength minItems maxItems maxProperties minContains"
         keywords |= dict.fromkeys(counts.split(), lambda: dice.randint(1, 2))
         nested = ("items", "contains", "additionalProperties", "propertyNames", "not", "if", "then", "else")
+        nested += ("unevaluatedProperties", "unevaluatedItems")
         keywords |= dict.fromkeys(nested, inner)
         keywords |= dict.fromkeys(("allOf", "anyOf", "oneOf", "prefixItems"), lambda: [inner(), inner()])
         keywords |= dict.fromkeys(("properties", "patternProperties", "dependentSchemas"), lambda: {"a": inner()})
