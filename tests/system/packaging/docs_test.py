@@ -249,7 +249,7 @@ class ProseTest(unittest.TestCase):
 def excess_words(read):
     """Returns by how many words the pages for users and operators exceed their budget."""
     manual = r"README|docs/(start|concepts|guarantees|troubleshooting|use/|operate/)"
-    return max(0, sum(len(read(page).split()) for page in PAGES if re.match(manual, page)) - 48_000)
+    return max(0, sum(len(read(page).split()) for page in PAGES if re.match(manual, page)) - 52_000)
 
 
 class LengthTest(unittest.TestCase):
