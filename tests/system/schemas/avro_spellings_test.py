@@ -8,9 +8,9 @@ from pathlib import Path
 
 import avro.schema
 import fastavro
-from apache_avro_test import LOGICAL, Maker
 
 from lib import ROOT, tiers
+from lib.avro_maker import LOGICAL, Maker
 from lib.schemas import SchemaTest, body_of
 
 JARS = ROOT / "build/avro-java/lib"

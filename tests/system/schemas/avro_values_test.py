@@ -13,12 +13,12 @@ import sys
 from pathlib import Path
 
 import fastavro
-from apache_avro_test import LOGICAL, PRIMITIVES, Maker, kind_of, row_of
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
 from lib import tiers
+from lib.avro_maker import LOGICAL, PRIMITIVES, Maker, kind_of, row_of
 from lib.schemas import SchemaTest, header_of, record
 
 NATIVE = ("--json-dialect", "native")
