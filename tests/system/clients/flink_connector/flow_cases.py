@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Jobs that must not wait for a checkpoint, and the source in a HybridSource. flink_connector_test.py runs them."""
 
+import re
 from pathlib import Path
 
 from lib import tiers
 from lib.flink import KEYS
-from lib.flink_case import AT_LEAST_ONCE, INTERVAL, NO_PERIODIC, RESTARTS, RESTORE, FlinkCase
+from lib.flink_case import AT_LEAST_ONCE, INTERVAL, NO_PERIODIC, RESTARTS, RESTORE, FlinkCase, shared
 
 
 class FlowTest(FlinkCase):
@@ -49,6 +50,19 @@ class FlowTest(FlinkCase):
         lines = self.lines(2)
         self.write_through_scales(lines, 1)
         lines.check(self.start(lines, AT_LEAST_ONCE | {INTERVAL: "1000d"}))
+
+    @tiers.night
+    def test_a_job_waits_for_its_server_at_the_start(self):
+        server = self.server()
+        self.controller = server.controller
+        lines = self.lines()
+        lines.write(10)
+        server.freeze()
+        job = self.start(lines, {"timeout": "1 s"})
+        log = shared["flink"].log
+        job.wait_for(lambda: re.search(f"Retrying: .*{server.controller}", log.read_text()), "a retry")
+        server.thaw()
+        lines.check(job)
 
     def test_a_bounded_job_ends_with_its_input(self):
         lines = self.lines(2)

@@ -42,7 +42,7 @@ final class BatchEnumerator implements SplitEnumerator<Split, Planner.State> {
 
     @Override
     public void start() {
-        spans(settings).stream()
+        Outages.atStart(() -> spans(settings)).stream()
                 .sorted(Comparator.comparingLong(span -> span.begin() - span.end()))
                 .map(span -> new Split(span.segment().value(), 0, 1, span.begin(), span.end(), Split.Kind.SMALL, null))
                 .forEach(unread::add);

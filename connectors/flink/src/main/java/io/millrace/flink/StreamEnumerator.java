@@ -119,10 +119,11 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
     }
 
     private List<Split> splitsAt(ConfigOption<String> option) {
-        Position position = settings.place(option).apply(client.streams());
+        Position position = Outages.atStart(() -> settings.place(option).apply(client.streams()));
         LOG.info("{} is {}", option.key(), position);
         List<Split> splits = new ArrayList<>();
-        client.segments().at(position).forEach((at, offset) -> splits.add(Split.of(at, offset, Split.Kind.SMALL)));
+        Outages.atStart(() -> client.segments().at(position))
+                .forEach((at, offset) -> splits.add(Split.of(at, offset, Split.Kind.SMALL)));
         return splits;
     }
 

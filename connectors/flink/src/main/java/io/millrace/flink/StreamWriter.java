@@ -3,7 +3,6 @@ package io.millrace.flink;
 
 import io.millrace.EventWriter;
 import io.millrace.MillraceClient;
-import io.millrace.MillraceException;
 import io.millrace.StreamName;
 import io.millrace.Transaction;
 import java.io.IOException;
@@ -50,8 +49,8 @@ final class StreamWriter<T> implements CommittingSinkWriter<T, TransactionCommit
         client = settings.connect();
         try {
             // A wrong name or login then fails the job at its start, and not at its first event.
-            client.segments().current(stream);
-        } catch (MillraceException failure) {
+            Outages.atStart(() -> client.segments().current(stream));
+        } catch (RuntimeException failure) {
             client.close();
             throw failure;
         }
