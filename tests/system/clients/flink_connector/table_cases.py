@@ -3,9 +3,11 @@
 
 import contextlib
 import json
+import os
 import time
 import urllib.request
 from pathlib import Path
+from unittest import mock
 
 from lib import tiers
 from lib.flink import Job, Refused
@@ -227,10 +229,16 @@ class CatalogTest(FlinkCase):
         self.cluster.sql("CREATE TABLE s.`copy` (n INT)")
         life_s = 20
         write_private(token, secrets.bearer("admin", life_s))
-        expired = time.time() + life_s
+        self.enterContext(mock.patch.dict(os.environ, MILLRACE_PROFILE=secrets.profile()))
+
+        def copied():
+            write_private(token, secrets.bearer("admin", life_s))
+            return len(succeed("read", "s/copy", "--output", "json", controller=server.controller).splitlines())
+
         job = Job(self.cluster, self.cluster.flink.ask("submit", {"sql": "INSERT INTO s.`copy` SELECT * FROM s.t"}))
         self.addCleanup(job.cancel)
-        job.wait_for(lambda: job.metric(".numRecordsIn"), "the first row")
+        job.wait_for(copied, "the first row", pause_s=0.5)
+        expired = time.time() + life_s
         write_private(token, secrets.bearer("admin"))
         wait_for(lambda: time.time() > expired, "the first token to expire", pause_s=1)
         table = {"connector": "millrace", "controller": server.controller, "stream": "s/t", "format": "avro-confluent"}
@@ -242,5 +250,6 @@ class CatalogTest(FlinkCase):
         table |= {"avro-confluent.properties.schema.registry.ssl.truststore.type": "PEM"}
         self.cluster.sql(f"CREATE TEMPORARY TABLE s.wider (n INT, note STRING) WITH ({with_clause(table)})")
         self.cluster.sql("INSERT INTO s.wider VALUES (8, 'new')")
-        job.wait_for(lambda: job.metric(".numRecordsIn") == 2, "the second row")
+        job.wait_for(lambda: copied() == 2, "the second row", pause_s=0.5)
+        write_private(token, secrets.bearer("admin"))
         self.assertEqual(self.cluster.sql("SELECT * FROM s.`copy`", rows=2), [["7"], ["8"]])
