@@ -257,7 +257,7 @@ class LengthTest(unittest.TestCase):
         self.assertEqual(excess_words(text_of), 0)
 
     def test_a_word_too_many_is_noticed(self):
-        words = {"README.md": 1, "docs/use/cli.md": 24_000, "docs/operate/s3.md": 24_000, "docs/glossary.md": 9}
+        words = {"README.md": 1, "docs/use/cli.md": 26_000, "docs/operate/s3.md": 26_000, "docs/glossary.md": 9}
         self.assertEqual(excess_words(lambda page: "word " * words.get(page, 0)), 1)
 
 
