@@ -194,6 +194,8 @@ TEST(Lines, WrapOtherValuesUnlessTheWrapperIsAValueToo) {
     EXPECT_EQ(line_of(Codec{"{'type':'string'}", Format::kJson}, "'a'"), "{'value':'a'}");
     EXPECT_EQ(line_of(Codec{"{}", Format::kJson}, "'a'"), "'a'");
     EXPECT_EQ(line_of(Codec{"{}", Format::kJson}, "{'value':'a'}"), "{'value':'a'}");
+    EXPECT_EQ(line_of(Codec{"{'required':['id']}", Format::kJson}, "5"), "5");
+    EXPECT_THAT(Codec("{'required':['id']}", Format::kJson).through("{'value':5}"), HasSubstr("it is missing"));
     EXPECT_THAT(Codec("{}", Format::kJson).through("NaN"), HasSubstr("not JSON"));
 }
 

@@ -32,7 +32,8 @@ Result<void> EventEncoder::encode(const Json& value, std::string& out, std::stri
     };
     const Json* const wrapped =
         value.by_key.size() == 1 && dialect_ == Dialect::kPlain ? value.find(kWrapperKey) : nullptr;
-    const bool may_be_wrapper = wrapped != nullptr && !wrapped->is(Json::Kind::kObject);
+    const bool may_be_wrapper =
+        wrapped != nullptr && !wrapped->is(Json::Kind::kObject) && !schema_->describes_members();
     const bool is_wrapper = may_be_wrapper && !schema_->may_take_member(kWrapperKey);
     Result<void> encoded = encode_body(is_wrapper ? *wrapped : value);
     if (!encoded && may_be_wrapper && !is_wrapper && encoded.error().is(ErrorCode::kInvalidArgument) &&
@@ -88,7 +89,7 @@ Result<void> EventDecoder::decode(std::string_view event, std::string& out) {
 Result<void> EventDecoder::decode_line(std::string_view event, std::string& out) {
     const std::size_t start = out.size();
     MR_TRY_VOID(decode(event, out));
-    if (dialect_ == Dialect::kNative || out[start] == '{') return ok();
+    if (dialect_ == Dialect::kNative || out[start] == '{' || (*last_)->shape->describes_members()) return ok();
     const std::string opening = "{\"" + std::string{kWrapperKey} + "\":";
     if (const Schema& shape = *(*last_)->shape; shape.may_take_member(kWrapperKey)) {
         const Result<Json> wrapper = Json::parse(opening + out.substr(start) + '}');

@@ -127,6 +127,14 @@ public:
         return all;
     }
 
+    bool describes_members() const override {
+        const Json* at = &documents_->root();
+        for (std::size_t hops = 0; at != nullptr && hops < kDepthMax; ++hops, at = documents_->target_of(*at)) {
+            if (at->find("properties") || at->find("required")) return true;
+        }
+        return false;
+    }
+
     Result<void> encode(const Json& value, std::string_view, std::string& out, Dialect) const override {
         Walk walk{steps_for(value.size())};
         if (std::string obstacle; !documents_->validate(documents_->root(), value, walk, obstacle)) {

@@ -75,6 +75,8 @@ public:
     }
     // False only if encode() refuses every object with just this key.
     virtual bool may_take_member(std::string_view /*key*/) const { return true; }
+    // Whether the schema has rules for an event's members, so that an object that breaks them is no wrapper.
+    virtual bool describes_members() const { return false; }
     // Like decoder_for(*this), but prints no name of a union's branch. Lifetime: the schema outlives the decoder.
     virtual Result<Decoder> key_decoder() const { return decoder_for(*this); }
 
