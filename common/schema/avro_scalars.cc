@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <charconv>
 #include <cmath>
 
 #include "common/base/base64.h"
@@ -65,11 +66,11 @@ bool may_be_ticks(const Type& type, std::string_view digits) {
     return digits.size() > 8 && !(has_length && ticks_in(digits.substr(0, 8), {TimeForm::Kind::kDate, 0}));
 }
 
-// pandas writes a date as the milliseconds of its midnight. Such a number is too large to count days.
+// pandas writes a date as the milliseconds of its midnight. As days, such a number would lie beyond the year 200,000.
 bool is_date_in_millis(const Type& type, std::int64_t number) {
     constexpr std::int64_t kYear10000 = 253'402'300'800'000;
-    return type.time.kind == TimeForm::Kind::kDate && number != static_cast<std::int32_t>(number) &&
-           number % kMillisPerDay == 0 && number > -kYear10000 / 4 && number < kYear10000;
+    return type.time.kind == TimeForm::Kind::kDate && number != 0 && number % kMillisPerDay == 0 &&
+           number > -kYear10000 / 4 && number < kYear10000;
 }
 
 std::optional<Grade> write_integer(const Type& type, const Json& value, Notation notation, std::string& out) {
@@ -95,11 +96,19 @@ std::optional<Grade> write_integer(const Type& type, const Json& value, Notation
     return grade;
 }
 
-// Whether the literal is a whole number without an exponent, and the real number is another one.
-bool loses_digits(std::string_view literal, double real) {
+// Whether the literal is a whole number, and the real number is another one.
+template <class Real>
+bool loses_digits(std::string_view literal, Real number) {
+    const auto real = static_cast<double>(number);
     constexpr double kExactFloats = 1 << 24;
-    if (std::abs(real) < kExactFloats || literal.find_first_of("eE") != literal.npos) return false;
+    if (std::abs(real) < kExactFloats) return false;
     const std::optional<std::int64_t> whole = integer_in<std::int64_t>(literal);
+    if (literal.find_first_of("eE") != literal.npos) {
+        // The shortest spelling of a real number stands for that number.
+        char digits[32];
+        char* const end = std::to_chars(digits, digits + sizeof digits, number, std::chars_format::scientific).ptr;
+        if (whole == integer_in<std::int64_t>(std::string_view{digits, end})) return false;
+    }
     return whole && (real >= 0x1p63 || static_cast<std::int64_t>(real) != *whole);
 }
 
@@ -113,7 +122,7 @@ std::optional<Grade> write_real(std::optional<Real> number, const Json& value, N
     const Grade narrowness = sizeof bits == 4 ? 1 : 0;
     if (is_quoted) return kLooseGrade + 1 + narrowness;
     if (!std::isfinite(*number)) return 1 + narrowness;
-    if (loses_digits(value.text, static_cast<double>(*number))) return 5 + narrowness;
+    if (loses_digits(value.text, *number)) return 5 + narrowness;
     return (is_whole_literal(value) ? 2 : 1) + narrowness;
 }
 

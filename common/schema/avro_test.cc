@@ -119,6 +119,7 @@ TEST(AvroUnions, NameABranchOnlyIfItsValueWouldMeanAnother) {
         Codec{"[{'type':'enum','name':'E','symbols':['A']},{'type':'enum','name':'F','symbols':['A']}]"}.through("'A'"),
         HasSubstr("ambiguous"));
     EXPECT_EQ(Codec{"['float','long']"}.through("16777217.0"), "16777217");
+    EXPECT_EQ(Codec{"['float','long']"}.through("1.23456789E8"), "123456789");
     EXPECT_EQ(Codec{"['string','double']"}.through("NaN"), "{'double':'NaN'}");
     EXPECT_EQ(Codec{"['null'," + record("a.A", field("a", "'int'")) + "]"}.through("{'A':{'a':1}}"), "{'a':1}");
 
@@ -224,6 +225,8 @@ TEST(AvroValues, MayHaveAnySpellingWithOneMeaning) {
               {date, "'1969-12-18T00:00:00.000'", "'1969-12-18'"},
               {date, "'20261218'", "'2026-12-18'"},
               {date, "1797552000000", "'2026-12-18'"},
+              {date, "1209600000", "'1970-01-15'"},
+              {date, "-86400000", "'1969-12-31'"},
               {date, "1797552000001", "expected a date"},
               {date, "'2026-12-18T00:00+01'", "which a date would lose"},
               {"'long'", "'9007199254740993'", "9007199254740993"},
