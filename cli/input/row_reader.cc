@@ -150,16 +150,20 @@ Result<EventInput::Item> RowReader::next_row() {
     cells_.add_line(line);
     const bool has_lines = cells_.is_open();
     if (has_lines) joined_ = row.text;
+    // Most TSV files have no quoting. If each line has all its tabs, the quotes are part of the text.
+    const auto tabs = std::ranges::count(line, '\t');
+    bool has_whole_rows = has_lines && column_.separator == '\t' && tabs > 0;
     while (cells_.is_open()) {
         MR_TRY(const Item more, lines_.next());
         if (more.end || joined_.size() + more.text.size() >= kRowBytesMax) {
             return faulty("opens a quote that does not close" + std::string{more.end ? "" : " within 32 MiB"});
         }
         cells_.add_line(more.text);
+        has_whole_rows &= std::ranges::count(more.text, '\t') == tabs;
         row.text = joined_.append("\n").append(more.text);
     }
     // A quote that was meant literally would otherwise merge rows.
-    if (has_lines && (cells_.has_stray_quote() || (width_ != 0 && cells_.size() != width_))) {
+    if (has_lines && (has_whole_rows || cells_.has_stray_quote() || (width_ != 0 && cells_.size() != width_))) {
         return faulty("opens a quote that does not close at the end of its cell");
     }
     if (cells_.has_carriage_return()) {

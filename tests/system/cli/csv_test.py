@@ -70,6 +70,7 @@ class CsvTest(ShellTest):
             ("a;1,5\n", "1", "choose one with --separator"),
             ('a,"5 inch\nb,c\n', "1", "row 1 opens a quote that does not close"),
             ('a\t"5 inch\nb\t"6 inch\n', "1", "row 1 opens a quote that does not close"),
+            ('a\t"Heroes\nb\tx\nc\tvinyl 12"\n', "1", "row 1 opens a quote that does not close"),
             ("a,1\rb,2\r", "1", "carriage return"),
         ):
             self.refused(self.write_text(text, "--key-column", column), 1, reason)
