@@ -108,6 +108,18 @@ private:
                 note(*written.field(k), "the reader's oneof " + read->name() + " lacks it");
             }
         }
+        std::vector<const FieldDescriptor*> extensions;
+        writer.file()->pool()->FindAllExtensions(&writer, &extensions);
+        walk_.spend(8 * extensions.size());
+        for (const FieldDescriptor* const written : extensions) {
+            const FieldDescriptor* read = reader.FindFieldByNumber(written->number());
+            if (read == nullptr) read = reader.file()->pool()->FindExtensionByNumber(&reader, written->number());
+            if (read != nullptr) compare(*written, *read);
+        }
+        for (int i = 0; i < writer.field_count(); ++i) {
+            const auto* const read = reader.file()->pool()->FindExtensionByNumber(&reader, writer.field(i)->number());
+            if (read != nullptr) compare(*writer.field(i), *read);
+        }
         std::map<const void*, const FieldDescriptor*> first_in_oneof;
         for (int i = 0; i < reader.field_count(); ++i) {
             const FieldDescriptor& read = *reader.field(i);

@@ -216,6 +216,15 @@ TEST(ProtobufValues, DecodesWhateverItEncodes) {
     }
 }
 
+TEST(ProtobufRules, CompareExtensions) {
+    const auto with = [](const std::string& type) {
+        return Trial{Source{Format::kProtobuf, "syntax = 'proto2'; message M { extensions 9; } extend M { optional " +
+                                                   type + " x = 9; }"}};
+    };
+    EXPECT_THAT(with("sint32").conflict_with(with("int32")), HasSubstr("cannot take"));
+    EXPECT_EQ(with("int64").conflict_with(with("int32")), "");
+}
+
 TEST(ProtobufRules, FollowMovedTypesAndRenamedOneofs) {
     const auto with_money = [](const std::string& package, const std::string& type) {
         Source source = proto3("import 'm.proto'; message M { " + package + ".Money m = 1; }");
