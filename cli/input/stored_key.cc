@@ -40,13 +40,26 @@ std::string in_camel_case(std::string_view name) {
     return camel;
 }
 
+// Returns a number without an exponent or trailing zeros, and any other JSON as it is.
+std::string plain_number(std::string_view json) {
+    const auto number = schema::Decimal::parse(json);
+    if (!number) return std::string{json};
+    const std::string sign = number->negative ? "-" : "";
+    const std::int64_t scale = std::max<std::int64_t>(-number->exponent, 0);
+    std::optional<std::string> digits = scale < 400 ? number->scaled(scale, 400) : std::nullopt;
+    if (!digits) return sign + number->digits + "e" + std::to_string(number->exponent);
+    const auto places = static_cast<std::size_t>(scale);
+    if (digits->size() <= places) digits->insert(0, places + 1 - digits->size(), '0');
+    if (places > 0) digits->insert(digits->size() - places, 1, '.');
+    return sign + *digits;
+}
+
 }  // namespace
 
 Result<std::string> StoredKey::key_in_json(std::string_view json) const {
     if (!json.starts_with('"')) {
         // An event of JSON Schema keeps the digits of its input, but 7.0 is the integer 7 there.
-        const auto whole = format_ == schema::Format::kJson ? schema::integer_in<std::int64_t>(json) : std::nullopt;
-        return whole ? std::to_string(*whole) : std::string{json};
+        return format_ == schema::Format::kJson ? plain_number(json) : std::string{json};
     }
     if (json.find('\\') == json.npos) return std::string{json.substr(1, json.size() - 2)};
     MR_TRY(schema::Json string, schema::Json::parse(json));
@@ -70,7 +83,9 @@ std::optional<std::string_view> StoredKey::member(std::string_view json, std::st
         const std::string_view key = take_json_part(json);
         const std::string_view value = take_json_part(json);
         if (key == quoted) return value;
-        if (format_ == schema::Format::kProtobuf && in_camel_case(key) == quoted) similar = value;
+        if (format_ != schema::Format::kProtobuf) continue;
+        std::string camel = in_camel_case(key);
+        if (camel == quoted || camel.replace(1, 1, lower_case(camel.substr(1, 1))) == quoted) similar = value;
     }
     return similar;
 }
@@ -97,7 +112,9 @@ Result<std::string> StoredKey::of(std::string_view event, const schema::Json& in
     }
     if (found) return key_in_json(*found);
     // The input has names that the stored value lacks: that of a union's branch, or Protobuf's json_name.
-    if (const schema::Json* const given = input.find(field_)) return key_in_json(given->dump());
+    if (const schema::Json* const given = input.find(field_)) {
+        return given->is(schema::Json::Kind::kNumber) ? plain_number(given->dump()) : key_in_json(given->dump());
+    }
     return schema::invalid("it lacks the field " + schema::shown(field_) + " of --key-name");
 }
 
