@@ -211,7 +211,11 @@ final class GroupCases {
         expect(events.subList(2, 6), unflushed);
         refused(Code.INVALID_ARGUMENT, unflushed::commit);
         refused(Code.INVALID_ARGUMENT, unflushed::close);
-        broken.set(false);
+        try (GroupReader failedOnce = groups.join(group, buffering)) {
+            expect(events.subList(2, 6), failedOnce);
+            refused(Code.INVALID_ARGUMENT, failedOnce::commit);
+            broken.set(false);
+        }
         try (GroupReader reader = groups.join(group, buffering)) {
             expect(events.subList(2, 10), reader);
             Thread.currentThread().interrupt();
@@ -333,6 +337,12 @@ final class GroupCases {
 
     void losses() {
         groups.create(group, GroupConfig.of(stream));
+        write(stream);
+        rescale(stream, 1);
+        streams.truncate(streams.tail(stream));
+        try (GroupReader first = join("a")) {
+            refused(Code.TRUNCATED, () -> first.next(Driver.PATIENCE));
+        }
         write(stream);
         streams.truncate(streams.tail(stream));
         List<String> events = write(stream);

@@ -283,7 +283,9 @@ final class GroupInbox {
         }
         fetch(lane);
         if (next.item instanceof SegmentReader.Gap gap) {
-            lane.returned = Math.min(gap.offset(), lane.fetcher.span.end());
+            // A segment that is gone has no offset behind the gap. Without the mark for a segment's end, each new
+            // reader would meet the same gap.
+            lane.returned = gap.offset() > lane.returned ? Math.min(gap.offset(), lane.fetcher.span.end()) : -1;
             unsettled.add(lane);
             throw new MillraceException(
                     Code.TRUNCATED, "a truncation deleted unread events of segment " + lane.segment);

@@ -86,6 +86,8 @@ public final class GroupReader implements AutoCloseable {
     private final Runnable onRejoin;
     private final ReentrantLock inUse = new ReentrantLock();
     private final AtomicBoolean closing = new AtomicBoolean();
+    /** A flush that threw may have lost its buffer, so the next one may succeed with nothing to write. */
+    private boolean flushFailed;
 
     GroupReader(GroupCalls calls, GroupName group, Options options) {
         core = calls.core;
@@ -171,7 +173,12 @@ public final class GroupReader implements AutoCloseable {
         inUse.lock();
         try {
             inbox.takeBackLast();
-            if (inbox.failure() == null) settle();
+            if (inbox.failure() != null) return;
+            if (flushFailed) {
+                flush.run();
+            } else {
+                settle();
+            }
         } finally {
             try {
                 member.leave(core.options.connectTimeout);
@@ -198,7 +205,9 @@ public final class GroupReader implements AutoCloseable {
     }
 
     private void settle() {
+        flushFailed = true;
         flush.run();
+        flushFailed = false;
         inbox.settle();
     }
 }
