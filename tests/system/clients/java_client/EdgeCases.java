@@ -116,7 +116,14 @@ final class EdgeCases {
                 refused(Code.UNAVAILABLE, () -> fill(writers.get(0), 5).close(Duration.ofMillis(50)));
         check(late.mayHaveTakenEffect() && late.getMessage().contains("5 unacknowledged"), late);
         CompletableFuture<Void> flushed = fill(writers.get(1), 7).flush();
-        equal(7L, waiting.close(Duration.ofMillis(50)));
+        writers.get(1).write(bytes("locked")).whenComplete((nothing, failure) -> {
+            synchronized (this) {
+                notifyAll();
+            }
+        });
+        synchronized (this) {
+            equal(8L, waiting.close(Duration.ofMillis(50)));
+        }
         refused(Code.CLOSED, flushed::join);
 
         // The client waits neither for an abandoned writer nor for a transaction.

@@ -29,6 +29,11 @@ final class Core {
         default long failedEvents() {
             return 0;
         }
+
+        /** Returns how many events have failed or still wait. */
+        default long unacknowledgedEvents() {
+            return 0;
+        }
     }
 
     final ClientOptions options;
@@ -138,7 +143,7 @@ final class Core {
                 CompletableFuture.allOf(all.stream().map(Drain::begin).toArray(CompletableFuture<?>[]::new)), timeout);
         all.forEach(Drain::abandon);
         close();
-        return all.stream().mapToLong(Drain::failedEvents).sum() - failedBefore;
+        return all.stream().mapToLong(Drain::unacknowledgedEvents).sum() - failedBefore;
     }
 
     /** Any thread but the client's own. */

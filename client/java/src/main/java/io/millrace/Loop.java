@@ -28,6 +28,8 @@ import java.util.function.Supplier;
 final class Loop implements Executor {
     private static final int AT_ONCE = 64;
     private static final int BLOCKED_MAX = 256;
+    /** A callback may be slow, or wait for a lock that the closing thread holds. */
+    private static final long END_SECONDS = 2;
 
     /** Lets a future recognize the thread of any client, without a field for it. */
     static final class ClientThread extends FastThreadLocalThread {
@@ -180,7 +182,7 @@ final class Loop implements Executor {
             // Connections need a few more tasks to close their sockets.
             execute(() -> thread.parent().shutdownGracefully(0, 1, TimeUnit.SECONDS));
         });
-        thread.parent().terminationFuture().awaitUninterruptibly();
+        thread.parent().terminationFuture().awaitUninterruptibly(END_SECONDS, TimeUnit.SECONDS);
         blocking.shutdownNow();
         awaited.forEach(waiting -> waiting.completeExceptionally(closedError().withEffect(true)));
     }

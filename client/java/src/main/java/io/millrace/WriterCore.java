@@ -58,6 +58,13 @@ final class WriterCore implements Core.Drain {
         return staging.failedEvents();
     }
 
+    @Override
+    public long unacknowledgedEvents() {
+        synchronized (staging) {
+            return staging.failedEvents() + staging.unsettledEvents();
+        }
+    }
+
     String nameOf(SegmentId segment) {
         return stream.nameOf(segment)
                 + (transaction == null
