@@ -144,15 +144,18 @@ Result<std::optional<std::uint64_t>> FlinkRest::backlog_bytes(const std::string&
     return total;
 }
 
-Result<std::optional<double>> FlinkRest::busy_subtasks(const std::string& id, const Vertex& vertex) {
+Result<std::optional<Busy>> FlinkRest::busy_subtasks(const std::string& id, const Vertex& vertex) {
     const std::string path = "/jobs/" + id + "/vertices/" + vertex.id + "/subtasks/metrics";
-    MR_TRY(const Json values, ask(send_, path + "?agg=avg&get=busyTimeMsPerSecond"));
-    std::optional<double> busy;
+    MR_TRY(const Json values, ask(send_, path + "?agg=avg,max&get=busyTimeMsPerSecond"));
+    std::optional<Busy> busy;
     for (const Json& value : values) {
         // A subtask that has not reported yet would be missing from a sum. A source of the
         // old kind reports the text "NaN".
-        const Json& mean = member(value, "avg");
-        busy = mean.is_number() ? std::clamp(mean.get<double>() / 1000, 0.0, 1.0) * vertex.running : 0;
+        const auto share = [&](const char* name) {
+            const Json& millis = member(value, name);
+            return millis.is_number() ? std::clamp(millis.get<double>() / 1000, 0.0, 1.0) : 0;
+        };
+        busy = Busy{share("avg") * vertex.running, std::max(share("avg"), share("max"))};
     }
     return busy;
 }

@@ -29,6 +29,12 @@ struct Vertex {
     std::string name = {};  // fit for a message
 };
 
+// In seconds per second.
+struct Busy {
+    double total = 0;    // of all subtasks of a vertex
+    double hottest = 0;  // of the busiest one
+};
+
 struct Job {
     std::string state;             // such as RUNNING
     std::vector<Vertex> vertices;  // only of a running job
@@ -49,8 +55,8 @@ public:
     Result<void> set_bounds(const std::string& id, const std::vector<Vertex>& vertices);
     // Returns the sum of the sources' pendingBytes, or nothing if none reports it.
     Result<std::optional<std::uint64_t>> backlog_bytes(const std::string& id, const std::vector<Vertex>& vertices);
-    // Returns the busy time of all the vertex's subtasks, in seconds per second, or nothing if Flink has none yet.
-    Result<std::optional<double>> busy_subtasks(const std::string& id, const Vertex& vertex);
+    // Returns the busy time of the vertex's subtasks, or nothing if Flink has none yet.
+    Result<std::optional<Busy>> busy_subtasks(const std::string& id, const Vertex& vertex);
     // Returns the parallelism that the job's program gave to operators without their own, or 0.
     Result<int> default_parallelism(const std::string& id);
     Result<int> free_slots();

@@ -29,6 +29,14 @@ int highest(const Job& job, int Vertex::* field) { return std::ranges::max(job.v
 
 int bound(const Vertex& vertex, int target) { return std::min(std::max(target, vertex.lower), vertex.most); }
 
+// A hot subtask keeps its excess at any parallelism, and only the rest of the load spreads. That alone is no reason to
+// grow, because more subtasks do not help a single key.
+int subtasks_for(const Busy& busy, int running) {
+    const double usual = running > 1 ? (busy.total - busy.hottest) / (running - 1) : busy.total;
+    const double skewed = usual * running / std::max(kBusyWanted - (busy.hottest - usual), 0.05);
+    return static_cast<int>(std::ceil(std::max(busy.total / kBusyWanted, std::min<double>(skewed, running))));
+}
+
 // Flink does not tell which vertices have a parallelism of their own. The job's is the default, if a vertex still has
 // that, and else the one that explains most vertices.
 int common_parallelism(const Job& job, int configured) {
@@ -149,7 +157,13 @@ Result<Job> Follower::unpinned(const Job& job) {
     std::erase_if(movable.vertices, is_pinned);
     const int common = common_parallelism(movable, configured);
     for (const Vertex& vertex : movable.vertices) {
-        if (bound(vertex, common) != vertex.upper) pin(vertex, "the job's is " + std::to_string(common));
+        if (bound(vertex, common) == vertex.upper) continue;
+        if (configured > 0 && common != configured) {
+            return Error{ErrorCode::kFailedPrecondition,
+                         "the job was rescaled before, and its vertices differ in parallelism; name those that keep "
+                         "their own with --pin"};
+        }
+        pin(vertex, "the job's is " + std::to_string(common));
     }
     std::erase_if(movable.vertices, is_pinned);
     if (movable.vertices.empty())
@@ -177,12 +191,12 @@ Result<void> Follower::measure(Time now, const Job& job, const Job& movable) {
     load.need = 1;
     load.saturated = false;
     for (const Vertex& vertex : movable.vertices) {
-        MR_TRY(const std::optional<double> busy, flink_.busy_subtasks(options_.job, vertex));
+        MR_TRY(const std::optional<Busy> busy, flink_.busy_subtasks(options_.job, vertex));
         if (!busy) load.need.reset();
         if (!busy || !load.need) continue;
-        load.need = std::max(*load.need, std::min(vertex.most, static_cast<int>(std::ceil(*busy / kBusyWanted))));
+        load.need = std::max(*load.need, std::min(vertex.most, subtasks_for(*busy, vertex.running)));
         // More than the upper bound helps only if the job has the slots for that bound.
-        load.saturated |= *busy >= kBusySaturated * vertex.upper && vertex.upper < vertex.most;
+        load.saturated |= busy->total >= kBusySaturated * vertex.upper && vertex.upper < vertex.most;
     }
     load_ = load;
     return ok();

@@ -170,6 +170,14 @@ TEST_F(FlinkFollower, KeepsTheSubtasksThatTheBusyTimeNeeds) {
     EXPECT_EQ(upper(), 1);
 }
 
+TEST_F(FlinkFollower, KeepsTheSubtasksThatAHotOneNeeds) {
+    run(11, 8);
+    replies[kJobPath + "/vertices/" + vertices[0].id + "/subtasks/metrics?agg=avg,max&get=busyTimeMsPerSecond"] =
+        Reply{200, R"([{"avg": 256, "max": 912}])"};
+    run(600, 1);
+    EXPECT_EQ(upper(), 8);
+}
+
 TEST_F(FlinkFollower, SettlesAboveEveryLoadWithoutSwinging) {
     for (work = 0.3; work < 40; work *= 2.6) {
         run(500, 1);
@@ -214,6 +222,15 @@ TEST_F(FlinkFollower, TellsAPinnedSourceByTheJobsDefault) {
     run(11, 4);
     EXPECT_EQ(said.back(), "4 segments: scaling up from 2 to 4: 'out'");
     EXPECT_EQ(upper(), 8);
+}
+
+TEST_F(FlinkFollower, DoesNotGuessThePinsOfARescaledJob) {
+    vertices = {{std::string(32, '1'), 8, 64, 1, 8, "in"}, {std::string(32, '2'), 4, 64, 1, 4, "out"}};
+    configured = 2;
+    EXPECT_NE(failure(1).find("--pin"), std::string::npos);
+    options.pins = {"in"};
+    run(11, 6);
+    EXPECT_EQ(said.back(), "6 segments: scaling up from 4 to 6: 'out'");
 }
 
 TEST_F(FlinkFollower, PinsByName) {
