@@ -43,6 +43,7 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
     /** In a HybridSource, the last completed checkpoint belongs to an earlier source. */
     private boolean followsAnotherSource;
 
+    private boolean hadAllReaders;
     private long firstCheckpoint = Long.MAX_VALUE;
 
     StreamEnumerator(
@@ -103,6 +104,10 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
 
     /** A job with short intervals takes its checkpoints before the second tick, and gets no extra ones. */
     private void watch() {
+        // A reader that got no splits here, and never asks for any, would wait in the earlier source for ever.
+        for (int i = 0; followsAnotherSource && hadAllReaders && !closed && i < context.currentParallelism(); ++i) {
+            if (!context.registeredReaders().containsKey(i)) throw wentBack(i);
+        }
         if (closed || !hasAllReaders() || !planner.needsCheckpoint() && !followsAnotherSource) {
             ticksInNeed = 0;
         } else if (++ticksInNeed >= 2) {
@@ -203,6 +208,7 @@ final class StreamEnumerator implements SplitEnumerator<Split, Planner.State>, P
     @Override
     public void addReader(int subtask) {
         if (planner == null) return;
+        hadAllReaders |= hasAllReaders();
         planner.reset(subtask, List.of());
         context.sendEventToSourceReader(subtask, new Messages.RollCall());
     }
