@@ -110,7 +110,7 @@ public final class MillraceClient implements AutoCloseable {
      * Lets open writers flush, and group readers leave, for this long at most, also on an interrupted thread. Then it
      * ends the client's thread and connections, and waiting calls fail. It does not flush transactions.
      *
-     * @return the number of events that stayed without an acknowledgement, which the client also logs
+     * @return the number of events that were waiting and got no acknowledgement, which the client also logs
      */
     public long close(Duration timeout) {
         long givenUp = core.close(timeout);
