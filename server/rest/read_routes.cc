@@ -137,7 +137,8 @@ private:
         if (!call_.caller || clock.now() < check_at_) co_return ok();
         Result<auth::Identity> caller = co_await transfer_.log_in();
         plan_check();
-        if (!caller && !caller.error().is(ErrorCode::kUnavailable)) co_return caller.error();
+        // The user's other tokens keep the session alive, so nothing else would end a token that is never checked.
+        if (!caller && (call_.caller->expires || !caller.error().is(ErrorCode::kUnavailable))) co_return caller.error();
         if (caller) call_.caller = std::move(*caller);
         co_return check_transfer(call_, Permission::kRead, {});
     }

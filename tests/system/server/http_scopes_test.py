@@ -181,6 +181,21 @@ class ScopesTest(SecureTest):
             self.assertEqual(follower.event()["text"], "native")
             follower.close()
 
+    def test_failed_logins_do_not_keep_a_follower_alive(self):
+        self.start()
+        brief, lasting = self.with_token("t1", life_s=6).follow(), self.trial[0].follow()
+        # New keys make the server forget the tokens that it has verified.
+        keys = self.secrets.directory / "issuer.pem"
+        keys.write_text(keys.read_text() * 2)
+        with closing(brief), closing(lasting), ThreadPoolExecutor(1) as pool:
+            self.assertEqual(brief.next()[0], "position")
+            message = pool.submit(brief.next)
+            for number in range(100_000):
+                if message.done():
+                    break
+                self.stream_of(f"Bearer a.b.{number}").rest.send("GET", f"{self.trial[0].path}/page")
+            self.assertEqual(message.result()[0], "failure")
+
     def test_each_follower_ends_with_its_own_credentials(self):
         self.start()
         lasting = self.with_token("t1").follow()
