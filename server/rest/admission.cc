@@ -24,7 +24,8 @@ HttpResponse entry_refusal(const Error& error) {
 }  // namespace
 
 void Admission::close() {
-    for (events::Shares* const shares : {&places_, &appends_, &bodies_, &batches_}) shares->close();
+    for (events::Shares* const shares : {&places_, &appends_, &unpacking_, &replies_, &bodies_, &batches_})
+        shares->close();
 }
 
 // More requests at once than the scope may make in a second would only delay each other until all time out. Appends
@@ -67,8 +68,12 @@ Task<Result<std::string>> Admission::Ticket::receive(telemetry::HttpCall& call, 
     };
     MR_CO_TRY(std::string body, co_await call.body.read(has_room));
     if (form.is_plain()) co_return body;
-    if (!co_await batch_.resize(bytes_max, clock, clock.now() + call.time))
-        co_return no_memory("events", all_.batches_);
+    // One at a time, so that a scope fills neither the queue for `work_` nor its own memory with reservations.
+    events::Shares::Grant turn{all_.unpacking_, owner, 1};
+    until = clock.now() + call.time;
+    if (!co_await turn.resize(1, clock, until))
+        co_return no_share("the server unpacks one body of a scope at a time", "try again, or send plain bodies");
+    if (!co_await batch_.resize(bytes_max, clock, until)) co_return no_memory("events", all_.batches_);
     const Permits::Permit permit = co_await all_.work_.take();
     MR_CO_TRY(body,
               co_await run_blocking(all_.runtime_.blocking, [&] { return form.open(std::move(body), bytes_max); }));
@@ -110,10 +115,11 @@ Result<void> Admission::Ticket::hold_events(std::size_t bytes) {
     return no_memory("events", all_.batches_);
 }
 
-void Admission::Ticket::account_for(HttpResponse& response) const {
-    if (response.body.size() <= kSmallReplyBytes) return;
+Task<void> Admission::Ticket::account_for(HttpResponse& response, MonotonicTime until) const {
+    if (response.body.size() <= kSmallReplyBytes) co_return;
     auto memory = std::make_shared<events::Shares::Grant>(all_.replies_, owner);
-    if (memory->try_resize(response.body.size())) response.account = std::move(memory);
+    const std::size_t bytes = std::min(response.body.size(), all_.replies_.limit());
+    if (co_await memory->resize(bytes, all_.runtime_.clock, until)) response.account = std::move(memory);
 }
 
 }  // namespace millrace::server::rest

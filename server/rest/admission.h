@@ -45,8 +45,8 @@ public:
         HttpResponse refusal() { return std::move(refusal_); }
         // Holds memory for the events of an append. kNoSpace names the limit.
         Result<void> hold_events(std::size_t bytes);
-        // Lets a slow client take a large reply at this owner's cost.
-        void account_for(HttpResponse& response) const;
+        // Lets a slow client take a large reply at this owner's cost. The request keeps its place while it waits.
+        Task<void> account_for(HttpResponse& response, MonotonicTime until) const;
 
         const events::Owner owner;
         const Pace pace;
@@ -71,6 +71,7 @@ private:
     events::Shares admitted_;
     events::Shares places_;
     events::Shares appends_{kAppendsMax};
+    events::Shares unpacking_{kAppendsMax};
     events::Shares bodies_;
     events::Shares batches_;
     events::Shares replies_;

@@ -74,8 +74,12 @@ private:
 std::string scope_to_charge(const Job& job) {
     std::string scope = header_of(job.path.contains("scope") ? job.path : job.query, "scope");
     if (!check_internal_name("scope", scope)) return "";
-    if (!job.caller || job.caller->may(Permission::kRead, auth::scope_resource(scope))) return scope;
+    if (!job.caller) return scope;
     const std::string stream = header_of(job.path, "stream");
+    // A reader's appends would hold the writers' places until their bodies have arrived.
+    if (job.match.handle == append_events)
+        return job.caller->may(Permission::kReadUpdate, auth::stream_resource(scope, stream)) ? scope : "";
+    if (job.caller->may(Permission::kRead, auth::scope_resource(scope))) return scope;
     return !stream.empty() && job.caller->may(Permission::kRead, auth::stream_resource(scope, stream)) ? scope : "";
 }
 
@@ -238,7 +242,7 @@ private:
             jobs_.erase(job);
         });
         while (!job->reply) co_await job->replied.wait();
-        ticket.account_for(*job->reply);
+        co_await ticket.account_for(*job->reply, job->reply_by);
         co_return std::move(*job->reply);
     }
 

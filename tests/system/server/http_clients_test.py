@@ -206,6 +206,15 @@ class SendersTest(ClientsCase):
         # This client reads only after it has sent everything.
         self.answers(self.post(bytes(40 * MIB)), 413, "8388608")
 
+    def test_a_burst_of_packed_bodies_waits(self):
+        self.start("--http-request-timeout-seconds", "100")
+        packed = gzip.compress(b"some line of a log file\n" * 5000)
+        heads = (f"Content-Length: {len(packed)}", "Content-Encoding: gzip")
+        senders = [self.begin(*heads, query="format=lines") for _ in range(200)]
+        for sender in senders:
+            sender.sendall(packed)
+        self.assertEqual({reply_on(sender)[0] for sender in senders}, {200})
+
     def test_a_slow_reader_keeps_its_connection(self):
         self.start("--http-connections-max", "2")
         self.stream.append(b"x" * (8 * MIB))
