@@ -10,6 +10,8 @@ namespace {
 
 // A follower may block memory that others wait for this long. It loses nothing, because it resumes.
 constexpr std::chrono::seconds kBlocksMemoryMax{1};
+// Slow followers of one scope would otherwise end each other in turns, and none would ever get the event.
+constexpr std::chrono::seconds kBlocksOwnScopeMax{15};
 
 std::size_t weight_of(const std::map<std::string, std::size_t>& weights, const std::string& name) {
     const auto found = weights.find(name);
@@ -85,14 +87,16 @@ Task<bool> Followers::Place::reserve(std::size_t bytes) {
         // A scope that only lacks a share of the free memory waits at its own cost.
         const bool is_full = all_.memory_.free() < bytes;
         for (const auto& [place, since] : all_.sending_) {
-            const bool is_in_the_way = is_full || place->owner_.scope == owner_.scope;
-            if (is_in_the_way && clock.now() - since >= kBlocksMemoryMax) place->outlet_->close();
+            const bool is_own = place->owner_.scope == owner_.scope;
+            if ((is_full || is_own) && clock.now() - since >= (is_own ? kBlocksOwnScopeMax : kBlocksMemoryMax))
+                place->outlet_->close();
         }
     }
     co_return false;
 }
 
 Task<bool> Followers::Place::send(std::string& text) {
+    grant_.shrink(text.size());  // the reservation was for the worst case
     if (has_reserved()) all_.sending_[this] = all_.clock_.now();
     const bool sent = co_await outlet_->send(text);
     std::string{}.swap(text);

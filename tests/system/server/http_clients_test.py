@@ -261,6 +261,15 @@ class FollowersTest(ClientsCase):
             connection.sendall(f"GET {self.stream.path}/follow HTTP/1.0\r\n\r\n".encode())
             self.assertIn(b"\r\n\r\nretry: 1000\n", reply.read())
 
+    @tiers.second
+    def test_slow_followers_do_not_end_each_other(self):
+        self.start()
+        self.stream.append(b"x" * 7_000_000)
+        with ExitStack() as stack:
+            followers = [stack.enter_context(closing(self.stream.follow(**{"from": "head"}))) for _ in range(3)]
+            time.sleep(3)  # the followers' speed
+            self.assertEqual([follower.event()["size"] for follower in followers], [7_000_000] * 3)
+
     def test_the_example_of_the_page(self):
         self.start()
         example = next(block for block in blocks_of("../use/http.md", "Follow") if "sseclient" in block)
