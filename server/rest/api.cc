@@ -132,7 +132,7 @@ public:
         // An EventSource cannot set headers.
         if (match.handle == follow_stream && call.request.authorization.empty()) {
             const auto query = parse_query(call.query);
-            if (query && query->contains("access_token"))
+            if (query && !header_of(*query, "access_token").empty())
                 call.request.authorization = "Bearer " + query->at("access_token");
         }
         HttpResponse response = co_await answer_route(call, std::move(match), is_shared);

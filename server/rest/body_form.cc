@@ -74,6 +74,10 @@ Result<BodyForm> BodyForm::of(const Headers& headers) {
     if (headers.contains("content-range")) {
         return bad_input("the server cannot join the parts of a body; send all of it, without Content-Range");
     }
+    const std::string trailer = lower_case(header_of(headers, "trailer"));
+    if (trailer.find("digest") != trailer.npos || trailer.find("content-md5") != trailer.npos) {
+        return bad_input("the server cannot check a digest in a trailer; send it as a header");
+    }
     for (const char* const header : {"content-digest", "repr-digest", "digest", "content-md5"}) {
         if (headers.contains(header)) MR_TRY_VOID(form.add_digests(headers, header));
     }
@@ -124,9 +128,15 @@ Result<void> check_reading(const std::string& content_type, std::string_view bod
         return unsupported_form(std::string{"the body is compressed; add the header Content-Encoding: "} +
                                 (coding == Coding::kGzip ? "gzip" : "zstd"));
     }
+    if (body.starts_with("\xfd\x37zXZ") || body.starts_with("PK\x03\x04") || body.starts_with("\x04\x22\x4d\x18") ||
+        (body.starts_with("BZh") && body.size() > 10 && body.substr(4, 6) == "1AY&SY")) {
+        return unsupported_form("the body is compressed with xz, zip, lz4 or bzip2; send it plain, or as gzip or zstd");
+    }
     const std::string charset = charset_of(type);
     const bool is_wide = charset.starts_with("utf-16") || charset.starts_with("utf-32") ||
-                         body.starts_with("\xff\xfe") || body.starts_with("\xfe\xff");
+                         is_among(charset, {"unicode", "utf16", "ucs-2"}) ||
+                         body.starts_with(std::string_view{"\0\0\xfe\xff", 4}) || body.starts_with("\xff\xfe") ||
+                         body.starts_with("\xfe\xff");
     // Lines keep their bytes, and ASCII means the same in the other charsets.
     const bool is_foreign = reading == Reading::kJson && !is_among(charset, {"", "utf-8", "utf8"}) &&
                             std::ranges::any_of(body, [](char byte) { return static_cast<unsigned char>(byte) > 127; });
