@@ -6,6 +6,7 @@
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 #include "common/base/crc32c_pieces.h"
+#include "common/base/error_reasons.h"
 
 namespace millrace::container {
 
@@ -264,8 +265,8 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
             decoded.operation.what = decode_merge(in);
             break;
         default:
-            return Error{ErrorCode::kUnsupported, "operation type " + std::to_string(header.type) +
-                                                      " is unknown; a newer version wrote this log"};
+            return Error{ErrorCode::kUnsupported, "operation type " + std::to_string(header.type) + " is unknown; " +
+                                                      kNewerVersionWrote + "this log"};
     }
     if (in.failed() || (!has_data && in.remaining() != 0)) {
         return operation_corrupt("an operation of type " + std::to_string(header.type) + " has " +
