@@ -98,9 +98,9 @@ TEST(ClusterStateTest, AZoneHasAPlainName) {
         EXPECT_FALSE(check_zone(name).ok()) << name;
 }
 
-TEST(ClusterStateTest, RecordsWithoutTheNewerFieldsAreOfLevelOne) {
-    EXPECT_EQ(decode_registration("\x08\x01\x10\x07").value().report.level, 1u);
-    EXPECT_EQ(decode_status("\x08\x01").value().level, 1u);
+// No release has written such records. They must still decode, so that the refusal can name the level.
+TEST(ClusterStateTest, RecordsWithoutTheNewerFieldsAreBelowTheOldestLevel) {
+    EXPECT_LT(decode_registration("\x08\x01\x10\x07").value().report.level, kOldestLevel);
     EXPECT_EQ(decode_settings("\x08\x01").value(), (Settings{.level = 1, .log = LogKind::kBookKeeper}));
 }
 
