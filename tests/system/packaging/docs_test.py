@@ -24,7 +24,7 @@ def source_strings():
     for room in ROOMS:
         for at, _, names in os.walk(os.path.join(ROOT, room)):
             for name in names:
-                if name.endswith(".cc") and not name.endswith("_test.cc"):
+                if name.endswith((".cc", ".h")) and not name.endswith("_test.cc"):
                     source = text_of(os.path.relpath(os.path.join(at, name), ROOT))
                     joined.append(re.sub(r'"\s*\n\s*"', "", source))
     return "\n".join(joined)
