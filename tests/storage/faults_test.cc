@@ -28,7 +28,7 @@ protected:
         clear_faults();
     }
     std::size_t open_uploads() {
-        const HttpReply listed =
+        const web::HttpReply listed =
             other_client()
                 ->client()
                 .send({.method = "GET", .name = std::nullopt, .query = {{"uploads", ""}, {"prefix", prefix_}}})

@@ -162,8 +162,8 @@ private:
         std::_Exit(2);
     }
     std::string control(const std::string& path) {
-        const Result<HttpReply> answer =
-            Http{asio_.bundle().clock, ""}.send({.url = endpoint_ + path, .silence_max = std::chrono::minutes{2}});
+        const Result<web::HttpReply> answer = web::Http{
+            asio_.bundle().clock, "", {}}.send({.url = endpoint_ + path, .silence_max = std::chrono::minutes{2}});
         EXPECT_OK(answer);
         return answer ? std::string{as_text(answer->body.view())} : "";
     }
