@@ -2,6 +2,7 @@
 #include "cli/input/row_reader.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/base/lines.h"
 #include "common/schema/walk.h"
@@ -152,7 +153,8 @@ Result<EventInput::Item> RowReader::next_row() {
     if (has_lines) joined_ = row.text;
     // Most TSV files have no quoting. If each line has all its tabs, the quotes are part of the text.
     const auto tabs = std::ranges::count(line, '\t');
-    bool has_whole_rows = has_lines && column_.separator == '\t' && tabs > 0;
+    bool has_whole_rows =
+        has_lines && column_.separator == '\t' && tabs > 0 && (width_ == 0 || std::cmp_equal(tabs + 1, width_));
     while (cells_.is_open()) {
         MR_TRY(const Item more, lines_.next());
         if (more.end || joined_.size() + more.text.size() >= kRowBytesMax) {

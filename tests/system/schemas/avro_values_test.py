@@ -207,9 +207,9 @@ class KeysTest(SchemaTest):
         message = 'syntax = "proto3"; message M { int64 user_id = 1; }'
         self.check(message, "userId", {"7": ['{"userId": "7"}', '{"user_id": 7.0}']})
         self.check({"type": "object"}, "k", {"1.5": ['{"k": 1.5}', '{"k": 1.50}', '{"k": 15e-1}']})
+        self.check({"type": "object"}, "a.b", {"1": ['{"a.b": 1, "a": {"b": 2}}', '{"a": {"b": 1.0}}']})
         renamed = 'syntax = "proto3"; message M { int64 c = 1 [json_name = "k"]; }'
         self.check(renamed, "k", {"7": ['{"k": "7"}', '{"k": 7.0}']})
-        self.check({"type": "object"}, "a.b", {"1": ['{"a.b": 1, "a": {"b": 2}}', '{"a": {"b": 1.0}}']})
 
     @tiers.first
     def test_an_envelope_is_keyed_by_its_row(self):
