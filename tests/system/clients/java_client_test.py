@@ -213,7 +213,7 @@ class StandaloneTest(SecureCase):
 
     def test_edges(self):
         self.run_cases("nulls", "twoThreads", "streamMadeAgain", "closingFlushes", "closingEndsInTime", kind="edge")
-        self.assertIn("closed with 7 unacknowledged events", self.java.log.read_text())
+        self.assertIn("closed with 8 unacknowledged events", self.java.log.read_text())
         self.assertNotIn("Epoll", self.java.log.read_text())
 
     def test_groups(self):
