@@ -59,7 +59,8 @@ class AdminTest(SystemTest):
         self.assertEqual(len(containers), 16)
         self.assertEqual(sum(row["segments"] for row in containers.values()), len(segments))
         objects = self.table("objects", server.directory)
-        self.assertEqual({row["kind"] for row in objects}, {"data", "snapshot"})
+        # The small journal makes as many windows as the timing gives, and many windows get an index.
+        self.assertEqual({row["kind"] for row in objects} - {"index"}, {"data", "snapshot"})
         files = self.table("journal", server.directory)
         self.assertEqual(
             [row["file"] for row in files],
