@@ -14,7 +14,7 @@ namespace {
 // A remembered choice takes about 200 bytes, so this price also bounds their memory.
 constexpr std::size_t kChoicePrice = 128;
 
-// What a reading of a value has to assume, summed over all its parts.
+// Counts the assumptions that one interpretation of a value needs, over all its parts.
 struct Strain {
     std::size_t loose = 0;   // values of kLooseGrade or worse
     std::size_t absent = 0;  // fields that take a default

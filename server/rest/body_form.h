@@ -38,7 +38,7 @@ private:
     std::vector<Digest> digests_;
 };
 
-// What a route makes of a body.
+// Says how a route parses a body.
 enum class Reading : std::uint8_t { kBytes, kLines, kJson };
 
 // kUnsupported if the type or the first bytes of an unpacked body show that this reading would spoil it.

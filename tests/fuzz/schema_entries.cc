@@ -22,7 +22,7 @@ bool decodes(const schema::Schema& reader, const schema::Schema& writer, std::st
     return true;
 }
 
-// Whatever the encoder makes of a printed value must print the same.
+// A value must print the same after the encoder has stored its printed form.
 void check_copy(const schema::Schema& avro, std::string_view body, schema::Dialect dialect) {
     const Result<schema::Decoder> decoder = avro.decoder_for(avro, dialect);
     std::string text;
