@@ -270,7 +270,10 @@ class FollowersTest(ClientsCase):
         self.stream.append(b"x" * 7_000_000)
         with ExitStack() as stack:
             followers = [stack.enter_context(closing(self.stream.follow(**{"from": "head"}))) for _ in range(3)]
-            time.sleep(3)  # the followers' speed
+            # Each follower has the start of the event before any of them reads it, so all three hold memory at once.
+            for follower in followers:
+                self.assertEqual(follower.next()[0], "position")
+                self.assertTrue(follower.file.peek(1).startswith((b"id:", b"data:")))
             self.assertEqual([follower.event()["size"] for follower in followers], [7_000_000] * 3)
 
     def test_the_example_of_the_page(self):
