@@ -53,6 +53,10 @@ inline constexpr Feature kTrustDisks{kThirdLevel};
 inline constexpr Feature kStorageChecks{kFourthLevel};
 // The registry stores the setting normalize, schemas of over 128 KiB, and subjects beyond ASCII.
 inline constexpr Feature kWiderSchemas{kFourthLevel};
+// Sealed segments that nobody reads leave memory and snapshots, with snapshot 4.
+inline constexpr Feature kShelvedSegments{kFourthLevel};
+// Streams whose keys are divided into partitions, and all that the Kafka port stores.
+inline constexpr Feature kTopics{kFourthLevel};
 
 }  // namespace feature
 
