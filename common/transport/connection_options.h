@@ -14,6 +14,7 @@
 #include "common/base/buffer_pool.h"
 #include "common/runtime/memory_budget.h"
 #include "common/runtime/signal.h"
+#include "common/transport/framing.h"
 #include "common/wire/frame.h"
 
 namespace millrace::transport {
@@ -112,6 +113,8 @@ struct ConnectionOptions {
 
     // If null, connections have no shared memory limit and no counters.
     ConnectionResources* resources = nullptr;
+    // keep_alive_every needs kTyped.
+    Framing framing = Framing::kTyped;
 };
 
 // While other connections wait for budget, a frame that holds some must arrive at this rate after the grace period.

@@ -79,6 +79,22 @@ TEST(Connection, ReceivesAllWholeFramesOfOneRead) {
     });
 }
 
+TEST(Connection, ReceivesFramesThatHaveOnlyALength) {
+    run([](Runtime runtime) -> Task<void> {
+        Ends ends{runtime, {.max_payload_bytes = 100, .framing = Framing::kLengthOnly}};
+        ends.peer->arrive(from_hex("00000001 61 00000000 00000002 6263 000000"));
+        auto frames = co_await ends.connection.receive();
+        std::vector<std::string> payloads;
+        if (frames)
+            for (const Frame& frame : *frames) payloads.emplace_back(as_text(frame.payload));
+        EXPECT_EQ(payloads, (std::vector<std::string>{"a", "", "bc"}));
+        ends.peer->arrive(from_hex("65"));
+        EXPECT_FALSE(co_await ends.connection.receive());
+        EXPECT_EQ(ends.connection.end_reason(), EndReason::kBadLength);
+        co_await ends.connection.close();
+    });
+}
+
 // Frames stay intact while more bytes arrive, however the input is split and whether or not the caller keeps them.
 TEST(Connection, KeepsFramesIntactHoweverBytesArrive) {
     struct Way {

@@ -72,7 +72,7 @@ void Connection::look() {
 // Each check_*() function returns whether the connection is still waiting for something.
 bool Connection::check_receiving(MonotonicTime now) {
     bool pending = false;
-    if (received_bytes_ < wire::kFrameHeaderBytes && options_.first_frame_limit.count() > 0) {
+    if (received_bytes_ < header_bytes(options_.framing) && options_.first_frame_limit.count() > 0) {
         pending = true;
         if (now - opened_at_ >= options_.first_frame_limit) {
             MR_PROBE("transport.nothing_came");

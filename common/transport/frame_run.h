@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/base/bytes.h"
+#include "common/transport/framing.h"
 #include "common/wire/frame.h"
 
 namespace millrace::transport {
@@ -23,8 +24,8 @@ public:
     class Iterator {
     public:
         FrameView operator*() const {
-            const wire::FrameHeader header = wire::read_frame_header(ByteView{at_, wire::kFrameHeaderBytes});
-            return {header.type, ByteView{at_ + wire::kFrameHeaderBytes, static_cast<std::size_t>(header.length)}};
+            const wire::FrameHeader header = read_header(framing_, at_);
+            return {header.type, ByteView{at_ + header_bytes(framing_), static_cast<std::size_t>(header.length)}};
         }
         Iterator& operator++() {
             const ByteView payload = (**this).payload;
@@ -35,16 +36,18 @@ public:
 
     private:
         friend class FrameRun;
-        explicit Iterator(const std::byte* at) : at_{at} {}
+        Iterator(const std::byte* at, Framing framing) : at_{at}, framing_{framing} {}
         const std::byte* at_;
+        Framing framing_;
     };
 
     FrameRun() = default;
     // REQUIRES: `bytes` are exactly `count` whole frames.
-    FrameRun(Bytes bytes, std::size_t count) : bytes_{std::move(bytes)}, count_{count} {}
+    FrameRun(Bytes bytes, std::size_t count, Framing framing)
+        : bytes_{std::move(bytes)}, count_{count}, framing_{framing} {}
 
-    Iterator begin() const { return Iterator{bytes_.data()}; }
-    Iterator end() const { return Iterator{bytes_.data() + bytes_.size()}; }
+    Iterator begin() const { return Iterator{bytes_.data(), framing_}; }
+    Iterator end() const { return Iterator{bytes_.data() + bytes_.size(), framing_}; }
     std::size_t size() const { return count_; }
     // The memory that holds the frames.
     const Bytes& bytes() const { return bytes_; }
@@ -60,6 +63,7 @@ public:
 private:
     Bytes bytes_;
     std::size_t count_ = 0;
+    Framing framing_ = Framing::kTyped;
 };
 
 }  // namespace millrace::transport

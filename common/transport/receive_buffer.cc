@@ -17,7 +17,8 @@ constexpr std::size_t kLeastReadBytes = 4 * 1024;
 }  // namespace
 
 ReceiveBuffer::ReceiveBuffer(const ConnectionOptions& options)
-    : max_payload_bytes_{options.max_payload_bytes},
+    : framing_{options.framing},
+      max_payload_bytes_{options.max_payload_bytes},
       buffer_bytes_max_{options.receive_buffer_bytes},
       base_bytes_{std::min(kBaseReceiveBytes, options.receive_buffer_bytes)},
       resources_{options.resources},
@@ -38,12 +39,12 @@ Result<void> ReceiveBuffer::cut_frames(FrameRun& run) {
     std::size_t count = 0;
     Result<void> outcome = ok();
     while (count < kFramesPerRun) {
-        frame_bytes_ = wire::kFrameHeaderBytes;
-        if (here() < wire::kFrameHeaderBytes) break;
-        const wire::FrameHeader header =
-            wire::read_frame_header(ByteView{memory_->data + begin_, wire::kFrameHeaderBytes});
+        frame_bytes_ = header_bytes(framing_);
+        if (here() < frame_bytes_) break;
+        const wire::FrameHeader header = read_header(framing_, memory_->data + begin_);
         if (header.length < 0 || static_cast<std::size_t>(header.length) > max_payload_bytes_) [[unlikely]] {
-            outcome = Error{ErrorCode::kBadRequest, wire::to_string(header.type) + " with an announced length of " +
+            const std::string what = framing_ == Framing::kTyped ? wire::to_string(header.type) : "a frame";
+            outcome = Error{ErrorCode::kBadRequest, what + " with an announced length of " +
                                                         std::to_string(header.length) + " bytes; 0 to " +
                                                         std::to_string(max_payload_bytes_) + " are allowed"};
             break;
@@ -53,7 +54,7 @@ Result<void> ReceiveBuffer::cut_frames(FrameRun& run) {
         begin_ += frame_bytes_;
         ++count;
     }
-    if (count > 0) run = FrameRun{Bytes{memory_, ByteView{memory_->data + begin, begin_ - begin}}, count};
+    if (count > 0) run = FrameRun{Bytes{memory_, ByteView{memory_->data + begin, begin_ - begin}}, count, framing_};
     return outcome;
 }
 
@@ -163,7 +164,7 @@ void ReceiveBuffer::received(std::size_t offered, std::size_t count) {
 
 FrameView ReceiveBuffer::head() const {
     const ByteView bytes{memory_->data + begin_, here()};
-    return {wire::read_frame_header(bytes.first(wire::kFrameHeaderBytes)).type, bytes.subspan(wire::kFrameHeaderBytes)};
+    return {read_header(framing_, bytes.data()).type, bytes.subspan(header_bytes(framing_))};
 }
 
 void ReceiveBuffer::skip_frame() {

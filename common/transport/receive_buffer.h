@@ -75,6 +75,7 @@ private:
     void move_to_front();
     void move_to(std::size_t bytes, MemoryBudget::Grant grant, bool large);
 
+    const Framing framing_;
     const std::size_t max_payload_bytes_;
     const std::size_t buffer_bytes_max_;
     const std::size_t base_bytes_;
