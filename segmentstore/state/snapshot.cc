@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/state/snapshot.h"
 
+#include <algorithm>
+#include <span>
+
 #include "common/base/binary.h"
 #include "common/base/error_reasons.h"
 #include "segmentstore/state/index_page.h"
@@ -74,6 +77,83 @@ PastRun take_past_run(LittleEndianReader& in) {
     return {take_object(in), in.u64(), in.u64(), in.u64(), in.u32(), in.u32(), in.u32(), in.i64(), in.i64()};
 }
 
+Result<void> take_snapshot_parts(LittleEndianReader& in, std::span<const std::uint8_t> known,
+                                 std::vector<SnapshotPart>& parts) {
+    for (std::uint8_t left = in.u8(); left > 0; --left) {
+        const std::uint8_t type = in.u8();
+        const ByteView bytes = in.bytes(in.u32());
+        if (in.failed() || (!parts.empty() && type <= parts.back().type)) {
+            return snapshot_corrupt("a list of parts in the snapshot is damaged");
+        }
+        if (std::ranges::find(known, type) == known.end()) {
+            return Error{ErrorCode::kUnsupported,
+                         std::string{kNewerVersionWrote} + "part " + std::to_string(type) + " of the snapshot"};
+        }
+        parts.push_back({type, std::string{as_text(bytes)}});
+    }
+    return ok();
+}
+
+// The caller checks whether `in` has failed.
+Result<void> take_snapshot_row(LittleEndianReader& in, std::uint32_t version, SnapshotSegment& segment) {
+    segment.key = SegmentKey{in.u64()};
+    segment.name = as_text(in.bytes(in.u16()));
+    segment.policy.target_rate = in.i32();
+    segment.policy.scale_type = in.i8();
+    segment.policy.rollover_size_bytes = in.i64();
+    segment.sealed = take_bool(in);
+    segment.length = in.i64();
+    segment.start_offset = in.i64();
+    segment.last_modified_ms = in.i64();
+    segment.newest = Lsn{in.u64()};
+    segment.tiered_end = in.i64();
+    const std::uint32_t attributes = in.u32();
+    const std::uint32_t extents = in.u32();
+    if (in.failed() || segment.name.empty() || attributes > in.remaining() / kAttributeBytes ||
+        extents > in.remaining() / kSnapshotExtentBytes || segment.start_offset < 0 ||
+        segment.start_offset > segment.length || segment.tiered_end > segment.length) {
+        return snapshot_corrupt("segment " + to_string(segment.key) + " of the snapshot contradicts itself");
+    }
+    segment.attributes.resize(attributes);
+    for (auto& [id, value] : segment.attributes) {
+        const ByteView bytes = in.bytes(id.bytes.size());
+        std::memcpy(id.bytes.data(), bytes.data(), bytes.size());
+        value = in.i64();
+    }
+    if (version >= kCompactedSnapshotVersion) {
+        auto listed = decode_listed_extents(in.bytes(extents * kListedExtentBytes), segment.tiered_end);
+        if (!listed) return snapshot_corrupt("segment '" + segment.name + "' of the snapshot has a wrong extent");
+        segment.extents = std::move(*listed);
+    } else {
+        segment.extents.resize(extents);
+        for (TieredExtent& extent : segment.extents) {
+            extent = {take_object(in), in.i64(), in.u64(), in.u32(), in.u32()};
+        }
+    }
+    for (std::size_t e = 0; e < segment.extents.size(); ++e) {
+        const TieredExtent& extent = segment.extents[e];
+        const std::int64_t end = e + 1 < segment.extents.size() ? segment.extents[e + 1].offset : segment.tiered_end;
+        if (extent.length == 0 || extent.end() != end) {
+            return snapshot_corrupt("the extents of segment '" + segment.name + "' in the snapshot have a gap");
+        }
+    }
+    if (version == kVersionWithoutTimes) {
+        segment.times.note(segment.last_modified_ms, segment.length);
+        return ok();
+    }
+    std::optional<TimeIndex> times = TimeIndex::decode(as_text(in.bytes(in.u32())), segment.length);
+    if (!times) return snapshot_corrupt("the time index of segment '" + segment.name + "' in the snapshot is damaged");
+    segment.times = std::move(*times);
+    if (take_bool(in)) segment.merged = MergedInto{SegmentKey{in.u64()}, in.i64(), Lsn{in.u64()}};
+    const std::uint32_t runs = version >= kCompactedSnapshotVersion ? in.u32() : 0;
+    if (runs > in.remaining() / kPastRunBytes) in.fail();
+    for (std::uint32_t r = 0; r < runs && !in.failed(); ++r) {
+        if (!segment.past.emplace_back(take_past_run(in)).is_plausible(segment.length)) in.fail();
+    }
+    if (version < kPartedSnapshotVersion) return ok();
+    return take_snapshot_parts(in, kKnownRowParts, segment.parts);
+}
+
 }  // namespace
 
 Bytes encode_anchor(const Anchor& anchor) {
@@ -136,6 +216,7 @@ void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& bytes, 
         out.i64(value);
     }
     MR_CHECK(version >= kCompactedSnapshotVersion || segment.past.empty());
+    MR_CHECK(version >= kPartedSnapshotVersion || segment.parts.empty());
     for (const TieredExtent& extent : segment.extents) {
         if (version >= kCompactedSnapshotVersion) {
             encode_listed_extent(extent, bytes);
@@ -161,6 +242,17 @@ void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& bytes, 
     if (version < kCompactedSnapshotVersion) return;
     out.u32(static_cast<std::uint32_t>(segment.past.size()));
     for (const PastRun& run : segment.past) put_past_run(run, out);
+    if (version >= kPartedSnapshotVersion) encode_snapshot_parts(segment.parts, bytes);
+}
+
+void encode_snapshot_parts(const std::vector<SnapshotPart>& parts, ByteBuffer& bytes) {
+    LittleEndianWriter out{bytes};
+    out.u8(static_cast<std::uint8_t>(parts.size()));
+    for (const SnapshotPart& part : parts) {
+        out.u8(part.type);
+        out.u32(static_cast<std::uint32_t>(part.bytes.size()));
+        out.bytes(as_bytes(part.bytes));
+    }
 }
 
 void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& bytes, std::uint32_t version) {
@@ -212,9 +304,9 @@ Result<std::pair<std::uint64_t, std::uint32_t>> decode_snapshot_end(ByteView byt
 Result<Snapshot> decode_snapshot(ByteView body) {
     LittleEndianReader in{body};
     const std::uint32_t version = in.u32();
-    if (!in.failed() && version > kCompactedSnapshotVersion) {
+    if (!in.failed() && version > kPartedSnapshotVersion) {
         return Error{ErrorCode::kUnsupported, "the snapshot has version " + std::to_string(version) + kProgramReads +
-                                                  std::to_string(kCompactedSnapshotVersion)};
+                                                  std::to_string(kPartedSnapshotVersion)};
     }
     Snapshot snapshot;
     snapshot.head.version = version;
@@ -231,68 +323,21 @@ Result<Snapshot> decode_snapshot(ByteView body) {
     }
     snapshot.segments.reserve(snapshot.head.segments);
     for (std::uint64_t i = 0; i < snapshot.head.segments; ++i) {
-        SnapshotSegment& segment = snapshot.segments.emplace_back();
-        segment.key = SegmentKey{in.u64()};
-        segment.name = as_text(in.bytes(in.u16()));
-        segment.policy.target_rate = in.i32();
-        segment.policy.scale_type = in.i8();
-        segment.policy.rollover_size_bytes = in.i64();
-        segment.sealed = take_bool(in);
-        segment.length = in.i64();
-        segment.start_offset = in.i64();
-        segment.last_modified_ms = in.i64();
-        segment.newest = Lsn{in.u64()};
-        segment.tiered_end = in.i64();
-        const std::uint32_t attributes = in.u32();
-        const std::uint32_t extents = in.u32();
-        if (in.failed() || segment.name.empty() || attributes > in.remaining() / kAttributeBytes ||
-            extents > in.remaining() / kSnapshotExtentBytes || segment.start_offset < 0 ||
-            segment.start_offset > segment.length || segment.tiered_end > segment.length) {
-            return snapshot_corrupt("segment " + std::to_string(i) + " of the snapshot contradicts itself");
-        }
-        segment.attributes.resize(attributes);
-        for (auto& [id, value] : segment.attributes) {
-            const ByteView bytes = in.bytes(id.bytes.size());
-            std::memcpy(id.bytes.data(), bytes.data(), bytes.size());
-            value = in.i64();
-        }
-        if (version >= kCompactedSnapshotVersion) {
-            auto listed = decode_listed_extents(in.bytes(extents * kListedExtentBytes), segment.tiered_end);
-            if (!listed) return snapshot_corrupt("segment '" + segment.name + "' of the snapshot has a wrong extent");
-            segment.extents = std::move(*listed);
-        } else {
-            segment.extents.resize(extents);
-            for (TieredExtent& extent : segment.extents) {
-                extent = {take_object(in), in.i64(), in.u64(), in.u32(), in.u32()};
-            }
-        }
-        for (std::size_t e = 0; e < segment.extents.size(); ++e) {
-            const TieredExtent& extent = segment.extents[e];
-            const std::int64_t end =
-                e + 1 < segment.extents.size() ? segment.extents[e + 1].offset : segment.tiered_end;
-            if (extent.length == 0 || extent.end() != end) {
-                return snapshot_corrupt("the extents of segment '" + segment.name + "' in the snapshot have a gap");
-            }
-        }
-        if (version == kVersionWithoutTimes) {
-            segment.times.note(segment.last_modified_ms, segment.length);
-            continue;
-        }
-        std::optional<TimeIndex> times = TimeIndex::decode(as_text(in.bytes(in.u32())), segment.length);
-        if (!times)
-            return snapshot_corrupt("the time index of segment '" + segment.name + "' in the snapshot is damaged");
-        segment.times = std::move(*times);
-        if (take_bool(in)) segment.merged = MergedInto{SegmentKey{in.u64()}, in.i64(), Lsn{in.u64()}};
-        const std::uint32_t runs = version >= kCompactedSnapshotVersion ? in.u32() : 0;
-        if (runs > in.remaining() / kPastRunBytes) in.fail();
-        for (std::uint32_t r = 0; r < runs && !in.failed(); ++r) {
-            if (!segment.past.emplace_back(take_past_run(in)).is_plausible(segment.length)) in.fail();
-        }
+        MR_TRY_VOID(take_snapshot_row(in, version, snapshot.segments.emplace_back()));
     }
     for (std::uint64_t i = 0; i < snapshot.head.objects; ++i)
         snapshot.objects.push_back(take_listed_object(in, version));
+    if (version >= kPartedSnapshotVersion) MR_TRY_VOID(take_snapshot_parts(in, kKnownBodyParts, snapshot.parts));
     if (in.failed() || in.remaining() > 0) return snapshot_corrupt("the snapshot's length does not match its contents");
     return snapshot;
+}
+
+Result<SnapshotSegment> decode_snapshot_segment(ByteView row, std::uint32_t version) {
+    LittleEndianReader in{row};
+    SnapshotSegment segment;
+    MR_TRY_VOID(take_snapshot_row(in, version, segment));
+    if (in.failed() || in.remaining() > 0) return snapshot_corrupt("a segment's length does not match its contents");
+    return segment;
 }
 
 }  // namespace millrace::container

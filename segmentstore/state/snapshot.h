@@ -5,6 +5,7 @@
 // reads it.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -24,6 +25,8 @@ namespace millrace::container {
 inline constexpr std::uint32_t kSnapshotVersion = 2;
 // A container writes this version once it may compact.
 inline constexpr std::uint32_t kCompactedSnapshotVersion = 3;
+// A container writes this version only if it has a part.
+inline constexpr std::uint32_t kPartedSnapshotVersion = 4;
 inline constexpr std::size_t kSnapshotEndBytes = 24;
 
 // Names the newest snapshot. The log stores it in the same step in which it is truncated.
@@ -36,6 +39,17 @@ struct Anchor {
 };
 Bytes encode_anchor(const Anchor& anchor);
 Result<Anchor> decode_anchor(ByteView bytes);
+
+// State that few segments or containers have. Its owner defines the bytes. A list of parts is sorted by type.
+struct SnapshotPart {
+    std::uint8_t type = 0;
+    std::string bytes;
+    bool operator==(const SnapshotPart&) const = default;
+};
+// The types that this version reads.
+inline constexpr std::array<std::uint8_t, 0> kKnownRowParts{};
+
+inline constexpr std::array<std::uint8_t, 0> kKnownBodyParts{};
 
 struct SnapshotSegment {
     SegmentKey key;
@@ -52,6 +66,7 @@ struct SnapshotSegment {
     TimeIndex times{};
     std::optional<MergedInto> merged{};
     std::vector<PastRun> past{};
+    std::vector<SnapshotPart> parts{};
     bool operator==(const SnapshotSegment&) const = default;
 };
 
@@ -65,11 +80,13 @@ struct SnapshotHead {
     bool operator==(const SnapshotHead&) const = default;
 };
 
-// The body consists of a head, followed by as many segments and objects as the head states.
+// The body consists of a head, followed by as many segments and objects as the head states. From version 4 on,
+// a list of parts ends it.
 void encode_snapshot_head(const SnapshotHead& head, ByteBuffer& out);
 void encode_snapshot_segment(const SnapshotSegment& segment, ByteBuffer& out, std::uint32_t version = kSnapshotVersion);
 void encode_snapshot_object(const ObjectTable::Object& object, ByteBuffer& out,
                             std::uint32_t version = kSnapshotVersion);
+void encode_snapshot_parts(const std::vector<SnapshotPart>& parts, ByteBuffer& out);
 // Returns nothing unless `bytes` is a list of objects in the form of version 3.
 std::optional<std::vector<ObjectTable::Object>> decode_snapshot_objects(ByteView bytes);
 ByteBuffer encode_snapshot_end(std::uint64_t body_bytes, std::uint32_t body_crc);
@@ -78,9 +95,12 @@ struct Snapshot {
     SnapshotHead head;
     std::vector<SnapshotSegment> segments;
     std::vector<ObjectTable::Object> objects;
+    std::vector<SnapshotPart> parts{};
 };
 // REQUIRES: the body's checksum was verified. Errors: kCorrupt (bad layout), kUnsupported (a newer version).
 Result<Snapshot> decode_snapshot(ByteView body);
+// Decodes what one call of encode_snapshot_segment() wrote. It has the errors of decode_snapshot().
+Result<SnapshotSegment> decode_snapshot_segment(ByteView row, std::uint32_t version);
 // Returns the size and the checksum of the body.
 Result<std::pair<std::uint64_t, std::uint32_t>> decode_snapshot_end(ByteView bytes);
 

@@ -35,6 +35,12 @@ void fill_row(const container::Segment& segment, container::Lsn committed, conta
     row.times = segment.times;
     row.merged = segment.merged;
     row.past = segment.past;
+    row.parts.clear();
+}
+
+std::vector<container::SnapshotPart> body_parts(const container::SegmentTable& /*table*/) {
+    std::vector<container::SnapshotPart> parts;
+    return parts;
 }
 
 }  // namespace
@@ -53,7 +59,11 @@ SnapshotEncoder::SnapshotEncoder(container::SegmentTable& table, container::LogP
             .segments = table.by_key().size(),
             .objects = table.objects().objects().size(),
             .version = version} {
-    for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, objects_, version);
+    // The head precedes the rows, so whoever gives a row a part must also give the body one.
+    const std::vector<container::SnapshotPart> parts = body_parts(table);
+    if (!parts.empty()) head_.version = container::kPartedSnapshotVersion;
+    for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, objects_, head_.version);
+    if (!parts.empty()) encode_snapshot_parts(parts, objects_);
     table_.set_watcher(this);
 }
 

@@ -19,6 +19,8 @@ ByteBuffer encoded_body(const Snapshot& snapshot) {
     for (const auto& segment : snapshot.segments)
         container::encode_snapshot_segment(segment, body, snapshot.head.version);
     for (const auto& object : snapshot.objects) container::encode_snapshot_object(object, body, snapshot.head.version);
+    if (snapshot.head.version >= container::kPartedSnapshotVersion)
+        container::encode_snapshot_parts(snapshot.parts, body);
     return body;
 }
 
