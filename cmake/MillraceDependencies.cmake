@@ -26,6 +26,8 @@ if(NOT MILLRACE_CLIENT_ONLY)
   find_package(pugixml CONFIG REQUIRED)
   find_package(ZLIB REQUIRED)
   find_library(MILLRACE_ZSTD zstd REQUIRED)
+  find_library(MILLRACE_LZ4 lz4 REQUIRED)
+  find_library(MILLRACE_SNAPPY snappy REQUIRED)
   # Debian's package has neither a CMake package nor a pkg-config file.
   find_path(MILLRACE_ZOOKEEPER_INCLUDE zookeeper/zookeeper.h REQUIRED)
   find_library(MILLRACE_ZOOKEEPER zookeeper_mt REQUIRED)

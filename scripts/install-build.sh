@@ -13,7 +13,7 @@ packages=(
     'libboost1.83-dev|libboost1.81-dev'
     libgrpc++-dev protobuf-compiler-grpc libprotobuf-dev libprotoc-dev protobuf-compiler
     librocksdb-dev libzookeeper-mt-dev
-    libcurl4-openssl-dev libssl-dev libpugixml-dev zlib1g-dev libzstd-dev
+    libcurl4-openssl-dev libssl-dev libpugixml-dev zlib1g-dev libzstd-dev liblz4-dev libsnappy-dev
     libspdlog-dev libcli11-dev nlohmann-json3-dev libre2-dev
     libgtest-dev libgmock-dev
     # The server's allocator.

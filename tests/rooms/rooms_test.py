@@ -60,7 +60,8 @@ OUTSIDE = [
             "server/rest/body_form.cc",
         ),
     ),
-    (r"<(zlib|zstd)", ("server/events/",)),
+    (r"<(zlib|zstd)", ("common/kafka/compression.cc", "server/events/")),
+    (r"<(lz4|snappy)", ("common/kafka/compression.cc",)),
     (
         r"<nlohmann/",
         (

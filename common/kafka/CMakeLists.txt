@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# kafka: the bytes of Kafka's protocol; no sockets. The segment store needs only the batches.
+millrace_library(kafka_batch NO_PCH
+  SOURCES batch.cc batch_builder.cc compression.cc
+  USES base
+  LIBRARIES ZLIB::ZLIB ${MILLRACE_LZ4} ${MILLRACE_SNAPPY} ${MILLRACE_ZSTD})
+millrace_test(kafka_batch NO_PCH SOURCES batch_test.cc compression_test.cc USES kafka_batch)
