@@ -98,6 +98,7 @@ std::string encode(const Registration& registration) {
     set_report(record.mutable_report(), registration.report);
     for (const metadata::ChangeId suspect : registration.suspects) record.add_suspects(suspect.number());
     record.set_wrong_evictions(registration.wrong_evictions);
+    if (registration.kafka) set_address(record.mutable_kafka(), *registration.kafka);
     return record.SerializeAsString();
 }
 
@@ -121,6 +122,7 @@ Result<Registration> decode_registration(const std::string& bytes) {
     registration.report = to_report(record.report());
     for (const std::uint64_t suspect : record.suspects()) registration.suspects.emplace(suspect);
     registration.wrong_evictions = record.wrong_evictions();
+    if (record.has_kafka()) registration.kafka = to_endpoint(record.kafka());
     return registration;
 }
 

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/model/topic.h"
+
+#include <algorithm>
+
+#include "common/model/store_attributes.h"
+
+namespace millrace {
+
+Result<void> check_topic_name(std::string_view topic) {
+    const std::string stream = stream_of_topic(topic);
+    if (topic.size() <= kMaxTopicNameBytes && stream != "." && stream != ".." && check_user_name("topic", stream))
+        return ok();
+    std::string shown{topic.substr(0, 80)};
+    std::ranges::replace_if(shown, [](char c) { return c < 0x20 || c > 0x7E; }, '?');
+    return Error{ErrorCode::kInvalidArgument,
+                 "'" + shown + (shown.size() < topic.size() ? "..." : "") + "' is no topic name. Use 1 to " +
+                     std::to_string(kMaxTopicNameBytes) +
+                     " characters of A-Z a-z 0-9 . _ - that are not just one or two of . and _"};
+}
+
+std::string stream_of_topic(std::string_view topic) {
+    std::string stream{topic};
+    std::ranges::replace(stream, '_', '.');
+    return stream;
+}
+
+Result<void> check_partition_count(std::int64_t partitions) {
+    if (partitions >= 1 && partitions <= kMaxPartitions) return ok();
+    return Error{ErrorCode::kInvalidArgument, "a topic cannot have " + std::to_string(partitions) +
+                                                  " partitions. Choose 1 to " + std::to_string(kMaxPartitions)};
+}
+
+AttributeId start_offset_attribute() { return tagged_attribute("mr-offst", 0); }
+AttributeId end_offset_attribute() { return tagged_attribute("mr-offst", 1); }
+
+}  // namespace millrace
