@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The calls of Kafka's protocol that the codec knows, and their versions (docs/protocol/kafka.md). Pure; any thread.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string_view>
+
+namespace millrace::kafka {
+
+using Version = std::int16_t;
+
+// The columns: name, key, first and last version, and the first flexible version. A flexible version has compact
+// lengths and tagged fields. Never raise a first version, because clients derive features from it.
+#define MR_KAFKA_CALLS(X)                      \
+    X(Produce, 0, 3, 9, 9)                     \
+    X(Fetch, 1, 4, 12, 12)                     \
+    X(ListOffsets, 2, 1, 7, 6)                 \
+    X(Metadata, 3, 0, 12, 9)                   \
+    X(OffsetCommit, 8, 2, 8, 8)                \
+    X(OffsetFetch, 9, 1, 7, 6)                 \
+    X(FindCoordinator, 10, 0, 3, 3)            \
+    X(JoinGroup, 11, 0, 7, 6)                  \
+    X(Heartbeat, 12, 0, 4, 4)                  \
+    X(LeaveGroup, 13, 0, 4, 4)                 \
+    X(SyncGroup, 14, 0, 5, 4)                  \
+    X(DescribeGroups, 15, 0, 5, 5)             \
+    X(ListGroups, 16, 0, 4, 3)                 \
+    X(SaslHandshake, 17, 0, 1, kNeverFlexible) \
+    X(ApiVersions, 18, 0, 3, 3)                \
+    X(CreateTopics, 19, 2, 5, 5)               \
+    X(DeleteTopics, 20, 1, 4, 4)               \
+    X(DeleteRecords, 21, 0, 2, 2)              \
+    X(InitProducerId, 22, 0, 4, 2)             \
+    X(DescribeConfigs, 32, 1, 4, 4)            \
+    X(AlterConfigs, 33, 0, 2, 2)               \
+    X(DescribeLogDirs, 35, 0, 4, 2)            \
+    X(SaslAuthenticate, 36, 0, 2, 2)           \
+    X(CreatePartitions, 37, 0, 3, 2)           \
+    X(DeleteGroups, 42, 0, 2, 2)               \
+    X(IncrementalAlterConfigs, 44, 0, 1, 1)    \
+    X(OffsetDelete, 47, 0, 0, kNeverFlexible)  \
+    X(DescribeCluster, 60, 0, 1, 0)
+
+inline constexpr Version kNeverFlexible = 0x7fff;
+
+// A decoded header may hold any other number.
+enum class Call : std::int16_t {
+#define MR_KAFKA_ENUMERATOR(name, key, first, last, flexible) k##name = (key),
+    MR_KAFKA_CALLS(MR_KAFKA_ENUMERATOR)
+#undef MR_KAFKA_ENUMERATOR
+};
+
+struct CallInfo {
+    Call call;
+    std::string_view name;
+    Version first_version;
+    Version last_version;
+    Version first_flexible;
+
+    bool has(Version version) const { return version >= first_version && version <= last_version; }
+    // librdkafka 2.0 compresses with gzip and lz4 only if a server advertises Produce 0, which it then never sends.
+    Version first_advertised() const { return call == Call::kProduce ? Version{0} : first_version; }
+};
+
+// In the order of their keys.
+std::span<const CallInfo> calls();
+// Returns null for an unknown call.
+const CallInfo* find_call(Call call);
+// Returns "unknown" for an unknown call, so the names are few enough to label a metric.
+std::string_view to_string(Call call);
+
+}  // namespace millrace::kafka
