@@ -13,6 +13,7 @@
 #include <spdlog/sinks/stdout_sinks.h>
 
 #include "common/runtime/rare.h"
+#include "common/telemetry/json_line.h"
 #include "common/telemetry/log_format.h"
 #include "common/telemetry/log_queue.h"
 #include "common/telemetry/log_writer.h"
@@ -38,7 +39,7 @@ spdlog::level::level_enum spdlog_level(Level level) {
 
 std::unique_ptr<spdlog::logger> make_stderr_logger() {
     auto made = std::make_unique<spdlog::logger>("millrace", std::make_shared<spdlog::sinks::stderr_sink_mt>());
-    made->set_pattern("%Y-%m-%dT%H:%M:%S.%eZ %v", spdlog::pattern_time_type::utc);
+    made->set_pattern("%v");
     made->set_level(spdlog::level::trace);  // enabled() does the filtering
     made->flush_on(spdlog::level::trace);
     return made;
@@ -47,13 +48,14 @@ std::unique_ptr<spdlog::logger> make_stderr_logger() {
 // The process's log and its metrics.
 struct Log {
     const std::unique_ptr<spdlog::logger> to_stderr = make_stderr_logger();
+    std::atomic<bool> as_json{false};
     LogQueue queue{{.bytes_max = kQueueBytesMax,
                     .error_reserve_bytes = kErrorReserveBytes,
                     .write = [this](Level level, std::int64_t wall_ns, const std::string& line) {
-                        using Clock = spdlog::log_clock;
-                        const Clock::time_point when{
-                            std::chrono::duration_cast<Clock::duration>(std::chrono::nanoseconds{wall_ns})};
-                        to_stderr->log(when, {}, spdlog_level(level), spdlog::string_view_t{line.data(), line.size()});
+                        const std::int64_t wall_ms = wall_ns / 1'000'000;
+                        const std::string text = as_json ? telemetry::log_line_as_json(wall_ms, line)
+                                                         : telemetry::utc_text(wall_ms) + " " + line;
+                        to_stderr->log(spdlog_level(level), spdlog::string_view_t{text.data(), text.size()});
                     }}};
     std::array<telemetry::Counter*, 4> lines{};
     telemetry::Gauge& repeats =
@@ -138,6 +140,8 @@ void set_log_observer(Observer observer) {
     log.observed.store(observer != nullptr, std::memory_order_release);
     log.observer = observer ? std::make_shared<const Observer>(std::move(observer)) : nullptr;
 }
+
+void write_as_json() { process_log().as_json = true; }
 
 void write_in_background(BlockingPool& pool) {
     LogQueue& queue = process_log().queue;

@@ -17,6 +17,9 @@ inline constexpr std::size_t kQueueBytesMax = 1024 * 1024;
 // Extra queue space for lines of level error.
 inline constexpr std::size_t kErrorReserveBytes = 1024 * 1024;
 
+// Writes each line as a JSON object from now on.
+void write_as_json();
+
 // Starts writing lines on `pool`, one job at a time. The pool needs a dedicated thread, or a slow stderr would delay
 // its other work. It must live until stop_background() has returned true. An abort() waits briefly for queued lines.
 void write_in_background(BlockingPool& pool);

@@ -272,6 +272,17 @@ Histogram& histogram(const std::string& name, const std::string& help, const Lab
     return *series.histogram;
 }
 
+void replace_gauges(const std::string& name, const std::string& help,
+                    const std::vector<std::pair<Labels, double>>& values) {
+    const std::lock_guard lock{registry().mutex};
+    registry().families.erase(name);
+    for (const auto& [labels, value] : values) {
+        Series& series = series_of(name, Kind::kGauge, help, labels);
+        series.gauge = std::make_unique<Gauge>();
+        series.gauge->set(value);
+    }
+}
+
 ErrorCounters::ErrorCounters(std::string name, std::string help, Labels labels)
     : name_{std::move(name)}, help_{std::move(help)}, labels_{std::move(labels)} {}
 

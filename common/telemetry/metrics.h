@@ -15,6 +15,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/error.h"
@@ -91,6 +92,10 @@ Gauge& sampled_counter(const std::string& name, const std::string& help, const L
 // For durations in seconds, omit `bounds`.
 Histogram& histogram(const std::string& name, const std::string& help, const Labels& labels = {},
                      const std::vector<double>& bounds = {});
+
+// Replaces all series of a family of gauges whose label sets come and go. No other call may name that family.
+void replace_gauges(const std::string& name, const std::string& help,
+                    const std::vector<std::pair<Labels, double>>& values);
 
 // Counts errors by code. A code's series appears with its first error.
 class ErrorCounters {

@@ -1,0 +1,288 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/telemetry/audit_log.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "common/base/crc32c.h"
+#include "common/base/text.h"
+#include "common/telemetry/json_line.h"
+#include "common/telemetry/log.h"
+
+namespace millrace::audit {
+namespace {
+
+constexpr std::string_view kChangesFile = "changes.jsonl";
+constexpr std::string_view kRefusalsFile = "refusals.jsonl";
+constexpr std::string_view kOlderRefusalsFile = "refusals.1.jsonl";
+constexpr std::string_view kPendingFile = "pending";
+constexpr std::string_view kResultKey = ",\"result\":";
+constexpr std::chrono::seconds kWriteEvery{1};
+// One append has a line for each slot, or the refusals of one period, so only this much of a file can be unsynced.
+constexpr std::uint64_t kTailBytes = 2 * AuditLog::kRefusalsPerPeriod * AuditLog::kSlotBytes;
+
+void add_field(std::string& line, std::string_view key, std::string_view value, std::size_t bytes_max) {
+    line.append(",\"").append(key).append("\":");
+    if (value.empty()) {
+        line += "null";
+    } else {
+        telemetry::append_json_string(line, value, bytes_max);
+    }
+}
+
+// gRPC writes "ipv4:10.0.0.7:40112" and "ipv6:%5B::1%5D:40112".
+std::string plain_peer(std::string peer) {
+    if (peer.starts_with("ipv4:") || peer.starts_with("ipv6:")) peer.erase(0, 5);
+    if (peer.starts_with("%5B")) peer.replace(0, 3, "[");
+    if (const std::size_t at = peer.find("%5D"); at != peer.npos) peer.replace(at, 3, "]");
+    return peer;
+}
+
+// The limits of all fields add up to 1,800 bytes, so a line fits into a slot.
+std::string head_of(WallTime time, std::string_view id, const Entry& entry) {
+    std::string line = R"({"time":")" + telemetry::utc_text(time.time_since_epoch().count()) + "\"";
+    if (!id.empty()) add_field(line, "id", id, 16);
+    add_field(line, "user", entry.user, 260);
+    add_field(line, "peer", plain_peer(entry.peer), 64);
+    add_field(line, "action", entry.action, 60);
+    add_field(line, "object", entry.object, 550);
+    add_field(line, "detail", entry.detail, 550);
+    return line;
+}
+
+std::string line_of(std::string head, const Outcome& outcome) {
+    constexpr std::array<std::string_view, 4> kWords{"done", "failed", "unknown", "refused"};
+    add_field(head, "result", kWords.at(static_cast<std::size_t>(outcome.kind)), 10);
+    add_field(head, "reason", outcome.reason, 290);
+    return head + "}\n";
+}
+
+// Returns the last kTailBytes of the file, after it has cut off what an interrupted append has left.
+Task<Result<std::string>> mend_tail(File& file) {
+    MR_CO_TRY(const std::uint64_t size, co_await file.size());
+    const std::uint64_t begin = size - std::min(size, kTailBytes);
+    std::string tail(size - begin, '\0');
+    MR_CO_TRY_VOID(co_await file.read_at(begin, std::as_writable_bytes(std::span{tail})));
+    // After a loss of power, a block that was not written reads as zeros.
+    const std::size_t last_end = tail.rfind('\n', tail.find('\0'));
+    const std::size_t whole = last_end == tail.npos ? 0 : last_end + 1;
+    if (whole < tail.size()) MR_CO_TRY_VOID(co_await file.truncate(begin + whole));
+    tail.resize(whole);
+    // A killed process may have left lines in the page cache only.
+    MR_CO_TRY_VOID(co_await file.sync());
+    co_return tail;
+}
+
+void note_trouble(std::string& trouble, const Result<void>& written) {
+    if (!written && trouble.empty()) MR_LOG_ERROR("the audit log cannot be written", {"reason", written.error()});
+    trouble = written ? "" : "the audit log cannot be written: " + written.error().detail();
+}
+
+}  // namespace
+
+std::string encode_slot(std::string_view line) {
+    std::string slot = "1 " + std::string{line};
+    slot.insert(0, hex_digits(crc32c(as_bytes(slot)), 8) + " ");
+    MR_CHECK(slot.size() <= AuditLog::kSlotBytes);
+    slot.resize(AuditLog::kSlotBytes, '\0');
+    return slot;
+}
+
+Result<std::optional<std::string>> decode_slot(std::string_view slot) {
+    slot = slot.substr(0, slot.find('\0'));
+    const std::optional<std::uint64_t> check = parse_hex_digits(take_until(slot, ' '));
+    if (slot.empty() || check != crc32c(as_bytes(slot))) return std::optional<std::string>{};
+    if (take_until(slot, ' ') != "1" || !slot.ends_with("}\n") || slot.find(kResultKey) == slot.npos)
+        return Error{ErrorCode::kUnsupported, "a newer version of Millrace has left a change in the file 'pending'"};
+    return std::optional<std::string>{slot};
+}
+
+Task<Result<std::unique_ptr<AuditLog>>> AuditLog::open(Runtime runtime, AuditOptions options) {
+    std::unique_ptr<AuditLog> log{new AuditLog{runtime, std::move(options)}};
+    MR_CO_TRY_VOID(co_await log->recover());
+    (void)co_await log->write_changes();
+    log->gate_.spawn(runtime.executor, [self = log.get()] { return self->run(); });
+    co_return log;
+}
+
+Task<Result<void>> AuditLog::recover() {
+    Disk& disk = runtime_.disk;
+    MR_CO_TRY_VOID(co_await disk.create_directories(options_.directory));
+    MR_CO_TRY(lock_, co_await disk.lock_directory(options_.directory));
+    MR_CO_TRY(pending_, co_await disk.open(path_of(kPendingFile), {.mode = OpenMode::kCreate}));
+    std::string slots(kSlots * kSlotBytes, '\0');
+    MR_CO_TRY(const std::size_t size, co_await pending_->read_at(0, std::as_writable_bytes(std::span{slots})));
+    if (size < slots.size()) MR_CO_TRY_VOID(co_await pending_->write_and_sync(0, as_bytes(slots)));
+    std::string written;
+    for (const std::string_view name : {kRefusalsFile, kChangesFile}) {
+        MR_CO_TRY(const auto file, co_await disk.open(path_of(name), {.mode = OpenMode::kCreate}));
+        MR_CO_TRY(written, co_await mend_tail(*file));
+    }
+    MR_CO_TRY_VOID(co_await disk.sync_directory(options_.directory));
+    const std::string empty(kSlotBytes, '\0');
+    for (std::size_t slot = 0; slot < kSlots; ++slot) {
+        MR_CO_TRY(const auto line, decode_slot(std::string_view{slots}.substr(slot * kSlotBytes, kSlotBytes)));
+        if (!line) continue;
+        std::string head = line->substr(0, line->rfind(kResultKey));
+        if (written.find(head) != written.npos) {
+            MR_CO_TRY_VOID(co_await pending_->write_and_sync(slot * kSlotBytes, as_bytes(empty)));
+            continue;
+        }
+        slots_[slot] = {std::move(head), *line};
+        finished_.push_back(slot);
+    }
+    // A line begins with its time.
+    std::ranges::sort(finished_, {}, [this](std::size_t slot) { return slots_[slot].head; });
+    co_return ok();
+}
+
+Task<void> AuditLog::run() {
+    Clock& clock = runtime_.clock;
+    MonotonicTime period_ends = clock.now() + kRefusalsPeriod;
+    while (!gate_.closed()) {
+        // An operator may have moved the file away.
+        const std::uint64_t size = std::min(co_await size_of(kChangesFile), options_.changes_bytes_max);
+        metrics_.room.set(static_cast<double>(options_.changes_bytes_max - size));
+        if (!gate_.closed()) co_await closing_.wait_until(clock, clock.now() + kWriteEvery);
+        if (!finished_.empty()) (void)co_await write_changes();
+        const bool ends_period = clock.now() >= period_ends;
+        if (ends_period) period_ends = clock.now() + kRefusalsPeriod;
+        co_await write_refusals(ends_period);
+    }
+}
+
+Task<void> AuditLog::close() {
+    gate_.shut();
+    closing_.notify_all();
+    co_await gate_.close();
+    (void)co_await write_changes();
+    co_await write_refusals(true);
+}
+
+Task<Result<std::size_t>> AuditLog::begin(Entry entry) {
+    const auto refusal = [](const std::string& why) {
+        return Error{ErrorCode::kUnavailable, "the change did not run, because " + why};
+    };
+    const auto free = std::ranges::find_if(slots_, [](const Slot& slot) { return slot.head.empty(); });
+    if (free == slots_.end()) {
+        co_return refusal(is_stuck() ? changes_trouble_ + ". Free some space, or move changes.jsonl out of audit-dir"
+                                     : std::to_string(kSlots) + " changes are running; try again");
+    }
+    const auto slot = static_cast<std::size_t>(free - slots_.begin());
+    free->head = head_of(runtime_.clock.wall_now(), hex_digits(runtime_.random.next(), 16), entry);
+    const std::string bytes =
+        encode_slot(line_of(free->head, {Outcome::Kind::kUnknown, "the server stopped before it recorded the result"}));
+    std::optional<Permits::Permit> permit{co_await writing_.take()};
+    const Result<void> written = co_await pending_->write_and_sync(slot * kSlotBytes, as_bytes(bytes));
+    permit.reset();
+    if (written) co_return slot;
+    const Error error = refusal("the audit log cannot be written: " + written.error().detail());
+    (void)co_await end(slot, outcome_of(error));
+    co_return error;
+}
+
+Task<Result<void>> AuditLog::end(std::size_t slot, Outcome outcome) {
+    slots_.at(slot).line = line_of(slots_.at(slot).head, outcome);
+    finished_.push_back(slot);
+    return write_changes();
+}
+
+Task<Result<void>> AuditLog::write_changes() {
+    const Permits::Permit permit = co_await writing_.take();
+    if (finished_.empty()) co_return ok();
+    const Result<void> written = co_await append_finished();
+    note_trouble(changes_trouble_, written);
+    metrics_.unwritten.set(written ? 0 : static_cast<double>(finished_.size()));
+    co_return written;
+}
+
+Task<Result<void>> AuditLog::append_finished() {
+    const std::vector<std::size_t> batch = finished_;
+    std::string lines;
+    for (const std::size_t slot : batch) lines += slots_[slot].line;
+    MR_CO_TRY_VOID(co_await append(kChangesFile, std::move(lines), options_.changes_bytes_max));
+    finished_.erase(finished_.begin(), finished_.begin() + std::ssize(batch));
+    // If a slot keeps its bytes, the next start at worst repeats its line.
+    const std::string empty(kSlotBytes, '\0');
+    for (const std::size_t slot : batch) (void)co_await pending_->write_at(slot * kSlotBytes, as_bytes(empty));
+    (void)co_await pending_->sync();
+    for (const std::size_t slot : batch) slots_[slot] = {};
+    co_return ok();
+}
+
+// Opens the file each time, so that an operator can rename it without a signal.
+Task<Result<void>> AuditLog::append(std::string_view name, std::string lines, std::uint64_t bytes_max) {
+    MR_CO_TRY(const auto file, co_await runtime_.disk.open(path_of(name), {.mode = OpenMode::kCreate}));
+    MR_CO_TRY(const std::uint64_t size, co_await file->size());
+    if (size + lines.size() > bytes_max)
+        co_return Error{ErrorCode::kNoSpace, "'" + file->path() + "' has reached audit-bytes-max"};
+    if (size == 0) MR_CO_TRY_VOID(co_await runtime_.disk.sync_directory(options_.directory));
+    const Result<void> written = co_await file->write_and_sync(size, as_bytes(lines));
+    // The next attempt writes all these lines again, because a failed sync may have dropped any of them.
+    if (!written) (void)co_await file->truncate(size);
+    co_return written;
+}
+
+Task<std::uint64_t> AuditLog::size_of(std::string_view name) {
+    const auto file = co_await runtime_.disk.open(path_of(name), {});
+    if (!file) co_return 0;
+    const Result<std::uint64_t> size = co_await (*file)->size();
+    co_return size ? *size : 0;
+}
+
+void AuditLog::refused(const Entry& entry, std::string_view reason) {
+    const std::string peer = plain_peer(entry.peer);
+    const std::string host = peer.substr(0, peer.rfind(':'));
+    const std::lock_guard lock{refusals_mutex_};
+    const auto known = refusals_by_host_.find(host);
+    const bool has_had_its_lines = known != refusals_by_host_.end() && known->second >= kRefusalsPerHost;
+    if (has_had_its_lines || refusal_lines_ >= kRefusalsPerPeriod) {
+        ++(has_had_its_lines ? known->second : refusals_of_others_);
+        metrics_.omitted.add();
+        return;
+    }
+    ++refusals_by_host_[host];
+    ++refusal_lines_;
+    refusals_ += line_of(head_of(runtime_.clock.wall_now(), "", entry), {Outcome::Kind::kRefused, std::string{reason}});
+}
+
+Task<void> AuditLog::write_refusals(bool ends_period) {
+    std::string lines;
+    const auto count_omitted = [&](const std::string& host, std::uint64_t count) {
+        lines += head_of(runtime_.clock.wall_now(), "", {.peer = host, .action = "omitted"}) +
+                 R"(,"result":"refused","reason":"too many refusals","count":)" + std::to_string(count) + "}\n";
+    };
+    {
+        const std::lock_guard lock{refusals_mutex_};
+        lines = std::exchange(refusals_, {});
+        if (ends_period) {
+            for (const auto& [host, count] : std::exchange(refusals_by_host_, {})) {
+                if (count > kRefusalsPerHost) count_omitted(host, count - kRefusalsPerHost);
+            }
+            if (refusals_of_others_ > 0) count_omitted("", std::exchange(refusals_of_others_, 0));
+            refusal_lines_ = 0;
+        }
+    }
+    if (lines.empty()) {
+        if (ends_period) refusals_trouble_.clear();
+        co_return;
+    }
+    const auto count = static_cast<std::uint64_t>(std::ranges::count(lines, '\n'));
+    const Permits::Permit permit = co_await writing_.take();
+    const Result<void> written = co_await append_refusals(std::move(lines));
+    note_trouble(refusals_trouble_, written);
+    if (written) co_return;
+    metrics_.omitted.add(count);
+    const std::lock_guard lock{refusals_mutex_};
+    refusals_of_others_ += count;
+}
+
+Task<Result<void>> AuditLog::append_refusals(std::string lines) {
+    const std::uint64_t size = co_await size_of(kRefusalsFile);
+    if (size > 0 && size + lines.size() > options_.refusals_bytes_max)
+        MR_CO_TRY_VOID(co_await runtime_.disk.rename(path_of(kRefusalsFile), path_of(kOlderRefusalsFile)));
+    co_return co_await append(kRefusalsFile, std::move(lines), UINT64_MAX);
+}
+
+}  // namespace millrace::audit
