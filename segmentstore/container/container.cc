@@ -11,6 +11,7 @@
 #include "common/runtime/mutant.h"
 #include "segmentstore/container/replay.h"
 #include "segmentstore/container/transient.h"
+#include "segmentstore/state/topic_change.h"
 
 namespace millrace::container {
 
@@ -22,6 +23,10 @@ constexpr std::int64_t kClockStepMs = 60'000;
 bool legal_segment_name(std::string_view name) {
     return !name.empty() && name.size() <= kMaxSegmentNameBytes &&
            std::all_of(name.begin(), name.end(), [](char c) { return c > ' ' && c < 0x7f; });
+}
+
+bool is_offset_attribute(const AttributeId& id) {
+    return id.bytes == start_offset_attribute().bytes || id.bytes == end_offset_attribute().bytes;
 }
 
 }  // namespace
@@ -79,6 +84,7 @@ Task<Result<void>> Container::replay_log() {
     }
     mover_.start(executor_, options_.storage != nullptr && !options_.read_only ? &gate_ : nullptr);
     abandon_transients();
+    abandon_fronts();
     if (options_.storage != nullptr && !options_.read_only)
         gate_.spawn(executor_, [this] { return digest_loader_.run(); });
     co_return ok();
@@ -153,7 +159,7 @@ std::int64_t Container::wall_ms(MonotonicTime now) {
 Outcome Container::create(std::string_view name, const ScalePolicy& policy) {
     if (stopped_) return {Status::kStopped, Lsn{}};
     if (!legal_segment_name(name)) return {Status::kInvalidArgument, Lsn{}};
-    return create_named(name, policy);
+    return create_named(name, policy, inherited_topic(name));
 }
 
 Outcome Container::create_for_append(std::string_view name) {
@@ -162,14 +168,19 @@ Outcome Container::create_for_append(std::string_view name) {
     return outcome;
 }
 
-Outcome Container::create_named(std::string_view name, const ScalePolicy& policy) {
+Outcome Container::create_named(std::string_view name, const ScalePolicy& policy, std::optional<TopicCreation> topic) {
     if (const auto existing = table_.find(name); existing && !existing->admitted.deleted) {
         return {Status::kAlreadyExists, fact(existing->admitted.newest)};
     }
     if (const auto refused = refusal()) return {*refused, Lsn{}};
     const SegmentKey key{next(admitted_).number()};
     const auto segment = table_.add(std::string{name}, key, policy);
-    const Lsn lsn = admit(OperationType::kCreateSegment, segment, CreateSegment{key, segment->name, policy}, {}, 0);
+    const Lsn lsn =
+        admit(OperationType::kCreateSegment, segment, CreateSegment{key, segment->name, policy, topic}, {}, 0);
+    if (topic) {
+        segment->topic = std::make_shared<TopicSegment>();
+        admit_topic_change({.type = OperationType::kCreateSegment, .creation = std::move(*topic)});
+    }
     return {Status::kOk, done(lsn)};
 }
 
@@ -180,9 +191,11 @@ Outcome Container::seal(std::string_view name) {
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(segment->admitted.newest)};
     if (segment->admitted.sealed) return {Status::kSealed, fact(segment->admitted.newest)};
     if (const auto refused = refusal()) return {*refused, Lsn{}};
+    if (segment->topic) admit_due_indexes(segment, true);
     segment->admitted.sealed = true;
     const Lsn lsn =
         admit(OperationType::kSealSegment, segment, SealSegment{segment->key, segment->admitted.length}, {}, 0);
+    if (segment->topic) admit_topic_change({.type = OperationType::kSealSegment});
     return {Status::kOk, done(lsn)};
 }
 
@@ -194,6 +207,10 @@ Outcome Container::remove(std::string_view name) {
     if (const auto refused = refusal()) return {*refused, Lsn{}};
     segment->admitted.deleted = true;
     const Lsn lsn = admit(OperationType::kDeleteSegment, segment, DeleteSegment{segment->key}, {}, 0);
+    if (segment->topic) {
+        admit_topic_change({.type = OperationType::kDeleteSegment});
+        remove_front(*segment, segment->topic->admitted.front);
+    }
     return {Status::kOk, done(lsn)};
 }
 
@@ -211,8 +228,8 @@ InfoOutcome Container::info(std::string_view name) const {
         return {Status::kOk,
                 fact(Lsn{}),
                 segment->committed.sealed,
-                segment->committed.length,
-                segment->committed.start_offset,
+                segment->visible_length(),
+                segment->visible_start(),
                 segment->committed.last_modified_ms,
                 segment->policy};
     }
@@ -220,8 +237,9 @@ InfoOutcome Container::info(std::string_view name) const {
     outcome.depends_on = fact(segment ? segment->admitted.newest : Lsn{});
     if (outcome.status == Status::kOk) {
         outcome.sealed = segment->admitted.sealed;
-        outcome.length = segment->admitted.length;
-        outcome.start_offset = segment->admitted.start_offset;
+        outcome.length = admitted_visible_length(*segment);
+        outcome.start_offset =
+            segment->topic ? segment->topic->admitted.start.event.number() : segment->admitted.start_offset;
         outcome.last_modified_ms = segment->admitted.last_modified_ms;
         outcome.policy = segment->policy;
     }
@@ -307,6 +325,7 @@ AppendOutcome Container::append(const WriterHandle& handle, const EventNumbers& 
     if (segment->admitted.sealed) return {Status::kSealed, fact(newest), 0};
     // A reused event number means that the event is already stored.
     if (events.first <= record->second.value) return {Status::kInvalidEventNumber, fact(newest), 0};
+    if (segment->topic) return append_events(handle, events, pieces, expected_offset);
     if (expected_offset && *expected_offset != segment->admitted.length) {
         return {Status::kConditionFailed, fact(newest), segment->admitted.length, record->second.value};
     }
@@ -334,6 +353,7 @@ TruncateOutcome Container::truncate(std::string_view name, std::int64_t offset) 
     if (!segment) return {Status::kNoSuchSegment, fact(Lsn{}), 0};
     const Lsn newest = segment->admitted.newest;
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(newest), 0};
+    if (segment->topic) return truncate_events(*segment, EventPosition{offset});
     const std::int64_t start = segment->admitted.start_offset;
     if (offset < start || offset > segment->admitted.length) return {Status::kTruncated, fact(newest), start};
     if (offset == start) return {Status::kOk, fact(newest), start};
@@ -349,6 +369,7 @@ AttributeOutcome Container::attribute(std::string_view name, AttributeId id) con
     if (!segment) return {Status::kNoSuchSegment, fact(Lsn{})};
     const Dependency since = fact(segment->admitted.newest);
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, since};
+    if (segment->topic && is_offset_attribute(id)) return partition_offset(*segment, id);
     if (recall_.lacks(*segment, id)) return {Status::kNotRecalled, Lsn{}};
     const auto found = segment->attributes.find(id);
     return {Status::kOk, since, found == segment->attributes.end() ? kNoAttributeValue : found->second.value};
@@ -359,6 +380,11 @@ AttributeOutcome Container::set_attribute(std::string_view name, AttributeId id,
     if (stopped_) return {};
     const auto segment = table_.find(name);
     if (!segment || segment->admitted.deleted || recall_.lacks(*segment, id)) return attribute(name, id);
+    if (segment->topic && is_offset_attribute(id)) {
+        AttributeOutcome computed = partition_offset(*segment, id);
+        computed.status = Status::kConditionFailed;
+        return computed;
+    }
     const auto found = segment->attributes.find(id);
     const std::int64_t present = found == segment->attributes.end() ? kNoAttributeValue : found->second.value;
     if (segment->admitted.sealed) return {Status::kSealed, fact(segment->admitted.newest), present};

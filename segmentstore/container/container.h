@@ -48,6 +48,13 @@
 
 namespace millrace::container {
 
+// See topic_outcomes.h.
+struct CheckedBatch;
+struct FrontOutcome;
+struct ProduceOutcome;
+struct ScannedFrames;
+class Partitions;
+
 using tiering::Ticket;
 using tiering::TieringOptions;
 using tiering::TieringStep;
@@ -145,6 +152,37 @@ public:
     bool take_load(bool roll_call, const LoadVisitor& visit) { return !stopped_ && meter_.take(roll_call, visit); }
     // Call this when the handle's connection has closed.
     void release(WriterHandle& handle);
+
+    // Topics (docs/formats/topics.md). On a topic's segment, the calls above take and return event positions, and the
+    // reads below use stored positions. append() takes only whole events and records. truncate() answers kNotRecalled
+    // for a position between the start and the end: look it up, and call truncate_topic(). The segments of transactions
+    // and large events belong to the topic of their parent.
+    //
+    // Creates a segment of a partition, and the partition with its first one. A partition has the name of its first
+    // segment. kInvalidArgument also says that the name belongs to a segment outside this partition.
+    Outcome create_in_partition(std::string_view name, const ScalePolicy& policy, const PartitionSpec& spec);
+    // Changes the settings of the segment's partition, unless they are not newer. kInvalidArgument: it has none.
+    Outcome configure_partition(std::string_view name, const PartitionSettings& settings);
+    // Appends a copy of the batch to the partition's oldest unsealed segment, with its first offset filled in.
+    ProduceOutcome produce(std::string_view partition, const CheckedBatch& batch);
+    // The committed partitions. An answer based on them must wait for fact().
+    const Partitions& partitions() const;
+    // Moves each part of the segment's start up to that of `cut`, and deletes a front that this leaves behind.
+    // kTruncated: the cut lies beyond the end. REQUIRES: a walk of this segment has found `cut.frame`.
+    TruncateOutcome truncate_topic(const Segment& segment, const TopicCut& cut);
+    // Creates an empty front, whose frames count from `begin`. Delete it with abandon() if it is not switched to; the
+    // next owner does that too.
+    FrontOutcome create_front(const Segment& segment, TopicPlace begin);
+    // Takes whole frames of any type but an index, whose offsets rise.
+    AppendOutcome append_to_front(const Segment& front, std::span<const Bytes> pieces);
+    // Seals the front, and waits until long-term storage has all of it. Otherwise a backup could hold the switch and
+    // neither copy of the records. Returns kOk, kNoSuchSegment, kFull or kStopped.
+    Task<Status> finish_front(std::shared_ptr<const Segment> front);
+    // Gives the segment this front, or none, moves its start to `cut`, and deletes the old front.
+    // kConditionFailed: the start is no longer `expected`, or the segment has a newer front. kInvalidArgument:
+    // finish_front() has not succeeded, or the cut lies outside the segment.
+    Outcome switch_front(const Segment& segment, const Segment* front, const TopicCut& expected, const TopicCut& cut,
+                         const FrontTimes& times = {});
 
     // Starts a read. Reading has separate steps so that the caller controls waiting and memory use.
     ReadCursor open_read(std::string_view name, std::int64_t offset) const { return reader_.open(name, offset); }
@@ -245,10 +283,29 @@ private:
     };
 
     Dependency done(Lsn lsn) const { return settlement_.done(lsn); }
-    Outcome create_named(std::string_view name, const ScalePolicy& policy);
+    Outcome create_named(std::string_view name, const ScalePolicy& policy, std::optional<TopicCreation> topic = {});
     std::int64_t wall_ms(MonotonicTime now);
     Lsn admit(OperationType type, const std::shared_ptr<Segment>& segment, Operation::What what,
               std::span<const Bytes> data, std::int32_t event_count);
+
+    // Defined in container_topics.cc.
+    std::optional<TopicCreation> inherited_topic(std::string_view name) const;
+    // Returns null if the segment is deleted.
+    std::shared_ptr<Segment> admitted_segment(const Segment& segment) const;
+    // Applies the operation that was just admitted to the admitted state of its topic.
+    void admit_topic_change(TopicChange change);
+    Lsn admit_frames(const std::shared_ptr<Segment>& segment, WriterId writer, std::int64_t event_number,
+                     std::span<const Bytes> pieces, ScannedFrames frames);
+    void admit_own_frame(const std::shared_ptr<Segment>& segment, ByteView frame);
+    void admit_due_indexes(const std::shared_ptr<Segment>& segment, bool closing);
+    Lsn admit_cut(const std::shared_ptr<Segment>& segment, TopicTruncation truncation);
+    ByteBuffer due_stamp(const Segment& segment, bool needs_time);
+    AppendOutcome append_events(const WriterHandle& handle, const EventNumbers& events, std::span<const Bytes> pieces,
+                                std::optional<std::int64_t> expected_position);
+    TruncateOutcome truncate_events(const Segment& segment, EventPosition position);
+    AttributeOutcome partition_offset(const Segment& segment, AttributeId id) const;
+    void remove_front(const Segment& segment, SegmentKey front);
+    void abandon_fronts();
 
     Task<Result<void>> replay_log();
     void abandon_transients();

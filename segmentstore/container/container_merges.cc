@@ -7,6 +7,7 @@
 
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/transient.h"
+#include "segmentstore/state/topic_change.h"
 
 namespace millrace::container {
 
@@ -59,7 +60,8 @@ const char* merge_problem(const Segment& target, const Segment& source) {
     if (&source == &target) return "the source is the target";
     if (source.admitted.start_offset > 0) return "the source is truncated";
     if (source.merge_depth == kMergeDepthMax) return "the source ends a chain of 16 merges, which is the limit";
-    return nullptr;
+    return topic_merge_problem(target.topic ? &target.topic->admitted : nullptr,
+                               source.topic ? &source.topic->admitted : nullptr);
 }
 
 }  // namespace
@@ -71,7 +73,7 @@ MergeOutcome Container::merge(std::string_view target_name, std::string_view sou
     const auto source = table_.find(source_name);
     const Lsn newest = std::max(target ? target->admitted.newest : Lsn{}, source ? source->admitted.newest : Lsn{});
     if (!target || target->admitted.deleted) return {Status::kNoSuchSegment, fact(newest)};
-    const std::int64_t offset = target->admitted.length;
+    const std::int64_t offset = admitted_visible_length(*target);
     if (!source || source->admitted.deleted) return {Status::kNoSuchSegment, fact(newest), offset, true};
     if (const char* problem = merge_problem(*target, *source)) {
         return {Status::kInvalidArgument, fact(newest), offset, false, problem};
@@ -83,15 +85,21 @@ MergeOutcome Container::merge(std::string_view target_name, std::string_view sou
     if (!attributes) return {Status::kConditionFailed, fact(newest), offset};
     if (const auto refused = refusal()) return {*refused, Lsn{}};
 
+    if (target->topic && source->admitted.length > 0) admit_own_frame(target, due_stamp(*target, true).view());
     for (const auto& [id, value] : *attributes) target->attributes[id].value = value;
+    const std::int64_t stored_at = target->admitted.length;
     target->admitted.length += source->admitted.length;
     target->merge_depth = std::max(target->merge_depth, static_cast<std::uint8_t>(source->merge_depth + 1));
     source->admitted.deleted = true;
     MergeSegment operation{
-        target->key, offset, source->key, source->admitted.length, {attributes->begin(), attributes->end()}};
+        target->key, stored_at, source->key, source->admitted.length, {attributes->begin(), attributes->end()}};
     source->admitted.newest = admit(OperationType::kMergeSegment, target, std::move(operation), {}, 0);
     for (const auto& [id, value] : *attributes) target->attributes[id].set_at = source->admitted.newest;
-    return {Status::kOk, done(source->admitted.newest), target->admitted.length};
+    if (target->topic) {
+        admit_topic_change({.type = OperationType::kMergeSegment, .source = &source->topic->admitted});
+        admit_due_indexes(target, false);
+    }
+    return {Status::kOk, done(source->admitted.newest), admitted_visible_length(*target)};
 }
 
 void Container::abandon(std::string name) {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/model/store_attributes.h"
+#include "segmentstore/state/topic_change.h"
 
 namespace millrace::container {
 
@@ -13,7 +14,13 @@ void LoadMeter::note(const TableChange& change, std::int32_t events) {
     using enum OperationType;
     SegmentLoad& load = change.segment->load;
     const bool was_empty = load.empty();
-    if (change.data_bytes > 0) {
+    if (change.data_bytes > 0 && change.topic) {
+        // The controller knows only the bytes that stream clients see.
+        if (change.segment->topic->committed.role == TopicRole::kFront) return;
+        load.events += static_cast<std::uint64_t>(events);
+        for (const FrameHead& head : change.topic->frames.heads)
+            load.bytes += static_cast<std::uint64_t>(head.event_bytes);
+    } else if (change.data_bytes > 0) {
         load.events += static_cast<std::uint64_t>(std::max(events, 0));
         load.bytes += change.data_bytes;
     } else if (change.type == kCreateSegment || change.type == kSealSegment || change.type == kDeleteSegment ||

@@ -91,6 +91,7 @@ struct AppendOutcome {
     Dependency depends_on;
     std::int64_t length_after = 0;  // the segment's new length; with kConditionFailed, its current length
     std::int64_t last_event_number = kNoEventNumber;  // the writer's last event number; set only with kConditionFailed
+    const char* problem = nullptr;                    // set with kInvalidArgument if a topic has refused the bytes
 };
 
 // Changes an attribute of a merge's target. If the rule does not hold, the merge does not happen.
@@ -183,6 +184,14 @@ public:
     bool found() const { return segment_ != nullptr; }
     // REQUIRES: found().
     const std::string& segment() const { return segment_->name; }
+    std::shared_ptr<const Segment> state() const { return segment_; }
+    // A cursor on the same segment that has not waited.
+    ReadCursor at(std::int64_t offset) const {
+        ReadCursor other;
+        other.segment_ = segment_;
+        other.offset_ = offset;
+        return other;
+    }
 
 private:
     friend class Reader;

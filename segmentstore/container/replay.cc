@@ -6,6 +6,7 @@
 
 #include "common/runtime/gate.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/state/topic_change.h"
 
 namespace millrace::container {
 
@@ -123,6 +124,7 @@ Result<TableChange> Replay::check(ReplayedOperation& operation, Lsn lsn) {
     change.wall_ms = decoded.wall_ms;
     change.bytes = log_bytes(operation);
     MR_TRY_VOID(std::visit([&](const auto& what) { return check(what, lsn, change); }, decoded.what));
+    if (change.segment) MR_TRY_VOID(check_topic(operation, change));
     if (const auto* append = std::get_if<Append>(&decoded.what)) {
         change.data_bytes = operation.data_bytes;
         change.extents = queue_extents(*append, operation);
@@ -130,6 +132,22 @@ Result<TableChange> Replay::check(ReplayedOperation& operation, Lsn lsn) {
     if (change.merge) change.merge_entry = operation.parts.front().entry;
     if (!change.segment) change.of_storage = std::make_unique<Operation>(std::move(decoded));
     return change;
+}
+
+Result<void> Replay::check_topic(const ReplayedOperation& operation, TableChange& change) {
+    Segment& segment = *change.segment;
+    const Operation::What& what = operation.decoded.operation.what;
+    const std::shared_ptr<Segment> source = change.merge ? table_.find(change.merge->source) : nullptr;
+    const SegmentFrames* const merged = source && source->topic ? &source->topic->admitted : nullptr;
+    if (!segment.topic && merged == nullptr && !is_topic_operation(what)) return ok();
+    Partitions& partitions = table_.topics().admitted;
+    Result<TopicChange> read =
+        read_topic_change(what, operation.data, segment.topic ? &segment.topic->admitted : nullptr, merged, partitions);
+    if (!read) return std::move(read).error().while_doing("segment '" + segment.name + "'");
+    if (!segment.topic) segment.topic = std::make_shared<TopicSegment>();
+    apply_topic_change(*read, change.wall_ms, {segment.key, segment.name, segment.topic->admitted}, partitions);
+    change.topic = std::make_shared<TopicChange>(std::move(*read));
+    return ok();
 }
 
 std::size_t Replay::queue_extents(const Append& append, const ReplayedOperation& operation) {
@@ -170,7 +188,7 @@ Result<void> Replay::check(const Append& append, Lsn, TableChange& change) {
     }
     const auto writer = segment.attributes.find(append.writer);
     const std::int64_t last = writer == segment.attributes.end() ? kNoEventNumber : writer->second.value;
-    if (append.event_number <= last) {
+    if (append.event_number <= last && !(segment.topic && append.writer == topic_writer())) {
         return replay_mismatch(segment, "event " + std::to_string(append.event_number) + " of writer " +
                                             append.writer.to_string() + " after event " + std::to_string(last));
     }
@@ -201,7 +219,8 @@ Result<void> Replay::check(const TruncateSegment& truncate, Lsn, TableChange& ch
     change.type = OperationType::kTruncateSegment;
     MR_TRY(change.segment, find(truncate.segment));
     const Segment::Committed& committed = change.segment->committed;
-    if (truncate.start_offset <= committed.start_offset || truncate.start_offset > committed.length) {
+    const bool moves = truncate.start_offset > committed.start_offset && truncate.start_offset <= committed.length;
+    if (!moves && !truncate.topic) {
         return replay_mismatch(*change.segment, "truncated to offset " + std::to_string(truncate.start_offset) +
                                                     ", it has " + std::to_string(committed.start_offset) + " to " +
                                                     std::to_string(committed.length));
@@ -232,6 +251,12 @@ Result<void> Replay::check(const MergeSegment& merge, Lsn, TableChange& change) 
                                            " does not fit the two segments");
     }
     change.merge = std::make_unique<MergeSegment>(merge);
+    return ok();
+}
+
+Result<void> Replay::check(const ConfigurePartition& configure, Lsn, TableChange& change) {
+    change.type = OperationType::kConfigurePartition;
+    MR_TRY(change.segment, find(configure.segment));
     return ok();
 }
 

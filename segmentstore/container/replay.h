@@ -53,6 +53,9 @@ private:
     Result<void> check(const MergeSegment& merge, Lsn lsn, TableChange& change);
     Result<void> check(const ObjectPlanned& planned, Lsn lsn, TableChange& change);
     Result<void> check(const WindowTiered& tiered, Lsn lsn, TableChange& change);
+    Result<void> check(const ConfigurePartition& configure, Lsn lsn, TableChange& change);
+    // Also brings the topic's admitted state up to date.
+    Result<void> check_topic(const ReplayedOperation& operation, TableChange& change);
     Result<std::shared_ptr<Segment>> find(SegmentKey key) const;
     // Adds the append's extents to the table's queue and returns their number.
     std::size_t queue_extents(const Append& append, const ReplayedOperation& operation);

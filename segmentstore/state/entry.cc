@@ -2,6 +2,7 @@
 #include "segmentstore/state/entry.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/base/binary.h"
 #include "common/base/error_reasons.h"
@@ -104,6 +105,7 @@ Result<void> OperationAssembler::feed_entry(log::Index index, ByteView body, std
                 ReplayedOperation whole;
                 MR_TRY(whole.decoded, decode_operation(body.subspan(at, take)));
                 whole.data_bytes = take - whole.decoded.data_begin;
+                whole.data = Bytes{nullptr, body.subspan(at + whole.decoded.data_begin, whole.data_bytes)};
                 whole.parts.push_back({index, static_cast<std::uint32_t>(at), static_cast<std::uint32_t>(take)});
                 out.push_back(std::move(whole));
                 at += take;
@@ -137,8 +139,8 @@ Result<void> OperationAssembler::feed_entry(log::Index index, ByteView body, std
             MR_TRY(joined.decoded, decode_operation(partial_.view()));
             joined.data_bytes = expected_ - joined.decoded.data_begin;
             joined.parts = std::move(parts_);
+            joined.data = Bytes{std::exchange(partial_, {})}.slice(joined.decoded.data_begin);
             out.push_back(std::move(joined));
-            partial_ = {};
             parts_.clear();
             expected_ = 0;
         } else if (at < body.size()) {

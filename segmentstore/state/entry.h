@@ -42,6 +42,7 @@ struct ReplayedOperation {
     DecodedOperation decoded;
     std::vector<OperationPart> parts;
     std::size_t data_bytes = 0;
+    Bytes data{};  // of an append; it may point into the entry that was fed, without keeping it alive
 };
 
 // Reassembles operations from consecutive log entries.

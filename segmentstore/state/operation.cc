@@ -7,6 +7,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/crc32c_pieces.h"
 #include "common/base/error_reasons.h"
+#include "segmentstore/state/topic_codec.h"
 
 namespace millrace::container {
 
@@ -66,11 +67,19 @@ std::uint8_t stored_type(const Operation& operation) {
     if (planned != nullptr && planned->aside) return kPlannedAsideType;
     const auto* tiered = std::get_if<WindowTiered>(&operation.what);
     if (tiered != nullptr && tiered->side_object != ObjectId{}) return kSplitWindowType;
+    const auto* create = std::get_if<CreateSegment>(&operation.what);
+    if (create != nullptr && create->topic) return kTopicCreationType;
+    const auto* truncate = std::get_if<TruncateSegment>(&operation.what);
+    if (truncate != nullptr && truncate->topic) return kTopicTruncationType;
+    if (std::holds_alternative<ConfigurePartition>(operation.what))
+        return static_cast<std::uint8_t>(OperationType::kConfigurePartition);
     return static_cast<std::uint8_t>(operation.what.index() + 1);
 }
 
 OperationType type_of_stored(std::uint8_t type) {
     if (type == kPlannedAsideType) return OperationType::kObjectPlanned;
+    if (type == kTopicCreationType) return OperationType::kCreateSegment;
+    if (type == kTopicTruncationType) return OperationType::kTruncateSegment;
     return type == kSplitWindowType ? OperationType::kWindowTiered : static_cast<OperationType>(type);
 }
 
@@ -98,6 +107,7 @@ std::uint32_t encode_operation_head(const Operation& operation, std::size_t data
         out.i64(create->policy.rollover_size_bytes);
         out.u16(static_cast<std::uint16_t>(create->name.size()));
         out.bytes(as_bytes(create->name));
+        if (create->topic) put_topic_creation(*create->topic, out);
     } else if (const auto* append = std::get_if<Append>(&operation.what)) {
         out.u64(append->segment.number());
         out.i64(append->offset);
@@ -111,7 +121,10 @@ std::uint32_t encode_operation_head(const Operation& operation, std::size_t data
         out.u64(remove->segment.number());
     } else if (const auto* truncate = std::get_if<TruncateSegment>(&operation.what)) {
         out.u64(truncate->segment.number());
-        out.i64(truncate->start_offset);
+        if (truncate->topic)
+            put_topic_truncation(*truncate->topic, out);
+        else
+            out.i64(truncate->start_offset);
     } else if (const auto* set = std::get_if<SetAttribute>(&operation.what)) {
         out.u64(set->segment.number());
         out.bytes(set->attribute.bytes);
@@ -121,6 +134,9 @@ std::uint32_t encode_operation_head(const Operation& operation, std::size_t data
         if (!planned->aside) out.u8(planned->snapshot ? 1 : 0);
     } else if (const auto* merge = std::get_if<MergeSegment>(&operation.what)) {
         encode_merge(*merge, out);
+    } else if (const auto* configure = std::get_if<ConfigurePartition>(&operation.what)) {
+        out.u64(configure->segment.number());
+        put_partition_settings(configure->settings, out);
     } else {
         const auto& tiered = std::get<WindowTiered>(operation.what);
         const bool is_split = tiered.side_object != ObjectId{};
@@ -185,6 +201,7 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
                 return operation_corrupt("a segment's name has " + std::to_string(name_bytes) + " bytes");
             }
             create.name = as_text(in.bytes(name_bytes));
+            if (header.type == kTopicCreationType) create.topic = take_topic_creation(in);
             decoded.operation.what = std::move(create);
             break;
         }
@@ -213,7 +230,8 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
         case OperationType::kTruncateSegment: {
             TruncateSegment truncate;
             truncate.segment = SegmentKey{in.u64()};
-            truncate.start_offset = in.i64();
+            if (header.type == kTopicTruncationType) truncate.topic = take_topic_truncation(in);
+            truncate.start_offset = truncate.topic ? truncate.topic->cut.frame.stored.number() : in.i64();
             decoded.operation.what = truncate;
             break;
         }
@@ -263,6 +281,9 @@ Result<DecodedOperation> decode_operation(ByteView bytes) {
         }
         case OperationType::kMergeSegment:
             decoded.operation.what = decode_merge(in);
+            break;
+        case OperationType::kConfigurePartition:
+            decoded.operation.what = ConfigurePartition{SegmentKey{in.u64()}, take_partition_settings(in)};
             break;
         default:
             return Error{ErrorCode::kUnsupported, "operation type " + std::to_string(header.type) + " is unknown; " +

@@ -18,6 +18,7 @@
 #include "common/model/segment_name.h"
 #include "segmentstore/log/durable_log.h"
 #include "segmentstore/state/tiered_map.h"
+#include "segmentstore/state/topic_positions.h"
 
 namespace millrace::container {
 
@@ -39,10 +40,14 @@ enum class OperationType : std::uint8_t {
     kObjectPlanned = 7,
     kWindowTiered = 8,
     kMergeSegment = 9,
+    kConfigurePartition = 14,
 };
 // On disk, these types mark the forms of ObjectPlanned and WindowTiered that older versions do not know.
 inline constexpr std::uint8_t kPlannedAsideType = 10;
 inline constexpr std::uint8_t kSplitWindowType = 11;
+// Likewise for the forms of CreateSegment and TruncateSegment that belong to topics.
+inline constexpr std::uint8_t kTopicCreationType = 12;
+inline constexpr std::uint8_t kTopicTruncationType = 13;
 
 // 128 bits chosen by a client. Writers' ids are attributes too: their value is the number of the last event.
 using AttributeId = WriterId;
@@ -74,6 +79,7 @@ struct CreateSegment {
     SegmentKey segment;
     std::string name;
     ScalePolicy policy;
+    std::optional<TopicCreation> topic{};
     bool operator==(const CreateSegment&) const = default;
 };
 // The bytes appended follow the operation's head.
@@ -94,10 +100,19 @@ struct DeleteSegment {
     SegmentKey segment;
     bool operator==(const DeleteSegment&) const = default;
 };
+// The new start of a topic's segment, and its front from now on. Its stored position may stay as it is.
+struct TopicTruncation {
+    std::uint64_t number = 0;  // counts the segment's truncations from 1
+    TopicCut cut{};
+    SegmentKey front{};
+    FrontTimes front_times{};
+    bool operator==(const TopicTruncation&) const = default;
+};
 // Bytes before `start_offset` are gone.
 struct TruncateSegment {
     SegmentKey segment;
     std::int64_t start_offset = 0;
+    std::optional<TopicTruncation> topic{};
     bool operator==(const TruncateSegment&) const = default;
 };
 struct SetAttribute {
@@ -105,6 +120,13 @@ struct SetAttribute {
     AttributeId attribute;
     std::int64_t value = 0;
     bool operator==(const SetAttribute&) const = default;
+};
+
+// Changes the settings of the segment's partition.
+struct ConfigurePartition {
+    SegmentKey segment;
+    PartitionSettings settings;
+    bool operator==(const ConfigurePartition&) const = default;
 };
 
 // Appends all bytes of `source` to `target` at `offset`, and deletes the source.
@@ -158,7 +180,7 @@ struct WindowTiered {
 
 struct Operation {
     using What = std::variant<CreateSegment, Append, SealSegment, DeleteSegment, TruncateSegment, SetAttribute,
-                              ObjectPlanned, WindowTiered, MergeSegment>;
+                              ObjectPlanned, WindowTiered, MergeSegment, ConfigurePartition>;
     std::int64_t wall_ms = 0;  // ms since 1970, see Container::wall_ms()
     What what;
     bool operator==(const Operation&) const = default;

@@ -28,6 +28,8 @@ namespace millrace::container {
 // Internal segments hold the store's own data. Clients cannot create one, because the name contains a space.
 constexpr bool is_internal_name(std::string_view name) { return name.starts_with("#internal "); }
 
+struct TopicSegment;
+
 // A segment attribute. A writer's attribute holds its last event number.
 struct Attribute {
     std::int64_t value = kNoAttributeValue;  // the admitted value; for a writer, its last event number
@@ -44,6 +46,9 @@ struct Segment {
     const std::string name;
     const SegmentKey key;
     ScalePolicy policy;
+    // Set if the segment belongs to a topic; see segment_frames.h. `times` then holds event positions, and all other
+    // members hold stored positions.
+    std::shared_ptr<TopicSegment> topic;
 
     struct Admitted {
         std::int64_t length = 0;
@@ -77,6 +82,10 @@ struct Segment {
     std::optional<MergedInto> merged;               // set if this segment is the source of a merge
     std::uint8_t merge_depth = 0;                   // the longest chain of admitted merges that ends in this segment
 
+    // The committed start and length as stream clients see them.
+    std::int64_t visible_start() const { return topic ? event_start() : committed.start_offset; }
+    std::int64_t visible_length() const { return topic ? event_length() : committed.length; }
+
     std::int64_t live_bytes() const { return committed.length - committed.start_offset; }
     // The live bytes that long-term storage has.
     std::int64_t tiered_bytes() const { return std::max<std::int64_t>(tiered.end() - committed.start_offset, 0); }
@@ -95,6 +104,11 @@ struct Segment {
         else
             waiting_readers.wake_before(committed.length);
     }
+
+private:
+    // Defined in segment_table_topics.cc.
+    std::int64_t event_start() const;
+    std::int64_t event_length() const;
 };
 
 // Whether the attribute may leave memory for a past run. The store itself reads some attributes and cannot wait for

@@ -62,6 +62,7 @@ void SegmentTable::apply(TableChange& change, Lsn lsn) {
     Segment& segment = *change.segment;
     before_change(segment);
     segment.committed.last_modified_ms = change.wall_ms;
+    if (change.topic) apply_topic(change);
     switch (change.type) {
         case OperationType::kCreateSegment:
             segment.committed.exists = true;
@@ -74,7 +75,9 @@ void SegmentTable::apply(TableChange& change, Lsn lsn) {
             segment.committed.sealed = true;
             break;
         case OperationType::kTruncateSegment:
-            apply_truncated(segment, change.start_offset, lsn);
+            // A topic may move only its start within a frame, or switch its front.
+            if (change.start_offset > segment.committed.start_offset)
+                apply_truncated(segment, change.start_offset, lsn);
             break;
         case OperationType::kSetAttribute:
             segment.attributes[change.attribute].committed = change.value;
@@ -86,9 +89,10 @@ void SegmentTable::apply(TableChange& change, Lsn lsn) {
         case OperationType::kMergeSegment:
             apply_merge(change, lsn);
             break;
+        case OperationType::kConfigurePartition:
         case OperationType::kObjectPlanned:
         case OperationType::kWindowTiered:
-            break;  // handled above; these have no segment
+            break;  // handled above
     }
 }
 
@@ -116,7 +120,7 @@ void SegmentTable::apply_append(TableChange& change) {
         offset += size;
     }
     segment.committed.length += static_cast<std::int64_t>(change.data_bytes);
-    segment.times.note(change.wall_ms, segment.committed.length);
+    segment.times.note(change.wall_ms, segment.visible_length());
     // After a truncation beyond the last extent, the extents do not reach the segment's end until the next append.
     MR_CHECK(change.data_bytes == 0 || segment.extents.end() == segment.committed.length);
 }
@@ -144,6 +148,7 @@ void SegmentTable::apply_truncated(Segment& segment, std::int64_t start_offset, 
 void SegmentTable::apply_deleted(Segment& segment, Lsn lsn) {
     before_change(segment);
     segment.committed.deleted = true;
+    if (segment.topic) forget_topic_segment();
     segment.extents.clear();
     segment.cache.clear();
     release(segment.tiered.drop_all(), segment.committed.start_offset, lsn);
@@ -193,7 +198,7 @@ std::vector<std::shared_ptr<const Segment>> SegmentTable::sorted_by_key() const 
 void SegmentTable::trim_time_indexes(std::int64_t now_ms) {
     std::size_t total = 0;
     by_key_.for_each([&total](const auto& segment) {
-        if (segment->committed.start_offset > 0) segment->times.drop_before(segment->committed.start_offset);
+        if (segment->visible_start() > 0) segment->times.drop_before(segment->visible_start());
         total += segment->times.bytes();
     });
     // The limit grows with the number of segments, so that each can keep some marks.

@@ -26,6 +26,9 @@
 
 namespace millrace::container {
 
+struct TopicChange;
+struct TopicTable;
+
 // An operation, in the form that apply() needs.
 struct TableChange {
     OperationType type{};
@@ -41,6 +44,7 @@ struct TableChange {
     std::unique_ptr<Operation> of_storage;  // set for ObjectPlanned and WindowTiered
     std::unique_ptr<MergeSegment> merge;    // set for a merge, whose target is `segment`
     log::Index merge_entry;                 // a log entry that holds a part of the merge
+    std::shared_ptr<TopicChange> topic;     // set if `segment` belongs to a topic
 
     bool sets_policy() const;
 };
@@ -96,6 +100,9 @@ public:
     bool is_at_rest(const Attribute& attribute) const {
         return attribute.owner == 0 && attribute.value == attribute.committed && attribute.set_at <= committed_;
     }
+    // The container's partitions; see topic_change.h. The first call creates them.
+    TopicTable& topics() const;
+    bool may_have_topics() const { return topics_ != nullptr; }
     // A digest ends with its run.
     PastDigests& digests() { return digests_; }
     const PastDigests& digests() const { return digests_; }
@@ -163,6 +170,9 @@ private:
     }
     void locate(const std::shared_ptr<Segment>& segment, const Extent& extent);
     void apply_append(TableChange& change);
+    // Defined in segment_table_topics.cc.
+    void apply_topic(TableChange& change);
+    void forget_topic_segment();
     void apply_truncated(Segment& segment, std::int64_t start_offset, Lsn lsn);
     void apply_deleted(Segment& segment, Lsn lsn);
     void forget_name(const Segment& segment);
@@ -211,6 +221,7 @@ private:
     std::size_t merged_sources_ = 0;  // the number of merged sources in by_key_
     ObjectTable objects_;
     PastDigests digests_;
+    mutable std::shared_ptr<TopicTable> topics_;
     LogPosition cursor_;
     Lsn committed_;
     std::int64_t wall_ms_ = 0;

@@ -51,7 +51,7 @@ void SegmentTable::apply_merge(const TableChange& change, Lsn lsn) {
     ++merged_sources_;
     add_source(target, source);
     target.committed.length += merge.length;
-    target.times.note(change.wall_ms, target.committed.length);
+    target.times.note(change.wall_ms, target.visible_length());
     locate_merge(change.segment, merge, change.merge_entry);
     move_small_cache(*source, target);
 }

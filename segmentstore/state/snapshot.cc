@@ -141,17 +141,21 @@ Result<void> take_snapshot_row(LittleEndianReader& in, std::uint32_t version, Sn
         segment.times.note(segment.last_modified_ms, segment.length);
         return ok();
     }
-    std::optional<TimeIndex> times = TimeIndex::decode(as_text(in.bytes(in.u32())), segment.length);
-    if (!times) return snapshot_corrupt("the time index of segment '" + segment.name + "' in the snapshot is damaged");
-    segment.times = std::move(*times);
+    const std::string_view packed_times = as_text(in.bytes(in.u32()));
     if (take_bool(in)) segment.merged = MergedInto{SegmentKey{in.u64()}, in.i64(), Lsn{in.u64()}};
     const std::uint32_t runs = version >= kCompactedSnapshotVersion ? in.u32() : 0;
     if (runs > in.remaining() / kPastRunBytes) in.fail();
-    for (std::uint32_t r = 0; r < runs && !in.failed(); ++r) {
-        if (!segment.past.emplace_back(take_past_run(in)).is_plausible(segment.length)) in.fail();
-    }
-    if (version < kPartedSnapshotVersion) return ok();
-    return take_snapshot_parts(in, kKnownRowParts, segment.parts);
+    for (std::uint32_t r = 0; r < runs && !in.failed(); ++r) segment.past.push_back(take_past_run(in));
+    if (version >= kPartedSnapshotVersion) MR_TRY_VOID(take_snapshot_parts(in, kKnownRowParts, segment.parts));
+
+    // A topic's times refer to event positions, which exceed the length if its batches are compressed.
+    const bool is_topic = !segment.parts.empty() && segment.parts.front().type == kTopicRowPart;
+    const std::int64_t times_end = is_topic ? kTopicNumberMax : segment.length;
+    std::optional<TimeIndex> times = TimeIndex::decode(packed_times, times_end);
+    if (!times) return snapshot_corrupt("the time index of segment '" + segment.name + "' in the snapshot is damaged");
+    segment.times = std::move(*times);
+    if (!std::ranges::all_of(segment.past, [&](const PastRun& run) { return run.is_plausible(times_end); })) in.fail();
+    return ok();
 }
 
 }  // namespace

@@ -47,9 +47,11 @@ struct SnapshotPart {
     bool operator==(const SnapshotPart&) const = default;
 };
 // The types that this version reads.
-inline constexpr std::array<std::uint8_t, 0> kKnownRowParts{};
+inline constexpr std::uint8_t kTopicRowPart = 1;
+inline constexpr std::uint8_t kTopicBodyPart = 2;
+inline constexpr std::array<std::uint8_t, 1> kKnownRowParts{kTopicRowPart};
 
-inline constexpr std::array<std::uint8_t, 0> kKnownBodyParts{};
+inline constexpr std::array<std::uint8_t, 1> kKnownBodyParts{kTopicBodyPart};
 
 struct SnapshotSegment {
     SegmentKey key;

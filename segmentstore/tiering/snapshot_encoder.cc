@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/runtime/mutant.h"
+#include "segmentstore/state/topic_snapshot.h"
 #include "segmentstore/tiering/snapshot_row.h"
 
 namespace millrace::tiering {
@@ -36,10 +37,12 @@ void fill_row(const container::Segment& segment, container::Lsn committed, conta
     row.merged = segment.merged;
     row.past = segment.past;
     row.parts.clear();
+    if (segment.topic) container::add_topic_part(segment, row);
 }
 
-std::vector<container::SnapshotPart> body_parts(const container::SegmentTable& /*table*/) {
+std::vector<container::SnapshotPart> body_parts(const container::SegmentTable& table) {
     std::vector<container::SnapshotPart> parts;
+    container::add_topic_part(table, parts);
     return parts;
 }
 

@@ -7,6 +7,7 @@
 #include "common/base/crc32c.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
+#include "segmentstore/state/topic_snapshot.h"
 #include "segmentstore/tiering/object_format.h"
 #include "segmentstore/tiering/snapshot_encoder.h"
 
@@ -227,6 +228,7 @@ Result<void> Snapshots::restore(container::Snapshot& snapshot) {
         segment->extents.restart_at(row.tiered_end);
         if (!table_.restore(segment)) return log_without_state("it lists segment '" + row.name + "' twice");
     }
+    MR_TRY_VOID(container::restore_topics(snapshot, table_));
     if (!table_.restore_merges()) return log_without_state("its merged segments do not match their targets");
     for (const ObjectTable::Object& object : snapshot.objects) table_.objects().put(object);
     table_.begin_at(snapshot.head.cursor, snapshot.head.wall_ms);

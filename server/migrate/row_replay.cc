@@ -223,6 +223,10 @@ bool RowReplay::apply(const container::MergeSegment& merge) {
     return true;
 }
 
+bool RowReplay::apply(const container::ConfigurePartition& configure) {
+    return find(configure.segment) != nullptr || is_deleted(configure.segment);
+}
+
 bool RowReplay::apply(const container::ObjectPlanned& planned) {
     if (phase_ == Phase::kBefore && planned.object == name_) phase_ = Phase::kAround;
     return true;

@@ -73,6 +73,7 @@ private:
     bool apply(const container::TruncateSegment& truncate);
     bool apply(const container::SetAttribute& attribute);
     bool apply(const container::MergeSegment& merge);
+    bool apply(const container::ConfigurePartition& configure);
     bool apply(const container::ObjectPlanned& planned);
     bool apply(const container::WindowTiered& tiered);
 

@@ -29,6 +29,7 @@ void ContainerModel::apply(ModelOperation operation, std::uint64_t lsn) {
         case OperationType::kTruncateSegment:
             segments.at(operation.name).start = operation.event_number;
             break;
+        case OperationType::kConfigurePartition:
         case OperationType::kObjectPlanned:
         case OperationType::kWindowTiered:
             break;  // internal to the container, so the model ignores them

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The partitions of one container, with their offsets and idempotent producers (docs/formats/topics.md). The state
+// depends only on the operations and their times, so a replay forgets the same producers. A plain value.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "segmentstore/state/segment_frames.h"
+
+namespace millrace::container {
+
+struct Producer {
+    // Kafka's clients have at most this many requests in flight.
+    static constexpr std::size_t kBatchesKept = 5;
+    struct Batch {
+        std::int32_t sequence = 0;
+        std::int32_t offsets = 0;
+        RecordOffset first{};
+        bool operator==(const Batch&) const = default;
+    };
+
+    std::int16_t epoch = 0;
+    std::uint8_t kept = 0;
+    std::int64_t active_at = 0;                 // see Partitions::age_ms_
+    std::array<Batch, kBatchesKept> batches{};  // the newest first
+    bool operator==(const Producer&) const = default;
+};
+
+enum class SequenceCheck : std::uint8_t {
+    kNext,             // the batch may be appended
+    kDuplicate,        // the partition has it already
+    kOutOfOrder,       // it neither follows the producer's last batch nor repeats one of the last five
+    kOldEpoch,         // the producer has written with a higher epoch
+    kUnknownProducer,  // the partition has never seen the producer, and the sequence number is not 0
+};
+
+struct Partition {
+    PartitionSpec spec{};  // its `segment_keys` are those of the whole partition
+    RecordOffset start{};
+    // The next record gets this offset. After a recovery, it may lie above the end of every segment.
+    RecordOffset end{};
+    std::vector<SegmentKey> segments{};  // oldest first; never empty
+    std::vector<std::string> open{};     // the names of the unsealed segments, oldest first
+    std::map<std::int64_t, Producer> producers{};
+    std::set<std::pair<std::int64_t, std::int64_t>> by_activity{};  // each producer's active_at and id
+    std::int64_t highest_forgotten = -1;                            // a producer's id
+
+    // With kDuplicate, also returns the first offset of the original.
+    std::pair<SequenceCheck, RecordOffset> check(const FrameHead& batch) const;
+    bool operator==(const Partition&) const = default;
+};
+
+class Partitions {
+public:
+    static constexpr std::size_t kProducersMax = 50'000;
+    static constexpr std::int64_t kProducerLifeMs = 24 * 3'600'000;
+
+    // The pointer is valid until the next change.
+    const Partition* find(std::string_view name) const;
+    const std::map<std::string, Partition, std::less<>>& all() const { return partitions_; }
+    std::size_t producers() const { return producers_; }
+    // The partition that has a segment with this name's stream and number, in any epoch, or nullptr.
+    const Partition* find_parent(std::string_view segment) const;
+
+    // The following calls take segments of TopicRole::kPartition. The first one of a partition creates it.
+    void add_segment(SegmentKey key, const std::string& name, const TopicCreation& creation);
+    // Ignores settings that are not newer.
+    void configure(const std::string& partition, const PartitionSettings& settings);
+    void seal_segment(const std::string& name, const SegmentFrames& frames);
+    // The partition ends with its last segment.
+    void remove_segment(SegmentKey key, const std::string& name, const SegmentFrames& frames);
+    // Call this after the segment has grown or was cut. `heads` are the frames that it has gained by an append.
+    void follow(const SegmentFrames& frames, std::span<const FrameHead> heads, std::int64_t wall_ms);
+
+    // For a recovery: no record gets an offset below `end`, and no batch counts as stored that may be lost.
+    void skip_to(const std::string& partition, RecordOffset end);
+
+    // The part of a snapshot's body. It omits the segments: call restore_segment() for each after decode().
+    ByteBuffer encode() const;
+    // Errors: kCorrupt, kUnsupported.
+    static Result<Partitions> decode(ByteView bytes);
+    // REQUIRES: keys rise. Returns false if the segment contradicts its partition.
+    bool restore_segment(SegmentKey key, const std::string& name, const SegmentFrames& frames, bool sealed);
+    // Removes the partitions that have no segment. Returns whether there were any.
+    bool drop_unused();
+
+    bool operator==(const Partitions&) const = default;
+
+private:
+    using Map = std::map<std::string, Partition, std::less<>>;
+
+    void list_segment(Map::iterator partition, SegmentKey key, const std::string& name, bool sealed);
+    Map::iterator erase(Map::iterator partition);
+    void remember(Partition& partition, const FrameHead& batch);
+    void forget_oldest(Partition& partition);
+    void pass_time(std::int64_t wall_ms);
+    void forget_expired();
+
+    Map partitions_;
+    // For each container_hash_key(): the partition's name, and how many of its segments have that key.
+    std::map<std::string, std::pair<std::string, std::size_t>, std::less<>> numbers_;
+    std::size_t producers_ = 0;
+    // The clock by which producers age. It follows the log's times, but takes at most an hour from one step of them, so
+    // a wall clock that jumps cannot expire a producer that is about to repeat a batch.
+    std::int64_t age_ms_ = 0;
+    std::int64_t wall_ms_ = 0;
+};
+
+}  // namespace millrace::container

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/state/topic_change.h"
+
+#include "common/model/store_attributes.h"
+
+namespace millrace::container {
+
+namespace {
+
+Error topic_mismatch(std::string what) { return {ErrorCode::kCorrupt, std::move(what)}; }
+
+// The lowest offset that the segment's next record may have.
+RecordOffset first_free_offset(const SegmentFrames& frames, const Partitions& partitions) {
+    return frames.role == TopicRole::kPartition ? partitions.find(frames.partition)->end : frames.end.offset;
+}
+
+Result<TopicChange> read_creation(const CreateSegment& create, const Partitions& partitions) {
+    const TopicCreation& creation = *create.topic;
+    if (creation.role == TopicRole::kPartition) {
+        const std::string name = partition_name(create.name, creation.spec);
+        const Partition* const partition = partitions.find(name);
+        if (name.empty() || (partition != nullptr && partition->end != creation.begin.offset))
+            return topic_mismatch("its creation does not fit its partition");
+    }
+    return TopicChange{.type = OperationType::kCreateSegment, .creation = creation};
+}
+
+Result<TopicChange> read_append(const Bytes& data, const SegmentFrames& frames, const Partitions& partitions) {
+    const bool is_large = frames.role == TopicRole::kLargeEvent;
+    MR_TRY(ScannedFrames scanned,
+           is_large ? scan_large_events({&data, 1}, frames.unfinished) : scan_frames({&data, 1}));
+    const RecordOffset free = first_free_offset(frames, partitions);
+    TopicPlace place = frames.end;
+    for (const FrameHead& head : scanned.heads) {
+        MR_TRY_VOID(check_frame_at(place, head));
+        if (head.offset && frames.role == TopicRole::kTransaction)
+            return topic_mismatch("a transaction names an offset");
+        if (head.offsets > 0 && first_offset(place, head) < free)
+            return topic_mismatch("an append repeats offset " + to_string(first_offset(place, head)));
+        place = place_after(place, head);
+    }
+    return TopicChange{.type = OperationType::kAppend, .frames = std::move(scanned)};
+}
+
+}  // namespace
+
+WriterId topic_writer() {
+    static const WriterId id{tagged_attribute("mr-topic", 0).bytes};
+    return id;
+}
+
+const char* topic_merge_problem(const SegmentFrames* target, const SegmentFrames* source) {
+    if (target == nullptr && source == nullptr) return nullptr;
+    if (target == nullptr || source == nullptr) return "only one of the two segments belongs to a topic";
+    if (source->role != TopicRole::kTransaction && source->role != TopicRole::kLargeEvent)
+        return "a topic merges only the segments of transactions and large events";
+    if (target->role != TopicRole::kPartition && target->role != TopicRole::kTransaction)
+        return "the target takes no merges";
+    return source->unfinished.exists() ? "the source ends inside an event" : nullptr;
+}
+
+bool is_topic_operation(const Operation::What& what) {
+    const auto* const create = std::get_if<CreateSegment>(&what);
+    const auto* const truncate = std::get_if<TruncateSegment>(&what);
+    return (create != nullptr && create->topic) || (truncate != nullptr && truncate->topic) ||
+           std::holds_alternative<ConfigurePartition>(what);
+}
+
+Result<TopicChange> read_topic_change(const Operation::What& what, const Bytes& data, const SegmentFrames* frames,
+                                      const SegmentFrames* source, const Partitions& partitions) {
+    if (const auto* create = std::get_if<CreateSegment>(&what)) return read_creation(*create, partitions);
+    if (frames == nullptr) return topic_mismatch("it is not a topic's segment");
+    if (std::holds_alternative<Append>(what)) return read_append(data, *frames, partitions);
+    if (std::holds_alternative<MergeSegment>(what)) {
+        if (const char* problem = topic_merge_problem(frames, source)) return topic_mismatch(problem);
+        if (source->end.offset > RecordOffset{0} && frames->end.offset < first_free_offset(*frames, partitions))
+            return topic_mismatch("a merge repeats offset " + to_string(frames->end.offset));
+        return TopicChange{.type = OperationType::kMergeSegment, .source = source};
+    }
+    if (std::holds_alternative<SealSegment>(what)) return TopicChange{.type = OperationType::kSealSegment};
+    if (std::holds_alternative<DeleteSegment>(what)) return TopicChange{.type = OperationType::kDeleteSegment};
+    if (std::holds_alternative<SetAttribute>(what)) return TopicChange{.type = OperationType::kSetAttribute};
+    if (frames->role != TopicRole::kPartition) return topic_mismatch("it is not a partition's segment");
+    if (const auto* configure = std::get_if<ConfigurePartition>(&what))
+        return TopicChange{.type = OperationType::kConfigurePartition, .settings = configure->settings};
+    const std::optional<TopicTruncation>& truncation = std::get<TruncateSegment>(what).topic;
+    if (!truncation || truncation->number != frames->truncations + 1 || !frames->may_cut(truncation->cut) ||
+        truncation->cut.offset > first_free_offset(*frames, partitions)) {
+        return topic_mismatch("a truncation does not fit its frames");
+    }
+    return TopicChange{.type = OperationType::kTruncateSegment, .truncation = *truncation};
+}
+
+void apply_topic_change(const TopicChange& change, std::int64_t wall_ms, TopicTarget target, Partitions& partitions) {
+    using enum OperationType;
+    SegmentFrames& frames = target.frames;
+    if (change.type == kCreateSegment) frames = SegmentFrames::created(target.name, change.creation);
+    if (change.type == kMergeSegment) frames.adopt(*change.source, wall_ms);
+    if (change.type == kTruncateSegment) frames.truncate(change.truncation);
+    if (change.type == kAppend) {
+        for (const FrameHead& head : change.frames.heads) frames.advance(head, wall_ms);
+        frames.unfinished = change.frames.unfinished;
+    }
+    if (frames.role != TopicRole::kPartition) return;
+    switch (change.type) {
+        case kCreateSegment:
+            return partitions.add_segment(target.key, target.name, change.creation);
+        case kSealSegment:
+            return partitions.seal_segment(target.name, frames);
+        case kDeleteSegment:
+            return partitions.remove_segment(target.key, target.name, frames);
+        case kConfigurePartition:
+            return partitions.configure(frames.partition, change.settings);
+        case kAppend:
+        case kMergeSegment:
+        case kTruncateSegment:
+            return partitions.follow(frames, change.frames.heads, wall_ms);
+        case kSetAttribute:
+        case kObjectPlanned:
+        case kWindowTiered:
+            return;
+    }
+}
+
+}  // namespace millrace::container

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What an operation does to a topic's segment and its partition. A container applies each change twice: to the admitted
+// state, and later to the committed one. Pure.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+
+#include "segmentstore/state/partitions.h"
+#include "segmentstore/state/segment.h"
+
+namespace millrace::container {
+
+// The writer of the frames that the store appends itself. Its event number is always 0.
+WriterId topic_writer();
+
+struct TopicChange {
+    OperationType type{};
+    ScannedFrames frames{};         // of an append
+    TopicCreation creation{};       // of a creation
+    TopicTruncation truncation{};   // of a truncation
+    PartitionSettings settings{};   // of ConfigurePartition
+    const SegmentFrames* source{};  // of a merge; valid only during a call
+};
+
+// The admitted length as stream clients see it.
+inline std::int64_t admitted_visible_length(const Segment& segment) {
+    return segment.topic ? segment.topic->admitted.end.event.number() : segment.admitted.length;
+}
+
+// The segment that a change applies to.
+struct TopicTarget {
+    SegmentKey key;
+    const std::string& name;
+    SegmentFrames& frames;
+};
+
+// Returns why the source can never be merged into the target, or nullptr. Null stands for a segment of another stream.
+const char* topic_merge_problem(const SegmentFrames* target, const SegmentFrames* source);
+
+// Whether the operation has a form that only topics use.
+bool is_topic_operation(const Operation::What& what);
+
+// Makes the change of an operation from a log, and checks it against the state. `data` belongs to an append, and
+// `source` to a merge. Null stands for a segment that is new, or belongs to another stream. Errors: kCorrupt,
+// kUnsupported.
+Result<TopicChange> read_topic_change(const Operation::What& what, const Bytes& data, const SegmentFrames* frames,
+                                      const SegmentFrames* source, const Partitions& partitions);
+
+// REQUIRES: the container has admitted the change on this state, or read_topic_change() has checked it.
+void apply_topic_change(const TopicChange& change, std::int64_t wall_ms, TopicTarget target, Partitions& partitions);
+
+// See SegmentTable::topics().
+struct TopicTable {
+    Partitions admitted;
+    Partitions committed;
+    Lsn newest;                // the last operation that this process admitted on a topic
+    std::size_t segments = 0;  // the committed ones that belong to a topic, in any role
+};
+
+}  // namespace millrace::container

@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/state/topic_codec.h"
+
+#include <bit>
+
+namespace millrace::container {
+
+namespace {
+
+constexpr std::uint8_t kSettingCompacts = 1;
+constexpr std::uint8_t kSettingDeletes = 2;
+constexpr std::uint8_t kSettingLogAppendTime = 4;
+
+bool is_valid_range(const KeyRange& keys) { return keys.low >= 0 && keys.low < keys.high && keys.high <= 1; }
+
+}  // namespace
+
+std::int64_t take_topic_number(LittleEndianReader& in) {
+    const std::int64_t number = in.i64();
+    if (number >= 0 && number <= kTopicNumberMax) return number;
+    in.fail();
+    return 0;
+}
+
+TopicRole take_topic_role(LittleEndianReader& in) {
+    const auto role = static_cast<TopicRole>(in.u8());
+    if (role < TopicRole::kPartition || role > TopicRole::kFront) in.fail();
+    return role;
+}
+
+void put_topic_text(const std::string& text, LittleEndianWriter& out) {
+    out.u16(static_cast<std::uint16_t>(text.size()));
+    out.bytes(as_bytes(text));
+}
+
+std::string take_topic_text(LittleEndianReader& in) { return std::string{as_text(in.bytes(in.u16()))}; }
+
+void put_key_range(const KeyRange& keys, LittleEndianWriter& out) {
+    out.u64(std::bit_cast<std::uint64_t>(keys.low));
+    out.u64(std::bit_cast<std::uint64_t>(keys.high));
+}
+
+KeyRange take_key_range(LittleEndianReader& in) {
+    const KeyRange keys{std::bit_cast<double>(in.u64()), std::bit_cast<double>(in.u64())};
+    if (!is_valid_range(keys)) in.fail();
+    return keys;
+}
+
+void put_topic_place(const TopicPlace& place, LittleEndianWriter& out) {
+    out.i64(place.stored.number());
+    out.i64(place.event.number());
+    out.i64(place.offset.number());
+    out.i64(place.stamp_ms);
+}
+
+TopicPlace take_topic_place(LittleEndianReader& in) {
+    const TopicPlace place{StoredPosition{take_topic_number(in)}, EventPosition{take_topic_number(in)},
+                           RecordOffset{take_topic_number(in)}, in.i64()};
+    if (place.stamp_ms < kNoTimestamp) in.fail();
+    return place;
+}
+
+void put_partition_settings(const PartitionSettings& settings, LittleEndianWriter& out) {
+    out.i64(settings.version);
+    out.u8(static_cast<std::uint8_t>((settings.compacts ? kSettingCompacts : 0) |
+                                     (settings.deletes ? kSettingDeletes : 0) |
+                                     (settings.log_append_time ? kSettingLogAppendTime : 0)));
+    out.i32(settings.max_batch_bytes);
+    for (const std::int64_t ms : {settings.retention_ms, settings.delete_retention_ms, settings.min_compaction_lag_ms,
+                                  settings.max_compaction_lag_ms}) {
+        out.i64(ms);
+    }
+}
+
+PartitionSettings take_partition_settings(LittleEndianReader& in) {
+    const std::int64_t version = in.i64();
+    const std::uint8_t flags = in.u8();
+    if (flags > (kSettingCompacts | kSettingDeletes | kSettingLogAppendTime)) in.fail();
+    return {.version = version,
+            .compacts = (flags & kSettingCompacts) != 0,
+            .deletes = (flags & kSettingDeletes) != 0,
+            .log_append_time = (flags & kSettingLogAppendTime) != 0,
+            .max_batch_bytes = in.i32(),
+            .retention_ms = in.i64(),
+            .delete_retention_ms = in.i64(),
+            .min_compaction_lag_ms = in.i64(),
+            .max_compaction_lag_ms = in.i64()};
+}
+
+void put_partition_spec(const PartitionSpec& spec, LittleEndianWriter& out) {
+    put_topic_text(spec.topic, out);
+    out.u64(spec.topic_id);
+    out.i32(spec.index);
+    out.i64(spec.first_segment.value);
+    put_key_range(spec.keys, out);
+    put_key_range(spec.segment_keys, out);
+    put_partition_settings(spec.settings, out);
+}
+
+PartitionSpec take_partition_spec(LittleEndianReader& in) {
+    PartitionSpec spec{take_topic_text(in),        in.u64(),           in.i32(),
+                       SegmentId{in.i64()},        take_key_range(in), take_key_range(in),
+                       take_partition_settings(in)};
+    if (!is_valid_spec(spec)) in.fail();
+    return spec;
+}
+
+bool is_valid_spec(const PartitionSpec& spec) {
+    return !spec.topic.empty() && spec.topic.size() <= kMaxTopicNameBytes && spec.index >= 0 &&
+           spec.first_segment.value >= 0 && is_valid_range(spec.keys) && is_valid_range(spec.segment_keys);
+}
+
+void put_topic_creation(const TopicCreation& creation, LittleEndianWriter& out) {
+    out.u8(static_cast<std::uint8_t>(creation.role));
+    put_topic_place(creation.begin, out);
+    if (creation.role == TopicRole::kPartition) put_partition_spec(creation.spec, out);
+}
+
+TopicCreation take_topic_creation(LittleEndianReader& in) {
+    TopicCreation creation{.role = take_topic_role(in), .begin = take_topic_place(in)};
+    if (creation.begin.stored != StoredPosition{0}) in.fail();
+    if (creation.role == TopicRole::kPartition) creation.spec = take_partition_spec(in);
+    return creation;
+}
+
+void put_topic_truncation(const TopicTruncation& truncation, LittleEndianWriter& out) {
+    out.u64(truncation.number);
+    put_topic_place(truncation.cut.frame, out);
+    out.i64(truncation.cut.event.number());
+    out.i64(truncation.cut.offset.number());
+    out.u64(truncation.front.number());
+    out.i64(truncation.front_times.cleaned_ms);
+    out.i64(truncation.front_times.due_ms);
+}
+
+TopicTruncation take_topic_truncation(LittleEndianReader& in) {
+    return {in.u64(),
+            {take_topic_place(in), EventPosition{take_topic_number(in)}, RecordOffset{take_topic_number(in)}},
+            SegmentKey{in.u64()},
+            {in.i64(), in.i64()}};
+}
+
+}  // namespace millrace::container

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The three numbers of a place in a topic, and the plain values that operations carry (docs/formats/topics.md). Pure.
+#pragma once
+
+#include <concepts>
+#include <cstdint>
+
+#include "common/base/strong_id.h"
+#include "common/model/topic.h"
+
+namespace millrace::container {
+
+// Counts a segment's real bytes. Segment::committed, ReadCursor, the log and tiering use this number.
+using StoredPosition = StrongId<std::int64_t, struct StoredPositionTag>;
+// Counts the bytes that stream clients see: eight for each record, and its value.
+using EventPosition = StrongId<std::int64_t, struct EventPositionTag>;
+// Counts a partition's records. Offsets rise, and may have gaps.
+using RecordOffset = StrongId<std::int64_t, struct RecordOffsetTag>;
+
+template <class T>
+concept TopicNumber =
+    std::same_as<T, StoredPosition> || std::same_as<T, EventPosition> || std::same_as<T, RecordOffset>;
+template <TopicNumber T>
+constexpr T operator+(T from, std::int64_t distance) {
+    return T{from.number() + distance};
+}
+template <TopicNumber T>
+constexpr std::int64_t operator-(T to, T from) {
+    return to.number() - from.number();
+}
+
+inline constexpr std::int64_t kNoTimestamp = -1;
+// Decoders refuse a greater number, so that sums cannot overflow.
+inline constexpr std::int64_t kTopicNumberMax = std::int64_t{1} << 61;
+
+// A border between two frames, with all that a walk from there needs.
+struct TopicPlace {
+    StoredPosition stored{};
+    EventPosition event{};
+    RecordOffset offset{};                 // of the next record, unless its frame or a stamp names a higher one
+    std::int64_t stamp_ms = kNoTimestamp;  // the timestamp of plain events from here to the next stamp
+    bool operator==(const TopicPlace&) const = default;
+};
+
+// Where a segment begins. `event` and `offset` lie after `frame` if a truncation has cut into that frame, and before it
+// if a front has the earlier records.
+struct TopicCut {
+    TopicPlace frame{};     // the first frame that the segment still stores
+    EventPosition event{};  // stream clients may read from here
+    RecordOffset offset{};  // Kafka's clients may read from here: it lies above every truncated record
+
+    static TopicCut at(const TopicPlace& place) { return {place, place.event, place.offset}; }
+    bool operator==(const TopicCut&) const = default;
+};
+
+enum class TopicRole : std::uint8_t {
+    kPartition = 1,    // a segment of a partition
+    kTransaction = 2,  // it counts its records from 0, and has no stamps; its merge gives them offsets and a time
+    kLargeEvent = 3,   // like kTransaction, but it takes only plain events, and an append may end inside one
+    kFront = 4,        // an internal segment that replaces the oldest frames of a partition's segment
+};
+
+// Makes a new segment part of a topic.
+struct TopicCreation {
+    TopicRole role = TopicRole::kPartition;
+    PartitionSpec spec{};  // only for kPartition
+    TopicPlace begin{};    // its stored position is 0
+    bool operator==(const TopicCreation&) const = default;
+};
+
+// The cleaner keeps these times with a front. The container only stores them.
+struct FrontTimes {
+    std::int64_t cleaned_ms = 0;
+    std::int64_t due_ms = 0;
+    bool operator==(const FrontTimes&) const = default;
+};
+
+}  // namespace millrace::container
