@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "common/base/bytes.h"
-#include "common/kafka/calls.h"
-#include "common/kafka/codes.h"
+#include "common/kafka/messages/calls.h"
+#include "common/kafka/messages/codes.h"
 
 #define MR_WALK static void walk(auto& m, auto& v)
 #define MR_FIELD(member) v.field(#member, m.member)

@@ -7,7 +7,7 @@
 #include <type_traits>
 #include <utility>
 
-#include "common/kafka/codec.h"
+#include "common/kafka/messages/codec.h"
 #include "common/kafka/messages/message.h"
 
 namespace millrace::kafka {

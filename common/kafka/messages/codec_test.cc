@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The codec's refusals and quirks. tests/system/kafka/codec_test.py compares every message with Kafka's own client.
-#include "common/kafka/codec.h"
+#include "common/kafka/messages/codec.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "common/base/binary.h"
-#include "common/kafka/messages.h"
+#include "common/kafka/messages/messages.h"
 
 namespace millrace::kafka {
 namespace {

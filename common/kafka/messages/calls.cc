@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/kafka/calls.h"
+#include "common/kafka/messages/calls.h"
 
 namespace millrace::kafka {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/kafka/field_writer.h"
+#include "common/kafka/messages/field_writer.h"
 
 #include "common/base/binary.h"
 #include "common/kafka/varint.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/kafka/field_reader.h"
+#include "common/kafka/messages/field_reader.h"
 
-#include "common/kafka/codec.h"
+#include "common/kafka/messages/codec.h"
 #include "common/kafka/varint.h"
 
 namespace millrace::kafka {

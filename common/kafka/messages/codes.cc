@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/kafka/codes.h"
+#include "common/kafka/messages/codes.h"
 
 #include <string_view>
 #include <utility>

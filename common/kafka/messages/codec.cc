@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "common/kafka/codec.h"
+#include "common/kafka/messages/codec.h"
 
 #include <string>
 
-#include "common/kafka/field_reader.h"
-#include "common/kafka/field_writer.h"
-#include "common/kafka/messages.h"
+#include "common/kafka/messages/field_reader.h"
+#include "common/kafka/messages/field_writer.h"
+#include "common/kafka/messages/messages.h"
 
 namespace millrace::kafka {
 namespace {
