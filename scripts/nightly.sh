@@ -7,7 +7,7 @@
 #   model       the model of the ledger client, with its rules intact and with each one broken
 #   seeds       simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload and 20,000 of the cluster
 #   images      100,000 journal directories as crashes and bad disks leave them
-#   fuzz        each fuzzer for two minutes
+#   fuzz        each fuzzer for two minutes; the codec against Kafka's client, at length
 #   arm         the checksum tests on an emulated ARM processor
 #   kills       real servers under kill -9: 30, 200 and 200 times
 #   cluster     a cluster under kill -9: 50 times with built-in bookies, 20 with Apache's; the cluster tests on Apache's
@@ -98,7 +98,11 @@ night_seeds() {
     COMPACTION_WINDOWS=400 python3 -B "$system/server/compaction_test.py"
 }
 night_images() { scripts/crash_images.sh 100000; }
-night_fuzz() { scripts/fuzz.sh 2; }
+night_fuzz() {
+    scripts/fuzz.sh 2
+    scripts/build.sh release millrace_kafka_codec_peer
+    TEST_TIER=night python3 -B "$system/kafka/codec_test.py"
+}
 night_arm() { scripts/test_arm.sh; }
 night_kills() {
     scripts/build.sh release millrace_tests

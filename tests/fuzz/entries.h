@@ -28,6 +28,13 @@ void ledger_state(ByteView input);
 // The data that other programs may write to BookKeeper's znodes: ledger metadata, a bookie's registration, the layout.
 void bookkeeper_nodes(ByteView input);
 
+// A request or a response of Kafka's protocol, or a consumer's data. What decodes must encode to the same message.
+void kafka_messages(ByteView input);
+// A batch of records, unchanged and with its length and checksum repaired. What passes is built again.
+void kafka_batch(ByteView input);
+// Expands the input with each of the decompressors, under two limits.
+void kafka_compressions(ByteView input);
+
 // A request to the controller: which call, and its message.
 void controller_requests(ByteView input);
 

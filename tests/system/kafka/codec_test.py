@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Kafka's Java client and Millrace agree on every message in every version, and on batches in every compression."""
+
+import os
+import re
+import subprocess
+import unittest
+from pathlib import Path
+
+from lib import ROOT, tiers
+
+PEER = os.environ.get("KAFKA_CODEC_PEER", ROOT / "build/release/tests/system/millrace_kafka_codec_peer")
+ROUNDS = 500 if tiers.AT_NIGHT else 12
+
+
+def versions_of_the_codec():
+    """Returns the first and the last version for the name and the key of each call."""
+    rows = subprocess.run([PEER], input="calls\n", capture_output=True, text=True, check=True).stdout.split()
+    return {(name, int(key)): (int(first), int(last)) for name, key, first, last in (row.split(",") for row in rows)}
+
+
+class CodecTest(unittest.TestCase):
+    def compare(self, folder, lacking):
+        jars = ROOT / "build" / folder / "lib"
+        if not jars.is_dir():
+            self.skipTest("needs Kafka's Java client; run scripts/install-tests.sh")
+        source = Path(__file__).with_name("java") / "CodecOracle.java"
+        command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{jars}/*", source, PEER, str(ROUNDS)]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, 0, "\n".join(line[:2000] for line in done.stderr.splitlines()))
+        versions = sum(last + 1 - first for first, last in versions_of_the_codec().values()) - len(lacking)
+        expected = [*(f"lacks {one}" for one in lacking), f"agreed on {versions} versions and {6 * ROUNDS} batches"]
+        self.assertEqual(done.stdout.splitlines(), expected)
+
+    def test_the_current_client_agrees(self):
+        self.compare("kafka-java", lacking=["DescribeLogDirs 0"])
+
+    @tiers.second
+    def test_the_client_with_all_old_versions_agrees(self):
+        self.compare("kafka-java3", lacking=[])
+
+    def test_the_page_lists_the_versions(self):
+        page = (ROOT / "docs/protocol/kafka.md").read_text()
+        rows = re.findall(r"^\| (\w+) \| (\d+) \| (\d+)(?: to (\d+))? \|", page, re.MULTILINE)
+        listed = {(name, int(key)): (int(first), int(last or first)) for name, key, first, last in rows}
+        self.assertEqual(listed, versions_of_the_codec())
+
+
+if __name__ == "__main__":
+    tiers.main()
