@@ -15,7 +15,8 @@ millrace_library(controller
     segments/requests.cc segments/wire_segments.cc server/cluster_share.cc server/controller.cc server/overview.cc
     service/cut_calls.cc service/handlers.cc service/mark_calls.cc service/protocol.cc service/reader_group_calls.cc
     service/scale_calls.cc service/scope_calls.cc service/segment_calls.cc service/stream_calls.cc
-    service/subscriber_calls.cc service/table_service.cc service/uuid.cc service/writer_calls.cc tables/lifecycle.cc
+    service/subscriber_calls.cc service/table_service.cc service/topic_calls.cc service/uuid.cc
+    service/writer_calls.cc tables/lifecycle.cc
     tables/table_store.cc time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc transactions/book.cc
     transactions/calls.cc transactions/coordinator.cc transactions/coordinator_begin.cc transactions/outcomes.cc
     transactions/roll.cc transactions/router.cc transactions/segment_work.cc transactions/transactions.cc workflow/engine.cc
@@ -36,6 +37,8 @@ millrace_test(controller_retention SOURCES retention/age_clock_test.cc retention
   USES controller controller_testing metadata_testing sim LABELS sim)
 millrace_test(controller_service SOURCES service/config_test.cc service/conversations_test.cc service/cuts_test.cc service/hostile_metadata_test.cc
     service/marks_test.cc service/reader_groups_test.cc service/service_test.cc service/writers_test.cc
+  USES controller controller_testing metadata_testing sim LABELS sim)
+millrace_test(controller_topics SOURCES service/topic_faults_test.cc service/topics_test.cc
   USES controller controller_testing metadata_testing sim LABELS sim)
 millrace_test(controller_tables SOURCES tables/tables_test.cc USES controller controller_testing metadata_testing sim LABELS sim)
 millrace_test(controller_segments SOURCES segments/wire_segments_test.cc USES controller sim LABELS sim)

@@ -4,8 +4,10 @@
 #include <algorithm>
 
 #include "common/load/rates.h"
+#include "common/model/topic.h"
 #include "controller/access/schema_calls.h"
 #include "controller/store/buckets.h"
+#include "proto/records/topic_calls.pb.h"
 
 namespace millrace::controller::access {
 
@@ -109,6 +111,26 @@ Task<Result<std::string>> readable_rates(const Handlers& handlers, const Caller&
     co_return encode(rates);
 }
 
+// Like next_page(), it returns no token that names a stream which the caller may not read.
+Task<Result<std::string>> readable_topics(const Handlers& handlers, const Caller& caller, std::string path,
+                                          std::string body) {
+    records::TopicsRequest request;
+    if (!request.ParseFromString(body)) co_return Error{ErrorCode::kInvalidArgument, "the request is malformed"};
+    records::Topics readable;
+    do {
+        records::Topics page;
+        MR_CO_TRY_VOID(co_await look_up(handlers, path, request, page));
+        request.set_token(page.token());
+        for (records::Topic& topic : *page.mutable_topics()) {
+            const StreamName stream{request.scope(), stream_of_topic(topic.name())};
+            if (caller.permission_on(Object::of_stream(stream)) < Permission::kRead) continue;
+            *readable.add_topics() = std::move(topic);
+            if (!page.token().empty()) readable.set_token(store::token_after(store::stream_path(stream)));
+        }
+    } while (readable.topics().empty() && !request.token().empty());
+    co_return readable.SerializeAsString();
+}
+
 Task<Result<std::string>> no_such_list(std::string path) {
     co_return Error{ErrorCode::kInternal, "the reply of " + path + " cannot be filtered"};
 }
@@ -132,6 +154,7 @@ Task<Result<std::string>> list_readable(const Handlers& handlers, const Caller& 
         return readable_page<pb::KVTablesInScopeRequest, pb::KVTablesInScopeResponse>(handlers, caller, row.path(),
                                                                                       std::move(body));
     }
+    if (row.request == "TopicsRequest") return readable_topics(handlers, caller, row.path(), std::move(body));
     if (row.has_path(cluster::kRatesMethod)) return readable_rates(handlers, caller, std::move(body));
     if (row.name == "findSchemas") return find_readable_schemas(handlers, caller, std::move(body));
     return no_such_list(row.path());

@@ -3,13 +3,28 @@
 
 #include <set>
 
+#include "common/model/topic.h"
 #include "controller/schemas/catalogue.h"
 
 namespace millrace::controller::access {
 namespace {
 
-Object owner_of_subject(const std::string& scope, const std::string& stream) {
-    return stream.empty() ? Object::of_scope(scope) : Object::of_stream({scope, stream});
+// Like schema::stream_of_subject(), but also returns the name of a topic that has a '_'.
+std::string name_in_subject(const std::string& subject) {
+    return subject.substr(0, schema::stream_of_subject(stream_of_topic(subject)).size());
+}
+
+// The subjects of a topic with '_' in its name follow the rules of its stream, and those of the scope too.
+bool counts_as_scope(const Caller& caller, const std::string& scope, const std::string& name, Permission on_scope) {
+    return name.empty() ||
+           (name.find('_') != std::string::npos && caller.permission_on(Object::of_scope(scope)) >= on_scope);
+}
+
+// A name of "" stands for the scope.
+Result<void> need_on_subject(const Caller& caller, const std::string& scope, const std::string& name,
+                             Permission on_scope, Permission on_stream) {
+    if (counts_as_scope(caller, scope, name, on_scope)) return caller.need(on_scope, Object::of_scope(scope));
+    return caller.need(on_stream, Object::of_stream({scope, stream_of_topic(name)}));
 }
 
 Result<schemas::Request> parse_schema_request(const std::string& body) {
@@ -31,7 +46,7 @@ Task<Result<std::string>> call_find(const Handlers& handlers, std::string body) 
 Task<Result<schemas::Reply>> find_filtered(const Handlers& handlers, const Caller& caller,
                                            const schemas::Request& request) {
     const auto may_read = [&](const std::string& stream) {
-        return caller.permission_on(owner_of_subject(request.scope(), stream)) >= Permission::kRead;
+        return need_on_subject(caller, request.scope(), stream, Permission::kRead, Permission::kRead).ok();
     };
     schemas::Reply reply;
     if (!may_find_schemas(caller, request.scope())) co_return reply;
@@ -41,7 +56,7 @@ Task<Result<schemas::Reply>> find_filtered(const Handlers& handlers, const Calle
     if (answer) reply.ParseFromString(*answer);
     const auto all = std::exchange(*reply.mutable_versions(), {});
     for (const schemas::Reply::Version& version : all) {
-        if (may_read(schema::stream_of_subject(version.subject()))) *reply.add_versions() = version;
+        if (may_read(name_in_subject(version.subject()))) *reply.add_versions() = version;
     }
     co_return reply;
 }
@@ -52,21 +67,20 @@ Result<Subject> read_schema_request(const std::string& body) {
     MR_TRY(const schemas::Request request, parse_schema_request(body));
     Subject subject;
     subject.scope = request.scope();
-    subject.name = schema::stream_of_subject(request.subject());
+    subject.name = name_in_subject(request.subject());
     if (schema::check_subject(request.subject())) subject.change = request.scope() + "/" + request.subject();
     // The registry refuses a request with more references.
     for (int i = 0; i < std::min(request.schema().references_size(), int{schema::kImportsMax}); ++i) {
-        subject.referenced.push_back(schema::stream_of_subject(request.schema().references(i).subject()));
+        subject.referenced.push_back(name_in_subject(request.schema().references(i).subject()));
     }
     return subject;
 }
 
 Result<void> check_schema_subjects(const Caller& caller, Permission permission, const Subject& subject) {
-    MR_TRY_VOID(caller.need(permission, owner_of_subject(subject.scope, subject.name)));
+    MR_TRY_VOID(need_on_subject(caller, subject.scope, subject.name, permission, permission));
     for (const std::string& stream : subject.referenced) {
         // The scope's owner can see and delete every schema that refers to its subjects. A stream's owner cannot.
-        MR_TRY_VOID(
-            caller.need(stream.empty() ? Permission::kRead : permission, owner_of_subject(subject.scope, stream)));
+        MR_TRY_VOID(need_on_subject(caller, subject.scope, stream, Permission::kRead, permission));
     }
     return ok();
 }

@@ -7,8 +7,10 @@
 #include "common/auth/rules.h"
 #include "common/cluster/change.h"
 #include "common/load/heatmap.h"
+#include "common/model/topic.h"
 #include "controller/access/schema_calls.h"
 #include "proto/records/overview.pb.h"
+#include "proto/records/topic_calls.pb.h"
 #include "proto/records/transaction_calls.pb.h"
 
 namespace millrace::controller::access {
@@ -113,6 +115,16 @@ Result<Subject> find_in(const Request& request) {
     return named(request.scope(), "stream", request.stream());
 }
 
+Result<Subject> find_in(const records::TopicRequest& request) {
+    MR_TRY_VOID(check_topic_name(request.topic()));
+    return named(request.scope(), "stream", stream_of_topic(request.topic()));
+}
+Result<Subject> find_in(const records::TopicsRequest& request) {
+    pb::ScopeInfo scope;
+    scope.set_scope(request.scope());
+    return find_in(scope);
+}
+
 template <class Request>
 Result<Subject> read_message(const std::string& body) {
     Request request;
@@ -153,6 +165,8 @@ constexpr std::array kRequestReaders{
     RequestReader{"HeatmapRequest", read_heatmap_request},
     RequestReader{"HistoryRequest", read_message<records::HistoryRequest>},
     RequestReader{"SchemaRequest", read_schema_request},
+    RequestReader{"TopicRequest", read_message<records::TopicRequest>},
+    RequestReader{"TopicsRequest", read_message<records::TopicsRequest>},
     MR_MESSAGE(CreateTxnRequest),
     MR_MESSAGE(GetEpochSegmentsRequest),
     MR_MESSAGE(GetSegmentsRequest),

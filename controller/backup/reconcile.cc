@@ -10,10 +10,12 @@
 #include "common/runtime/mutant.h"
 #include "controller/backup/reconciler.h"
 #include "controller/backup/stream_history.h"
+#include "controller/backup/topic_recovery.h"
 #include "controller/schemas/nodes.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
 #include "controller/store/retired_names.h"
+#include "controller/store/topics.h"
 #include "controller/store/values.h"
 #include "controller/stream/companions.h"
 
@@ -134,8 +136,8 @@ private:
         MR_TRY(std::uint32_t alive_from, retired_number(name));
         std::optional<StreamHistory> history;
         std::string why_rebuilt = "it was created after the copy of the metadata";
-        if (record &&
-            (record->has_remove() || deleted_scopes_.contains(name.scope) || record->next_number() <= alive_from)) {
+        if (record && (record->has_remove() || record->topic().deleting() || deleted_scopes_.contains(name.scope) ||
+                       record->next_number() <= alive_from)) {
             alive_from = std::max(alive_from, record->next_number());
         } else if (record) {
             Result<StreamHistory> read = StreamHistory::read(copy_, name, *record);
@@ -170,6 +172,9 @@ private:
         if (!wanted) {
             history.reset();
             unknown.clear();
+        } else if (auto topic = history ? std::nullopt : topic_from_segments(name, unknown, why_rebuilt)) {
+            history = std::move(topic);
+            unknown.clear();
         } else if (history && !unknown.empty()) {
             note("stream", name,
                  std::string{"it was scaled after the copy of the metadata. Its later epochs "} +
@@ -202,12 +207,48 @@ private:
         if (!unknown.empty()) MR_TRY_VOID(adopt_segments(name, *history, unknown));
         if (history) {
             if (was_sealed) history->seal();
+            if (history->record().has_topic()) follow_settings(history->record(), partitions_of(name, found));
             keep_stream(name, *history, copied_epoch);
             judge_writers(name, *history, is_whole() && !has_new_epochs);
         } else {
             result_.nodes[store::retired_path(name).node].value = store::stored(used);
         }
         return ok();
+    }
+
+    // Leaves out the segments that are gone, and those that belong to no topic.
+    FoundPartitions partitions_of(const StreamName& name, const std::set<SegmentId>& ids) const {
+        FoundPartitions partitions;
+        for (const SegmentId id : ids) {
+            const auto segment = segments_.find(segment_name(name, id));
+            if (segment != segments_.end() && segment->second.policy.partition)
+                partitions.emplace(id, *segment->second.policy.partition);
+        }
+        return partitions;
+    }
+
+    // Empty unless the newest of the segments belongs to a topic. A topic never shares its name with another stream, so
+    // this also removes the segments of older streams and topics from `ids`.
+    std::optional<StreamHistory> topic_from_segments(const StreamName& name, std::set<SegmentId>& ids,
+                                                     const std::string& why) {
+        const FoundPartitions all = partitions_of(name, ids);
+        if (all.empty()) return std::nullopt;
+        const auto topic_of = [&all](SegmentId id) { return all.contains(id) ? all.at(id).topic_id : 0; };
+        const SegmentId newest = std::ranges::max(ids, {}, &SegmentId::number);
+        std::erase_if(ids, [&](SegmentId id) { return topic_of(id) != topic_of(newest); });
+        if (!all.contains(newest)) return std::nullopt;
+        const auto record =
+            rebuild_topic(partitions_of(name, ids), static_cast<std::uint32_t>(newest.number()) + 1, now_ms_);
+        Result<StreamHistory> history = record ? StreamHistory::read({}, name, *record) : record.error();
+        if (!history) {
+            note("stream", name, "it is no longer a topic: " + history.error().detail());
+            return std::nullopt;
+        }
+        note("stream", name,
+             why + ". This topic is rebuilt from " + std::to_string(ids.size()) + " of its " +
+                 counted(static_cast<std::size_t>(record->topic().partitions_size()), "partition") +
+                 ". Its tags and some of its settings are lost; check retention.bytes");
+        return std::move(*history);
     }
 
     // False if none of the segments exists.
@@ -264,14 +305,15 @@ private:
     }
 
     // Returns the lowest number among the segments that belong to a later stream of the same name. Such a segment has a
-    // number that the saved stream had not used yet, although that stream was sealed or past the segment's epoch.
+    // number that the saved stream had not used yet, although that stream was sealed, a topic, or past the segment's
+    // epoch.
     static std::optional<std::uint32_t> first_number_of_successor(const StreamHistory& history,
                                                                   const std::set<SegmentId>& found) {
-        const bool sealed = history.record().state() == records::StreamRecord::SEALED;
+        const bool is_final = history.record().state() == records::StreamRecord::SEALED || history.record().has_topic();
         std::optional<std::uint32_t> first;
         for (const SegmentId id : found) {
             const auto number = static_cast<std::uint32_t>(id.number());
-            if (number >= history.record().next_number() && (sealed || id.epoch() <= history.epoch())) {
+            if (number >= history.record().next_number() && (is_final || id.epoch() <= history.epoch())) {
                 first = std::min(number, first.value_or(number));
             }
         }
@@ -384,6 +426,10 @@ private:
             if (is_current) recovered.end[id] = segment.length;
             recovered.complete_ms = std::min(recovered.complete_ms, segment.complete_ms);
             recovered.bytes += segment.length - segment.start;
+        }
+        for (int index = 0; index < record.topic().partitions_size(); ++index) {
+            const PartitionSpec partition = store::partition_spec(record.topic(), index);
+            segments_.at(segment_name(name, partition.first_segment)).policy.partition = partition;
         }
         if (missing > 0 && !is_whole()) {
             note("stream", name,

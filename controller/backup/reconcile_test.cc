@@ -12,6 +12,7 @@
 #include "controller/store/values.h"
 #include "controller/testing/audit.h"
 #include "controller/testing/history_model.h"
+#include "controller/testing/topics.h"
 #include "proto/records/tables.pb.h"
 #include "tests/sim/scoped_mutant.h"
 
@@ -469,6 +470,91 @@ TEST(MetadataCopy, EveryDamagedByteIsNoticed) {
         EXPECT_TRUE(decode_copy(damaged).error().is(ErrorCode::kCorrupt));
         EXPECT_FALSE(decode_copy(bytes.view().first(at)).ok());
     }
+}
+
+// ---- Topics ----
+
+class TopicRecovery : public testing::Test {
+protected:
+    TopicRecovery() { live_.make_scope("s"); }
+
+    records::Topic create(int partitions, const TopicSettings& settings = {}) {
+        records::Topic topic = live_.ask(&service::Service::create_topic, topic_request("a_b", settings, partitions));
+        write_everywhere(live_);
+        return topic;
+    }
+    void change(const TopicSettings& settings) {
+        live_.ask(&service::Service::change_topic, topic_request("a_b", settings));
+    }
+    static records::Topic described(Recovered& recovered) {
+        EXPECT_THAT(audit(recovered.cluster), IsEmpty());
+        EXPECT_EQ(wrong_partitions(recovered.cluster, kTopicStream), 0);
+        return recovered.cluster.ask(&service::Service::describe_topic, topic_request("a_b"));
+    }
+
+    static inline const StreamName kTopicStream{"s", "a.b"};
+    Cluster live_;
+};
+
+TEST_F(TopicRecovery, KeepsTheTopicAndReplacesPartitionsThatWereNeverTiered) {
+    const records::Topic topic = create(20, {{"segment.ms", "5"}});
+    SegmentStates tiered = states_of(live_);
+    tiered.erase(tiered.begin());
+    Recovered recovered{nodes_of(live_), tiered};
+    EXPECT_EQ(described(recovered).DebugString(), topic.DebugString());
+}
+
+TEST_F(TopicRecovery, RebuildsATopicThatTheCopyLacks) {
+    const Tree empty = nodes_of(live_);
+    create(2);
+    const Tree earlier = nodes_of(live_);
+    const SegmentStates deleted = states_of(live_);
+    live_.ask(&service::Service::delete_topic, topic_request("a_b"));
+    const records::Topic topic = create(7, {{"cleanup.policy", "compact"}, {"retention.ms", "1000"}});
+    for (const Tree& copy : {empty, earlier}) {
+        SegmentStates tiered = states_of(live_);
+        tiered.insert(deleted.begin(), deleted.end());
+        Recovered whole{copy, tiered};
+        EXPECT_EQ(described(whole).DebugString(), topic.DebugString());
+        EXPECT_FALSE(whole.cluster.retention_set(kTopicStream));
+
+        tiered.erase(segment_name(kTopicStream, SegmentId{topic.partitions(3).first_segment()}));
+        Recovered partial{copy, tiered};
+        const records::Topic rebuilt = described(partial);
+        ASSERT_EQ(rebuilt.partitions_size(), 7);
+        EXPECT_EQ(rebuilt.partitions(4).DebugString(), topic.partitions(4).DebugString());
+        EXPECT_THAT(partial.findings(), HasSubstr("6 of its 7 partitions"));
+    }
+}
+
+TEST_F(TopicRecovery, TakesTheNewerSettings) {
+    create(3, {{"retention.ms", "1000"}, {"segment.ms", "5"}});
+    const Tree old_copy = nodes_of(live_);
+    const SegmentStates old_segments = states_of(live_);
+    change({{"cleanup.policy", "compact"}});
+    const TopicSettings wanted{{"cleanup.policy", "compact"}, {"retention.ms", "1000"}, {"segment.ms", "5"}};
+    SegmentStates mixed = states_of(live_);
+    mixed.begin()->second = old_segments.begin()->second;
+
+    Recovered stores_newer{old_copy, mixed};
+    EXPECT_EQ(settings_in(described(stores_newer)), wanted);
+    EXPECT_FALSE(stores_newer.cluster.retention_set(kTopicStream));
+    Recovered copy_newer{nodes_of(live_), old_segments};
+    EXPECT_EQ(settings_in(described(copy_newer)), wanted);
+
+    const sim::ScopedMutant mutant{"recover.topic_keeps_old_settings"};
+    EXPECT_TRUE((Recovered{old_copy, mixed}.cluster.retention_set(kTopicStream)));
+}
+
+TEST_F(TopicRecovery, FinishesADeletion) {
+    create(3);
+    live_.segments.hold = true;
+    live_.begin(
+        [](service::Service& service) -> Task<void> { (void)co_await service.delete_topic(topic_request("a_b")); });
+    ASSERT_TRUE(live_.run_until([this] { return live_.segments.held > 0; }));
+    Recovered recovered{nodes_of(live_), states_of(live_)};
+    EXPECT_FALSE(recovered.cluster.record(kTopicStream));
+    EXPECT_THAT(recovered.states, IsEmpty());
 }
 
 }  // namespace

@@ -35,6 +35,8 @@ public:
     void seal();
 
     const records::StreamRecord& record() const { return record_; }
+    // For changes that leave the epochs and the head alone.
+    records::StreamRecord& record() { return record_; }
     StreamEpoch epoch() const { return StreamEpoch{static_cast<std::int32_t>(record_.current().epoch())}; }
     // The number of the stream's first segment. Lower ones belong to earlier streams of the same name.
     std::int32_t first_number() const { return segments_.begin()->first.number(); }

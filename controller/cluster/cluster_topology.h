@@ -28,6 +28,7 @@ public:
     std::vector<Endpoint> controllers() const override;
     Task<Result<Endpoint>> store_of(std::string segment) override;
     Task<Result<cluster::Status>> status() override;
+    std::uint32_t containers() const override { return view_.state().containers(); }
     void stop() override;
 
 private:

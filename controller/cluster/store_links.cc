@@ -85,6 +85,11 @@ Task<Result<void>> StoreLinks::remove(std::string segment, Deadline deadline) {
     return route<void>(segment, deadline, [=](Segments& store) { return store.remove(segment, deadline); });
 }
 
+Task<Result<void>> StoreLinks::update_partition(std::string segment, PartitionSettings settings, Deadline deadline) {
+    return route<void>(segment, deadline,
+                       [=](Segments& store) { return store.update_partition(segment, settings, deadline); });
+}
+
 Task<Result<std::int64_t>> StoreLinks::length(std::string segment, Deadline deadline) {
     return route<std::int64_t>(segment, deadline, [=](Segments& store) { return store.length(segment, deadline); });
 }

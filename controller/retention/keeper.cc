@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <tuple>
 #include <utility>
 
 #include "common/metadata/tree_rules.h"
@@ -10,6 +11,7 @@
 #include "common/telemetry/log.h"
 #include "controller/retention/tail.h"
 #include "controller/store/records.h"
+#include "controller/store/topics.h"
 
 namespace millrace::controller::retention {
 
@@ -109,6 +111,7 @@ Task<Result<Keeper::Visit>> Keeper::keep(StreamName name) {
 Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRetention set, store::SharedStream stream,
                                                 SharedSubscribers subscribers) {
     const RetentionPolicy policy = *store::retention_policy(stream->record.config());
+    const std::optional<RetentionPolicy> size_limit = store::size_limit(stream->record);
     const std::uint64_t nonce = stream->record.nonce();
     Cuts cuts;
     std::vector<records::SubscriberCutRecord> readers;
@@ -130,7 +133,11 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
     // A time policy needs the tail only when a new cut is due.
     bool recorded = false;
     records::StreamCutRecord tail_cut;
-    if (policy.by == RetentionPolicy::By::kSize || stream::worth_a_cut(policy, newest_mark, end)) {
+    const auto is_worth_a_cut = [&] {
+        return stream::worth_a_cut(policy, newest_mark, end) ||
+               (size_limit && stream::worth_a_cut(*size_limit, newest_mark, end));
+    };
+    if (policy.by == RetentionPolicy::By::kSize || size_limit || is_worth_a_cut()) {
         MR_CO_TRY(Tail tail, co_await find_tail(store_, segments_, runtime_.clock, name, stream, newest));
         if (tail.lies_before_since) {
             // This happens after restoring a backup of a running server. Discard the cuts: a truncation beyond the tail
@@ -146,7 +153,7 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
         // An idle stream keeps its newest cut, whose time shows how long it has been idle.
         tail_cut = tail.cut;
         const bool moved = !newest || !same_place(newest->cut(), tail.cut);
-        if (moved && stream::worth_a_cut(policy, newest_mark, end)) {
+        if (moved && is_worth_a_cut()) {
             RetentionCutRecord& cut = cuts.emplace_back();
             age_clock_.stamp(cut);
             cut.set_bytes(end.bytes);
@@ -168,15 +175,25 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
     }
     const std::vector<CutMark> marks = marks_of(age_clock_, cuts);
     CutFinder finder{store_, segments_, runtime_.clock, name, stream};
-    Choice choice{store_, finder, old_bytes_, name, stream, policy, head, cuts, marks, end, tail_cut};
-    MR_CO_TRY(Choice::Outcome chosen, co_await choice.run(releases_of(subscribers->of(name), readers)));
+    const auto choose = [&](const RetentionPolicy& by) -> Task<Result<Choice::Outcome>> {
+        Choice choice{store_, finder, old_bytes_, name, stream, by, head, cuts, marks, end, tail_cut};
+        co_return co_await choice.run(releases_of(subscribers->of(name), readers));
+    };
+    MR_CO_TRY(Choice::Outcome chosen, co_await choose(policy));
+    if (size_limit) {
+        MR_CO_TRY(Choice::Outcome by_size, co_await choose(*size_limit));
+        // If each cut is ahead in some partition, the next visit takes the other.
+        if (by_size.cut && (!chosen.cut || by_size.cut->at_or_after(*chosen.cut))) chosen.cut = std::move(by_size.cut);
+        if (!chosen.kept_for) chosen.kept_for = std::move(by_size.kept_for);
+    }
 
     Visit visit{
         .due_ms = kNever, .nonce = nonce, .kept_for = std::move(chosen.kept_for), .obstacle = finder.obstacle()};
     if (policy.by == RetentionPolicy::By::kTime) {
         visit.due_ms = stream::next_bound_ms(policy, marks, end.time_ms).value_or(kNever);
         // The stream may have events after its newest cut.
-        if (tail_cut.segments().empty() && !MR_MUTANT("retention.forget_tail"))
+        if ((tail_cut.segments().empty() || (size_limit && end.bytes > marks.back().bytes)) &&
+            !MR_MUTANT("retention.forget_tail"))
             visit.due_ms = std::min(visit.due_ms, marks.back().time_ms + stream::spacing_of(policy));
     }
     if (visit.obstacle) visit.due_ms = std::min(visit.due_ms, end.time_ms + kRetryObstacleMs);
@@ -186,13 +203,13 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
         cut.add_segments(entry.segment.id.value);
         cut.add_offsets(entry.offset);
     }
-    MR_CO_TRY_VOID(co_await begin_truncation(name, nonce, policy, std::move(cut), subscribers->version));
+    MR_CO_TRY_VOID(co_await begin_truncation(name, stream, std::move(cut), subscribers->version));
     visit.due_ms = kNow;
     co_return visit;
 }
 
-Task<Result<void>> Keeper::begin_truncation(StreamName name, std::uint64_t nonce, RetentionPolicy policy,
-                                            records::StreamCutRecord cut, metadata::Version subscribers) {
+Task<Result<void>> Keeper::begin_truncation(StreamName name, store::SharedStream seen, records::StreamCutRecord cut,
+                                            metadata::Version subscribers) {
     // Reload the stream, which may have changed during the calls to the segment store.
     Result<store::StoredStream> stream = co_await store_.load(name);
     if (!stream) {
@@ -202,8 +219,10 @@ Task<Result<void>> Keeper::begin_truncation(StreamName name, std::uint64_t nonce
     const StreamRecord& record = stream->record;
     // Leave a changed or busy stream to the next period. In particular, once a policy update has been acknowledged, the
     // old policy must not start a truncation.
-    if (record.nonce() != nonce || !store::has_retention(record) || *store::retention_policy(record.config()) != policy)
-        co_return ok();
+    const auto bounds_of = [](const StreamRecord& one) {
+        return std::tuple{one.nonce(), store::retention_policy(one.config()), store::size_limit(one)};
+    };
+    if (!store::has_retention(record) || bounds_of(record) != bounds_of(seen->record)) co_return ok();
     if (record.state() != StreamRecord::ACTIVE || record.intent_case() != StreamRecord::INTENT_NOT_SET) co_return ok();
     if (same_place(record.head(), cut)) co_return ok();
     const auto shared = std::make_shared<const store::StoredStream>(*stream);

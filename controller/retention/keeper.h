@@ -54,9 +54,9 @@ private:
 
     Task<Result<Visit>> keep_listed(StreamName name, store::StoredRetention set, store::SharedStream stream,
                                     SharedSubscribers subscribers);
-    // Starts the truncation, unless the policy or the subscribers have changed.
-    Task<Result<void>> begin_truncation(StreamName name, std::uint64_t nonce, stream::RetentionPolicy policy,
-                                        records::StreamCutRecord cut, metadata::Version subscribers);
+    // Starts the truncation, unless the bounds or the subscribers have changed since `seen` was read.
+    Task<Result<void>> begin_truncation(StreamName name, store::SharedStream seen, records::StreamCutRecord cut,
+                                        metadata::Version subscribers);
 
     Runtime runtime_;
     store::StreamStore& store_;

@@ -6,9 +6,11 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "common/base/result.h"
+#include "common/model/topic.h"
 #include "common/runtime/deadline.h"
 #include "common/runtime/task.h"
 #include "common/wire/messages.h"
@@ -18,7 +20,8 @@ namespace millrace::controller::segments {
 struct CreateOptions {
     std::int8_t scale_type = 0;  // 0 none, 1 KB/s, 2 events/s
     std::int32_t target_rate = 0;
-    std::int64_t rollover_bytes = 0;  // 0 lets the store choose
+    std::int64_t rollover_bytes = 0;           // 0 lets the store choose
+    std::optional<PartitionSpec> partition{};  // for a topic's segment
     bool operator==(const CreateOptions&) const = default;
 };
 
@@ -33,6 +36,11 @@ public:
     // Deletes the bytes before `offset`. Does nothing if the offset is beyond the end or already truncated.
     virtual Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) = 0;
     virtual Task<Result<void>> remove(std::string segment, Deadline deadline) = 0;
+
+    // Changes the settings of the segment's partition, unless it has newer ones.
+    virtual Task<Result<void>> update_partition(std::string segment, PartitionSettings, Deadline) {
+        co_return Error{ErrorCode::kUnsupported, "the store of segment " + segment + " has no topics"};
+    }
 
     // The segment's length, including truncated bytes.
     virtual Task<Result<std::int64_t>> length(std::string segment, Deadline deadline) = 0;

@@ -5,6 +5,7 @@
 
 #include "common/transport/hello.h"
 #include "common/transport/requests.h"
+#include "common/wire/partitions.h"
 #include "controller/segments/requests.h"
 
 namespace millrace::controller::segments {
@@ -19,6 +20,16 @@ constexpr transport::ConnectionOptions kLinkOptions{
 
 Error no_longer(const Endpoint& store) {
     return {ErrorCode::kClosed, "calls to the segment store " + store.to_string() + " are closed", Fate::kUnknown};
+}
+
+// For the requests of common/wire/partitions.h, which are no wire::Message.
+auto encoder_of(auto& request) {
+    return [&request](wire::RequestId id, std::string token, ByteBuffer& frame) {
+        request.request_id = id;
+        request.delegation_token = std::move(token);
+        wire::encode(request, frame);
+        return id;
+    };
 }
 
 }  // namespace
@@ -40,7 +51,10 @@ Task<Result<void>> WireSegments::create(std::string segment, CreateOptions optio
     request.scale_type = options.scale_type;
     request.target_rate = options.target_rate;
     request.rollover_size_bytes = options.rollover_bytes;
-    MR_CO_TRY(const wire::Message reply, co_await ask(std::move(request), deadline));
+    wire::CreatePartitionSegment of_topic{0, segment, "", options.rollover_bytes,
+                                          options.partition.value_or(PartitionSpec{})};
+    auto call = options.partition ? exchange(encoder_of(of_topic), deadline) : ask(std::move(request), deadline);
+    MR_CO_TRY(const wire::Message reply, co_await std::move(call));
     if (std::holds_alternative<wire::SegmentCreated>(reply)) co_return ok();
     if (std::holds_alternative<wire::SegmentAlreadyExists>(reply)) co_return ok();
     co_return refusal("creating segment " + segment, reply);
@@ -74,6 +88,13 @@ Task<Result<void>> WireSegments::remove(std::string segment, Deadline deadline) 
     co_return refusal("deleting segment " + segment, reply);
 }
 
+Task<Result<void>> WireSegments::update_partition(std::string segment, PartitionSettings settings, Deadline deadline) {
+    wire::UpdatePartition request{0, segment, "", settings};
+    MR_CO_TRY(const wire::Message reply, co_await exchange(encoder_of(request), deadline));
+    if (std::holds_alternative<wire::SegmentPolicyUpdated>(reply)) co_return ok();
+    co_return refusal("changing the settings of segment " + segment, reply);
+}
+
 Task<Result<std::int64_t>> WireSegments::length(std::string segment, Deadline deadline) {
     MR_CO_TRY(const wire::StreamSegmentInfo found, co_await info(*this, std::move(segment), deadline));
     co_return found.write_offset;
@@ -91,17 +112,26 @@ Task<Result<wire::Message>> WireSegments::ask(std::string segment, wire::Message
 }
 
 Task<Result<wire::Message>> WireSegments::ask(wire::Message message, Deadline deadline) {
+    const auto encode = [&message](wire::RequestId id, std::string token, ByteBuffer& frame) {
+        wire::RequestId* const own_id = wire::request_id_in(message);
+        if (own_id != nullptr) *own_id = id;
+        if (std::string* const place = wire::token_in(message); place != nullptr && !token.empty())
+            *place = std::move(token);
+        wire::encode(message, frame);
+        return own_id != nullptr ? id : kPingId;
+    };
+    co_return co_await exchange(encode, deadline);
+}
+
+Task<Result<wire::Message>> WireSegments::exchange(Encoder encoder, Deadline deadline) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
     MR_CO_TRY(const std::shared_ptr<Link> to, co_await link(deadline));
     if (closed_) co_return no_longer(store_);
 
-    wire::RequestId id = kPingId;
-    if (wire::RequestId* const place = wire::request_id_in(message)) id = *place = ++last_request_id_;
-    if (std::string* const place = wire::token_in(message); place != nullptr && token_) *place = token_();
+    ByteBuffer frame;
+    const wire::RequestId id = encoder(++last_request_id_, token_ ? token_() : "", frame);
     transport::Reply reply;
     to->requests.expect(id, reply);
-    ByteBuffer frame;
-    wire::encode(message, frame);
     to->connection.send(std::move(frame));
 
     std::optional<Result<wire::Message>> result = co_await reply.wait_until(runtime_.clock, deadline.when());

@@ -39,6 +39,7 @@ public:
     Task<Result<void>> seal(std::string segment, Deadline deadline) override;
     Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) override;
     Task<Result<void>> remove(std::string segment, Deadline deadline) override;
+    Task<Result<void>> update_partition(std::string segment, PartitionSettings settings, Deadline deadline) override;
     Task<Result<std::int64_t>> length(std::string segment, Deadline deadline) override;
     Task<Result<wire::Message>> ask(std::string segment, wire::Message request, Deadline deadline) override;
 
@@ -51,8 +52,12 @@ public:
 private:
     struct Link;
 
+    // Writes a request with this id and token as a frame. Returns the id that its reply will have.
+    using Encoder = std::function<wire::RequestId(wire::RequestId id, std::string token, ByteBuffer& frame)>;
+
     // Sends `message` with a fresh request id and waits for the reply to it.
     Task<Result<wire::Message>> ask(wire::Message message, Deadline deadline);
+    Task<Result<wire::Message>> exchange(Encoder encoder, Deadline deadline);
     Task<Result<std::shared_ptr<Link>>> link(Deadline deadline);
     Result<void> check_name(const std::string& name) const;
     Task<void> read_replies(std::shared_ptr<Link> link);

@@ -11,6 +11,7 @@
 #include "controller/service/service.h"
 #include "controller/store/cuts.h"
 #include "controller/store/records.h"
+#include "controller/store/topics.h"
 
 namespace millrace::controller::service {
 
@@ -72,6 +73,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_stream(pb::StreamCut requ
         }
         const StreamRecord& record = stream->record;
         if (record.state() == StreamRecord::SEALED) co_return answer(pb::UpdateStreamStatus::STREAM_SEALED);
+        MR_CO_TRY_VOID(store::check_truncatable(record));
         const bool same = same_cut(record.head(), wanted);
         // Refuse only if a client requested the running truncation. Wait for an automatic one, as for any other change.
         if (record.has_truncate() && !record.truncate().by_policy() && !same) {

@@ -7,6 +7,8 @@
 
 #include "controller/service/table_service.h"
 #include "proto/controller/methods.h"
+#include "proto/controller/topic_calls.h"
+#include "proto/records/topic_calls.pb.h"
 
 namespace millrace::controller::service {
 
@@ -15,7 +17,8 @@ namespace {
 template <class Calls, class Request, class Reply>
 rpc::Handler handler(const proto::ControllerMethod& row, Calls& service, Task<Result<Reply>> (Calls::*call)(Request)) {
     // The access check parses the message that the row names, and must see what the handler sees.
-    MR_CHECK(Request::descriptor()->name() == row.request && Reply::descriptor()->name() == row.reply);
+    MR_CHECK(row.request.empty() || Request::descriptor()->name() == row.request);
+    MR_CHECK(row.reply.empty() || Reply::descriptor()->name() == row.reply);
     return [&service, call](rpc::Request request) -> Task<Result<std::string>> {
         Request message;
         const std::size_t size = request.body.size();
@@ -79,6 +82,14 @@ std::map<std::string, rpc::Handler> handlers(Service& service) {
     add("isStreamCutValid", &Service::is_stream_cut_valid);
     add("scale", &Service::scale);
     add("checkScale", &Service::check_scale);
+    add(proto::kCreateTopicMethod, &Service::create_topic);
+    add(proto::kDescribeTopicMethod, &Service::describe_topic);
+    add(proto::kChangeTopicMethod, &Service::change_topic);
+    add(proto::kTruncateTopicMethod, &Service::truncate_topic);
+    add(proto::kDeleteTopicMethod, &Service::delete_topic);
+    add(proto::kListTopicsMethod, &Service::list_topics);
+    add(proto::kTopicsVersionMethod, &Service::topics_version);
+    add(proto::kProducerIdsMethod, &Service::take_producer_ids);
     return all;
 }
 

@@ -62,6 +62,10 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
         MR_CO_TRY(store::StoredStream stream, co_await store_.load(name));
         const StreamRecord& record = stream.record;
         const auto epoch = static_cast<std::int32_t>(record.current().epoch());
+        if (record.has_topic()) {
+            co_return refused(pb::ScaleResponse::FAILURE, epoch,
+                              "the stream is a topic, whose partitions keep one segment each");
+        }
         bool rolls = false;
         if (record.has_scale() && engine_.participant() != nullptr) {
             MR_CO_TRY(rolls, co_await engine_.participant()->rolls_from(name, record.current().epoch()));

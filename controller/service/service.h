@@ -17,6 +17,15 @@
 #include "controller/stream/cut.h"
 #include "controller/workflow/engine.h"
 
+namespace millrace::records {
+class ProducerIds;
+class Topic;
+class TopicRequest;
+class Topics;
+class TopicsRequest;
+class TopicsVersion;
+}  // namespace millrace::records
+
 namespace millrace::controller::service {
 
 // How long a call waits for a workflow. The workflow continues after the call times out.
@@ -45,6 +54,17 @@ public:
     Task<Result<pb::DeleteStreamStatus>> delete_stream(pb::StreamInfo request);
     Task<Result<pb::ExistsResponse>> check_stream_exists(pb::StreamInfo request);
     Task<Result<pb::StreamConfig>> get_stream_configuration(pb::StreamInfo request);
+
+    // docs/formats/topic-metadata.md describes these calls. kInUse: the stream is no topic, or has another exact name.
+    Task<Result<records::Topic>> create_topic(records::TopicRequest request);
+    Task<Result<records::Topic>> describe_topic(records::TopicRequest request);
+    Task<Result<records::Topic>> change_topic(records::TopicRequest request);
+    Task<Result<records::Topic>> truncate_topic(records::TopicRequest request);
+    Task<Result<records::Topic>> delete_topic(records::TopicRequest request);
+    Task<Result<records::Topics>> list_topics(records::TopicsRequest request);
+    // These two have no request, and fill in an empty reply.
+    Task<Result<records::TopicsVersion>> topics_version(records::TopicsVersion reply);
+    Task<Result<records::ProducerIds>> take_producer_ids(records::ProducerIds reply);
 
     Task<Result<pb::CreateReaderGroupResponse>> create_reader_group(pb::ReaderGroupConfiguration request);
     Task<Result<pb::ReaderGroupConfigResponse>> get_reader_group_config(pb::ReaderGroupInfo request);
@@ -82,6 +102,8 @@ private:
     Task<Result<void>> make_marks(StreamName name, StreamName marked);
     // Loads a stream that clients may see. Errors: kNotFound; kInternal (clients retry) while it is being created.
     Task<Result<std::shared_ptr<const store::StoredStream>>> visible(StreamName name);
+    // Loads the topic that the request names. Errors: kNotFound, kInUse.
+    Task<Result<store::StoredStream>> load_topic(StreamName name, const records::TopicRequest& request);
     records::StreamRecord new_stream(records::ConfigRecord config);
     // Replaces `was` with `now`, which holds an intent, and waits for the workflow. If the stream has changed
     // meanwhile, returns false with the reason in `last`; the caller must decide again.

@@ -5,7 +5,9 @@
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
 #include "controller/store/records.h"
+#include "controller/store/topics.h"
 #include "controller/stream/companions.h"
+#include "proto/controller/refusal_reason.h"
 
 namespace millrace::controller::service {
 
@@ -57,7 +59,8 @@ Task<Result<pb::CreateStreamStatus>> Service::create_stream(pb::StreamConfig req
             if (!stored.error().is(ErrorCode::kNotFound)) co_return stored.error();
             continue;  // deleted meanwhile
         }
-        if (stored->record.state() != StreamRecord::CREATING && !stored->record.has_remove()) {
+        if (stored->record.state() != StreamRecord::CREATING && !stored->record.has_remove() &&
+            !stored->record.topic().deleting()) {
             co_return answer(pb::CreateStreamStatus::STREAM_EXISTS);
         }
         // Wait for the running workflow: a creation must finish before the stream is reported to exist, and a deletion
@@ -100,6 +103,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
             continue;
         }
         StreamRecord now = record;
+        if (record.has_topic()) MR_CO_TRY_VOID(store::change_config(now, config));
         *now.mutable_config() = config;
         const bool fits = store::fits_config(now);
         if (same && fits) co_return answer(pb::UpdateStreamStatus::SUCCESS);
@@ -108,6 +112,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         if (!fits && !has_room) co_return answer(pb::UpdateStreamStatus::FAILURE);  // the required scale is impossible
         now.set_state(StreamRecord::UPDATING);
         now.mutable_update()->set_new_policy(!store::same_scaling(record.config(), config));
+        now.mutable_update()->set_new_settings(store::stores_must_learn(record, now));
         MR_CO_TRY(const bool done, co_await carry_out(name, std::move(*stream), std::move(now), deadline, last));
         if (!done) continue;
         MR_LOG_INFO("stream updated", {"stream", name.to_string()});
@@ -232,7 +237,9 @@ Task<Result<pb::ExistsResponse>> Service::check_stream_exists(pb::StreamInfo req
 Task<Result<pb::StreamConfig>> Service::get_stream_configuration(pb::StreamInfo request) {
     MR_CO_TRY(const StreamName name, to_name(request));
     MR_CO_TRY(const store::StoredStream stream, co_await existing(name));
-    co_return from_config(name, stream.record.config());
+    pb::StreamConfig reply = from_config(name, stream.record.config());
+    if (stream.record.has_topic()) proto::set_topic_name(reply, stream.record.topic().name());
+    co_return reply;
 }
 
 }  // namespace millrace::controller::service

@@ -26,6 +26,7 @@ public:
     // kUnavailable.
     virtual Task<Result<Endpoint>> store_of(std::string segment) = 0;
     virtual Task<Result<cluster::Status>> status() = 0;
+    virtual std::uint32_t containers() const = 0;
     // Ends all waiting calls.
     virtual void stop() {}
 
@@ -45,6 +46,7 @@ public:
     }
 
     std::vector<Endpoint> controllers() const override { return {own_address()}; }
+    std::uint32_t containers() const override { return containers_; }
     Task<Result<Endpoint>> store_of(std::string) override { co_return store_; }
     Task<Result<cluster::Status>> status() override {
         co_return cluster::Status{.nodes = {{1, cluster::NodeState::kServing, containers_, own_address()}},

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "controller/store/paths.h"
+#include "controller/store/topics.h"
 #include "controller/stream/scale_rules.h"
 
 namespace millrace::controller::store {
@@ -84,7 +85,7 @@ Result<void> check_sound(const records::StreamRecord& record) {
     for (const records::StreamCutRecord* cut : {&record.head(), &record.truncate().from()}) {
         if (cut->segments_size() != cut->offsets_size()) return Error{ErrorCode::kCorrupt, "its head lacks an offset"};
     }
-    return ok();
+    return record.has_topic() ? check_sound_topic(record) : ok();
 }
 
 Result<void> check_sound(const records::RetentionSetRecord& record) {

@@ -8,6 +8,7 @@
 #include "controller/store/buckets.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
+#include "controller/store/topics.h"
 #include "controller/store/values.h"
 
 namespace millrace::controller::store {
@@ -249,6 +250,11 @@ Task<Result<void>> StreamStore::create(StreamName name, records::StreamRecord re
     co_return co_await create_together(std::move(name), std::move(record), segments, {}, {});
 }
 
+Task<Result<void>> StreamStore::create_topic(StreamName name, records::StreamRecord record, std::uint32_t containers) {
+    const auto partitions = static_cast<std::size_t>(record.config().min_segments());
+    co_return co_await create_together(std::move(name), std::move(record), partitions, {}, {}, containers);
+}
+
 Task<Result<void>> StreamStore::create_with(StreamName name, records::StreamRecord record, std::size_t segments,
                                             StreamName owner, StoredStream as_read) {
     std::vector<Operation> unchanged;
@@ -257,8 +263,8 @@ Task<Result<void>> StreamStore::create_with(StreamName name, records::StreamReco
 }
 
 Task<Result<void>> StreamStore::create_together(StreamName name, records::StreamRecord record, std::size_t segments,
-                                                std::vector<Operation> together,
-                                                std::vector<std::string> scope_buckets) {
+                                                std::vector<Operation> together, std::vector<std::string> scope_buckets,
+                                                std::uint32_t containers) {
     const BucketedPath path = stream_path(name);
     const BucketedPath intent = intent_path(name);
     scope_buckets.push_back(path.bucket);
@@ -266,9 +272,12 @@ Task<Result<void>> StreamStore::create_together(StreamName name, records::Stream
     std::vector<Operation> operations = std::move(together);
     operations.emplace_back(Check{scope_path(name.scope).node, kLiveScope});
     MR_CO_TRY(const std::uint32_t number, co_await first_number(name, operations));
-    const stream::Epoch epoch = stream::first_epoch(segments, number, record.created_ms());
+    const stream::Epoch epoch = record.has_topic()
+                                    ? spread_partitions(name, segments, number, containers, record.created_ms())
+                                    : stream::first_epoch(segments, number, record.created_ms());
     *record.mutable_current() = to_record(epoch, {});
-    record.set_next_number(number + static_cast<std::uint32_t>(segments));
+    record.set_next_number(static_cast<std::uint32_t>(epoch.segments.back().id.number()) + 1);
+    if (record.has_topic()) list_partitions(record);
     const bool with_retention = has_retention(record);
     follow_retention(operations, name, false, record);
     std::string value = stored(std::move(record));
@@ -329,6 +338,10 @@ Task<Result<void>> StreamStore::update_with(StreamName name, StoredStream was, r
     if (intent == Intent::kBegins) operations.emplace_back(Create{listed.node, ""});
     if (intent == Intent::kEnds) operations.emplace_back(Remove{listed.node});
     follow_retention(operations, name, has_retention(was.record), now);
+    if (changes_topic(was.record, now)) {
+        MR_CO_TRY(Set raise, co_await raise_topics_version());
+        operations.emplace_back(std::move(raise));
+    }
     Result<void> changed = co_await change(operations, purpose);
     if (intent == Intent::kBegins && !changed && changed.error().is(ErrorCode::kNotFound)) {
         MR_CO_TRY_VOID(co_await ensure({listed.bucket}, purpose));

@@ -106,6 +106,9 @@ public:
     // Errors: kNotFound (no such scope), kAlreadyExists.
     Task<Result<void>> create(StreamName name, records::StreamRecord record, std::size_t segments);
 
+    // Like create(), for a record that has a topic. Fills in its partitions too, spread over the containers.
+    Task<Result<void>> create_topic(StreamName name, records::StreamRecord record, std::uint32_t containers);
+
     // Like create(), for a stream that belongs to `owner`. kVersionMismatch: the owner has changed since `as_read`.
     Task<Result<void>> create_with(StreamName name, records::StreamRecord record, std::size_t segments,
                                    StreamName owner, StoredStream as_read);
@@ -136,6 +139,13 @@ public:
     Task<Result<void>> remove_history(StreamName name, metadata::ChangeId created);
     // Removes the stream and its associated reader group, retires its segment numbers, and ends the intent.
     Task<Result<void>> remove(StreamName name, StoredStream stream);
+
+    // ---- Topics ----
+
+    // Changes with each write that shows, changes, seals or hides a topic.
+    Task<Result<std::uint64_t>> topics_version();
+    // Returns the first id and the length of a block that no other call gets. No id lies below `lowest`.
+    Task<Result<std::pair<std::int64_t, std::int64_t>>> take_producer_ids(std::int64_t lowest);
 
     // ---- Reader groups ----
 
@@ -218,7 +228,9 @@ private:
     // the buckets `scope_buckets`.
     Task<Result<void>> create_together(StreamName name, records::StreamRecord record, std::size_t segments,
                                        std::vector<metadata::Operation> together,
-                                       std::vector<std::string> scope_buckets);
+                                       std::vector<std::string> scope_buckets, std::uint32_t containers = 1);
+    // Returns the operation that changes topics_version().
+    Task<Result<metadata::Set>> raise_topics_version();
     Task<Result<Page>> list(std::string parent, std::string token);
     // Returns all streams in a list that has one level of buckets.
     Task<Result<std::vector<StreamName>>> listed_streams(std::string list);

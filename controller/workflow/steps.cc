@@ -10,6 +10,7 @@
 #include "controller/segments/requests.h"
 #include "controller/store/cuts.h"
 #include "controller/store/records.h"
+#include "controller/store/topics.h"
 #include "controller/stream/companions.h"
 #include "controller/stream/scale_rules.h"
 
@@ -100,7 +101,7 @@ Task<Result<Progress>> Steps::create(StreamName name, store::StoredStream stream
 Task<Result<void>> Steps::create_and_update(StreamName name, std::vector<stream::Segment> segments,
                                             store::StoredStream was, StreamRecord now, Intent intent) {
     const metadata::ChangeId created = was.created;
-    Result<void> done = co_await create_segments(name, ids_of(segments), was.record.config());
+    Result<void> done = co_await create_segments(name, ids_of(segments), was.record);
     if (done) done = co_await store_.update(name, std::move(was), std::move(now), intent);
     if (!done) (void)co_await delete_strays(name, created, std::move(segments));
     co_return done;
@@ -154,6 +155,7 @@ Task<Result<Progress>> Steps::update(StreamName name, store::StoredStream stream
         if (stream.record.update().new_policy()) {
             MR_CO_TRY_VOID(co_await set_policies(name, ids_of(now.current().segments()), now.config()));
         }
+        if (stream.record.update().new_settings()) MR_CO_TRY_VOID(co_await update_partitions(name, now));
         const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kEnds);
         co_return moved_on(updated, Progress::all());
     }
@@ -203,8 +205,11 @@ Task<Result<Progress>> Steps::seal(StreamName name, store::StoredStream stream) 
     StreamRecord now = stream.record;
     change_state(now, StreamRecord::SEALED);
     now.clear_intent();
-    const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kEnds);
-    co_return moved_on(updated, Progress::all());
+    const bool goes = now.topic().deleting();
+    if (goes) store::begin_removal(now);
+    const Result<void> updated =
+        co_await store_.update(name, std::move(stream), std::move(now), goes ? Intent::kAsItIs : Intent::kEnds);
+    co_return moved_on(updated, goes ? Progress::more() : Progress::all());
 }
 
 Task<Result<Progress>> Steps::remove(StreamName name, store::StoredStream stream) {
@@ -252,11 +257,24 @@ Task<Result<bool>> Steps::remove_companion(StreamName name, StreamName owner, me
     co_return false;
 }
 
-Task<Result<void>> Steps::create_segments(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config) {
-    SegmentCall call = [this, options = options_of(config)](std::string segment, Deadline deadline) {
-        return segments_.create(std::move(segment), options, deadline);
+Task<Result<void>> Steps::create_segments(StreamName name, std::vector<SegmentId> ids, const StreamRecord& record) {
+    std::map<std::string, int> partitions;  // by segment
+    for (int index = 0; index < record.topic().partitions_size(); ++index)
+        partitions.emplace(segment_name(name, SegmentId{record.topic().partitions(index).first_segment()}), index);
+    SegmentCall call = [this, &record, &partitions](std::string segment, Deadline deadline) {
+        segments::CreateOptions options = options_of(record.config());
+        if (record.has_topic()) options.partition = store::partition_spec(record.topic(), partitions.at(segment));
+        return segments_.create(std::move(segment), std::move(options), deadline);
     };
     co_return co_await call_all(name, std::move(ids), std::move(call));
+}
+
+Task<Result<void>> Steps::update_partitions(StreamName name, const StreamRecord& record) {
+    SegmentCall call = [this, settings = store::partition_settings(record.topic())](std::string segment,
+                                                                                    Deadline deadline) {
+        return segments_.update_partition(std::move(segment), settings, deadline);
+    };
+    co_return co_await call_all(std::move(name), ids_of(record.current().segments()), std::move(call));
 }
 
 Task<Result<void>> Steps::set_policies(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config) {

@@ -6,12 +6,13 @@
 //   create   segments created                 -> ACTIVE
 //   scale    new segments created             -> published: clients see the successors
 //            old segments sealed              -> the new epoch is current, ACTIVE
-//   update   stores have the new policy, or   -> ACTIVE
+//   update   stores have the new policy
+//            and a topic's settings, or       -> ACTIVE
 //            the segments do not fit          -> a scale of all of them
 //   truncate segments before the head deleted,
 //            those at the head truncated,
 //            old epochs dropped               -> ACTIVE
-//   seal     current segments sealed          -> SEALED
+//   seal     current segments sealed          -> SEALED, and for deleteTopic the deletion begins
 //   delete   its watermark stream deleted
 //            segments of all epochs deleted   -> only metadata left
 //            history removed                  -> the record is gone, its numbers are remembered
@@ -79,7 +80,9 @@ private:
     Task<Result<void>> delete_strays(StreamName name, metadata::ChangeId created,
                                      std::vector<stream::Segment> segments);
 
-    Task<Result<void>> create_segments(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config);
+    Task<Result<void>> create_segments(StreamName name, std::vector<SegmentId> ids,
+                                       const records::StreamRecord& record);
+    Task<Result<void>> update_partitions(StreamName name, const records::StreamRecord& record);
     Task<Result<void>> set_policies(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config);
     Task<Result<void>> seal_segments(StreamName name, std::vector<SegmentId> ids);
     Task<Result<void>> truncate_segments(StreamName name, stream::Cut head);

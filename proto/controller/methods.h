@@ -172,7 +172,7 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
 }};
 
 // The calls that Millrace adds on the same port. A request is named only if its contents matter for access.
-inline constexpr std::array<ControllerMethod, 16> kOwnMethods = {{
+inline constexpr std::array<ControllerMethod, 24> kOwnMethods = {{
     {"getStatus", "", "", Permission::kRead, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
     {"change", "Change", "", Permission::kReadUpdate, Resource::kRoot, Rule::kAlways, Token::kNone, Log::kYes,
      kOwnService},
@@ -199,6 +199,21 @@ inline constexpr std::array<ControllerMethod, 16> kOwnMethods = {{
      Token::kNone, Log::kNo, kOwnService},
     {"commitTransactions", "CommitTransactionsRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
      Token::kNone, Log::kNo, kOwnService},
+    {"createTopic", "TopicRequest", "", Permission::kReadUpdate, Resource::kScope, Rule::kAlways, Token::kNone,
+     Log::kYes, kOwnService},
+    {"describeTopic", "TopicRequest", "", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone, Log::kNo,
+     kOwnService},
+    {"changeTopic", "TopicRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways, Token::kNone,
+     Log::kYes, kOwnService},
+    {"truncateTopic", "TopicRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways, Token::kNone,
+     Log::kYes, kOwnService},
+    {"deleteTopic", "TopicRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways, Token::kNone,
+     Log::kYes, kOwnService},
+    {"listTopics", "TopicsRequest", "", Permission::kRead, Resource::kScope, Rule::kListsReadable, Token::kNone,
+     Log::kNo, kOwnService},
+    {"getTopicsVersion", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo,
+     kOwnService},
+    {"takeProducerIds", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo, kOwnService},
 }};
 
 // Looks up a call by its gRPC path. Returns null if the protocol has no such call.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Pravega's replies have a status but no text. Millrace adds the reason for a refusal as a field that Pravega's clients
-// do not know, and therefore skip (docs/protocol/controller.md). Pure; any thread.
+// do not know, and therefore skip (docs/protocol/controller.md). A topic's name travels so too. Pure; any thread.
 #pragma once
 
 #include <google/protobuf/message.h>
@@ -12,21 +12,31 @@
 namespace millrace::proto {
 
 inline constexpr int kRefusalReasonField = 1000;
+inline constexpr int kTopicNameField = 1001;
 
 inline void set_refusal_reason(google::protobuf::Message& reply, const std::string& reason) {
     reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(kRefusalReasonField, reason);
 }
 
-// Empty if the controller gave no reason.
-inline std::string refusal_reason(const google::protobuf::Message& reply) {
+inline void set_topic_name(google::protobuf::Message& config, const std::string& topic) {
+    config.GetReflection()->MutableUnknownFields(&config)->AddLengthDelimited(kTopicNameField, topic);
+}
+
+inline std::string added_text(const google::protobuf::Message& reply, int number) {
     const google::protobuf::UnknownFieldSet& fields = reply.GetReflection()->GetUnknownFields(reply);
     for (int i = 0; i < fields.field_count(); ++i) {
         const google::protobuf::UnknownField& field = fields.field(i);
-        if (field.number() == kRefusalReasonField &&
-            field.type() == google::protobuf::UnknownField::TYPE_LENGTH_DELIMITED)
+        if (field.number() == number && field.type() == google::protobuf::UnknownField::TYPE_LENGTH_DELIMITED)
             return std::string{field.length_delimited()};
     }
     return {};
 }
+
+// Empty if the controller gave no reason.
+inline std::string refusal_reason(const google::protobuf::Message& reply) {
+    return added_text(reply, kRefusalReasonField);
+}
+// Empty unless the StreamConfig is that of a topic.
+inline std::string topic_name(const google::protobuf::Message& config) { return added_text(config, kTopicNameField); }
 
 }  // namespace millrace::proto

@@ -11,6 +11,7 @@
 #include "common/wire/append_assembler.h"
 #include "common/wire/event.h"
 #include "common/wire/messages.h"
+#include "common/wire/partitions.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
 
@@ -31,6 +32,15 @@ void check_round_trip(const wire::Message& message) {
     MR_CHECK(again.ok() && *again == message);
     MR_CHECK(joined(wire::encode_in_pieces(message)) == Bytes{std::move(encoded)});
     MR_CHECK(wire::describe(message) == wire::describe(*again));
+}
+
+template <class M>
+void check_own_request(Result<M> (*decode)(ByteView), ByteView payload) {
+    const Result<M> message = decode(payload);
+    if (!message) return;
+    ByteBuffer encoded;
+    wire::encode(*message, encoded);
+    MR_CHECK(decode(own_copy(encoded.view().subspan(wire::kFrameHeaderBytes))).value() == *message);
 }
 
 // Returns the next frame, or nothing at the end. A damaged length is treated as the rest of the input, so that the
@@ -86,6 +96,8 @@ bool assemble(wire::AppendAssembler& assembler, const wire::Message& message, By
 
 void frames(ByteView input) {
     while (const auto frame = next_frame(input)) {
+        check_own_request(wire::decode_create_partition_segment, frame->payload);
+        check_own_request(wire::decode_update_partition, frame->payload);
         if (const auto message = wire::decode(*frame)) {
             MR_CHECK(wire::type_of(*message) == frame->type);
             check_round_trip(*message);

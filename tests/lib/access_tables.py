@@ -62,6 +62,9 @@ def calls():
     bodies = {"getHeatmap": field(1, 1) + field(2, f"{SCOPE}/orders"), "change": field(1, 1) + field(2, 7)}
     for method in ("getHistory", "beginTransactions", "commitTransactions"):
         bodies[method] = field(1, SCOPE) + field(2, "orders")
+    for verb in ("create", "describe", "change", "truncate", "delete"):
+        bodies[f"{verb}Topic"] = field(1, SCOPE) + field(2, "orders")
+    bodies["listTopics"] = field(1, SCOPE)
     bodies |= dict.fromkeys(("readSchemas", "changeSchemas"), field(1, SCOPE) + field(2, "orders-value"))
     return found + [Call(path, bodies.get(path.rpartition("/")[2], b""), needs, "") for path, needs in own]
 

@@ -73,6 +73,15 @@ public:
             return ok();
         });
     }
+    Task<Result<void>> update_partition(std::string segment, PartitionSettings settings, Deadline) override {
+        return act("settings " + segment, [this, segment, settings]() -> Result<void> {
+            const auto found = segments.find(segment);
+            if (found == segments.end()) return Error{ErrorCode::kNotFound, "no segment " + segment};
+            PartitionSettings& own = found->second.options.partition.value().settings;
+            if (settings.version > own.version) own = settings;
+            return ok();
+        });
+    }
 
     Task<Result<std::int64_t>> length(std::string segment, Deadline) override {
         co_await yield();

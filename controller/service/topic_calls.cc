@@ -1,0 +1,374 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Calls that create, show, change and delete topics (docs/formats/topic-metadata.md).
+#include <algorithm>
+
+#include "common/base/text.h"
+#include "common/rpc/rpc.h"
+#include "common/runtime/at_once.h"
+#include "common/telemetry/log.h"
+#include "controller/segments/requests.h"
+#include "controller/service/decisions.h"
+#include "controller/service/service.h"
+#include "controller/store/buckets.h"
+#include "controller/store/cuts.h"
+#include "controller/store/paths.h"
+#include "controller/store/records.h"
+#include "controller/store/topics.h"
+#include "proto/records/topic_calls.pb.h"
+
+namespace millrace::controller::service {
+
+namespace {
+
+using records::TopicRequest;
+
+constexpr std::chrono::seconds kOffsetsTime{10};
+constexpr std::size_t kTopicsAtOnce = 64;
+// Leaves room for one more topic with the most partitions.
+constexpr std::size_t kTopicPageBytes = rpc::kMaxMessageBytes / 2;
+
+Result<StreamName> stream_in(const TopicRequest& request) {
+    MR_TRY_VOID(check_internal_name("scope", request.scope()));
+    MR_TRY_VOID(check_topic_name(request.topic()));
+    return StreamName{request.scope(), stream_of_topic(request.topic())};
+}
+
+// kInUse unless the stream is the topic that the request means.
+Result<void> check_is_named(const StreamName& name, const StreamRecord& record, const TopicRequest& request) {
+    if (!record.has_topic()) {
+        return Error{ErrorCode::kInUse,
+                     "stream '" + name.to_string() + "' exists, but is no topic. Give the topic another name"};
+    }
+    if (record.topic().name() == request.topic() || (request.by_stream() && name.stream == request.topic()))
+        return ok();
+    return Error{ErrorCode::kInUse, "the name '" + request.topic() + "' differs only in _ and . from the topic '" +
+                                        record.topic().name() + "'. Use that name, or a different one"};
+}
+
+Error topic_is_sealed(const StreamRecord& record) {
+    return {ErrorCode::kFailedPrecondition, "topic '" + record.topic().name() + "' is sealed, so it cannot change"};
+}
+
+records::Topic to_topic(const StreamRecord& record) {
+    records::Topic topic;
+    topic.set_name(record.topic().name());
+    topic.set_id(record.topic().id());
+    topic.set_sealed(record.state() == StreamRecord::SEALED);
+    for (const records::PartitionRecord& stored : record.topic().partitions()) {
+        records::Topic::Partition& partition = *topic.add_partitions();
+        partition.set_first_segment(stored.first_segment());
+        partition.set_low(stored.low());
+        partition.set_high(stored.high());
+        partition.set_start_offset(-1);
+        partition.set_end_offset(-1);
+    }
+    for (const records::TopicSettingRecord& stored : record.topic().settings()) {
+        records::Topic::Setting& setting = *topic.add_settings();
+        setting.set_name(stored.name());
+        setting.set_value(stored.value());
+    }
+    return topic;
+}
+
+Result<void> apply_change(TopicSettings& settings, const TopicRequest::Change& change) {
+    using Change = TopicRequest::Change;
+    const TopicSetting* const setting = find_topic_setting(change.name());
+    if (setting != nullptr && change.operation() == Change::REMOVE) {
+        settings.erase(change.name());
+        return ok();
+    }
+    MR_TRY(std::string value, checked_topic_setting(change.name(), change.value()));
+    if (change.operation() != Change::SET) {
+        const bool appends = change.operation() == Change::APPEND;
+        if (setting->type != TopicSetting::Type::kList || (!appends && change.operation() != Change::SUBTRACT))
+            return Error{ErrorCode::kInvalidArgument, change.name() + " cannot be changed in this way. Set it instead"};
+        std::vector<std::string> items;
+        for (const std::string_view item : split(value_of(settings, change.name()), ",")) {
+            if (appends || std::ranges::count(split(value, ","), item) == 0) items.emplace_back(item);
+        }
+        if (appends) items.push_back(value);
+        MR_TRY(value, checked_topic_setting(change.name(), join(items, ",")));
+    }
+    settings[change.name()] = std::move(value);
+    return ok();
+}
+
+Result<void> apply_changes(StreamRecord& record, const TopicRequest& request) {
+    TopicSettings settings = request.replace_settings() ? TopicSettings{} : store::settings_of(record.topic());
+    for (const TopicRequest::Change& change : request.settings()) MR_TRY_VOID(apply_change(settings, change));
+    MR_TRY_VOID(check_together(settings));
+    store::change_settings(record, settings);
+    return ok();
+}
+
+// Gives a new stream's record its configuration and its settings.
+Result<void> configure_topic(StreamRecord& record, const TopicRequest& request) {
+    MR_TRY_VOID(check_partition_count(request.partitions()));
+    pb::StreamConfig given;
+    if (!given.ParseFromString(request.config()))
+        return Error{ErrorCode::kInvalidArgument, "the topic's configuration is not a StreamConfig"};
+    if (!given.has_scalingpolicy()) given.mutable_scalingpolicy()->set_minnumsegments(request.partitions());
+    MR_TRY(records::ConfigRecord config, to_config(given));
+    record.mutable_config()->set_min_segments(request.partitions());
+    MR_TRY_VOID(apply_changes(record, request));
+    if (!store::retention_policy(config)) {
+        config.set_retention_type(record.config().retention_type());
+        config.set_retention_param(record.config().retention_param());
+        config.set_retention_max(0);
+    }
+    return store::change_config(record, std::move(config));
+}
+
+// The topic's head, moved forward to the request's positions. Empty if none of them lies beyond it.
+Result<std::optional<records::StreamCutRecord>> raised_head(const StreamRecord& record, const TopicRequest& request) {
+    const records::TopicRecord& topic = record.topic();
+    google::protobuf::Map<std::int64_t, std::int64_t> cut;
+    for (const records::PartitionRecord& partition : topic.partitions()) cut[partition.first_segment()] = 0;
+    for (int i = 0; i < record.head().segments_size(); ++i)
+        cut[record.head().segments(i)] = std::max<std::int64_t>(record.head().offsets(i), 0);
+    bool moves = false;
+    for (const TopicRequest::Position& wanted : request.positions()) {
+        if (wanted.partition() < 0 || wanted.partition() >= topic.partitions_size() || wanted.position() < 0) {
+            return Error{ErrorCode::kInvalidArgument, "topic '" + topic.name() + "' has no position " +
+                                                          std::to_string(wanted.position()) + " in a partition " +
+                                                          std::to_string(wanted.partition())};
+        }
+        std::int64_t& position = cut[topic.partitions(wanted.partition()).first_segment()];
+        moves = moves || wanted.position() > position;
+        position = std::max(position, wanted.position());
+    }
+    return moves ? std::optional{to_cut(cut)} : std::nullopt;
+}
+
+}  // namespace
+
+Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
+    MR_CO_TRY(const StreamName name, stream_in(request));
+    request.clear_by_stream();
+    if (!store_.allows(feature::kTopics)) {
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "topics need feature level " + std::to_string(feature::kTopics.level) +
+                            ". Upgrade all nodes, and then run 'millrace cluster finish-upgrade'"};
+    }
+    StreamRecord record = new_stream({});
+    records::TopicRecord& topic = *record.mutable_topic();
+    topic.set_version(store::kTopicVersion);
+    topic.set_name(request.topic());
+    topic.set_request(request.request());
+    MR_CO_TRY_VOID(configure_topic(record, request));
+    if (!request.validate_only()) topic.set_id(std::max<std::uint64_t>(record.nonce(), 1));
+
+    const Deadline deadline = workflow_deadline();
+    std::optional<Error> last;
+    bool was_created = false;
+    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
+        const Result<store::StoredStream> found = co_await store_.load(name);
+        if (!found && !found.error().is(ErrorCode::kNotFound)) co_return found.error();
+        if (found) {
+            const StreamRecord& there = found->record;
+            // A creation must finish before the topic is reported to exist, and a deletion before the name is free.
+            if (there.state() == StreamRecord::CREATING || there.has_remove() || there.topic().deleting()) {
+                MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
+                continue;
+            }
+            MR_CO_TRY_VOID(check_is_named(name, there, request));
+            if (there.topic().id() == topic.id() ||
+                (topic.request() != 0 && there.topic().request() == topic.request()))
+                co_return to_topic(there);
+            co_return Error{ErrorCode::kAlreadyExists,
+                            "topic '" + name.scope + "/" + request.topic() + "' exists already"};
+        }
+        if (was_created) {
+            co_return Error{ErrorCode::kFailedPrecondition,
+                            "another call deleted topic '" + request.topic() + "' at once"};
+        }
+        if (request.validate_only()) {
+            MR_CO_TRY_VOID(co_await store_.scope(name.scope));
+            co_return to_topic(record);
+        }
+        const Result<void> created = co_await store_.create_topic(name, record, topology_.containers());
+        was_created = created.ok();
+        if (was_created) {
+            MR_LOG_INFO("topic is being created", {"stream", name.to_string()}, {"partitions", request.partitions()});
+            continue;
+        }
+        const Error& error = created.error();
+        if (error.is(ErrorCode::kNotFound) || !(error.is(ErrorCode::kAlreadyExists) || decide_again(error)))
+            co_return error;
+        last = error;
+    }
+    co_return gave_up(name, last);
+}
+
+Task<Result<store::StoredStream>> Service::load_topic(StreamName name, const TopicRequest& request) {
+    Result<store::StoredStream> stream = co_await store_.load(name);
+    if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return stream;
+    if (stream && !stream->record.has_remove()) MR_CO_TRY_VOID(check_is_named(name, stream->record, request));
+    if (stream && store::is_visible_topic(stream->record) &&
+        (request.id() == 0 || request.id() == stream->record.topic().id())) {
+        co_return stream;
+    }
+    co_return Error{ErrorCode::kNotFound, "no topic '" + name.scope + "/" + request.topic() + "'"};
+}
+
+Task<Result<records::Topic>> Service::describe_topic(TopicRequest request) {
+    MR_CO_TRY(const StreamName name, stream_in(request));
+    MR_CO_TRY(const store::StoredStream stream, co_await load_topic(name, request));
+    records::Topic topic = to_topic(stream.record);
+    if (!request.with_offsets()) co_return topic;
+
+    const Deadline deadline = Deadline::after(runtime_.clock, kOffsetsTime);
+    const auto offset_of = [&](std::string segment, AttributeId id) -> Task<std::int64_t> {
+        if (deadline.passed(runtime_.clock)) co_return -1;
+        const Result<std::int64_t> value = co_await segments::attribute(segments_, std::move(segment), id, deadline);
+        co_return value ? std::max<std::int64_t>(*value, -1) : -1;
+    };
+    const auto ask = [&](std::size_t index) -> Task<Result<void>> {
+        records::Topic::Partition& partition = *topic.mutable_partitions(static_cast<int>(index));
+        const std::string segment = segment_name(name, SegmentId{partition.first_segment()});
+        // Both only rise, so in this order the start never lies beyond the end.
+        partition.set_start_offset(co_await offset_of(segment, start_offset_attribute()));
+        partition.set_end_offset(co_await offset_of(segment, end_offset_attribute()));
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(runtime_.executor, static_cast<std::size_t>(topic.partitions_size()), ask,
+                                             kTopicsAtOnce));
+    co_return topic;
+}
+
+Task<Result<records::Topics>> Service::list_topics(records::TopicsRequest request) {
+    MR_CO_TRY_VOID(check_internal_name("scope", request.scope()));
+    MR_CO_TRY(const store::Page page, co_await store_.list_streams(request.scope(), request.token()));
+    std::vector<std::optional<records::Topic>> found(page.names.size());
+    std::size_t begun = 0;
+    std::size_t bytes = 0;
+    const auto load = [&](std::size_t index) -> Task<Result<void>> {
+        if (bytes > kTopicPageBytes) co_return ok();
+        begun = index + 1;
+        const StreamName name{request.scope(), page.names[index]};
+        if (name.stream.starts_with('_')) co_return ok();
+        const Result<store::StoredStream> stream = co_await store_.load(name);
+        // One corrupt stream must not fail the whole listing.
+        if (!stream && !stream.error().is(ErrorCode::kNotFound) && !stream.error().is(ErrorCode::kCorrupt))
+            co_return stream.error();
+        if (stream && store::is_visible_topic(stream->record))
+            bytes += found[index].emplace(to_topic(stream->record)).ByteSizeLong();
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(runtime_.executor, page.names.size(), load, kTopicsAtOnce));
+
+    records::Topics reply;
+    std::size_t taken = 0;
+    for (bytes = 0; taken < begun && bytes <= kTopicPageBytes; ++taken) {
+        if (found[taken]) bytes += (*reply.add_topics() = std::move(*found[taken])).ByteSizeLong();
+    }
+    if (taken < page.names.size() || taken == store::kPageNames)
+        reply.set_token(store::token_after(store::stream_path({request.scope(), page.names[taken - 1]})));
+    co_return reply;
+}
+
+Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
+    MR_CO_TRY(const StreamName name, stream_in(request));
+    const Deadline deadline = workflow_deadline();
+    std::optional<Error> last;
+    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
+        MR_CO_TRY(store::StoredStream stream, co_await load_topic(name, request));
+        if (stream.record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream.record);
+        StreamRecord now = stream.record;
+        MR_CO_TRY_VOID(apply_changes(now, request));
+        const records::Topic changed = to_topic(now);
+        if (request.validate_only()) co_return changed;
+        if (busy(stream.record)) {
+            // The running change may be this very one, started by an earlier attempt.
+            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
+            continue;
+        }
+        if (!store::changes_topic(stream.record, now)) co_return changed;
+        now.set_state(StreamRecord::UPDATING);
+        now.mutable_update()->set_new_settings(store::stores_must_learn(stream.record, now));
+        MR_CO_TRY(const bool done, co_await carry_out(name, std::move(stream), std::move(now), deadline, last));
+        if (!done) continue;
+        MR_LOG_INFO("topic's settings changed", {"stream", name.to_string()});
+        co_return changed;
+    }
+    co_return gave_up(name, last);
+}
+
+Task<Result<records::Topic>> Service::truncate_topic(TopicRequest request) {
+    MR_CO_TRY(const StreamName name, stream_in(request));
+    const Deadline deadline = workflow_deadline();
+    std::optional<Error> last;
+    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
+        MR_CO_TRY(store::StoredStream stream, co_await load_topic(name, request));
+        if (stream.record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream.record);
+        MR_CO_TRY_VOID(store::check_truncatable(stream.record));
+        MR_CO_TRY(const std::optional<records::StreamCutRecord> wanted, raised_head(stream.record, request));
+        if (busy(stream.record)) {
+            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
+            continue;
+        }
+        const records::Topic topic = to_topic(stream.record);
+        if (!wanted) co_return topic;
+        const auto shared = std::make_shared<const store::StoredStream>(stream);
+        MR_CO_TRY(const stream::Cut cut, co_await store::find_cut(store_, name, shared, *wanted));
+        MR_CO_TRY(const bool has_bytes, co_await has_bytes_before(name, cut, deadline));
+        if (!has_bytes) {
+            co_return Error{ErrorCode::kInvalidArgument,
+                            "a partition of topic '" + topic.name() + "' ends before the given position"};
+        }
+        StreamRecord now = stream.record;
+        store::begin_truncation(now, *wanted);
+        MR_CO_TRY(const bool done, co_await carry_out(name, std::move(stream), std::move(now), deadline, last));
+        if (!done) continue;
+        MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
+        co_return topic;
+    }
+    co_return gave_up(name, last);
+}
+
+Task<Result<records::Topic>> Service::delete_topic(TopicRequest request) {
+    MR_CO_TRY(const StreamName name, stream_in(request));
+    const Deadline deadline = workflow_deadline();
+    std::optional<Error> last;
+    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
+        MR_CO_TRY(store::StoredStream stream, co_await load_topic(name, request));
+        const records::Topic topic = to_topic(stream.record);
+        request.set_id(topic.id());  // a later attempt must not delete a new topic of this name
+        if (busy(stream.record)) {
+            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
+            continue;
+        }
+        StreamRecord now = stream.record;
+        if (now.state() == StreamRecord::SEALED) {
+            store::begin_removal(now);
+        } else {
+            // The seal ends the open transactions.
+            now.set_state(StreamRecord::SEALING);
+            now.mutable_seal();
+            now.mutable_topic()->set_deleting(true);
+        }
+        MR_CO_TRY(const bool done, co_await carry_out(name, std::move(stream), std::move(now), deadline, last));
+        if (!done) continue;
+        MR_LOG_INFO("topic deleted", {"stream", name.to_string()});
+        co_return topic;
+    }
+    co_return gave_up(name, last);
+}
+
+Task<Result<records::TopicsVersion>> Service::topics_version(records::TopicsVersion reply) {
+    MR_CO_TRY(const std::uint64_t version, co_await store_.topics_version());
+    reply.set_version(version);
+    co_return reply;
+}
+
+Task<Result<records::ProducerIds>> Service::take_producer_ids(records::ProducerIds reply) {
+    if (!store_.allows(feature::kTopics))
+        co_return Error{ErrorCode::kFailedPrecondition, "producers need 'millrace cluster finish-upgrade' first"};
+    MR_CO_TRY(const auto block, co_await store_.take_producer_ids(now_ms() * 1000));
+    reply.set_first(block.first);
+    reply.set_count(block.second);
+    co_return reply;
+}
+
+}  // namespace millrace::controller::service

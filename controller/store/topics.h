@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The rules for the record of a stream that is a topic (docs/formats/topic-metadata.md). Pure; any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "common/model/topic_settings.h"
+#include "controller/stream/epoch.h"
+#include "controller/stream/retention_rules.h"
+#include "proto/records/controller.pb.h"
+
+namespace millrace::controller::store {
+
+inline constexpr std::uint32_t kTopicVersion = 1;
+// Each write that changes what Kafka's clients see of a topic also sets this node.
+inline constexpr std::string_view kTopics = "/controller/topics";
+inline constexpr std::string_view kProducers = "/controller/producers";
+
+// Builds epoch 0 of a topic. It skips segment numbers, so that no container has two partitions more than another.
+stream::Epoch spread_partitions(const StreamName& name, std::size_t partitions, std::uint32_t first_number,
+                                std::uint32_t containers, std::int64_t created_ms);
+// Makes each current segment a partition.
+void list_partitions(records::StreamRecord& record);
+
+// Errors: kCorrupt; kUnsupported if a newer version wrote the topic. REQUIRES: record.has_topic().
+Result<void> check_sound_topic(const records::StreamRecord& record);
+
+// Whether the stream is a topic that clients may see: its creation has ended, and its deletion has not begun.
+bool is_visible_topic(const records::StreamRecord& record);
+// Whether a node that has cached the topic of `was` must read it again.
+bool changes_topic(const records::StreamRecord& was, const records::StreamRecord& now);
+
+TopicSettings settings_of(const records::TopicRecord& topic);
+PartitionSettings partition_settings(const records::TopicRecord& topic);
+// What the store must know about the partition's segment.
+PartitionSpec partition_spec(const records::TopicRecord& topic, int index);
+
+// Replaces the settings, and the stream's retention policy if they now mean another.
+void change_settings(records::StreamRecord& record, const TopicSettings& settings);
+// Replaces the configuration, and the settings for retention if its policy is another. kInvalidArgument: the
+// configuration does not suit this topic.
+Result<void> change_config(records::StreamRecord& record, records::ConfigRecord config);
+// Whether the stores must learn the settings of `now`.
+bool stores_must_learn(const records::StreamRecord& was, const records::StreamRecord& now);
+
+// The second bound of a topic that has both retention settings. Its policy holds only the time.
+std::optional<stream::RetentionPolicy> size_limit(const records::StreamRecord& record);
+// kFailedPrecondition for a topic whose cleanup.policy lacks `delete`.
+Result<void> check_truncatable(const records::StreamRecord& record);
+
+}  // namespace millrace::controller::store
