@@ -185,6 +185,7 @@ public:
     // REQUIRES: found().
     const std::string& segment() const { return segment_->name; }
     std::shared_ptr<const Segment> state() const { return segment_; }
+    bool is_in_topic() const { return segment_ && segment_->topic; }
     // A cursor on the same segment that has not waited.
     ReadCursor at(std::int64_t offset) const {
         ReadCursor other;

@@ -23,6 +23,7 @@ SessionOptions session_options(Shard& shard) {
     options.incomplete_limit = store.incomplete_limit;
     options.stall_limit = store.stall_limit;
     options.name = store.name;
+    options.level = store.level;
     options.tokens = store.tokens.get();
     options.is_node = store.is_node;
     options.waiting_reads_max /= commons.container_loops;

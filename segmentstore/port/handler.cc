@@ -89,6 +89,30 @@ void Handler::take(Request request) {
         std::move(subject));
 }
 
+void Handler::take(PartitionRequest request) {
+    if (replies_.stopped()) return;
+    const ContainerId place = request.place;
+    const std::size_t bytes = request.bytes;
+    const container::AdmissionCredits::Claim claim{shared_.credits, bytes};
+    HeldRequests::Subject subject{request.asked().segment};
+    auto answer = [this, held = std::move(request)](Hindrance why) {
+        if (refuse(held.asked(), held.permit, held.place, message_for(why))) return;
+        std::visit([this](const auto& message) { topics_.on(message); }, held.message);
+    };
+    if (!held_.has_to_wait(PartitionRequest::kKind, place)) return answer(Hindrance::kNone);
+    held_.hold(PartitionRequest::kKind, place, bytes, std::move(answer), std::move(subject));
+}
+
+bool Handler::refuse(const Asked& asked, const Permit& permit, ContainerId place, const char* refusal) {
+    if (permit.has_expired(shared_.runtime.clock))
+        replies_.refuse_expired(asked.request);
+    else if (refusal != nullptr || !shared_.containers.find(place))
+        replies_.send(wrong_host(asked, refusal == nullptr || refusal == kStoppedMessage ? "" : refusal));
+    else
+        return false;
+    return true;
+}
+
 void Handler::serve(Request& request, const char* refusal) {
     std::visit(
         [&]<class M>(M& message) {
@@ -104,9 +128,10 @@ template <class M>
 void Handler::serve(M& message, const Request& request, const char* refusal) {
     const Permit& permit = request.permit;
     const Asked asked{message.request_id, concerned(message)};
-    if (permit.has_expired(shared_.runtime.clock)) return replies_.refuse_expired(asked.request);
-    if (refusal != nullptr) return replies_.send(wrong_host(asked, refusal == kStoppedMessage ? "" : refusal));
-    if (!shared_.containers.find(request.place)) return replies_.send(wrong_host(asked));
+    if (refuse(asked, permit, request.place, refusal)) return;
+    if constexpr (std::is_same_v<M, wire::TruncateSegment>) {
+        if (topics_.take_truncation(message)) return;
+    }
     if constexpr (std::is_same_v<M, wire::UpdateTableEntries> || std::is_same_v<M, wire::CreateTransientSegment>) {
         if (permit.is_full()) return replies_.refuse_full(asked, permit);
     }

@@ -21,6 +21,7 @@
 #include "segmentstore/port/segment_writers.h"
 #include "segmentstore/port/session_shared.h"
 #include "segmentstore/port/table_requests.h"
+#include "segmentstore/port/topic_requests.h"
 #include "segmentstore/store/held_requests.h"
 #include "segmentstore/store/outlet.h"
 #include "segmentstore/store/request_handler.h"
@@ -45,6 +46,7 @@ public:
 
     // Holds a request until its container can take it.
     void take(Request request);
+    void take(PartitionRequest request);
     SegmentWriters& writers() { return writers_; }
     void answer_expired_reads() override { reads_.answer_expired(shared_.runtime.clock.now()); }
 
@@ -67,6 +69,8 @@ private:
     void serve(Request& request, const char* refusal);
     template <class M>
     void serve(M& message, const Request& request, const char* refusal);
+    // Refuses a request whose permit has expired, or whose container does not serve here. Returns true if it refused.
+    bool refuse(const Asked& asked, const Permit& permit, ContainerId place, const char* refusal);
     void get_attribute(wire::GetSegmentAttribute message, const Permit& permit);
 
     SessionShared& shared_;
@@ -79,6 +83,7 @@ private:
     SegmentReads reads_{shared_, outlet_, replies_, gate_};
     SegmentRequests segments_{shared_, replies_};
     TableRequests tables_{shared_, replies_, gate_};
+    TopicRequests topics_{shared_, replies_, gate_};
     SegmentMerges merges_{shared_, replies_, late_};
     SegmentWriters writers_{shared_, replies_, held_, late_, merges_, gate_};
 };

@@ -39,8 +39,7 @@ void SegmentReads::read(const ContainerHandle& container, const Asked& asked, st
     container::ReadOutcome outcome;
     std::size_t charged = limit;
     if (at_once) {
-        outcome = container->read_now(cursor, limit);
-        container->read_on(cursor, limit, outcome);
+        outcome = read_cached(*container, cursor, limit);
         settle(permit, charged, outcome);
         if (answer_read(container, asked, outcome)) return;
     }
@@ -57,11 +56,21 @@ void SegmentReads::read(const ContainerHandle& container, const Asked& asked, st
         answer_soon();
 }
 
+container::ReadOutcome SegmentReads::read_cached(container::Container& container, container::ReadCursor& cursor,
+                                                 std::size_t limit) {
+    if (cursor.is_in_topic())
+        return shared_.topic_reads.read_now(container, cursor.state(), topics::EventPosition{cursor.offset()}, limit);
+    container::ReadOutcome outcome = container.read_now(cursor, limit);
+    container.read_on(cursor, limit, outcome);
+    return outcome;
+}
+
 void SegmentReads::put_by(Read& read, container::ReadStatus status) {
     if (status == container::ReadStatus::kNotYet) {
         waiting_.splice(waiting_.end(), readable_, read.place);
-        read.container->wait_readable(read.cursor, read);
-        return;
+        if (!read.cursor.is_in_topic()) return read.container->wait_readable(read.cursor, read);
+        read.waited_in_topic = true;
+        return topics::EventReads::wait_readable(*read.container, read.cursor.state(), read);
     }
     MR_CHECK(status == container::ReadStatus::kNotCached);
     uncached_.splice(uncached_.end(), readable_, read.place);
@@ -84,6 +93,9 @@ void SegmentReads::answer_expired(MonotonicTime now) {
 }
 
 bool SegmentReads::answer(const Read& read, container::ReadOutcome& outcome) {
+    const bool is_past_seal =
+        outcome.status == container::ReadStatus::kIllegalOffset || (outcome.end_of_segment && outcome.data.empty());
+    if (read.waited_in_topic && is_past_seal) outcome.status = container::ReadStatus::kSealedWhileWaiting;
     if (read.terms && read.terms->permit.has_expired(shared_.runtime.clock)) {
         // After an empty reply, clients ask again at once, with a fresh token.
         outcome = {};
@@ -166,8 +178,7 @@ Task<void> SegmentReads::answer_readable() {
             continue;
         }
         Read& read = readable_.front();
-        container::ReadOutcome outcome = read.container->read_now(read.cursor, read.limit);
-        read.container->read_on(read.cursor, read.limit, outcome);
+        container::ReadOutcome outcome = read_cached(*read.container, read.cursor, read.limit);
         if (answer(read, outcome))
             forget_first(readable_);
         else
@@ -185,10 +196,16 @@ Task<void> SegmentReads::read_back() {
         container::ReadOutcome outcome;
         {
             const transport::SendReservation reserved{shared_.connections, read.limit};
-            outcome = co_await read.container->read_back(read.cursor, read.limit);
+            if (read.cursor.is_in_topic()) {
+                const topics::EventPosition position{read.cursor.offset()};
+                outcome =
+                    co_await shared_.topic_reads.read_back(read.container, read.cursor.state(), position, read.limit);
+            } else {
+                outcome = co_await read.container->read_back(read.cursor, read.limit);
+            }
         }
         if (outlet_.over()) break;
-        read.container->read_on(read.cursor, read.limit, outcome);
+        if (!read.cursor.is_in_topic()) read.container->read_on(read.cursor, read.limit, outcome);
         if (answer(read, outcome)) {
             forget_first(uncached_);
         } else {

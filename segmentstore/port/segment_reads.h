@@ -81,9 +81,13 @@ private:
         wire::RequestId request;
         std::list<Read>::iterator place;
         std::unique_ptr<Terms> terms;  // null without security and limits
+        bool waited_in_topic = false;
     };
 
     void read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit);
+    // Reads what the cache has. On a topic's segment, the cursor's offset is an event position.
+    container::ReadOutcome read_cached(container::Container& container, container::ReadCursor& cursor,
+                                       std::size_t limit);
     // Moves a read from readable_ to waiting_ or uncached_.
     void put_by(Read& read, container::ReadStatus status);
     bool answer(const Read& read, container::ReadOutcome& outcome);

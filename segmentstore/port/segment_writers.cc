@@ -8,6 +8,7 @@
 #include "segmentstore/container/transient.h"
 #include "segmentstore/port/first_uses.h"
 #include "segmentstore/port/frame_kinds.h"
+#include "segmentstore/state/partitions.h"
 
 namespace millrace::segmentstore {
 
@@ -81,6 +82,7 @@ void SegmentWriters::finish_set_up(const std::shared_ptr<SessionWriter>& writer,
         writer->failed = true;
         return;
     }
+    if (refuse_again(writer, message.request_id)) return;
     answer_set_up(writer, message, was_missing, FirstUse::kNotTried);
 }
 
@@ -221,6 +223,7 @@ void SegmentWriters::refuse(const std::shared_ptr<SessionWriter>& writer, const 
         failed.request_id = appends.first_request;
         return replies_.reply(container, outcome.depends_on, failed, segment);
     }
+    if (outcome.problem != nullptr) return refuse_for_topic(writer, appends, outcome.problem);
     writer->failed = true;
     if (outcome.status == container::Status::kInvalidEventNumber) {
         wire::InvalidEventNumber invalid;
@@ -242,6 +245,38 @@ void SegmentWriters::refuse(const std::shared_ptr<SessionWriter>& writer, const 
     if (outcome.status == container::Status::kSealed) asked.offset = appends.events.first;
     replies_.reply_later(container, outcome.depends_on, error_frame(outcome.status, asked), asked.request, segment,
                          writer, false, nullptr);
+}
+
+// After an ErrorMessage for an append, the Java writer waits for ever. So it gets WrongHost, and its next set-up fails.
+void SegmentWriters::refuse_for_topic(const std::shared_ptr<SessionWriter>& writer, const Appends& appends,
+                                      const char* problem) {
+    const std::string& segment = writer->set_up->segment;
+    const wire::RequestId request = appends.first_request;
+    const bool is_single_request = appends.expected_offset && !appends.may_be_several;
+    // As after a failed condition, the writer of a single request may go on.
+    if (!is_single_request) writer->failed = true;
+    if (is_single_request || container::is_transient(segment)) {
+        return replies_.reply(writer->container, {}, error_message(request, segment, problem, kIllegalArgument),
+                              segment, writer);
+    }
+    shared_.store->writers_refused_by_topics.add(writer->set_up->id.to_string() + segment);
+    replies_.reply(writer->container, {}, wrong_host({request, segment}, problem), segment, writer);
+}
+
+bool SegmentWriters::refuse_again(const std::shared_ptr<SessionWriter>& writer, wire::RequestId request) {
+    const std::string& segment = writer->set_up->segment;
+    const container::Partition* const partition = writer->container->partitions().find_parent(segment);
+    if (partition == nullptr ||
+        !shared_.store->writers_refused_by_topics.contains(writer->set_up->id.to_string() + segment))
+        return false;
+    const char* const why =
+        partition->spec.settings.compacts
+            ? "the topic is compacted, and this writer has sent an event without a key. Use a Kafka producer"
+            : "the stream is a topic, and this writer has sent bytes that are not whole events. Use a plain stream";
+    writer->failed = true;
+    // The Rust client retries at once and for ever, so delay the refusal.
+    late_.add([this, refusal = error_message(request, segment, why, kIllegalArgument)] { replies_.send(refusal); });
+    return true;
 }
 
 // The Rust writer ignores every refusal except WrongHost, and after an ErrorMessage the Java writer waits for ever.

@@ -63,6 +63,9 @@ private:
     void store(const std::shared_ptr<SessionWriter>& writer, Appends& appends);
     void refuse(const std::shared_ptr<SessionWriter>& writer, const Appends& appends,
                 const container::AppendOutcome& outcome);
+    void refuse_for_topic(const std::shared_ptr<SessionWriter>& writer, const Appends& appends, const char* problem);
+    // Refuses the set-up of a writer whose append a topic has refused. Returns true if it refused.
+    bool refuse_again(const std::shared_ptr<SessionWriter>& writer, wire::RequestId request);
     // REQUIRES: the writer's permit has expired, or its scope is full.
     void refuse_unpermitted(const std::shared_ptr<SessionWriter>& writer, const Appends& appends);
 

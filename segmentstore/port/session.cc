@@ -122,6 +122,25 @@ Session::Next Session::decode_and_admit(const transport::FrameView& frame, const
     return admit(std::move(message));
 }
 
+// Like the creation of any segment, these requests need the token of a node or an administrator.
+template <class M>
+Session::Next Session::admit_for_partition(Result<M> message) {
+    if (!message) return std::move(message).error();
+    const Result<Permit> permit =
+        permit_for(wire::FrameType::kCreateSegment, message->segment, std::exchange(message->delegation_token, {}));
+    if (!permit) {
+        refuse_request({message->request_id, message->segment}, permit.error());
+        return ok();
+    }
+    const ContainerId place = shared_.containers.container_of(message->segment);
+    const std::size_t bytes = sizeof(PartitionRequest) + message->segment.size() + kMaxTopicNameBytes;
+    HandlerCall call{PartitionRequest::kKind, place, bytes, nullptr};
+    call.run = [request = PartitionRequest{place, bytes, *permit, std::move(*message)}](
+                   RequestHandler& handler) mutable { Handler::of(handler).take(std::move(request)); };
+    pass_on_when_paid(*permit, {}, std::move(call));
+    return ok();
+}
+
 Session::Next Session::handle(const transport::FrameView& frame, const Bytes& memory) {
     // Fast path: the most frequent frames bypass the message variant.
     if (frame.type == wire::FrameType::kAppendBlock) return decode_and_admit<wire::AppendBlock>(frame, memory);
@@ -135,6 +154,10 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
         }
         return ok();
     }
+    if (frame.type == wire::CreatePartitionSegment::kType)
+        return admit_for_partition(wire::decode_create_partition_segment(frame.payload));
+    if (frame.type == wire::UpdatePartition::kType)
+        return admit_for_partition(wire::decode_update_partition(frame.payload));
     // Refuse unsupported requests regardless of their other fields.
     if (const auto request = unsupported_request(frame)) {
         if (shared_.options.tokens != nullptr) {

@@ -64,6 +64,8 @@ private:
     Next admit(M message);
     template <class M>
     Next decode_and_admit(const transport::FrameView& frame, const Bytes& memory);
+    template <class M>
+    Next admit_for_partition(Result<M> message);
     void submit(Request request, const limits::Cost& cost);
     // Passes a call to its container's handler once the rates of the permit's scope allow it.
     void pass_on_when_paid(const Permit& permit, const limits::Cost& cost, HandlerCall call);

@@ -22,6 +22,7 @@ struct SessionOptions {
     std::chrono::nanoseconds incomplete_limit = SegmentStoreOptions::kIncompleteLimit.initial;
     std::chrono::nanoseconds stall_limit = SegmentStoreOptions::kStallLimit.initial;
     std::string name;
+    FeatureLevel level = [] { return kNewestLevel; };
     const TokenVerifier* tokens = nullptr;  // null if security is off
     std::function<bool(const ByteStream&)> is_node = nullptr;
 

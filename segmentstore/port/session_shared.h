@@ -24,6 +24,7 @@
 #include "segmentstore/store/container_directory.h"
 #include "segmentstore/store/permit.h"
 #include "segmentstore/store/server_metrics.h"
+#include "segmentstore/topics/event_reads.h"
 
 namespace millrace::segmentstore {
 
@@ -34,6 +35,7 @@ class Handler;
 struct StoreShared {
     RecentKeys expired_set_ups;
     RecentKeys writers_without_room;           // writers whose append exceeded their scope's limit on stored bytes
+    RecentKeys writers_refused_by_topics;      // each with its segment
     std::atomic<std::size_t> large_merges{0};  // that strangers are sending
 };
 
@@ -72,6 +74,7 @@ struct SessionShared {
     // When the last delayed answer is due.
     MonotonicTime late_until{};
     std::size_t waiting_reads = 0;
+    topics::EventReads topic_reads{};
 };
 
 }  // namespace millrace::segmentstore

@@ -71,8 +71,8 @@ struct TopicCreation {
 
 // The cleaner keeps these times with a front. The container only stores them.
 struct FrontTimes {
-    std::int64_t cleaned_ms = 0;
-    std::int64_t due_ms = 0;
+    std::int64_t cleaned_ms = 0;  // when its oldest record was first cleaned
+    std::int64_t due_ms = 0;      // the same for its oldest tombstone; 0: it has none
     bool operator==(const FrontTimes&) const = default;
 };
 

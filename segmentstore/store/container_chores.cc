@@ -7,6 +7,7 @@
 #include "segmentstore/store/container_host.h"
 #include "segmentstore/tables/shared.h"
 #include "segmentstore/tables/tables.h"
+#include "segmentstore/topics/cleaner.h"
 
 namespace millrace::segmentstore {
 
@@ -78,6 +79,15 @@ Task<void> ContainerHost::do_chore(Place& place, Chore chore, WorkPtr work) {
         its_tables->erase();
         while (is_wanted()) {
             std::string obstacle = its_tables->erasure_obstacle();
+            if (obstacle.empty()) break;
+            work->obstacle = std::move(obstacle);
+            co_await sleep_for(clock, kChorePoll);
+        }
+    }
+    if (chore == Chore::kErase && is_wanted() && place.cleaner != nullptr) {
+        place.cleaner->erase();
+        while (is_wanted()) {
+            std::string obstacle = place.cleaner->erasure_obstacle();
             if (obstacle.empty()) break;
             work->obstacle = std::move(obstacle);
             co_await sleep_for(clock, kChorePoll);

@@ -8,6 +8,8 @@
 #include "common/runtime/backoff.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/tables/tables.h"
+#include "segmentstore/topics/cleaner.h"
+#include "segmentstore/topics/partition_gauges.h"
 
 namespace millrace::segmentstore {
 
@@ -109,6 +111,10 @@ Task<Result<ContainerHandle>> ContainerHost::open(Place& place) {
 
 Task<void> ContainerHost::serve_until_it_ends(Place& place, ContainerHandle container) {
     const auto its_tables = options_.tables ? std::make_unique<tables::Tables>(*options_.tables, *container) : nullptr;
+    const auto cleaner =
+        options_.cleaners ? std::make_unique<topics::Cleaner>(*options_.cleaners, *container) : nullptr;
+    const topics::PartitionGauges gauges{parts_.runtime, *container};
+    place.cleaner = cleaner.get();
     parts_.directory.set_serving(place.id, container, its_tables.get());
     enter(place, State::kServing);
     if (place.needs_sweep) begin_work(place, cluster::Chore::kSweep);
@@ -119,7 +125,9 @@ Task<void> ContainerHost::serve_until_it_ends(Place& place, ContainerHandle cont
     while (place.wanted && !place.failed && !closing_) co_await place.changed.wait();
     enter(place, State::kClosing);
     place.chores = {};
+    place.cleaner = nullptr;
     co_await close(place, container);
+    if (cleaner) co_await cleaner->close();
     if (its_tables) co_await its_tables->close();
     events_.closed(*container);
 }
@@ -215,6 +223,13 @@ std::string ContainerHost::halted() const {
                       (place.halted ? " is halted: " : " does not open: ") + place.error->detail());
     }
     return join(all, "; ");
+}
+
+std::string ContainerHost::cleaner_trouble() const {
+    for (const Place& place : places_) {
+        if (std::string trouble = place.cleaner ? place.cleaner->trouble() : ""; !trouble.empty()) return trouble;
+    }
+    return "";
 }
 
 bool ContainerHost::any_in(State state) const {

@@ -31,6 +31,11 @@
 #include "segmentstore/store/container_status.h"
 #include "segmentstore/store/server_metrics.h"
 
+namespace millrace::topics {
+class Cleaner;
+struct CleanerShared;
+}  // namespace millrace::topics
+
 namespace millrace::segmentstore {
 
 struct ChoreProgress {
@@ -66,7 +71,8 @@ public:
         // Whether the shared journal has failed. The host must ask, because there may be no open container to report
         // it.
         std::function<bool()> journal_has_failed;
-        tables::Shared* tables = nullptr;  // null: the store has no tables
+        tables::Shared* tables = nullptr;           // null: the store has no tables
+        topics::CleanerShared* cleaners = nullptr;  // null: nothing cleans the topics
         // Whether a container belongs to this host. The host leaves the files of the others alone.
         std::function<bool(ContainerId)> runs;
     };
@@ -94,6 +100,8 @@ public:
     std::optional<Error> total_damage() const;
     // Describes the containers that are down because of damage or a failure to open, or have lost objects.
     std::string halted() const;
+    // See topics::Cleaner::trouble().
+    std::string cleaner_trouble() const;
 
     // Starts a chore on the containers that serve now. It ends for a container that closes.
     void begin_chore(cluster::Chore chore);
@@ -122,6 +130,7 @@ private:
         bool wanted = false;
         bool tried = false;
         std::unique_ptr<log::DurableLog> log;
+        topics::Cleaner* cleaner = nullptr;  // set while the container serves
         std::optional<MonotonicTime> taking_over_since;
         std::optional<Error> error;   // why the container is not serving
         std::optional<Error> failed;  // the failure that ended its service

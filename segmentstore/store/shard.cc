@@ -6,10 +6,15 @@
 
 #include "common/limits/limits.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/topics/cleaner_shared.h"
 
 namespace millrace::segmentstore {
 
 namespace {
+
+// A cleaning of a compacted topic takes 32 bytes for each new key.
+constexpr std::size_t kKeyMapBytesMin = 1024 * 1024;
+constexpr std::size_t kKeyMapBytesMax = 128 * 1024 * 1024;
 
 BufferPoolOptions pool_options(std::size_t loops) {
     constexpr std::size_t kLeastIdleBytes = 4 * 1024 * 1024;
@@ -118,6 +123,12 @@ void Shard::make_host(log::Logs& logs, storage::ObjectStorage& storage, Containe
             .all_hot_bytes = commons_.table_hot_bytes,
         });
     }
+    topics::CleanerOptions cleaning{.erase_every = options.erase_every(), .turn = host_options.tiering.turn};
+    // The map exists only during a cleaning, and a small server gets a small one.
+    cleaning.key_map_bytes =
+        std::clamp(options.cache_bytes / commons_.container_loops / 8, kKeyMapBytesMin, kKeyMapBytesMax);
+    cleaners_.reset(new topics::CleanerShared{runtime(), credits_, cache_.pace(), cleaning});
+    host_options.cleaners = cleaners_.get();
     events.closed = [this](const container::Container& closed) {
         for (const auto& factory : factories_) factory->forget(closed);
     };
@@ -165,6 +176,7 @@ Shard::Report Shard::report() const {
         report.segments += one.counts().segments;
     });
     if (host_) report.halted = host_->halted();
+    if (host_ && report.compaction_trouble.empty()) report.compaction_trouble = host_->cleaner_trouble();
     report.cache_bytes = cache_.bytes();
     report.admitted_bytes = credits_.taken();
     report.idle_buffer_bytes = connections_.pool.stats().idle_bytes;

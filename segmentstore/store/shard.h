@@ -116,6 +116,7 @@ private:
     std::vector<std::unique_ptr<SessionFactory>> factories_;  // indexed by port
     std::size_t evicted_from_ = 0;  // the port that was last asked to make room for a connection
     std::optional<tables::Shared> tables_;
+    std::unique_ptr<topics::CleanerShared> cleaners_;
     std::unique_ptr<ContainerHost> host_;
     bool knows_its_containers_ = commons_.options.knows_its_containers;
     std::list<std::unique_ptr<ShardSession>> sessions_;

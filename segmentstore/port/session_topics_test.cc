@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The requests of stream clients and controllers on a topic's segment.
+#include "segmentstore/port/testing/session_fixture.h"
+#include "segmentstore/topics/testing/test_records.h"
+
+namespace millrace::segmentstore {
+namespace {
+
+using ::testing::HasSubstr;
+using topics::as_events;
+using topics::TestRecords;
+
+class SessionTopicsTest : public SessionTest {
+protected:
+    static wire::CreatePartitionSegment creation(const PartitionSettings& settings = {}) {
+        return {kRequest, kSegment, "", 0, topics::test_partition(settings)};
+    }
+    void create_topic(const PartitionSettings& settings = {}) {
+        send(client_, creation(settings));
+        (void)take_one<wire::SegmentCreated>(client_);
+    }
+    void produce(const TestRecords& records) {
+        const auto batch = topics::as_batch(records, kafka::Compression::kGzip);
+        ASSERT_EQ(container_->produce(kSegment, batch).status, container::Status::kOk);
+        settle();
+    }
+    wire::StreamSegmentInfo info() {
+        send(client_, wire::GetStreamSegmentInfo{kRequest, kSegment, ""});
+        return take_one<wire::StreamSegmentInfo>(client_);
+    }
+    std::string read_from(std::int64_t position) {
+        send(client_, read(position));
+        return std::string{as_text(take_one<wire::SegmentRead>(client_).data.view())};
+    }
+    static wire::TruncateSegment truncation(std::int64_t position, std::string segment = kSegment) {
+        wire::TruncateSegment message;
+        message.request_id = kRequest;
+        message.segment = std::move(segment);
+        message.truncation_offset = position;
+        return message;
+    }
+    static wire::ConditionalAppend conditional(std::int64_t number, std::int64_t expected, std::string_view event) {
+        return {kWriter, number, expected, Bytes::copy_of(event), kRequest};
+    }
+
+    const TestRecords records_{{"a", "first"}, {"b", std::nullopt}, {"c", "third"}};
+    const std::string events_ = as_events(records_);
+    const std::string one_ = as_events(TestRecords{{.value = "one"}});
+    Connected& client_ = connect();
+};
+
+TEST_F(SessionTopicsTest, CreatesAndConfiguresAPartitionFromLevel4On) {
+    options_.level = [] { return kThirdLevel; };
+    send(client_, creation());
+    EXPECT_THAT(take_one<wire::ErrorMessage>(client_).message, HasSubstr("finish-upgrade"));
+    options_.level = [] { return kFourthLevel; };
+    const wire::UpdatePartition update{kRequest, kSegment, "", {.version = 1, .compacts = true}};
+    send(client_, update);
+    (void)take_one<wire::NoSuchSegment>(client_);
+    create_topic();
+    send(client_, creation());
+    (void)take_one<wire::SegmentAlreadyExists>(client_);
+    send(client_, update);
+    (void)take_one<wire::SegmentPolicyUpdated>(client_);
+    EXPECT_TRUE(container_->partitions().find(kSegment)->spec.settings.compacts);
+
+    create_segment("s/plain/0.#epoch.0");
+    send(client_, wire::UpdatePartition{kRequest, "s/plain/0.#epoch.0", "", {.version = 1}});
+    EXPECT_THAT(take_one<wire::ErrorMessage>(client_).message, HasSubstr("no partition"));
+}
+
+TEST_F(SessionTopicsTest, AppendsAndReadsUseEventPositions) {
+    create_topic();
+    produce(records_);
+    set_up(client_);
+    send(client_, append(1, one_));
+    const std::int64_t length = std::ssize(events_ + one_);
+    EXPECT_EQ(take_one<wire::DataAppended>(client_).current_segment_write_offset, length);
+    send(client_, conditional(2, length + 1, one_));
+    (void)take_one<wire::ConditionalCheckFailed>(client_);
+    send(client_, conditional(2, length, one_));
+    (void)take_one<wire::DataAppended>(client_);
+    const std::string all = events_ + one_ + one_;
+    EXPECT_EQ(info().write_offset, std::ssize(all));
+    for (std::size_t from = 0; from < all.size(); ++from)
+        EXPECT_EQ(read_from(static_cast<std::int64_t>(from)), all.substr(from));
+}
+
+TEST_F(SessionTopicsTest, AWaitingReadGetsBatchesAndTheSeal) {
+    create_topic();
+    send(client_, read(0), read(std::ssize(events_)));
+    EXPECT_TRUE(taken(client_).empty());
+    produce(records_);
+    const auto reply = take_one<wire::SegmentRead>(client_);
+    EXPECT_EQ(as_text(reply.data.view()), events_);
+    EXPECT_TRUE(reply.at_tail);
+    (void)container_->seal(kSegment);
+    (void)take_one<wire::SegmentIsSealed>(client_);
+    send(client_, read(std::ssize(events_)));
+    EXPECT_TRUE(take_one<wire::SegmentRead>(client_).end_of_segment);
+}
+
+TEST_F(SessionTopicsTest, TruncatesInsideABatchAndNeverInsideARecord) {
+    create_topic();
+    produce(records_);
+    const std::int64_t second = std::ssize(as_events(std::span{records_}.first(1)));
+    send(client_, truncation(second - 2));
+    (void)take_one<wire::SegmentTruncated>(client_);
+    EXPECT_EQ(info().start_offset, second);
+    EXPECT_EQ(container_->partitions().find(kSegment)->start.number(), 1);
+    EXPECT_EQ(read_from(second), events_.substr(static_cast<std::size_t>(second)));
+    send(client_, read(second - 1));
+    EXPECT_EQ(take_one<wire::SegmentIsTruncated>(client_).start_offset, second);
+    send(client_, truncation(std::ssize(events_) + 1));
+    (void)take_one<wire::SegmentIsTruncated>(client_);
+
+    // The position lies in a batch that has not committed yet.
+    log_.hold(true);
+    produce(records_);
+    send(client_, truncation(std::ssize(events_) + second));
+    EXPECT_TRUE(taken(client_).empty());
+    log_.hold(false);
+    (void)take_one<wire::SegmentTruncated>(client_);
+    EXPECT_EQ(container_->partitions().find(kSegment)->start.number(), 4);
+}
+
+TEST_F(SessionTopicsTest, CommitsTransactionsAndLargeEvents) {
+    create_topic();
+    produce(records_);
+    const std::string transaction = kSegment + std::string{"#transaction."} + std::string(32, 'a');
+    create_segment(transaction);
+    send(client_, setup(kOther, transaction), append(1, one_ + one_, kOther));
+    EXPECT_EQ(taken(client_).size(), 2u);
+    send(client_, truncation(std::ssize(one_), transaction));
+    EXPECT_THAT(take_one<wire::ErrorMessage>(client_).message, HasSubstr("cannot be truncated"));
+    send(client_, wire::MergeSegments{kRequest, kSegment, transaction, "", {}});
+    EXPECT_EQ(take_one<wire::SegmentsMerged>(client_).new_target_write_offset, std::ssize(events_ + one_ + one_));
+
+    send(client_, wire::CreateTransientSegment{kRequest, kWriter, kSegment, ""});
+    const std::string transient = take_one<wire::SegmentCreated>(client_).segment;
+    send(client_, setup(kWriter, transient), append(1, one_.substr(0, 5)));
+    EXPECT_EQ(taken(client_).size(), 2u);
+    send(client_, append(2, one_.substr(5)));
+    (void)take_one<wire::DataAppended>(client_);
+    send(client_, wire::MergeSegments{kRequest, kSegment, transient, "", {}});
+    (void)take_one<wire::SegmentsMerged>(client_);
+    EXPECT_EQ(read_from(0), events_ + one_ + one_ + one_);
+    EXPECT_EQ(container_->partitions().find(kSegment)->end.number(), 6);
+}
+
+TEST_F(SessionTopicsTest, RefusesOtherBytesWithWrongHostAndThenFailsTheSetUp) {
+    create_topic();
+    set_up(client_);
+    send(client_, append(1, one_));
+    (void)take_one<wire::DataAppended>(client_);
+    send(client_, append(2, "a byte stream"));
+    EXPECT_THAT(take_one<wire::WrongHost>(client_).server_stack_trace, HasSubstr("whole events"));
+    send(client_, append(3, one_), setup());
+    world_.run_for(2s);
+    EXPECT_THAT(take_one<wire::ErrorMessage>(client_).message, HasSubstr("not whole events"));
+    EXPECT_EQ(read_from(0), one_);
+    set_up(client_, kOther);
+}
+
+TEST_F(SessionTopicsTest, ACompactedTopicRefusesAConditionalAppendAtOnce) {
+    create_topic({.compacts = true});
+    set_up(client_);
+    send(client_, conditional(1, 0, one_));
+    EXPECT_THAT(take_one<wire::ErrorMessage>(client_).message, HasSubstr("needs a key"));
+    EXPECT_EQ(info().write_offset, 0);
+}
+
+}  // namespace
+}  // namespace millrace::segmentstore

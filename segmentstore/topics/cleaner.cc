@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/topics/cleaner.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/model/store_attributes.h"
+#include "common/runtime/mutant.h"
+#include "common/telemetry/log.h"
+#include "segmentstore/state/partitions.h"
+
+namespace millrace::topics {
+
+namespace {
+
+using std::chrono::milliseconds;
+
+// While a tail waits for its compaction lag, the cleaner looks at it at least this often.
+constexpr milliseconds kLaggingCheckMax = std::chrono::minutes{10};
+
+std::int64_t in_ms(std::chrono::nanoseconds time) { return std::chrono::duration_cast<milliseconds>(time).count(); }
+
+}  // namespace
+
+Cleaner::Cleaner(CleanerShared& shared, container::Container& container)
+    : shared_{shared}, container_{container}, rounds_{shared.options.erase_every, shared.runtime.clock.now()} {
+    gate_.spawn(shared_.runtime.executor, [this] { return run(); });
+}
+
+Cleaner::~Cleaner() { MR_CHECK(gate_.inside() == 0); }
+
+Task<void> Cleaner::close() {
+    gate_.shut();
+    work_.notify_all();
+    shared_.queue_changed.notify_all();
+    return gate_.close();
+}
+
+std::vector<SegmentHandle> Cleaner::candidates() const {
+    std::vector<SegmentHandle> segments;
+    for (const auto& [name, partition] : container_.partitions().all()) {
+        for (const container::SegmentKey key : partition.segments) {
+            SegmentHandle segment = container_.find(key);
+            const container::SegmentFrames& frames = frames_of(*segment);
+            if (partition.spec.settings.compacts || frames.front != container::SegmentKey{} ||
+                frames.start.event > frames.start.frame.event)
+                segments.push_back(std::move(segment));
+        }
+    }
+    return segments;
+}
+
+void Cleaner::raise(Urgency urgency) {
+    if (container_.stopped()) return;
+    for (const SegmentHandle& segment : candidates()) {
+        Note& note = notes_[segment->key];
+        note.urgency = std::max(note.urgency, urgency);
+        ++note.raised;
+        note.not_before = {};
+    }
+}
+
+void Cleaner::erase() {
+    raise(Urgency::kNow);
+    has_work_ = true;
+    work_.notify_all();
+}
+
+std::string Cleaner::erasure_obstacle() const {
+    if (container_.stopped()) return "it has stopped";
+    for (const auto& [key, note] : notes_) {
+        if (note.urgency != Urgency::kNow) continue;
+        return note.failure.empty() ? "its topics are being cleaned" : note.failure;
+    }
+    return "";
+}
+
+std::string Cleaner::trouble() const {
+    for (const auto& [key, note] : notes_) {
+        if (!note.failure.empty()) return "container " + to_string(container_.id()) + ": " + note.failure;
+    }
+    return "";
+}
+
+Task<void> Cleaner::run() {
+    Clock& clock = shared_.runtime.clock;
+    while (!gate_.closed() && !container_.stopped()) {
+        if (clock.now() >= rounds_.due()) {
+            rounds_.restart(clock.now());
+            raise(Urgency::kRound);
+        }
+        const std::vector<SegmentHandle> segments = candidates();
+        std::map<container::SegmentKey, Note> notes;
+        for (const SegmentHandle& segment : segments) notes[segment->key] = std::move(notes_[segment->key]);
+        notes_ = std::move(notes);
+        for (const SegmentHandle& segment : segments) {
+            if (container_.stopped()) co_return;
+            if (!segment->committed.deleted && clock.now() >= notes_.at(segment->key).not_before)
+                co_await serve(segment);
+        }
+        const MonotonicTime next = std::min(clock.now() + shared_.options.check_every, rounds_.due());
+        if (!has_work_ && !gate_.closed()) co_await work_.wait_until(clock, next);
+        has_work_ = false;
+    }
+}
+
+Task<void> Cleaner::serve(SegmentHandle segment) {
+    // Only run() removes notes, so the reference stays valid.
+    Note& note = notes_.at(segment->key);
+    const std::uint64_t raised = note.raised;
+    const Result<void> cleaned = co_await clean(segment, note.urgency);
+    leave_queue();
+    if (cleaned) {
+        note.failure.clear();
+        // A call of erase() during the cleaning covers newer records.
+        if (note.raised == raised || MR_MUTANT("topics.erasure_joins_cleaning")) note.urgency = Urgency::kRoutine;
+        co_return;
+    }
+    note.not_before = {};
+    if (container_.stopped() || cleaned.error().is(ErrorCode::kClosed) || cleaned.error().is(ErrorCode::kNotFound))
+        co_return;
+    shared_.metrics.failures.add();
+    note.not_before = shared_.runtime.clock.now() + kChecksAfterFailure * shared_.options.check_every;
+    const std::string failure = "segment '" + segment->name + "' cannot be cleaned: " + cleaned.error().detail();
+    if (std::exchange(note.failure, failure).empty()) {
+        MR_LOG_WARN("a topic's partition cannot be cleaned now", {"segment", segment->name},
+                    {"reason", cleaned.error().to_string()});
+    }
+}
+
+Task<Result<void>> Cleaner::wait_for_turn() {
+    if (std::ranges::find(shared_.queue, this) == shared_.queue.end()) shared_.queue.push_back(this);
+    while (shared_.queue.front() != this && !gate_.closed()) co_await shared_.queue_changed.wait();
+    if (gate_.closed() || container_.stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+    co_return ok();
+}
+
+void Cleaner::leave_queue() {
+    if (shared_.queue.remove(this) > 0) shared_.queue_changed.notify_all();
+}
+
+Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
+    const container::SegmentFrames& frames = frames_of(*segment);
+    const PartitionSettings settings = partition_of(container_, *segment).spec.settings;
+    MR_CO_TRY(const EventPosition until, co_await due_part_of_tail(segment, settings, urgency));
+    // A cleaning may stop early because its map is full. The next one goes on from there.
+    for (std::optional<TopicCut> before; !segment->committed.deleted && before != frames.start;) {
+        before = frames.start;
+        const bool tail_is_due = until > frames.start.event && until >= frames.start.frame.event;
+        const bool erases = urgency != Urgency::kRoutine && !MR_MUTANT("topics.cut_batch_stays");
+        const bool cut_is_due = stores_cut_batch(container_, *segment) && (tail_is_due || erases);
+        bool front_is_due = false;
+        CleaningRules rules = rules_for(*segment, urgency, front_is_due);
+        rules.until = tail_is_due ? until : frames.start.frame.event;
+        if (!tail_is_due && !cut_is_due && !front_is_due) break;
+        MR_CO_TRY_VOID(co_await wait_for_turn());
+        if (segment->committed.deleted || frames.start != *before) continue;
+        if (partition_of(container_, *segment).spec.settings != settings)
+            co_return Error{ErrorCode::kNotFound, "the topic's settings have changed"};
+        if (cut_is_due) {
+            MR_CO_TRY_VOID(co_await finish_cut(shared_, container_, segment));
+            before.reset();
+        } else {
+            MR_CO_TRY_VOID(co_await clean_records(shared_, container_, segment, rules));
+            if (tail_is_due) notes_.at(segment->key).tail_since.reset();
+        }
+        leave_queue();
+    }
+    co_return ok();
+}
+
+CleaningRules Cleaner::rules_for(const container::Segment& segment, Urgency urgency, bool& is_due) const {
+    const container::Partition& partition = partition_of(container_, segment);
+    const PartitionSettings& settings = partition.spec.settings;
+    const container::SegmentFrames& frames = frames_of(segment);
+    const SegmentHandle front = front_of(container_, segment);
+    CleaningRules rules;
+    if (!front || frames.start.event < frames.start.frame.event) return rules;
+    const std::int64_t now_ms = std::max<std::int64_t>(wall_ms(), 0);
+    // Without the margin, a front whose records expire one by one would be rewritten at every check.
+    const auto expire = [&](std::int64_t oldest_ms, std::int64_t life_ms) {
+        const std::int64_t margin_ms = urgency == Urgency::kRoutine ? life_ms / 4 : 0;
+        is_due = is_due || (oldest_ms > 0 && now_ms - oldest_ms - margin_ms >= life_ms);
+        return now_ms - life_ms;
+    };
+    if (settings.deletes && settings.retention_ms >= 0)
+        rules.records_expire_ms = expire(frames.front_times.cleaned_ms, settings.retention_ms);
+    // A tombstone must stay while an older segment may have its key.
+    if (settings.compacts && partition.segments.front() == segment.key)
+        rules.tombstones_expire_ms = expire(frames.front_times.due_ms, settings.delete_retention_ms);
+    is_due = is_due || (urgency != Urgency::kRoutine && frames_of(*front).start.offset < frames.start.offset);
+    return rules;
+}
+
+Task<Result<EventPosition>> Cleaner::due_part_of_tail(SegmentHandle segment, PartitionSettings settings,
+                                                      Urgency urgency) {
+    const container::SegmentFrames& frames = frames_of(*segment);
+    const CleanerOptions& options = shared_.options;
+    const MonotonicTime now = shared_.runtime.clock.now();
+    const EventPosition nothing = frames.start.event;
+    Note& note = notes_.at(segment->key);
+    if (!settings.compacts || frames.end.event == nothing) {
+        note.tail_since.reset();
+        co_return nothing;
+    }
+    if (!note.tail_since) note.tail_since = now;
+    const SegmentHandle front = front_of(container_, *segment);
+    const std::int64_t enough = std::max(options.tail_bytes_min, front ? front->live_bytes() : 0);
+    const bool is_urgent =
+        urgency != Urgency::kRoutine || in_ms(now - *note.tail_since) >= settings.max_compaction_lag_ms;
+    if (!is_urgent && segment->live_bytes() < enough) co_return nothing;
+
+    std::int64_t spared_ms = std::min(in_ms(options.tail_kept), settings.max_compaction_lag_ms);
+    if (urgency == Urgency::kRound) spared_ms = std::min(spared_ms, in_ms(options.erase_every / 16));
+    if (urgency == Urgency::kNow) spared_ms = 0;
+    if (!MR_MUTANT("topics.cleans_within_lag")) spared_ms = std::max(spared_ms, settings.min_compaction_lag_ms);
+    if (spared_ms == 0) co_return frames.end.event;
+    note.not_before = now + std::min(milliseconds{spared_ms / 8}, kLaggingCheckMax);
+
+    // The time index has the server's time, so a producer's timestamps cannot hasten or delay a cleaning.
+    const std::int64_t time_ms = std::max<std::int64_t>(std::max<std::int64_t>(wall_ms(), 0) - spared_ms, 0);
+    const std::vector<container::AttributeId> ids{{offset_at_attribute(time_ms).bytes}};
+    while (container_.must_recall(segment->name, ids)) MR_CO_TRY_VOID(co_await container_.recall(segment->name, ids));
+    const container::AttributeOutcome found = container_.offset_at(segment->name, time_ms);
+    if (found.status != container::Status::kOk || segment->admitted.deleted)
+        co_return Error{ErrorCode::kNotFound, "the segment is gone"};
+    const EventPosition until = std::min(EventPosition{found.value}, frames.end.event);
+    // The start is ahead of the time index while a truncation commits.
+    if (until <= segment->topic->admitted.start.event) co_return nothing;
+    if (is_urgent) co_return until;
+    StoredFrames stored{container_, segment, 64 * 1024};
+    MR_CO_TRY(const TopicPlace place, co_await find_place(stored, until));
+    co_return place.stored - frames.start.frame.stored >= enough ? until : nothing;
+}
+
+}  // namespace millrace::topics

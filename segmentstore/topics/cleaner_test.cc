@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "segmentstore/topics/key_map.h"
+#include "segmentstore/topics/testing/topic_rig.h"
+#include "tests/sim/scoped_mutant.h"
+
+namespace millrace::topics {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+constexpr std::int64_t kDayMs = 86'400'000;
+
+class CleanerTest : public ::testing::Test, protected TopicRig {
+protected:
+    // The offsets that a consumer gets on its way to the end.
+    std::vector<std::int64_t> offsets() {
+        std::vector<std::int64_t> all;
+        const Description partition = Partitions::describe(*container, kName);
+        for (std::int64_t offset = partition.start_offset; offset < partition.end_offset;) {
+            const Consumed consumed = consume(fetch(offset).pieces).value();
+            for (const TestRecord& record : consumed.records) all.push_back(record.offset);
+            MR_CHECK(consumed.next_offset > offset);
+            offset = consumed.next_offset;
+        }
+        return all;
+    }
+    std::uint64_t cleanings() const { return shared->metrics.cleanings.value(); }
+    bool has_in_files(std::string_view text) const { return files().find(text) != std::string::npos; }
+};
+
+TEST(KeyMapTest, HashesAsSipHashDoes) {
+    const Hash128 secret{0x0706050403020100, 0x0f0e0d0c0b0a0908};
+    EXPECT_EQ(sip_hash(secret, {}), (Hash128{0xe6a825ba047f81a3, 0x930255c71472f66d}));
+    EXPECT_EQ(sip_hash(secret, from_hex("000102030405060708090a0b0c0d0e").view()),
+              (Hash128{0x11a8b03399e99354, 0xd9c3cf970fec087e}));
+}
+
+TEST_F(CleanerTest, ErasesTheTruncatedPartOfABatchWithinTheRounds) {
+    cleaning.erase_every = 6h;
+    tiering.erase_within = 12h;
+    start();
+    const TestRecords records{{"a", "first secret"}, {"b", "second secret"}, {"c", "stays"}};
+    produce(records);
+    world.run_for(1h);
+    for (const std::size_t gone : {1u, 2u}) {
+        truncate_at(std::ssize(as_events(std::span{records}.first(gone))));
+        EXPECT_TRUE(has_in_files(*records[gone - 1].value));
+        world.run_for(18h);
+        EXPECT_FALSE(has_in_files(*records[gone - 1].value));
+        crash();
+        EXPECT_EQ(bytes_of(read(frames().start.event.number(), 1000)), as_events(std::span{records}.subspan(gone)));
+    }
+    EXPECT_THAT(offsets(), ElementsAre(2));
+}
+
+TEST_F(CleanerTest, ErasesReplacedValuesAndThenTheirTombstones) {
+    cleaning = {.erase_every = 6h, .check_every = 10min};
+    tiering.erase_within = 12h;
+    start({.compacts = true, .deletes = false, .delete_retention_ms = 2 * kDayMs});
+    produce({{"ann", "old address"}, {"secret key", "secret value"}});
+    produce({{"ann", "new address"}, {"secret key", std::nullopt}});
+    world.run_for(24h);
+    EXPECT_THAT(offsets(), ElementsAre(2, 3));
+    EXPECT_FALSE(has_in_files("old address") || has_in_files("secret value"));
+    // An idle topic is not rewritten, also by a new owner, until its tombstone is due.
+    const std::uint64_t before = cleanings();
+    crash();
+    world.run_for(23h);
+    EXPECT_EQ(cleanings(), before);
+    world.run_for(25h);
+    EXPECT_EQ(cleanings(), before + 1);
+    EXPECT_THAT(offsets(), ElementsAre(2));
+    EXPECT_FALSE(has_in_files("secret key"));
+    EXPECT_EQ(consume(fetch(3).pieces)->next_offset, 4);
+}
+
+TEST_F(CleanerTest, CleansWhenTheTailIsAsLargeAsTheFrontAndSparesNewRecords) {
+    cleaning.tail_bytes_min = 1000;
+    start({.compacts = true});
+    const auto write = [this](int keys) {
+        for (int key = 0; key < keys; ++key) produce({{std::to_string(key), std::string(100, 'v')}});
+    };
+    write(40);
+    world.run_for(50s);
+    EXPECT_EQ(frames().start.event.number(), 0);
+    world.run_for(30s);
+    EXPECT_EQ(frames().start.event, frames().end.event);
+    write(30);
+    world.run_for(10min);
+    EXPECT_EQ(offsets().size(), 70u);
+    write(15);
+    world.run_for(2min);
+    EXPECT_EQ(offsets().size(), 40u);
+}
+
+TEST_F(CleanerTest, KeepsToBothCompactionLags) {
+    start({.compacts = true, .min_compaction_lag_ms = 600'000, .max_compaction_lag_ms = 1'200'000});
+    produce({{"key", "1"}, {"key", "2"}});
+    world.run_for(9min);
+    clean();
+    EXPECT_THAT(offsets(), ElementsAre(0, 1));
+    world.run_for(10min);
+    produce({{"key", "3"}});
+    world.run_for(3min);
+    EXPECT_THAT(offsets(), ElementsAre(1, 2));
+}
+
+TEST_F(CleanerTest, RetentionDropsCleanedRecordsByTheServersTime) {
+    cleaning.check_every = 10min;
+    start({.compacts = true, .deletes = true, .retention_ms = kDayMs});
+    produce({{"old", "1", now_ms() + 100 * kDayMs}});
+    clean();
+    world.run_for(20h);
+    produce({{"new", "2", 0}});
+    clean();
+    world.run_for(11h);
+    EXPECT_THAT(offsets(), ElementsAre(1));
+    world.run_for(24h);
+    EXPECT_THAT(offsets(), IsEmpty());
+    EXPECT_EQ(container->counts().segments, 1u);
+}
+
+TEST_F(CleanerTest, AnErasureCoversRecordsThatCameDuringACleaning) {
+    start({.compacts = true});
+    const auto records_left = [this] {
+        produce({{"key", "1"}});
+        storage.hold(true);
+        cleaner->erase();
+        world.run_for(1s);
+        produce({{"key", "2"}});
+        cleaner->erase();
+        storage.hold(false);
+        EXPECT_TRUE(world.run_until([this] { return cleaner->erasure_obstacle().empty(); }, 1min));
+        return offsets().size();
+    };
+    EXPECT_EQ(records_left(), 1u);
+    const sim::ScopedMutant mutant{"topics.erasure_joins_cleaning"};
+    EXPECT_EQ(records_left(), 2u);
+}
+
+TEST_F(CleanerTest, DropsNothingOnceCompactionIsTurnedOff) {
+    start({.compacts = true});
+    produce({{"key", "1"}, {"key", "2"}});
+    storage.hold(true);
+    cleaner->erase();
+    world.run_for(1s);
+    configure({});
+    storage.hold(false);
+    world.run_for(1min);
+    EXPECT_THAT(offsets(), ElementsAre(0, 1));
+    EXPECT_EQ(container->counts().segments, 1u);
+    EXPECT_EQ(cleaner->erasure_obstacle(), "");
+}
+
+TEST_F(CleanerTest, ReportsAFullDiskAndGoesOnAfterIt) {
+    start({.compacts = true});
+    produce({{"key", "1"}, {"key", "2"}});
+    log->set_full(true);
+    (void)container->produce(kName, as_batch({{"other", "3"}}));
+    world.run_for(2s);
+    cleaner->erase();
+    world.run_for(10s);
+    EXPECT_THAT(cleaner->trouble(), HasSubstr("the disk is full"));
+    EXPECT_THAT(cleaner->erasure_obstacle(), HasSubstr("the disk is full"));
+    log->set_full(false);
+    world.run_for(2min);
+    EXPECT_EQ(cleaner->trouble() + cleaner->erasure_obstacle(), "");
+    EXPECT_THAT(offsets(), ElementsAre(1, 2));
+}
+
+TEST_F(CleanerTest, DividesABatchThatExpandsToTheLimit) {
+    start({.compacts = true});
+    TestRecords records{{"0", "replaced"}};
+    for (int key = 0; key < 15; ++key) records.push_back({std::to_string(key), std::string(1 << 20, 'v')});
+    produce(records, kafka::Compression::kZstd);
+    clean();
+    const Consumed consumed = consume(fetch(0).pieces).value();
+    EXPECT_EQ(consumed.records.size(), 15u);
+    EXPECT_GE(consumed.batches, 4u);
+}
+
+TEST_F(CleanerTest, ATopicCostsTheSameAfterAYearAsAfterAMonth) {
+    cleaning = {.erase_every = 24h, .check_every = 12h};
+    start({.compacts = true, .deletes = false});
+    std::size_t after_month = 0;
+    for (int day = 1; day <= 360; ++day) {
+        produce({{"stays " + std::to_string(day % 10), std::string(1000, 'v')},
+                 {"goes " + std::to_string(day), "value"},
+                 {"goes " + std::to_string(day - 1), std::nullopt}});
+        world.run_for(24h);
+        if (day == 30) after_month = files().size();
+    }
+    EXPECT_LE(files().size(), after_month * 3 / 2);
+    EXPECT_LE(container->counts().segments, 3u);
+    EXPECT_LE(offsets().size(), 20u);
+}
+
+}  // namespace
+}  // namespace millrace::topics

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// One rewrite of the start of a topic's segment (docs/internals/decisions/cleaner.md). It copies the records that are
+// still needed into a new front, with their offsets. The old bytes are then dead, and compaction erases them.
+// Thread rule: the container's executor. Lifetime: the container and `shared` outlive a call.
+#pragma once
+
+#include <cstdint>
+
+#include "common/model/topic.h"
+#include "segmentstore/topics/cleaner_shared.h"
+#include "segmentstore/topics/stored_frames.h"
+
+namespace millrace::topics {
+
+// Errors of both calls: those of StoredFrames::load() and FrontWriter.
+
+// Whether the segment's first batch, or a front that stream clients read, still has truncated records.
+bool stores_cut_batch(const container::Container& container, const container::Segment& segment);
+// Drops these records. All other records keep their event positions. REQUIRES: stores_cut_batch().
+Task<Result<void>> finish_cut(CleanerShared& shared, container::Container& container, SegmentHandle segment);
+
+struct CleaningRules {
+    // The cleaning takes the frames before this position from the tail, or as many as its map of keys allows.
+    EventPosition until{};
+    // Records and tombstones go if they were first cleaned at or before these times.
+    std::int64_t records_expire_ms = -1;
+    std::int64_t tombstones_expire_ms = -1;
+};
+
+// Keeps only the newest record of each key, and moves the start for stream clients behind the cleaned frames.
+// REQUIRES: !stores_cut_batch(); `until` does not lie before the segment's first frame.
+Task<Result<void>> clean_records(CleanerShared& shared, container::Container& container, SegmentHandle segment,
+                                 CleaningRules rules);
+
+}  // namespace millrace::topics

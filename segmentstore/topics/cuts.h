@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Looks up where a truncation cuts a topic's segment. A cut lies between two records: a position inside a record moves
+// to that record's end, so no reader gets half of one, and erasure covers all of it.
+// Thread rule: the container's executor. Lifetime: the container outlives the call.
+#pragma once
+
+#include "segmentstore/topics/stored_frames.h"
+
+namespace millrace::topics {
+
+// Waits for the segment's admitted operations if the position lies beyond the committed end.
+// Errors: those of StoredFrames::load().
+Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle segment, EventPosition position);
+// Finds the cut before the first record at or above the offset.
+Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle segment, RecordOffset offset);
+
+}  // namespace millrace::topics

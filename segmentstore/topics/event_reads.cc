@@ -1,0 +1,275 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/topics/event_reads.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "common/base/binary.h"
+#include "common/runtime/mutant.h"
+#include "common/runtime/rare.h"
+#include "segmentstore/topics/reply_pieces.h"
+
+namespace millrace::topics {
+
+namespace {
+
+using container::kFramePrefixBytes;
+using container::ReadOutcome;
+using container::ReadStatus;
+
+// A read that has this much is answered, instead of waiting for another load.
+constexpr std::size_t kEventsEnough = 256 * 1024;
+constexpr std::size_t kEventsAheadMin = 64 * 1024;
+// A read starts again this often when a cleaner or a truncation overtakes it. Then the client asks again.
+constexpr int kEventReadAttempts = 4;
+
+ReadOutcome outcome_with(ReadStatus status) {
+    ReadOutcome outcome;
+    outcome.status = status;
+    return outcome;
+}
+
+void put_event_prefix(std::size_t value_bytes, ByteBuffer& out) {
+    BigEndianWriter{out}.u64(value_bytes);  // type 0, and the length
+}
+
+// The segment that stores the event position: the segment itself, or its front.
+SegmentHandle holder_of(const container::Container& container, const SegmentHandle& segment, EventPosition position) {
+    if (position >= frames_of(*segment).start.frame.event) return segment;
+    SegmentHandle front = front_of(container, *segment);
+    MR_CHECK(front != nullptr);
+    return front;
+}
+
+}  // namespace
+
+// One reply in the making.
+class EventReads::Conversion {
+public:
+    Conversion(EventReads& reads, ContainerId container, StoredFrames& frames, const Spot& spot, EventPosition position,
+               std::size_t length)
+        : reads_{reads}, container_{container}, frames_{frames}, spot_{spot}, position_{position}, length_{length} {}
+
+    std::size_t size() const { return out_.size(); }
+
+    // Returns false if it lacks a frame. It can go on after a load.
+    bool run() {
+        while (size() < length_ && position_ < frames_.state().end.event) {
+            if (position_ == spot_.place.event && take_plain_events()) continue;
+            FrameHead head;
+            head.stored_bytes = head.event_bytes = spot_.plain_bytes;
+            head.offsets = 1;
+            if (spot_.plain_bytes == 0 && !frames_.head(spot_.place, head)) return false;
+            const std::int64_t skip = position_ - spot_.place.event;
+            if (skip < head.event_bytes) {
+                // The next reply may have room for the whole batch.
+                if (head.type == TopicFrame::kBatch && size() > 0 && !fits(head.event_bytes)) return true;
+                const std::size_t before = size();
+                const bool taken = take(head, static_cast<std::size_t>(skip));
+                position_ = position_ + static_cast<std::int64_t>(size() - before);
+                if (!taken) return false;
+                if (position_ - spot_.place.event < head.event_bytes) continue;
+            }
+            spot_ = {container::place_after(spot_.place, head)};
+        }
+        return true;
+    }
+
+    ReadOutcome finish(const container::Segment& segment) {
+        reads_.places_.remember({container_, frames_.segment()->key, position_.number()}, spot_);
+        reads_.decompressor_.trim();
+        ReadOutcome outcome = outcome_with(ReadStatus::kData);
+        outcome.more = out_.take();
+        if (!outcome.more.empty()) {
+            outcome.data = std::move(outcome.more.front());
+            outcome.more.erase(outcome.more.begin());
+        }
+        const bool is_end = position_ == frames_of(segment).end.event;
+        outcome.at_tail = is_end && !segment.committed.sealed;
+        outcome.end_of_segment = is_end && segment.committed.sealed;
+        return outcome;
+    }
+
+private:
+    bool fits(std::int64_t bytes) const { return static_cast<std::size_t>(bytes) <= length_ - size(); }
+
+    // Takes the whole plain events that follow in the same piece. Returns whether there were any.
+    bool take_plain_events() {
+        const Bytes* piece = nullptr;
+        std::size_t skip = 0;
+        if (!frames_.piece(spot_.place.stored, piece, skip)) return false;
+        const ByteView bytes = piece->view().subspan(skip, std::min(piece->size() - skip, length_ - size()));
+        std::size_t run = 0;
+        std::int64_t events = 0;
+        for (; bytes.size() - run >= kFramePrefixBytes; ++events) {
+            // Another type makes this number too great.
+            const std::uint64_t value_bytes = BigEndianReader{bytes.subspan(run)}.u64();
+            if (value_bytes > bytes.size() - run - kFramePrefixBytes) break;
+            run += kFramePrefixBytes + value_bytes;
+        }
+        if (run == 0) return false;
+        out_.add(*piece, skip, run);
+        const auto distance = static_cast<std::int64_t>(run);
+        const TopicPlace from = spot_.place;
+        spot_ = {{from.stored + distance, from.event + distance, from.offset + events, from.stamp_ms}};
+        position_ = spot_.place.event;
+        return true;
+    }
+
+    // Takes some of the frame's event bytes from `skip` on.
+    bool take(const FrameHead& head, std::size_t skip) {
+        const auto event_bytes = static_cast<std::size_t>(head.event_bytes);
+        const std::size_t wanted = std::min(event_bytes - skip, length_ - size());
+        if (head.type == TopicFrame::kBatch) return take_of_batch(head, skip, wanted);
+        if (head.type == TopicFrame::kEvent) {
+            spot_.plain_bytes = head.stored_bytes;
+        } else if (skip < kFramePrefixBytes) {
+            ByteBuffer prefix;
+            put_event_prefix(event_bytes - kFramePrefixBytes, prefix);
+            out_.buffer().append(prefix.view().subspan(skip, std::min(wanted, kFramePrefixBytes - skip)));
+            return true;
+        }
+        // A record's value ends its frame, as an event's does.
+        const Bytes* piece = nullptr;
+        std::size_t begin = 0;
+        const std::int64_t left = head.event_bytes - static_cast<std::int64_t>(skip);
+        if (!frames_.piece(spot_.place.stored + (head.stored_bytes - left), piece, begin)) return false;
+        out_.add(*piece, begin, std::min(wanted, piece->size() - begin));
+        return true;
+    }
+
+    bool take_of_batch(const FrameHead& head, std::size_t skip, std::size_t wanted) {
+        const auto event_bytes = static_cast<std::size_t>(head.event_bytes);
+        if (wanted == event_bytes) return convert(head, out_.buffer());
+        const Places::Key key{container_, frames_.segment()->key, spot_.place.stored.number()};
+        std::list<LargeBatch>& large = reads_.large_;
+        if (const auto kept = std::ranges::find(large, key, &LargeBatch::key); kept != large.end()) {
+            large.splice(large.begin(), large, kept);
+        } else {
+            LargeBatch batch{key, {}};
+            if (!convert(head, batch.events)) return false;
+            reads_.keep(std::move(batch));
+        }
+        // A slice could pin the whole batch in the queue of a slow reader.
+        out_.buffer().append(large.front().events.view().subspan(skip, wanted));
+        if (skip + wanted == event_bytes) large.pop_front();
+        return true;
+    }
+
+    bool convert(const FrameHead& head, ByteBuffer& out) {
+        std::optional<kafka::RecordWalk> walk;
+        if (!frames_.records(spot_.place, head, reads_.decompressor_, walk)) return false;
+        const std::size_t before = out.size();
+        for (kafka::Record record; walk->next(record);) {
+            if (!record.value && MR_MUTANT("topics.null_is_no_event")) continue;
+            const ByteView value = record.value.value_or(ByteView{});
+            put_event_prefix(value.size(), out);
+            out.append(value);
+        }
+        Result<void> status = walk->status();
+        if (status && out.size() - before != static_cast<std::size_t>(head.event_bytes))
+            status = Error{ErrorCode::kCorrupt, "the batch's values do not have the size that its frame declares"};
+        if (status) return true;
+        out.resize(before);
+        return frames_.fail(spot_.place, status.error());
+    }
+
+    EventReads& reads_;
+    const ContainerId container_;
+    StoredFrames& frames_;
+    Spot spot_;
+    EventPosition position_;  // of the next byte of the reply
+    const std::size_t length_;
+    ReplyPieces out_;
+};
+
+void EventReads::keep(LargeBatch batch) {
+    large_.push_front(std::move(batch));
+    std::size_t bytes = large_.front().events.capacity();
+    auto kept = std::next(large_.begin());
+    for (std::size_t count = 1; kept != large_.end() && count < kLargeBatchesMax; ++kept, ++count) {
+        bytes += kept->events.capacity();
+        if (bytes > kLargeBytesMax) break;
+    }
+    large_.erase(kept, large_.end());
+}
+
+std::optional<ReadOutcome> EventReads::without_frames(container::Container& container, const SegmentHandle& segment,
+                                                      EventPosition position) {
+    const container::SegmentFrames& frames = frames_of(*segment);
+    // A read at the stored end learns whether the segment is gone or sealed, and whether the container has stopped.
+    container::ReadCursor end = cursor_at(segment, frames.end.stored);
+    ReadOutcome outcome = container.read_now(end, 1);
+    if (outcome.status == ReadStatus::kNoSuchSegment) return outcome;
+    if (position < EventPosition{0}) return outcome_with(ReadStatus::kIllegalOffset);
+    if (position < frames.start.event) {
+        outcome = outcome_with(ReadStatus::kTruncated);
+        outcome.start_offset = frames.start.event.number();
+        return outcome;
+    }
+    if (position < frames.end.event) return std::nullopt;
+    if (position > frames.end.event && outcome.end_of_segment) return outcome_with(ReadStatus::kIllegalOffset);
+    if (!frames.unfinished.exists())
+        places_.remember({container.id(), segment->key, frames.end.event.number()}, {frames.end});
+    return outcome;
+}
+
+std::optional<Spot> EventReads::known_spot(ContainerId container, const container::Segment& holder,
+                                           EventPosition position) const {
+    const TopicCut& start = frames_of(holder).start;
+    const std::optional<Spot> spot = places_.find({container, holder.key, position.number()});
+    if (spot && spot->place.stored >= start.frame.stored) return spot;
+    if (position <= std::max(start.event, start.frame.event)) return Spot{start.frame};
+    return std::nullopt;
+}
+
+ReadOutcome EventReads::read_now(container::Container& container, const SegmentHandle& segment, EventPosition position,
+                                 std::size_t length) {
+    if (auto outcome = without_frames(container, segment, position)) return std::move(*outcome);
+    StoredFrames frames{container, holder_of(container, segment, position), std::max(length, kEventsAheadMin)};
+    const std::optional<Spot> spot = known_spot(container.id(), *frames.segment(), position);
+    if (!spot) return outcome_with(ReadStatus::kNotCached);
+    Conversion conversion{*this, container.id(), frames, *spot, position, length};
+    conversion.run();
+    return conversion.size() > 0 ? conversion.finish(*segment) : outcome_with(ReadStatus::kNotCached);
+}
+
+Task<ReadOutcome> EventReads::read_back(ContainerHandle container, SegmentHandle segment, EventPosition position,
+                                        std::size_t length) {
+    for (int attempt = 0; attempt < kEventReadAttempts; ++attempt) {
+        if (auto outcome = without_frames(*container, segment, position)) co_return std::move(*outcome);
+        StoredFrames frames{*container, holder_of(*container, segment, position), std::max(length, kEventsAheadMin)};
+        std::optional<Spot> spot = known_spot(container->id(), *frames.segment(), position);
+        Result<void> loaded = ok();
+        if (!spot) {
+            MR_PROBE("topics.looks_up_position");
+            const Result<TopicPlace> found = co_await find_place(frames, position);
+            if (!found) loaded = found.error();
+            spot = Spot{found ? *found : TopicPlace{}};
+        }
+        Conversion conversion{*this, container->id(), frames, *spot, position, length};
+        while (loaded && !conversion.run() && conversion.size() < kEventsEnough) loaded = co_await frames.load();
+        // A truncation may have committed during a load.
+        if (auto outcome = without_frames(*container, segment, position)) co_return std::move(*outcome);
+        // If there is an error, the next read reports it.
+        if (conversion.size() > 0) co_return conversion.finish(*segment);
+        if (loaded) loaded = Error{ErrorCode::kCorrupt, "the front of segment '" + segment->name + "' ends too early"};
+        if (loaded.error().is(ErrorCode::kNotFound)) continue;
+        if (loaded.error().is(ErrorCode::kClosed)) co_return outcome_with(ReadStatus::kStopped);
+        // After a reply without data, the client asks again.
+        if (loaded.error().is(ErrorCode::kCancelled)) break;
+        ReadOutcome failed = outcome_with(ReadStatus::kFailed);
+        failed.error = loaded.error();
+        co_return failed;
+    }
+    co_return outcome_with(ReadStatus::kData);
+}
+
+void EventReads::wait_readable(container::Container& container, const SegmentHandle& segment,
+                               container::WaitingReader& reader) {
+    container::ReadCursor end = cursor_at(segment, frames_of(*segment).end.stored);
+    container.wait_readable(end, reader);
+}
+
+}  // namespace millrace::topics

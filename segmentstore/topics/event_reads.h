@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Reads a topic's segment as stream clients see it: as plain events, from any event position. Runs of plain events
+// leave without a copy, and records and batches are converted. The calls mean the same as those of Container.
+// Thread rule: one event loop, which also runs the containers. Lifetime: the calls must have ended before destruction.
+#pragma once
+
+#include <cstddef>
+#include <list>
+
+#include "segmentstore/topics/places.h"
+#include "segmentstore/topics/stored_frames.h"
+
+namespace millrace::topics {
+
+class EventReads {
+public:
+    // REQUIRES for all calls: the segment belongs to a topic.
+    // Answers kNotCached also if it must look the position up.
+    container::ReadOutcome read_now(container::Container& container, const SegmentHandle& segment,
+                                    EventPosition position, std::size_t length);
+    Task<container::ReadOutcome> read_back(ContainerHandle container, SegmentHandle segment, EventPosition position,
+                                           std::size_t length);
+    // A wake-up does not promise an event, because the segment also grows by stamps and indexes.
+    static void wait_readable(container::Container& container, const SegmentHandle& segment,
+                              container::WaitingReader& reader);
+
+private:
+    class Conversion;
+    // The events of a batch that is too large for one reply. Without them, each reply would expand the batch again.
+    struct LargeBatch {
+        Places::Key key;  // its goal is the batch's stored position
+        ByteBuffer events;
+    };
+    // The newest large batch stays even if it exceeds this. The events of one batch have at most 19 MiB.
+    static constexpr std::size_t kLargeBytesMax = 16 * 1024 * 1024;
+    static constexpr std::size_t kLargeBatchesMax = 64;
+
+    // The outcome of a read that needs no frame.
+    std::optional<container::ReadOutcome> without_frames(container::Container& container, const SegmentHandle& segment,
+                                                         EventPosition position);
+    std::optional<Spot> known_spot(ContainerId container, const container::Segment& holder,
+                                   EventPosition position) const;
+    void keep(LargeBatch batch);
+
+    Places places_;
+    kafka::Decompressor decompressor_;
+    std::list<LargeBatch> large_;  // the one that was used last comes first
+};
+
+}  // namespace millrace::topics

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/topics/front_writer.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "segmentstore/container/topic_outcomes.h"
+
+namespace millrace::topics {
+
+namespace {
+
+// Some conditions of the throttle end without a notification.
+constexpr std::chrono::milliseconds kCreditsPoll{250};
+
+}  // namespace
+
+FrontWriter::FrontWriter(CleanerShared& shared, container::Container& container, SegmentHandle segment,
+                         const TopicPlace& begin)
+    : shared_{shared}, container_{container}, segment_{std::move(segment)}, begin_{begin} {}
+
+FrontWriter::~FrontWriter() {
+    if (front_) container_.abandon(front_->name);
+}
+
+void FrontWriter::add(ByteView batch, std::int64_t event_bytes, RecordOffset first, std::int64_t cleaned_ms,
+                      bool has_tombstone) {
+    if (appends_.empty() || appends_.back().size() + batch.size() > kAppendBytes) appends_.emplace_back();
+    ByteBuffer& out = appends_.back();
+    if (std::exchange(stamp_ms_, cleaned_ms) != cleaned_ms) container::encode_stamp_frame(first, cleaned_ms, out);
+    container::encode_batch_prefix(batch.size(), event_bytes, out);
+    out.append(batch);
+    event_bytes_ += event_bytes;
+    const auto lower = [cleaned_ms](std::int64_t& oldest_ms) {
+        oldest_ms = oldest_ms == 0 ? cleaned_ms : std::min(oldest_ms, cleaned_ms);
+    };
+    lower(times_.cleaned_ms);
+    if (has_tombstone) lower(times_.due_ms);
+}
+
+Task<Result<void>> FrontWriter::settle(container::Status status, container::Dependency depends_on) {
+    using enum container::Status;
+    if (status == kOk && co_await container_.wait_settled(depends_on)) co_return ok();
+    if (status == kOk || status == kStopped) co_return Error{ErrorCode::kClosed, "the container stopped"};
+    if (status == kFull) co_return Error{ErrorCode::kNoSpace, "the disk is full"};
+    if (status == kNoSuchSegment || status == kConditionFailed)
+        co_return Error{ErrorCode::kNotFound, "the segment was truncated or deleted during the cleaning"};
+    co_return Error{ErrorCode::kInternal, "the container has refused the new front"};
+}
+
+// One append at a time leaves most of the log to the clients.
+Task<Result<void>> FrontWriter::write(std::size_t kept) {
+    Clock& clock = shared_.runtime.clock;
+    while (appends_.size() > kept) {
+        while (!shared_.credits.available() && !container_.refusal())
+            co_await shared_.credits.changed().wait_until(clock, clock.now() + kCreditsPoll);
+        if (!front_) {
+            container::FrontOutcome created = container_.create_front(*segment_, begin_);
+            front_ = std::move(created.front);
+            MR_CO_TRY_VOID(co_await settle(created.status, created.depends_on));
+            continue;
+        }
+        const Bytes frames{std::move(appends_.front())};
+        appends_.pop_front();
+        const container::AppendOutcome appended = container_.append_to_front(*front_, {&frames, 1});
+        MR_CO_TRY_VOID(co_await settle(appended.status, appended.depends_on));
+        shared_.metrics.written_bytes.add(frames.size());
+    }
+    co_return ok();
+}
+
+Task<Result<void>> FrontWriter::finish(TopicCut expected, TopicCut cut) {
+    MR_CO_TRY_VOID(co_await write(0));
+    if (front_) {
+        const container::Status finished = co_await container_.finish_front(front_);
+        MR_CO_TRY_VOID(co_await settle(finished, {}));
+    }
+    // A user who has turned compaction off must not lose records to a cleaning that began before.
+    if (!segment_->committed.deleted && partition_of(container_, *segment_).spec.settings != settings_)
+        co_return Error{ErrorCode::kNotFound, "the topic's settings have changed during the cleaning"};
+    const container::Outcome switched = container_.switch_front(*segment_, front_.get(), expected, cut, times_);
+    if (switched.status == container::Status::kOk) front_ = nullptr;
+    co_return co_await settle(switched.status, switched.depends_on);
+}
+
+}  // namespace millrace::topics

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Writes a new front for a topic's segment, and switches to it. Until the switch nothing reads the front, so a failure
+// or a crash leaves the segment as it was.
+// Thread rule: the container's executor. Lifetime: the container and `shared` outlive it.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+
+#include "segmentstore/topics/cleaner_shared.h"
+#include "segmentstore/topics/stored_frames.h"
+
+namespace millrace::topics {
+
+// Errors of all calls: kNotFound (the segment was truncated, deleted or configured meanwhile), kNoSpace, kClosed.
+class FrontWriter {
+public:
+    FrontWriter(CleanerShared& shared, container::Container& container, SegmentHandle segment, const TopicPlace& begin);
+    FrontWriter(const FrontWriter&) = delete;
+    FrontWriter& operator=(const FrontWriter&) = delete;
+    // Deletes a front that was not switched to.
+    ~FrontWriter();
+
+    // The batch's records were first cleaned at `cleaned_ms`. REQUIRES: offsets rise.
+    void add(ByteView batch, std::int64_t event_bytes, RecordOffset first, std::int64_t cleaned_ms, bool has_tombstone);
+    std::int64_t event_bytes() const { return event_bytes_; }
+
+    // Call flush() when this holds, to bound the memory.
+    bool is_due() const { return appends_.size() > 1; }
+    Task<Result<void>> flush() { return write(1); }
+    // Moves the segment's start from `expected` to `cut`. Without any batch, the segment gets no front.
+    Task<Result<void>> finish(TopicCut expected, TopicCut cut);
+
+private:
+    static constexpr std::size_t kAppendBytes = 1024 * 1024;
+
+    // Appends all but the last `kept` buffers.
+    Task<Result<void>> write(std::size_t kept);
+    Task<Result<void>> settle(container::Status status, container::Dependency depends_on);
+
+    CleanerShared& shared_;
+    container::Container& container_;
+    const SegmentHandle segment_;
+    const TopicPlace begin_;
+    const PartitionSettings settings_ = partition_of(container_, *segment_).spec.settings;
+    SegmentHandle front_;  // null before the first append, and after the switch
+    std::deque<ByteBuffer> appends_;
+    std::int64_t event_bytes_ = 0;
+    std::int64_t stamp_ms_ = container::kNoTimestamp;
+    container::FrontTimes times_;
+};
+
+}  // namespace millrace::topics

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Collects the bytes of a reply: large slices as they are, and all else in buffers of its own. A plain value.
+#pragma once
+
+#include <cstddef>
+#include <utility>
+#include <vector>
+
+#include "common/base/bytes.h"
+
+namespace millrace::topics {
+
+class ReplyPieces {
+public:
+    // A smaller slice would keep a whole block of the cache alive for a few bytes.
+    static constexpr std::size_t kCopiedUpTo = 16 * 1024;
+
+    std::size_t size() const { return closed_bytes_ + open_.size(); }
+    // The caller may append to the buffer. It stays in place until the next add() or take().
+    ByteBuffer& buffer() { return open_; }
+
+    void add(const Bytes& piece, std::size_t skip, std::size_t size) {
+        if (size <= kCopiedUpTo) return open_.append(piece.view().subspan(skip, size));
+        close();
+        closed_bytes_ += size;
+        closed_.push_back(piece.slice(skip, size));
+    }
+    std::vector<Bytes> take() {
+        close();
+        closed_bytes_ = 0;
+        return std::exchange(closed_, {});
+    }
+
+private:
+    void close() {
+        closed_bytes_ += open_.size();
+        if (!open_.empty()) closed_.emplace_back(std::exchange(open_, {}));
+    }
+
+    std::vector<Bytes> closed_;
+    std::size_t closed_bytes_ = 0;
+    ByteBuffer open_;
+};
+
+}  // namespace millrace::topics
