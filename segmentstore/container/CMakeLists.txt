@@ -18,3 +18,4 @@ millrace_test(container_owners
   USES container log_testing storage_testing sim LABELS sim second SANITIZER none OPTIMIZED)
 millrace_test(container_past SOURCES backlog_test.cc past_test.cc USES container sim LABELS sim)
 millrace_test(container_merges SOURCES merge_test.cc USES container sim LABELS sim)
+millrace_test(container_topics SOURCES topic_sim_test.cc topic_state_test.cc topic_test.cc USES container sim LABELS sim)

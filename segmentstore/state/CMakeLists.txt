@@ -2,7 +2,8 @@
 #
 # state: what committed operations have made of a container's segments, in memory and as a snapshot; the cache.
 millrace_library(state
-  SOURCES container_metrics.cc data_cache.cc entry.cc extent_map.cc frames.cc index_page.cc marks.cc merges.cc
+  SOURCES container_metrics.cc data_cache.cc entry.cc extent_map.cc frame_walks.cc frames.cc index_page.cc
+    marks.cc merges.cc
     object_table.cc operation.cc pace.cc partitions.cc past_run.cc segment_frames.cc segment_table.cc
     segment_table_compaction.cc segment_table_merges.cc segment_table_topics.cc segment_table_windows.cc
     snapshot.cc tiered_map.cc time_index.cc

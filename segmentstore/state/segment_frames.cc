@@ -79,10 +79,12 @@ void SegmentFrames::adopt(const SegmentFrames& source, std::int64_t wall_ms) {
         const IndexMark& mark = source.marks[i];
         const FrameSum sum = sum_of(mark, i + 1 < source.marks.size() ? source.marks[i + 1].begin : source.end);
         // Each counts as a mark of level 0, so that the levels still fall towards the end.
-        if (mark.has_index())
+        if (i > 0 || mark.has_index()) {
             marks.emplace_back(mark_at(end, sum)).index_bytes = mark.index_bytes;
-        else
+            marked_ms = wall_ms;
+        } else {
             extend_span(sum, true, wall_ms);
+        }
         end = {end.stored + sum.stored_bytes, end.event + sum.event_bytes, end.offset + sum.offsets, end.stamp_ms};
     }
 }

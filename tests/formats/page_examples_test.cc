@@ -16,6 +16,8 @@
 #include "segmentstore/log/journal/format.h"
 #include "segmentstore/state/entry.h"
 #include "segmentstore/state/operation.h"
+#include "segmentstore/state/topic_change.h"
+#include "segmentstore/state/topic_snapshot.h"
 #include "segmentstore/store/store_format.h"
 
 namespace millrace {
@@ -201,6 +203,55 @@ TEST(ContainerPage, ExamplesAreWhatTheCodeReadsAndWrites) {
     ASSERT_TRUE(store.ok()) << store.error().to_string();
     EXPECT_EQ(store->containers, 16u);
     EXPECT_EQ(to_hex(segmentstore::encode_store_format(*store)), to_hex(store_bytes));
+}
+
+TEST(PageExamplesTest, Topics) {
+    using namespace container;
+    PageExamples page{"topics.md"};
+    const std::string name = "s/t/0.#epoch.0";
+    const SegmentKey key{1};
+    const auto operation = [&page](const std::string& example, Operation::What what) {
+        const ByteBuffer bytes = page.take(example);
+        const Operation expected{1000, std::move(what)};
+        EXPECT_TRUE(decode_operation(bytes.view()).value().operation == expected) << example;
+        ByteBuffer encoded;
+        encode_operation(expected, {}, encoded);
+        EXPECT_EQ(to_hex(encoded.view()), to_hex(bytes.view()));
+    };
+    const TopicCreation creation{TopicRole::kPartition, {"t", 7, 0, {}, {}, {}, {}}, {.stamp_ms = 0}};
+    operation("Creation", CreateSegment{key, name, {}, creation});
+    const TopicCut cut = TopicCut::at({StoredPosition{34}, EventPosition{10}, RecordOffset{1}, 1000});
+    operation("Truncation", TruncateSegment{key, 34, TopicTruncation{1, cut}});
+    operation("Settings", ConfigurePartition{key, {.version = 1}});
+
+    SnapshotTopics topics;
+    SegmentFrames& frames = topics.segments[key];
+    apply_topic_change({.type = OperationType::kCreateSegment, .creation = creation}, 1000, {key, name, frames},
+                       topics.partitions);
+    const auto append = [&](const std::string& example, std::int64_t wall_ms, const ByteBuffer& begins_with) {
+        const Bytes bytes{page.take(example)};
+        EXPECT_TRUE(to_hex(bytes).starts_with(to_hex(begins_with.view()))) << example;
+        apply_topic_change(read_topic_change(Append{}, bytes, &frames, nullptr, topics.partitions).value(), wall_ms,
+                           {key, name, frames}, topics.partitions);
+    };
+    ByteBuffer stamp, record, batch;
+    encode_stamp_frame(RecordOffset{0}, 1000, stamp);
+    encode_record_frame({2000, as_bytes("k"), as_bytes("ok"), {{as_bytes("h"), std::nullopt}}}, record);
+    encode_batch_prefix(69, 9, batch);
+    append("Stamp", 1000, stamp);
+    append("Event", 1000, {});
+    EXPECT_TRUE(frames.end == cut.frame);
+    append("Record", 1000, record);
+    append("Batch", 3'601'000, batch);
+    append("Index", 3'601'000, frames.due_index(true));
+
+    std::vector<SnapshotSegment> rows(1);
+    rows[0].key = key;
+    rows[0].name = name;
+    std::vector<SnapshotPart> body;
+    topics.write(rows, body);
+    EXPECT_EQ(to_hex(as_bytes(rows[0].parts.at(0).bytes)), to_hex(page.take("Segment").view()));
+    EXPECT_EQ(to_hex(as_bytes(body.at(0).bytes)), to_hex(page.take("Partitions").view()));
 }
 
 }  // namespace

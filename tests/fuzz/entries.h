@@ -73,6 +73,8 @@ void journal_directory(ByteView input);
 void container_operation(ByteView input);
 // Entries of a container's log, and a stream of operations cut into entries.
 void container_entries(ByteView input);
+// The frames of a topic's segment, and the parts of a snapshot that belong to topics.
+void topic_frames(ByteView input);
 // An object of long-term storage, its footer and all its extents, or its snapshot.
 void object(ByteView input);
 // A snapshot's body, its end, and the anchor that names it.

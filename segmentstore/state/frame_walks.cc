@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/state/frame_walks.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/binary.h"
+#include "common/runtime/mutant.h"
+
+namespace millrace::container {
+
+namespace {
+
+class StoredFrames {
+public:
+    // Returns false to stop before the frame.
+    using Visit = std::function<bool(const TopicPlace&, const FrameHead&)>;
+
+    explicit StoredFrames(ReadStored read) : read_{std::move(read)} {}
+
+    // Visits the whole frames before `limit`, as far as their heads are available. Returns the place after them.
+    Task<Result<TopicPlace>> walk(TopicPlace place, StoredPosition limit, Visit visit) {
+        ByteBuffer joined;
+        while (limit - place.stored >= std::int64_t{kFramePrefixBytes}) {
+            const auto wanted =
+                static_cast<std::size_t>(std::min<std::int64_t>(kFrameHeadBytesMax, limit - place.stored));
+            ByteView head = held_from(place.stored);
+            if (head.size() < wanted) {
+                MR_CO_TRY(joined, co_await gather(place.stored, wanted));
+                head = joined.view();
+            }
+            BigEndianReader prefix{head};
+            const bool is_event = prefix.u32() == 0;
+            const std::size_t bytes = kFramePrefixBytes + prefix.u32();
+            if (prefix.failed() || std::cmp_greater(bytes, limit - place.stored)) break;
+            if (!is_event && head.size() < std::min(bytes, kFrameHeadBytesMax)) break;
+            const Result<FrameHead> frame = parse_frame(head);
+            if (!frame) co_return Error{frame.error()}.while_doing("stored position " + to_string(place.stored));
+            MR_CO_TRY_VOID(check_frame_at(place, *frame));
+            if (visit && !visit(place, *frame)) break;
+            place = place_after(place, *frame);
+        }
+        co_return place;
+    }
+
+    // Returns no marks if the index frame is not available.
+    Task<Result<std::vector<IndexMark>>> parts_of(IndexMark mark) {
+        MR_CO_TRY(const ByteBuffer frame, co_await gather(mark.index_begin(), mark.index_bytes));
+        if (frame.size() < mark.index_bytes) co_return std::vector<IndexMark>{};
+        co_return decode_index_frame(frame.view(), mark);
+    }
+
+    // Returns fewer bytes if the rest is not available.
+    Task<Result<ByteBuffer>> gather(StoredPosition from, std::size_t count) {
+        ByteBuffer bytes;
+        while (bytes.size() < count) {
+            const StoredPosition next = from + std::ssize(bytes);
+            if (held_from(next).empty()) {
+                MR_CO_TRY(held_, co_await read_(next));
+                held_at_ = next;
+            }
+            const ByteView more = held_from(next);
+            if (more.empty()) break;
+            bytes.append(more.first(std::min(more.size(), count - bytes.size())));
+        }
+        co_return bytes;
+    }
+
+private:
+    ByteView held_from(StoredPosition position) const {
+        const std::int64_t skipped = position - held_at_;
+        if (skipped < 0 || skipped >= std::ssize(held_)) return {};
+        return held_.view().subspan(static_cast<std::size_t>(skipped));
+    }
+
+    const ReadStored read_;
+    Bytes held_;
+    StoredPosition held_at_;
+};
+
+std::string place_text(const TopicPlace& place) {
+    return "stored position " + to_string(place.stored) + ", event position " + to_string(place.event) + ", offset " +
+           to_string(place.offset) + " and stamp " + std::to_string(place.stamp_ms);
+}
+
+Result<void> check_same_place(const TopicPlace& counted, const TopicPlace& noted) {
+    if (counted == noted) return ok();
+    return Error{ErrorCode::kCorrupt,
+                 "its index has " + place_text(noted) + ", but its frames lead to " + place_text(counted)};
+}
+
+Error timestamp_missed(const IndexMark& mark) {
+    return {ErrorCode::kCorrupt, "its mark at stored position " + to_string(mark.begin.stored) + " misses a timestamp"};
+}
+
+// Moves the start to the first mark at or after `begin`. Returns false if none can be found.
+Task<Result<bool>> drop_lost_head(SegmentFrames& frames, StoredPosition begin, StoredFrames& stored) {
+    std::vector<IndexMark>& marks = frames.marks;
+    while (!marks.empty() && marks.front().begin.stored < begin) {
+        const IndexMark first = marks.front();
+        marks.erase(marks.begin());
+        if (first.end <= begin || !first.has_index()) continue;
+        MR_CO_TRY(std::vector<IndexMark> parts, co_await stored.parts_of(first));
+        if (parts.empty()) continue;
+        // The index frame itself needs a mark now. It changes no number but the stored position.
+        TopicPlace index = marks.empty() ? frames.end : marks.front().begin;
+        index.stored = first.index_begin();
+        parts.push_back({index, first.end});
+        marks.insert(marks.begin(), parts.begin(), parts.end());
+    }
+    if (marks.empty()) co_return false;
+    frames.start.frame = marks.front().begin;
+    co_return true;
+}
+
+// Moves the end back to the last whole frame before `end`.
+Task<Result<void>> drop_lost_tail(SegmentFrames& frames, StoredPosition end, StoredFrames& stored) {
+    std::vector<IndexMark>& marks = frames.marks;
+    frames.end = frames.start.frame;
+    while (!marks.empty()) {
+        const IndexMark last = marks.back();
+        marks.pop_back();
+        if (last.begin.stored > end) continue;
+        std::vector<IndexMark> parts;
+        if (last.has_index()) {
+            MR_CO_TRY(parts, co_await stored.parts_of(last));
+        }
+        marks.insert(marks.end(), parts.begin(), parts.end());
+        if (!parts.empty()) continue;
+        if (last.begin.stored > frames.end.stored) frames.end = last.begin;
+        break;
+    }
+    std::erase_if(marks, [&frames](const IndexMark& mark) { return mark.end <= frames.start.frame.stored; });
+    const StoredFrames::Visit count = [&frames](const TopicPlace&, const FrameHead& frame) {
+        frames.advance(frame, frames.marked_ms);
+        return !MR_MUTANT("recover.topic_ends_after_one_frame");
+    };
+    MR_CO_TRY_VOID(co_await stored.walk(frames.end, end, count));
+    co_return ok();
+}
+
+}  // namespace
+
+Task<Result<void>> check_frames(const SegmentFrames& frames, ReadStored read) {
+    StoredFrames stored{std::move(read)};
+    const TopicPlace& start = frames.start.frame;
+    TopicPlace place = start;
+    std::int64_t greatest_ms = kNoTimestamp;
+    const StoredFrames::Visit note_time = [&greatest_ms](const TopicPlace& at, const FrameHead& frame) {
+        greatest_ms = std::max(greatest_ms, greatest_timestamp(at, frame));
+        return true;
+    };
+    for (std::vector<IndexMark> left{frames.marks.rbegin(), frames.marks.rend()}; !left.empty();) {
+        const IndexMark mark = left.back();
+        left.pop_back();
+        if (mark.end <= start.stored) continue;
+        if (mark.has_index()) {
+            MR_CO_TRY(const std::vector<IndexMark> parts, co_await stored.parts_of(mark));
+            if (parts.empty())
+                co_return Error{ErrorCode::kCorrupt,
+                                "it lacks the index at stored position " + to_string(mark.index_begin())};
+            if (std::ranges::max(parts, {}, &IndexMark::greatest_ms).greatest_ms > mark.greatest_ms)
+                co_return timestamp_missed(mark);
+            left.insert(left.end(), parts.rbegin(), parts.rend());
+            continue;
+        }
+        MR_CO_TRY(place, co_await stored.walk(place, mark.begin.stored, nullptr));
+        if (mark.begin.stored >= start.stored) MR_CO_TRY_VOID(check_same_place(place, mark.begin));
+        greatest_ms = kNoTimestamp;
+        MR_CO_TRY(place, co_await stored.walk(place, mark.end, note_time));
+        if (greatest_ms > mark.greatest_ms) co_return timestamp_missed(mark);
+    }
+    MR_CO_TRY(place, co_await stored.walk(place, frames.end.stored, nullptr));
+    co_return check_same_place(place, frames.end);
+}
+
+Task<Result<SegmentFrames>> keep_frames(SegmentFrames frames, StoredPosition begin, StoredPosition end,
+                                        ReadStored read) {
+    StoredFrames stored{std::move(read)};
+    TopicCut& start = frames.start;
+    if (begin > start.frame.stored) {
+        // A front that stream clients read must end where the segment begins.
+        if (start.event < start.frame.event) frames.front = {};
+        MR_CO_TRY(const bool has_marks, co_await drop_lost_head(frames, begin, stored));
+        if (!has_marks || start.frame.stored >= end) {
+            frames.marks.clear();
+            start.frame = frames.end;
+            end = frames.end.stored;
+        }
+        start.event = std::max(start.event, start.frame.event);
+        if (frames.front == SegmentKey{}) start.offset = std::max(start.offset, start.frame.offset);
+        ++frames.truncations;
+    }
+    if (end < frames.end.stored)
+        MR_CO_TRY_VOID(co_await drop_lost_tail(frames, std::max(end, start.frame.stored), stored));
+    // The frame that a truncation had cut into is lost.
+    if (frames.end.event < start.event) {
+        frames.marks.clear();
+        frames.end.event = start.event;
+        start.frame = frames.end;
+    }
+    co_return frames;
+}
+
+Task<Result<TopicPlace>> find_frame(const SegmentFrames& frames, EventPosition position, ReadStored read) {
+    StoredFrames stored{std::move(read)};
+    MarkSearch search = frames.search(position);
+    if (search.done()) co_return frames.end;
+    while (search.mark().has_index()) {
+        MR_CO_TRY(const ByteBuffer index,
+                  co_await stored.gather(search.mark().index_begin(), search.mark().index_bytes));
+        if (index.size() < search.mark().index_bytes) break;
+        MR_CO_TRY_VOID(search.descend(index.view()));
+    }
+    const StoredFrames::Visit is_before = [position](const TopicPlace& place, const FrameHead& frame) {
+        return place.event < position && place.event + frame.event_bytes <= position;
+    };
+    co_return co_await stored.walk(search.from(), frames.end.stored, is_before);
+}
+
+}  // namespace millrace::container
