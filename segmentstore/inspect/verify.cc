@@ -10,6 +10,7 @@
 
 #include "common/telemetry/log_format.h"
 #include "segmentstore/inspect/object_check.h"
+#include "segmentstore/state/frame_walks.h"
 #include "segmentstore/store/store_format.h"
 #include "segmentstore/tiering/history.h"
 
@@ -30,6 +31,13 @@ struct Reference {
 };
 using References = std::map<ObjectId, std::vector<Reference>>;
 using Known = std::map<ObjectId, container::ObjectTable::Object>;
+
+Task<Result<Bytes>> read_stored(Container& container, const Segment& segment, container::StoredPosition position) {
+    container::ReadCursor cursor = container.open_read(segment.name, position.number());
+    container::ReadOutcome outcome = co_await container.read_back(cursor, 1024 * 1024);
+    if (outcome.error) co_return std::move(*outcome.error);
+    co_return std::move(outcome.data);
+}
 
 class Verification {
 public:
@@ -55,7 +63,8 @@ public:
 
 private:
     Task<void> check_container(StoreView& view, ContainerId id) {
-        const Container* container = view.container(id);
+        Container* container = view.container(id);
+        const std::size_t problems = report_.damage.size() + report_.unchecked.size();
         References references;
         std::optional<Known> known;
         if (const auto& trouble = view.trouble(id)) report_.add(*trouble);
@@ -81,6 +90,27 @@ private:
             }
         }
         co_await check_objects(view.storage(), id, known, references);
+        // A walk would only report the same damage again.
+        if (container != nullptr && report_.damage.size() + report_.unchecked.size() == problems)
+            co_await check_topics(*container);
+    }
+
+    Task<void> check_topics(Container& container) {
+        for (const std::shared_ptr<const Segment>& segment : container.segments()) {
+            // A merged source is read through its target, and a transient segment ends with its owner.
+            if (!segment->topic || segment->merged) continue;
+            const container::SegmentFrames& frames = segment->topic->committed;
+            if (frames.role == container::TopicRole::kLargeEvent) continue;
+            const std::string where =
+                "segment '" + segment->name + "' of container " + to_string(container.id()) + ": ";
+            if (frames.front != container::SegmentKey{} && !container.find(frames.front))
+                report_.damage.push_back(where + "its front is missing");
+            const container::ReadStored read = [&](container::StoredPosition at) {
+                return read_stored(container, *segment, at);
+            };
+            const Result<void> checked = co_await container::check_frames(frames, read);
+            if (!checked) report_.add(checked.error(), where);
+        }
     }
 
     // Checks that every byte between the segment's start and end has a known location.

@@ -27,11 +27,18 @@ ByteBuffer encode_image(const ContainerImage& image, container::ObjectId snapsho
     // A snapshot lists itself as planned, so that the next one replaces it.
     objects[snapshot] = {snapshot, true, false, 0, container::Lsn{}};
 
+    std::vector<container::SnapshotSegment> rows_with_parts;
+    std::vector<container::SnapshotPart> parts;
+    if (!image.topics.segments.empty()) image.topics.write(rows_with_parts = image.segments, parts);
+    const std::uint32_t version = parts.empty() ? container::kSnapshotVersion : container::kPartedSnapshotVersion;
+
     ByteBuffer body;
     container::encode_snapshot_head(
-        {image.lsn, {log::Index{1}, image.lsn}, image.wall_ms, image.segments.size(), objects.size()}, body);
-    for (const container::SnapshotSegment& segment : image.segments) container::encode_snapshot_segment(segment, body);
-    for (const auto& [id, object] : objects) container::encode_snapshot_object(object, body);
+        {image.lsn, {log::Index{1}, image.lsn}, image.wall_ms, image.segments.size(), objects.size(), version}, body);
+    for (const container::SnapshotSegment& segment : parts.empty() ? image.segments : rows_with_parts)
+        container::encode_snapshot_segment(segment, body, version);
+    for (const auto& [id, object] : objects) container::encode_snapshot_object(object, body, version);
+    if (!parts.empty()) container::encode_snapshot_parts(parts, body);
     return body;
 }
 
@@ -57,7 +64,8 @@ Task<Result<Bytes>> store_image(storage::ObjectStorage& storage, storage::Object
                                 const ContainerImage& image) {
     const Bytes body{encode_image(image, id_of(name))};
     // Check now that a node could read it, while the old server's data still exists.
-    MR_CO_TRY_VOID(container::decode_snapshot(body.view()));
+    MR_CO_TRY(const container::Snapshot decoded, container::decode_snapshot(body.view()));
+    MR_CO_TRY_VOID(container::SnapshotTopics::read(decoded));
     const container::Anchor anchor{id_of(name), image.lsn, body.size(), crc32c(body.view())};
     MR_CO_TRY(const auto writer, co_await storage.create(name, storage::Claim::kProves));
     std::vector<Bytes> pieces{Bytes{tiering::encode_object_header({tiering::ObjectKind::kSnapshot, name})}, body,

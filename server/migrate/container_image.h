@@ -5,10 +5,11 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <vector>
 
-#include "segmentstore/state/snapshot.h"
+#include "segmentstore/state/topic_snapshot.h"
 #include "segmentstore/storage/object_storage.h"
 
 namespace millrace::migrate {
@@ -25,6 +26,12 @@ struct ContainerImage {
     std::vector<container::SnapshotSegment> segments;  // by key; none is a merged source
     // The container removes these objects when it opens, except for those in which a segment has bytes.
     std::set<container::ObjectId> garbage;
+
+    // This replaces the parts of the rows. It may have more segments than they do.
+    container::SnapshotTopics topics{};
+    std::int64_t first_new_offset = 0;  // of a partition that the storage does not know
+    // Bytes that a recovery has made, by segment and offset. OldLog::store_bytes() gives them extents.
+    std::map<container::SegmentKey, std::map<std::int64_t, ByteBuffer>> added{};
 };
 
 inline container::ObjectId id_of(const storage::ObjectName& name) { return {name.epoch, name.sequence}; }

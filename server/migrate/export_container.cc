@@ -35,7 +35,9 @@ public:
             for (const auto& segment : container_->segments()) {
                 // The bytes of a merged source are read through its target.
                 if (!segment->merged) image_.segments.push_back(tiering::snapshot_row(*segment, image_.lsn));
+                if (segment->topic) image_.topics.segments.emplace(segment->key, segment->topic->committed);
             }
+            image_.topics.partitions = container_->partitions();
         }
         // The image lists everything itself, and the cluster builds indexes of its own.
         tiering::History history{source_.storage(), next_.container};

@@ -3,12 +3,15 @@
 // Tests how an import copies a container to a storage that an earlier attempt has used.
 #include <gtest/gtest.h>
 
+#include "segmentstore/container/testing/topic_frames.h"
 #include "segmentstore/inspect/object_check.h"
+#include "segmentstore/inspect/verify.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/state/snapshot.h"
 #include "segmentstore/storage/testing/shared_storage.h"
 #include "segmentstore/store/store_format.h"
 #include "server/migrate/export_container.h"
+#include "tests/sim/scoped_mutant.h"
 #include "tests/sim/world.h"
 
 namespace millrace::migrate {
@@ -16,8 +19,9 @@ namespace {
 
 constexpr ContainerId kExported{0};
 
-// Leaves a data directory whose only event is in long-term storage.
-void make_source(sim::World& world, Runtime runtime) {
+// Leaves a data directory whose only event is in long-term storage. A topic has an event there too, and a batch in the
+// journal.
+void make_source(sim::World& world, Runtime runtime, bool has_topic = false) {
     ASSERT_TRUE(world.run([&] { return runtime.disk.create_directories("/data/storage"); }).ok());
     const auto store =
         world.run([&] { return segmentstore::open_store(runtime, "/data", "/data/storage", 1); }).value();
@@ -36,7 +40,16 @@ void make_source(sim::World& world, Runtime runtime) {
     const Bytes event = Bytes::copy_of("event");
     ASSERT_EQ(source.append(setup.handle, {1, 1, 1}, {&event, 1}).status, container::Status::kOk);
     source.release(setup.handle);
+    const std::string partition = container::test_segment(1);
+    if (has_topic) {
+        ASSERT_EQ(source.create_in_partition(partition, {}, container::test_spec(1)).status, container::Status::kOk);
+        setup = source.setup_append(partition, WriterId{{std::byte{1}}});
+        const Bytes frame{container::test_event(1)};
+        ASSERT_EQ(source.append(setup.handle, {1, 1, 1}, {&frame, 1}).status, container::Status::kOk);
+        source.release(setup.handle);
+    }
     world.run_for(std::chrono::minutes{30});
+    if (has_topic) source.produce(partition, container::TestBatch{2, 3, 0, {9, 0, 0}}.make());
     world.run([&] { return source.close(); });
     world.run([&] { return log->close(); });
     world.run([&] { return journal->close(); });
@@ -65,6 +78,38 @@ TEST(ExportContainer, CopiesToANewNameIfAnotherObjectHasTheOldOne) {
     EXPECT_EQ(as_text(bucket.objects().at(copy).view().subspan(extent.position, extent.length)), "event");
     const container::ObjectTable::Object& other = snapshot.value()->objects.at(0);
     EXPECT_TRUE(other.id == id && other.dead_since != container::Lsn{}) << "the cluster removes the other object";
+}
+
+TEST(ExportContainer, KeepsTheOffsetsAndProducersOfATopic) {
+    sim::World world{1};
+    const Runtime runtime = world.add_node("node").runtime();
+    ASSERT_NO_FATAL_FAILURE(make_source(world, runtime, true));
+    const auto source = world.run([&] { return inspect::StoreView::open(runtime, {"/data", ""}); }).value();
+    storage::SharedStorage bucket{1, {}};
+    const auto target = bucket.open(runtime.clock);
+    const std::vector<storage::ObjectName> none;
+    ASSERT_TRUE(world.run([&] { return export_container(*source, kExported, *target, none, 1, 0); }).ok());
+    const auto snapshot = world.run([&] { return inspect::read_snapshot(*target, bucket.objects().rbegin()->first); });
+    const container::SnapshotTopics topics = container::SnapshotTopics::read(*snapshot.value()).value();
+    const auto segment = source->container(kExported)->find(container::test_segment(1));
+    EXPECT_TRUE(topics.segments.at(segment->key) == segment->topic->committed);
+    EXPECT_TRUE(topics.partitions == source->container(kExported)->partitions());
+    EXPECT_EQ(topics.partitions.producers(), 1u);
+    world.run([&] { return source->close(); });
+}
+
+TEST(VerifyTopic, ComparesTheMarksWithTheFrames) {
+    for (const bool is_wrong : {false, true}) {
+        sim::World world{1};
+        const Runtime runtime = world.add_node("node").runtime();
+        std::optional<sim::ScopedMutant> mutant;
+        if (is_wrong) mutant.emplace("topics.merged_events_have_no_time");
+        ASSERT_NO_FATAL_FAILURE(make_source(world, runtime, true));
+        mutant.reset();
+        const inspect::VerifyReport report = world.run([&] { return inspect::verify(runtime, {"/data", ""}); });
+        ASSERT_EQ(report.damage.size(), is_wrong ? 1u : 0u);
+        EXPECT_TRUE(!is_wrong || report.damage[0].ends_with("misses a timestamp"));
+    }
 }
 
 }  // namespace

@@ -135,4 +135,18 @@ void keep_longest_run(SnapshotSegment& segment, const std::set<ObjectId>& missin
     segment.tiered_end = end;
 }
 
+std::pair<std::int64_t, std::int64_t> longest_intact_range(const SnapshotSegment& segment,
+                                                           const std::set<ObjectId>& missing) {
+    // If all objects are lost, the segment keeps its tiered length, as in keep_longest_run().
+    std::int64_t begin = std::max(segment.start_offset, segment.tiered_end);
+    std::int64_t end = begin;
+    for (const ExtentRun run : intact_runs(segment, missing)) {
+        const std::int64_t first = std::max(run.front().offset, segment.start_offset);
+        if (run.back().end() - first <= end - begin) continue;
+        begin = first;
+        end = run.back().end();
+    }
+    return {begin, end};
+}
+
 }  // namespace millrace::migrate

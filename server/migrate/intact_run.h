@@ -24,4 +24,8 @@ Task<Result<std::vector<std::int64_t>>> find_event_ends(storage::ObjectStorage& 
 void keep_longest_run(container::SnapshotSegment& segment, const std::set<container::ObjectId>& missing,
                       const std::vector<std::int64_t>& event_ends);
 
+// Returns the begin and the end of the longest range of the segment's bytes that lies in intact objects.
+std::pair<std::int64_t, std::int64_t> longest_intact_range(const container::SnapshotSegment& segment,
+                                                           const std::set<container::ObjectId>& missing);
+
 }  // namespace millrace::migrate

@@ -220,6 +220,11 @@ Task<Result<void>> OldLog::store_bytes(storage::ObjectStorage& storage, storage:
         }
         std::erase_if(row.extents, is_logged);
         MR_CO_TRY_VOID(co_await writer.shorten_last_extent(row));
+        const auto added = image.added.find(row.key);
+        if (added == image.added.end()) continue;
+        for (const auto& [offset, bytes] : added->second) {
+            if (offset >= row.start_offset) writer.add(row, offset, bytes.view());
+        }
     }
     OperationFeed feed;
     for (auto link = links_.begin(); link != links_.end() && !wanted.empty(); ++link) {

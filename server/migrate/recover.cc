@@ -166,6 +166,8 @@ private:
             by_container[id.number()].insert(std::move(state));
         }
         for (std::size_t number = 0; number < containers_.size(); ++number) {
+            const ContainerId id{static_cast<std::uint32_t>(number)};
+            MR_CO_TRY_VOID(co_await find_raised_starts(*storage_, id, by_container[number], containers_[number].image));
             apply_states(by_container[number], now_ms, containers_[number].image);
             report_leftovers(number, kept_leftovers(listing[number], containers_[number].image));
         }

@@ -61,7 +61,10 @@ std::string transaction_of(const std::string& segment) {
 }
 
 RowReplay::RowReplay(container::Snapshot snapshot, container::ObjectId name, Phase phase)
-    : snapshot_{std::move(snapshot)}, name_{name}, phase_{phase} {
+    : snapshot_{std::move(snapshot)},
+      name_{name},
+      phase_{phase},
+      topics_{container::SnapshotTopics::read(snapshot_).value()} {
     if (phase == Phase::kAfter) lsn_ = snapshot_.head.lsn;
     for (SnapshotSegment& segment : std::exchange(snapshot_.segments, {})) {
         if (segment.merged) {
@@ -80,6 +83,8 @@ RowReplay::RowReplay(container::Snapshot snapshot, container::ObjectId name, Pha
 bool RowReplay::apply(const container::ReplayedOperation& operation) {
     operation_ms_ = operation.decoded.operation.wall_ms;
     data_bytes_ = static_cast<std::int64_t>(operation.data_bytes);
+    operation_ = &operation;
+    topic_change_.reset();
     const bool was_counting = lsn_.has_value();
     if (!std::visit([this](const auto& what) { return apply(what); }, operation.decoded.operation.what)) return false;
     if (was_counting) lsn_ = next(*lsn_);
@@ -97,7 +102,25 @@ bool RowReplay::is_deleted(SegmentKey key) const {
     return phase_ == Phase::kBefore || (is_included() && key.number() <= snapshot_.head.lsn.number());
 }
 
+bool RowReplay::fits_topic(SegmentKey key, SegmentKey source) {
+    const container::Operation::What& what = operation_->decoded.operation.what;
+    const container::SegmentFrames* const frames = topics_.find(key);
+    const container::SegmentFrames* const merged = topics_.find(source);
+    if (frames == nullptr && merged == nullptr && !is_topic_operation(what)) return true;
+    Result<container::TopicChange> read = read_topic_change(what, operation_->data, frames, merged, topics_.partitions);
+    if (read) topic_change_ = std::move(*read);
+    return read.ok();
+}
+
+void RowReplay::note_growth(Row& row) {
+    const container::SegmentFrames* const frames = topics_.find(row.key);
+    row.times.note(operation_ms_, frames != nullptr ? frames->end.event.number() : row.length);
+}
+
 void RowReplay::change(Row& row) {
+    if (topic_change_)
+        apply_topic_change(*topic_change_, operation_ms_, {row.key, row.name, topics_.segments[row.key]},
+                           topics_.partitions);
     row.last_modified_ms = operation_ms_;
     if (phase_ != Phase::kAfter) catch_up();
 }
@@ -127,7 +150,7 @@ bool RowReplay::apply(const container::CreateSegment& create) {
         if (!transaction_of(create.name).empty()) earlier_transactions_[create.segment] = create.name;
         return is_included();
     }
-    if ((lsn_ && lsn != next(*lsn_)) || !names_.insert(create.name).second) return false;
+    if ((lsn_ && lsn != next(*lsn_)) || !fits_topic(create.segment) || !names_.insert(create.name).second) return false;
     if (!lsn_) lsn_ = lsn;
     Row& row = rows_[create.segment];
     row.key = create.segment;
@@ -150,10 +173,11 @@ bool RowReplay::apply(const container::Append& append) {
         if (!locate(*row, append.offset, data_bytes_)) return false;
     } else if (phase_ != Phase::kBefore) {
         const bool follows = append.offset == row->length || MR_MUTANT("recover.replay_past_a_gap");
-        if (!follows || row->sealed || row->merged || !locate(*row, row->length, data_bytes_)) return false;
+        if (!follows || row->sealed || row->merged || !fits_topic(row->key) || !locate(*row, row->length, data_bytes_))
+            return false;
         change(*row);
         row->length += data_bytes_;
-        row->times.note(operation_ms_, row->length);
+        note_growth(*row);
     }
     set(append.segment, append.writer, append.event_number);
     return true;
@@ -164,6 +188,7 @@ bool RowReplay::apply(const container::SealSegment& seal) {
     if (row == nullptr || phase_ == Phase::kBefore) return is_deleted(seal.segment);
     if (seal.length != row->length) return false;
     if (row->sealed) return is_included();
+    if (!fits_topic(row->key)) return false;
     change(*row);
     row->sealed = true;
     return true;
@@ -172,18 +197,21 @@ bool RowReplay::apply(const container::SealSegment& seal) {
 bool RowReplay::apply(const container::DeleteSegment& remove) {
     Row* const row = find(remove.segment);
     if (row == nullptr || phase_ == Phase::kBefore) return is_deleted(remove.segment);
-    if (row->merged) return false;
+    if (row->merged || !fits_topic(row->key)) return false;
     change(*row);
     names_.erase(row->name);
     rows_.erase(remove.segment);
+    topics_.segments.erase(remove.segment);
     return true;
 }
 
 bool RowReplay::apply(const container::TruncateSegment& truncate) {
     Row* const row = find(truncate.segment);
     if (row == nullptr || phase_ == Phase::kBefore) return is_deleted(truncate.segment);
-    if (truncate.start_offset <= row->start_offset) return is_included();
-    if (truncate.start_offset > row->length || row->merged) return false;
+    const container::SegmentFrames* const frames = truncate.topic ? topics_.find(row->key) : nullptr;
+    if (frames != nullptr ? truncate.topic->number <= frames->truncations : truncate.start_offset <= row->start_offset)
+        return is_included();
+    if (truncate.start_offset > row->length || row->merged || !fits_topic(row->key)) return false;
     change(*row);
     row->start_offset = truncate.start_offset;
     return true;
@@ -208,12 +236,13 @@ bool RowReplay::apply(const container::MergeSegment& merge) {
         if (earlier != earlier_transactions_.end()) note_commit(earlier->second);
     } else {
         if (target == nullptr || target == source || target->sealed || target->merged ||
-            merge.offset != target->length || merge.length != source->length || source->start_offset != 0) {
+            merge.offset != target->length || merge.length != source->length || source->start_offset != 0 ||
+            !fits_topic(target->key, source->key)) {
             return false;
         }
         change(*target);
         target->length += merge.length;
-        target->times.note(operation_ms_, target->length);
+        note_growth(*target);
         source->merged = container::MergedInto{merge.target, merge.offset, Lsn{}};
         sources_.push_back(merge.source);
         names_.erase(source->name);
@@ -224,7 +253,13 @@ bool RowReplay::apply(const container::MergeSegment& merge) {
 }
 
 bool RowReplay::apply(const container::ConfigurePartition& configure) {
-    return find(configure.segment) != nullptr || is_deleted(configure.segment);
+    Row* const row = find(configure.segment);
+    if (row == nullptr || phase_ == Phase::kBefore) return is_deleted(configure.segment);
+    if (!fits_topic(row->key)) return false;
+    const container::Partition& partition = *topics_.partitions.find(topics_.find(row->key)->partition);
+    if (configure.settings.version <= partition.spec.settings.version) return is_included();
+    change(*row);
+    return true;
 }
 
 bool RowReplay::apply(const container::ObjectPlanned& planned) {
@@ -259,6 +294,7 @@ container::Snapshot RowReplay::finish(bool is_whole, Commits& commits) && {
         row.attributes.assign(row.values.begin(), row.values.end());
         snapshot_.segments.push_back(std::move(row));
     }
+    topics_.write(snapshot_.segments, snapshot_.parts);
     snapshot_.head.lsn = std::max(snapshot_.head.lsn, lsn_.value_or(Lsn{}));
     snapshot_.head.wall_ms = std::max(snapshot_.head.wall_ms, newest_ms_);
     commits.merge(commits_);

@@ -14,7 +14,8 @@
 #include <vector>
 
 #include "segmentstore/state/entry.h"
-#include "segmentstore/state/snapshot.h"
+#include "segmentstore/state/topic_change.h"
+#include "segmentstore/state/topic_snapshot.h"
 
 namespace millrace::migrate {
 
@@ -39,7 +40,8 @@ public:
         kAfter,   // the snapshot does not include it
     };
 
-    // REQUIRES: the snapshot lists all extents and attributes itself. With kAfter, the next operation follows its LSN.
+    // REQUIRES: the snapshot lists all extents and attributes itself, and its topics can be read. With kAfter, the next
+    // operation follows its LSN.
     RowReplay(container::Snapshot snapshot, container::ObjectId name, Phase phase);
 
     // Returns false, and changes no row, if the operation cannot follow the earlier ones.
@@ -60,6 +62,9 @@ private:
     // Judges an operation that would change nothing.
     bool is_included() const { return phase_ != Phase::kAfter; }
     bool is_deleted(container::SegmentKey key) const;
+    // Checks the operation against the segment's topic, if it has one, and prepares its part in change().
+    bool fits_topic(container::SegmentKey key, container::SegmentKey source = {});
+    void note_growth(Row& row);
     // Call this for an operation that the snapshot lacks.
     void change(Row& row);
     void set(container::SegmentKey key, const container::AttributeId& id, std::int64_t value);
@@ -92,6 +97,9 @@ private:
     std::int64_t operation_ms_ = 0;
     std::int64_t data_bytes_ = 0;  // of the present operation
     ForeignAppends foreign_;
+    container::SnapshotTopics topics_;
+    const container::ReplayedOperation* operation_ = nullptr;  // only during apply()
+    std::optional<container::TopicChange> topic_change_;
 };
 
 }  // namespace millrace::migrate

@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "common/base/text.h"
 #include "common/model/void_number.h"
 #include "common/runtime/mutant.h"
 #include "segmentstore/container/transient.h"
@@ -55,6 +56,24 @@ bool drop_missing(SnapshotSegment& segment, const std::set<ObjectId>& missing, c
     const auto ends = event_ends.find(segment.key);
     keep_longest_run(segment, missing, ends == event_ends.end() ? std::vector<std::int64_t>{} : ends->second);
     return true;
+}
+
+// Like drop_missing(), for a topic's segment.
+bool drop_missing_frames(SnapshotSegment& segment, const std::set<ObjectId>& missing,
+                         const container::SegmentFrames& kept, SalvagedContainer& into) {
+    const bool damaged = std::ranges::any_of(
+        segment.extents, [&missing](const TieredExtent& one) { return missing.contains(one.object); });
+    if (damaged) spare_objects(segment, into);
+    fit_row(kept, segment);
+    *into.image.topics.find(segment.key) = kept;
+    return damaged;
+}
+
+// Returns the start and the length as stream clients see them.
+std::pair<std::int64_t, std::int64_t> visible_range(const SnapshotSegment& segment, ContainerImage& image) {
+    const container::SegmentFrames* const frames = image.topics.find(segment.key);
+    if (frames == nullptr) return {segment.start_offset, segment.length};
+    return {frames->start.event.number(), frames->end.event.number()};
 }
 
 // A writer's id is random. The other attributes have a tag, or are the mark of a state synchronizer.
@@ -138,7 +157,7 @@ Task<Result<void>> replay_log(OldLog& log, ContainerId id, container::Snapshot& 
 }  // namespace
 
 void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set<ObjectId>& missing,
-                    SalvagedContainer& into, const EventEnds& event_ends) {
+                    SalvagedContainer& into, const EventEnds& event_ends, const KeptFrames& kept) {
     ContainerImage& image = into.image;
     image.lsn = std::max(image.lsn, snapshot.head.lsn);
     image.wall_ms = into.complete_ms = snapshot.head.wall_ms;
@@ -152,50 +171,59 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
     for (SnapshotSegment& segment : snapshot.segments) {
         // Tiering had not passed the merge, so the target counts these bytes as lost.
         if (segment.merged || container::is_transient(segment.name)) continue;
-        const bool is_internal = is_table_archive(segment.name);
-        const std::int64_t start = segment.start_offset;
-        const std::int64_t length = segment.length;
-        const bool damaged = drop_missing(segment, missing, event_ends, into);
+        const auto frames = kept.find(segment.key);
+        const bool is_topic = frames != kept.end();
+        const bool is_internal = container::is_internal_name(segment.name);
+        const auto [start, length] = visible_range(segment, image);
+        const std::int64_t stored_length = segment.length;
+        const bool damaged = is_topic ? drop_missing_frames(segment, missing, frames->second, into)
+                                      : drop_missing(segment, missing, event_ends, into);
         segment.length = segment.tiered_end = std::max(segment.tiered_end, segment.start_offset);
-        const std::int64_t lost = (length - start) - (segment.length - segment.start_offset);
+        const auto [kept_start, kept_length] = visible_range(segment, image);
+        const std::int64_t lost = (length - start) - (kept_length - kept_start);
         into.lost_bytes += lost;
-        tables_damaged = tables_damaged || (damaged && is_internal);
+        tables_damaged = tables_damaged || (damaged && is_table_archive(segment.name));
 
         std::int64_t complete_ms = segment.sealed ? controller::backup::kCompleteForGood : snapshot.head.wall_ms;
         if (lost > 0) {
-            complete_ms = cut_times(segment.times, segment.length);
+            complete_ms = cut_times(segment.times, kept_length);
             incomplete.insert(segment.name);
             if (!is_internal) forget_writers(segment);
             // A state synchronizer would begin to read at its mark.
-            std::erase_if(segment.attributes, [&segment](const auto& one) {
-                return one.first.bytes == mark_attribute().bytes && one.second >= segment.length;
+            std::erase_if(segment.attributes, [end = kept_length](const auto& one) {
+                return one.first.bytes == mark_attribute().bytes && one.second >= end;
             });
         }
         if (damaged) complete_ms = 0;
         if (!segment.name.starts_with(tables::kFilePrefix)) into.complete_ms = std::min(into.complete_ms, complete_ms);
         if (damaged && !is_internal) {
-            into.findings.push_back({"segment " + segment.name,
-                                     "objects are missing or damaged: of " + range_text(start, length) + ", only " +
-                                         range_text(segment.start_offset, segment.length) + " remain"});
+            into.findings.push_back({"segment " + segment.name, "objects are missing or damaged: of " +
+                                                                    range_text(start, length) + ", only " +
+                                                                    range_text(kept_start, kept_length) + " remain"});
+        } else if (damaged && is_topic) {
+            into.findings.push_back(
+                {"container " + to_string(id),
+                 "objects are missing or damaged, so a topic has lost records that its cleaner had kept"});
         } else if (lost > 0 && !is_internal) {
             into.findings.push_back(
-                {"segment " + segment.name, range_text(segment.length, length) + " were never tiered"});
+                {"segment " + segment.name, range_text(kept_length, length) + " were never tiered"});
         }
         const container::ScalePolicy& policy = segment.policy;
         if (!is_internal) {
-            into.states[segment.name] = {segment.start_offset,
-                                         segment.length,
-                                         segment.sealed,
-                                         {policy.scale_type, policy.target_rate, policy.rollover_size_bytes},
-                                         policy.is_table() ? static_cast<std::int32_t>(policy.table_key_bytes()) : -1,
-                                         complete_ms};
-            into.states[segment.name].is_cut = lost > 0;
+            into.states[segment.name] = {
+                kept_start,
+                kept_length,
+                segment.sealed,
+                {policy.scale_type, policy.target_rate, policy.rollover_size_bytes, spec_of(image.topics, segment.key)},
+                policy.is_table() ? static_cast<std::int32_t>(policy.table_key_bytes()) : -1,
+                complete_ms};
+            into.states[segment.name].is_cut = lost > 0 || segment.length != stored_length;
         }
         image.segments.push_back(std::move(segment));
     }
     if (!tables_damaged && keep_tables(image.segments, incomplete)) return;
     std::erase_if(image.segments, [&](const SnapshotSegment& segment) {
-        if (into.states.contains(segment.name)) return false;
+        if (!is_table_archive(segment.name)) return false;
         spare_objects(segment, into);
         return true;
     });
@@ -240,7 +268,11 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
         note(error.detail() + "; it listed old events, or past writers, whose repeated events are no longer detected");
         missing.insert(object);
     }
-    if (options.log != nullptr) MR_CO_TRY_VOID(co_await replay_log(*options.log, id, *snapshot, result));
+    MR_CO_TRY(container::SnapshotTopics topics, container::SnapshotTopics::read(*snapshot));
+    if (options.log != nullptr) {
+        MR_CO_TRY_VOID(co_await replay_log(*options.log, id, *snapshot, result));
+        MR_CO_TRY(topics, container::SnapshotTopics::read(*snapshot));
+    }
     std::set<ObjectId> needed;
     for (const SnapshotSegment& segment : snapshot->segments) {
         for (const TieredExtent& extent : segment.extents) {
@@ -262,10 +294,17 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
     EventEnds event_ends;
     for (auto segment = snapshot->segments.begin(); segment != snapshot->segments.end() && !missing.empty();
          ++segment) {
+        if (topics.find(segment->key) != nullptr) continue;
         MR_CO_TRY(event_ends[segment->key], co_await find_event_ends(storage, id, *segment, missing));
     }
     result.is_damaged = result.is_damaged || !missing.empty();
-    cut_to_storage(id, std::move(*snapshot), missing, result, event_ends);
+    MR_CO_TRY(const KeptFrames kept, co_await recount_topics(storage, id, *snapshot, topics, missing));
+    result.image.topics = topics;
+    cut_to_storage(id, std::move(*snapshot), missing, result, event_ends, kept);
+    if (const std::size_t gaps = settle_partitions(topics, result.coverage == LogCoverage::kWhole, result.image)) {
+        note("Kafka's clients may have seen records that are lost, so the offsets of " + counted(gaps, "partition") +
+             " go on " + std::to_string(kRecoveryOffsetGap) + " higher");
+    }
     if (result.lost_bytes > 0) result.coverage = std::min(result.coverage, LogCoverage::kPartial);
     if (result.coverage == LogCoverage::kWhole) result.complete_ms = controller::backup::kCompleteToTheEnd;
     co_return result;
@@ -287,13 +326,16 @@ void finish_commits(const Commits& commits, SalvagedContainer& salvaged) {
         const auto found = parents.find(without_epoch(source->name));
         if (found == parents.end()) continue;
         SnapshotSegment& parent = *found->second;
+        if (!merge_frames(parent, *source, std::max(parent.last_modified_ms, time_ms), salvaged.image)) continue;
         for (TieredExtent extent : source->extents) {
             extent.offset += parent.length;
             parent.extents.push_back(extent);
         }
-        parent.length = parent.tiered_end = salvaged.states.at(parent.name).length = parent.length + source->length;
+        parent.length = parent.tiered_end = parent.length + source->length;
+        const std::int64_t length = salvaged.states.at(parent.name).length =
+            visible_range(parent, salvaged.image).second;
         parent.last_modified_ms = std::max(parent.last_modified_ms, time_ms);
-        parent.times.note(parent.last_modified_ms, parent.length);
+        parent.times.note(parent.last_modified_ms, length);
         salvaged.states.erase(source->name);
     }
 }
@@ -305,10 +347,10 @@ void apply_states(const controller::backup::SegmentStates& states, std::int64_t 
         if (!state.is_new) names[state.stored_as.empty() ? name : state.stored_as] = name;
     }
     std::erase_if(image.segments, [&names](const SnapshotSegment& segment) {
-        return !is_table_archive(segment.name) && !names.contains(segment.name);
+        return !container::is_internal_name(segment.name) && !names.contains(segment.name);
     });
     for (SnapshotSegment& segment : image.segments) {
-        if (!is_table_archive(segment.name)) segment.name = names.at(segment.name);
+        if (!container::is_internal_name(segment.name)) segment.name = names.at(segment.name);
     }
     for (const auto& [name, state] : states) {
         if (!state.is_new) continue;
@@ -329,6 +371,7 @@ void apply_states(const controller::backup::SegmentStates& states, std::int64_t 
                                                       state.policy.rollover_bytes};
         if (state.voids_writers) void_marks(segment);
         segment.sealed = state.sealed;
+        if (apply_topic_state(state, segment, image)) continue;
         segment.start_offset = state.start;
         segment.length = segment.tiered_end = state.length;
         std::erase_if(segment.extents, [&state](const TieredExtent& extent) { return extent.end() <= state.start; });

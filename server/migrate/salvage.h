@@ -11,6 +11,7 @@
 #include "controller/backup/reconcile.h"
 #include "server/migrate/container_image.h"
 #include "server/migrate/old_log.h"
+#include "server/migrate/topic_salvage.h"
 
 namespace millrace::migrate {
 
@@ -48,8 +49,9 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
 using EventEnds = std::map<container::SegmentKey, std::vector<std::int64_t>>;
 
 // Pure. The second half of salvage(). `missing`: objects that the snapshot refers to, and that cannot be read.
+// `kept` has what remains of the segments in the image's topics.
 void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set<container::ObjectId>& missing,
-                    SalvagedContainer& into, const EventEnds& event_ends = {});
+                    SalvagedContainer& into, const EventEnds& event_ends = {}, const KeptFrames& kept = {});
 
 // Pure. Merges the segments that remain of transactions whose commit had begun in any container.
 void finish_commits(const Commits& commits, SalvagedContainer& salvaged);

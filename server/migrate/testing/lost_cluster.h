@@ -6,6 +6,7 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -55,10 +56,12 @@ struct Recovered {
         std::int64_t start = 0;
         std::string bytes;
         std::int64_t last_event_number = 0;
+        std::optional<container::SegmentFrames> frames{};
     };
 
     SalvagedContainer salvaged;
     std::map<std::string, Segment> segments;
+    container::Partitions partitions;
     std::vector<storage::ObjectName> leftovers;
 };
 
@@ -105,6 +108,7 @@ public:
         return result ? std::move(*result) : Recovered{};
     }
 
+    std::function<void(controller::backup::SegmentStates&)> reconcile;  // stands for the copy of the metadata
     sim::World world;
     sim::Node& node = world.add_node("tool");
     const std::unique_ptr<storage::LongTermStorage> storage =
@@ -128,6 +132,8 @@ private:
         MR_CO_TRY(salvaged, co_await salvage(*storage, kContainer, listed, {0, false, nodes.empty() ? nullptr : &old}));
         finish_commits(salvaged.commits, salvaged);
         MR_CO_TRY_VOID(co_await sort_leftovers(*storage, listed, salvaged));
+        if (reconcile) reconcile(salvaged.states);
+        MR_CO_TRY_VOID(co_await find_raised_starts(*storage, kContainer, salvaged.states, salvaged.image));
         apply_states(salvaged.states, 1, salvaged.image);
         result.leftovers = kept_leftovers(listed, salvaged.image);
         storage::ObjectName name{kContainer, first_epoch_of(++generation_), 1};
@@ -142,6 +148,7 @@ private:
         for (const auto& segment : owner.container.segments()) {
             result.segments[segment->name] = co_await read_all(owner.container, *segment);
         }
+        result.partitions = owner.container.partitions();
         co_await owner.container.close();
         co_return result;
     }
@@ -149,6 +156,7 @@ private:
     static Task<Recovered::Segment> read_all(container::Container& container, const container::Segment& segment) {
         Recovered::Segment found{segment.committed.start_offset, "",
                                  container.attribute(segment.name, WriterId{{std::byte{7}}}).value};
+        if (segment.topic) found.frames = segment.topic->committed;
         while (found.start + std::ssize(found.bytes) < segment.committed.length) {
             container::ReadCursor cursor = container.open_read(segment.name, found.start + std::ssize(found.bytes));
             const container::ReadOutcome outcome = co_await container.read_back(cursor, 1 << 20);

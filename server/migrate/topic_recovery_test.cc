@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Recovers topics with and without their logs, and with lost objects.
+#include <gtest/gtest.h>
+
+#include "segmentstore/container/testing/topic_frames.h"
+#include "server/migrate/testing/old_log_fixture.h"
+
+namespace millrace::migrate::testing {
+namespace {
+
+using container::Listed;
+using container::RecordOffset;
+using container::SegmentFrames;
+using container::TestBatch;
+
+class TopicRecovery : public OldLogTest {
+protected:
+    TopicRecovery() {
+        for (const std::int32_t number : {2, 3})
+            owner().create_in_partition(container::test_segment(number), {}, container::test_spec(number));
+        settle();
+    }
+
+    container::Container& owner() { return owner_->container; }
+    // Each batch has two records, and three batches fill a span.
+    void produce(int batches = 1, std::size_t padding = 100'000) {
+        for (; batches > 0; --batches) {
+            ++id_;
+            owner().produce(name,
+                            TestBatch{id_, 2, id_, {5, 0, std::exchange(sequence_, sequence_ + 2)}, padding}.make());
+            settle();
+        }
+    }
+    void append_event(const std::string& segment) {
+        append_bytes(std::string{as_text(container::test_event(++id_).view())}, segment);
+    }
+    container::ObjectId newest_object() { return owner().find(name)->tiered.extents().back().object; }
+    void lose(container::ObjectId object) {
+        stop();
+        ASSERT_TRUE(world.run([&] { return storage->remove({kContainer, object.epoch, object.sequence}); }).ok());
+    }
+
+    // Also checks the index, and the state that the controller gets.
+    std::vector<Listed> listed(const Recovered& result, const std::string& segment) {
+        const Recovered::Segment& found = result.segments.at(segment);
+        const SegmentFrames& frames = found.frames.value();
+        const ByteView bytes = as_bytes(found.bytes);
+        const Result<void> checked = world.run(
+            [&] { return check_frames(frames, container::reader_of_bytes(bytes, frames.start.frame.stored)); });
+        EXPECT_TRUE(checked.ok()) << checked.error().to_string();
+        const controller::backup::SegmentState& state = result.salvaged.states.at(segment);
+        EXPECT_EQ(state.start, frames.start.event.number());
+        EXPECT_EQ(state.length, frames.end.event.number());
+        EXPECT_EQ(state.policy.partition.value().topic, "t");
+        return container::list_frames(bytes, frames.start.frame).frames;
+    }
+    static Listed batch(std::uint32_t id) { return {id, 2 * (id - 1), 2, 2000 * (id - 1), 2000, id}; }
+    const container::Partition& partition(const Recovered& result) const { return *result.partitions.find(name); }
+
+    const std::string name = container::test_segment(2);
+    const std::string other = container::test_segment(3);
+    std::uint32_t id_ = 0;
+    std::int32_t sequence_ = 0;
+};
+
+// The parameter is the step during which the snapshot is taken.
+class TopicRecoveryFromLog : public TopicRecovery, public ::testing::WithParamInterface<std::size_t> {};
+
+TEST_P(TopicRecoveryFromLog, HasExactlyTheCommittedState) {
+    const std::string transaction = container::test_transaction(name);
+    const auto start = [this] { return owner().find(name)->topic->committed.start; };
+    const std::vector<std::function<void()>> steps{
+        [&] { produce(3, 10); },
+        [&] { create(transaction); },
+        [&] { append_event(transaction); },
+        [&] {
+            owner().truncate_topic(*owner().find(name),
+                                   {start().frame, container::EventPosition{1000}, RecordOffset{1}});
+        },
+        [&] { merge(name, transaction); },
+        [&] { owner().configure_partition(name, {.version = 3}); },
+        [&] { owner().create_in_partition(container::test_segment(2, 1), {}, container::test_spec(2)); },
+        [&] { owner().seal(name); },
+        [&] { produce(2, 10); },
+        [&] { owner().remove(other); }};
+    for (std::size_t step = 0; step < steps.size(); ++step) {
+        if (step == GetParam()) {
+            // The snapshot follows the window, so it includes this step, whose bytes only the log has.
+            log_->set_unavailable(true);
+            owner().tier_now();
+            ASSERT_TRUE(world.run_until([&] { return owner().counts().windows > 0; }, 1min));
+        }
+        steps[step]();
+        settle();
+        if (step != GetParam()) continue;
+        ASSERT_TRUE(world.run_until([&] { return log_->truncations() > 0; }, 1min));
+        settle();
+        log_->set_unavailable(false);
+    }
+    const container::Partitions partitions = owner().partitions();
+    const SegmentFrames frames = owner().find(name)->topic->committed;
+    add_ledger(0);
+    const Recovered result = recovered();
+    EXPECT_EQ(result.salvaged.coverage, controller::backup::LogCoverage::kWhole);
+    EXPECT_TRUE(result.partitions == partitions);
+    EXPECT_TRUE(result.segments.at(name).frames == frames);
+    EXPECT_EQ(listed(result, name).size(), 4u);
+    EXPECT_EQ(listed(result, container::test_segment(2, 1)).at(0).offset, 7);
+}
+
+INSTANTIATE_TEST_SUITE_P(Steps, TopicRecoveryFromLog, ::testing::Values(1, 3, 4, 5, 8, 99));
+
+TEST_F(TopicRecovery, WithoutTheLogCutsAtATieredFrameAndSkipsOffsets) {
+    produce(4);
+    owner().seal(other);
+    owner().tier_now();
+    ASSERT_TRUE(world.run_until([&] { return owner().counts().windows > 0; }, 1min));
+    produce(1);
+    world.run_for(5s);
+    produce(3);
+    const Recovered result = recovered({});
+    EXPECT_EQ(result.salvaged.lost_bytes, 2000);
+    EXPECT_EQ(listed(result, name), (std::vector{batch(1), batch(2), batch(3), batch(4)}));
+    EXPECT_EQ(partition(result).end.number(), 10 + kRecoveryOffsetGap);
+    EXPECT_TRUE(partition(result).producers.empty()) << "a lost batch must not count as a duplicate";
+    EXPECT_EQ(result.partitions.find(other)->end, RecordOffset{0});
+    const sim::ScopedMutant mutant{"recover.offsets_are_reused"};
+    EXPECT_LT(partition(recover({})).end.number(), 16);
+}
+
+TEST_F(TopicRecovery, BeginsAtAMarkAfterALostObject) {
+    produce(2);
+    tier();
+    const container::ObjectId first = newest_object();
+    produce(100);
+    tier();
+    ASSERT_TRUE(owner().find(name)->topic->committed.marks.front().has_index());
+    lose(first);
+    const Recovered result = recovered({});
+    const std::vector<Listed> left = listed(result, name);
+    ASSERT_EQ(left.size(), 99u);
+    EXPECT_EQ(left.front(), batch(4));
+    EXPECT_EQ(partition(result).start, RecordOffset{6});
+}
+
+TEST_F(TopicRecovery, EndsBeforeALostObjectThatHasItsIndex) {
+    produce(80);
+    tier();
+    produce(20);
+    tier();
+    ASSERT_TRUE(owner().find(name)->topic->committed.marks.front().has_index());
+    const container::ObjectId last = newest_object();
+    add_ledger(0);
+    lose(last);
+    const Recovered result = recovered();
+    EXPECT_EQ(listed(result, name).back(), batch(80));
+    EXPECT_EQ(partition(result).end, RecordOffset{200}) << "the log says which offsets were given out";
+}
+
+TEST_F(TopicRecovery, FinishesACommitWithOffsetsThatNoRecordHasHad) {
+    for (const std::string& parent : {other, name}) {
+        create(container::test_transaction(parent));
+        append_event(container::test_transaction(parent));
+    }
+    append_event(name);
+    merge(other, container::test_transaction(other));
+    // One disk cannot prove where the log ends.
+    add_ledger(0);
+    const Recovered result = recovered({1});
+    const std::vector<Listed> frames = listed(result, name);
+    ASSERT_EQ(frames.size(), 2u);
+    EXPECT_EQ(frames[1].id, 2u);
+    EXPECT_EQ(frames[1].offset, 1 + kRecoveryOffsetGap);
+    EXPECT_EQ(partition(result).end.number(), 2 + kRecoveryOffsetGap);
+}
+
+TEST_F(TopicRecovery, KeepsTheFrontThatItsSegmentUses) {
+    produce(2);
+    const auto segment = owner().find(name);
+    const SegmentFrames before = segment->topic->committed;
+    const Bytes kept{TestBatch{2, 1}.frame(3)};
+    std::shared_ptr<const container::Segment> front;
+    for (int attempt = 0; attempt < 2; ++attempt) {
+        front = owner().create_front(*segment, {}).front;
+        owner().append_to_front(*front, {&kept, 1});
+    }
+    ASSERT_EQ(world.run([&] { return owner().finish_front(front); }), container::Status::kOk);
+    ASSERT_EQ(owner().switch_front(*segment, front.get(), before.start, {before.end, before.end.event, {}}).status,
+              container::Status::kOk);
+    world.run_for(5s);
+    produce(1);
+    tier();
+    const std::string front_name = front->name;
+    const Recovered result = recovered({});
+    EXPECT_EQ(result.segments.size(), 4u);
+    EXPECT_EQ(result.segments.at(front_name).bytes, as_text(kept));
+    EXPECT_EQ(listed(result, name), std::vector{batch(3)});
+    EXPECT_EQ(partition(result).start, RecordOffset{0});
+}
+
+TEST_F(TopicRecovery, FollowsTheTruncationsAndPartitionsOfTheMetadata) {
+    produce(5);
+    tier();
+    const std::string unknown = container::test_segment(4);
+    reconcile = [&](controller::backup::SegmentStates& states) {
+        states.at(name).start = 8000;
+        states.at(name).policy.partition->settings.version = 9;
+        states.at(other).start = states.at(other).length = 500;
+        states[unknown] = {.start = 70, .length = 70, .policy = {.partition = container::test_spec(4)}, .is_new = true};
+    };
+    const Recovered result = recovered({});
+    EXPECT_EQ(listed(result, name), std::vector{batch(5)});
+    EXPECT_EQ(partition(result).start, RecordOffset{8});
+    EXPECT_EQ(partition(result).spec.settings.version, 9);
+    EXPECT_TRUE(listed(result, other).empty());
+    EXPECT_TRUE(listed(result, unknown).empty());
+    EXPECT_EQ(result.partitions.find(unknown)->start.number(), kRecoveryOffsetGap);
+}
+
+}  // namespace
+}  // namespace millrace::migrate::testing

@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/migrate/topic_salvage.h"
+
+#include <algorithm>
+
+#include "common/runtime/mutant.h"
+#include "segmentstore/state/frame_walks.h"
+#include "segmentstore/state/topic_change.h"
+#include "segmentstore/tiering/object_writer.h"
+#include "server/migrate/intact_run.h"
+#include "server/migrate/row_replay.h"
+
+namespace millrace::migrate {
+
+namespace {
+
+using container::EventPosition;
+using container::ObjectId;
+using container::RecordOffset;
+using container::SegmentFrames;
+using container::SegmentKey;
+using container::SnapshotSegment;
+using container::StoredPosition;
+using container::TieredExtent;
+using container::TopicCut;
+using container::TopicRole;
+
+// The bytes that only the log has are not available yet.
+Task<Result<Bytes>> read_row(storage::ObjectStorage& storage, ContainerId id, const SnapshotSegment& row,
+                             const std::set<ObjectId>& missing, std::int64_t position) {
+    const auto extent = std::ranges::upper_bound(row.extents, position, {}, &TieredExtent::end);
+    if (extent == row.extents.end() || extent->offset > position || is_logged(*extent) ||
+        missing.contains(extent->object))
+        co_return Bytes{};
+    const Result<Bytes> bytes =
+        co_await tiering::read_extent(storage, {id, extent->object.epoch, extent->object.sequence},
+                                      {0, 0, extent->position, extent->length, extent->crc});
+    if (!bytes && bytes.error().is(ErrorCode::kCorrupt))
+        co_return Error{ErrorCode::kCorrupt, bytes.error().detail() + ". Run the command again with --verify"};
+    if (!bytes) co_return bytes.error();
+    co_return bytes->slice(static_cast<std::size_t>(position - extent->offset));
+}
+
+container::ReadStored reader_of(storage::ObjectStorage& storage, ContainerId id, const SnapshotSegment& row,
+                                const std::set<ObjectId>& missing) {
+    return
+        [&storage, id, &row, &missing](StoredPosition at) { return read_row(storage, id, row, missing, at.number()); };
+}
+
+// The next owner deletes a front that this drops.
+void raise_start(SegmentFrames& frames, const container::TopicPlace& frame, EventPosition position,
+                 ContainerImage& image) {
+    const bool keeps_front = position < frame.event;
+    const TopicCut cut{frame, position,
+                       keeps_front ? frames.start.offset : std::max(frames.start.offset, frame.offset)};
+    frames.truncate({frames.truncations + 1, cut, keeps_front ? frames.front : SegmentKey{}, frames.front_times});
+    image.topics.partitions.follow(frames, {}, image.wall_ms);
+}
+
+void create_partition_segment(const controller::backup::SegmentState& state, const SnapshotSegment& row,
+                              ContainerImage& image) {
+    const PartitionSpec& spec = *state.policy.partition;
+    const container::Partition* const partition =
+        image.topics.partitions.find(container::partition_name(row.name, spec));
+    const RecordOffset first = partition != nullptr ? partition->end : RecordOffset{image.first_new_offset};
+    const container::TopicChange creation{
+        .type = container::OperationType::kCreateSegment,
+        .creation = {TopicRole::kPartition, spec, {StoredPosition{0}, EventPosition{state.length}, first, 0}}};
+    apply_topic_change(creation, image.wall_ms, {row.key, row.name, image.topics.segments[row.key]},
+                       image.topics.partitions);
+}
+
+}  // namespace
+
+Task<Result<KeptFrames>> recount_topics(storage::ObjectStorage& storage, ContainerId id, container::Snapshot& snapshot,
+                                        const container::SnapshotTopics& topics, const std::set<ObjectId>& missing) {
+    KeptFrames kept;
+    std::set<SegmentKey> fronts;
+    // A front has a higher key than its segment.
+    for (const SnapshotSegment& row : snapshot.segments) {
+        const auto found = topics.segments.find(row.key);
+        if (found == topics.segments.end() || row.merged || found->second.role == TopicRole::kLargeEvent) continue;
+        if (found->second.role == TopicRole::kFront && !fronts.contains(row.key)) continue;
+        const auto [begin, end] = longest_intact_range(row, missing);
+        Result<SegmentFrames> frames = co_await container::keep_frames(
+            found->second, StoredPosition{begin}, StoredPosition{end}, reader_of(storage, id, row, missing));
+        if (!frames) co_return std::move(frames).error().while_doing("segment '" + row.name + "'");
+        fronts.insert(frames->front);
+        kept.emplace(row.key, std::move(*frames));
+    }
+    for (auto& [key, frames] : kept) {
+        if (frames.front == SegmentKey{}) continue;
+        const auto front = kept.find(frames.front);
+        const bool is_intact = front != kept.end() && front->second == topics.segments.at(frames.front);
+        // Offsets may have gaps, but the event positions of a front must reach those of its segment.
+        if (is_intact || (front != kept.end() && frames.start.event >= frames.start.frame.event)) continue;
+        const TopicCut& start = frames.start;
+        frames.truncate(
+            {frames.truncations + 1,
+             {start.frame, std::max(start.event, start.frame.event), std::max(start.offset, start.frame.offset)}});
+    }
+    std::erase_if(snapshot.segments, [&](const SnapshotSegment& row) {
+        const auto found = topics.segments.find(row.key);
+        return found != topics.segments.end() && found->second.role == TopicRole::kFront && !kept.contains(row.key);
+    });
+    co_return kept;
+}
+
+void fit_row(const SegmentFrames& frames, SnapshotSegment& row) {
+    row.start_offset = frames.start.frame.stored.number();
+    row.length = row.tiered_end = frames.end.stored.number();
+    std::erase_if(row.extents, [&row](const TieredExtent& one) {
+        return row.start_offset == row.length || one.end() <= row.start_offset || one.offset >= row.length;
+    });
+}
+
+std::size_t settle_partitions(const container::SnapshotTopics& before, bool is_whole, ContainerImage& image) {
+    container::SnapshotTopics& topics = image.topics;
+    const std::int64_t gap = is_whole || MR_MUTANT("recover.offsets_are_reused") ? 0 : kRecoveryOffsetGap;
+    image.first_new_offset = gap;
+    std::size_t gaps = 0;
+    for (const auto& [name, partition] : before.partitions.all()) {
+        bool is_cut = false;
+        for (const SegmentKey key : partition.segments) {
+            const SegmentFrames& frames = topics.segments.at(key);
+            is_cut = is_cut || frames.end != before.segments.at(key).end;
+            if (frames.start != before.segments.at(key).start) topics.partitions.follow(frames, {}, image.wall_ms);
+        }
+        // A sealed partition has given out all its offsets.
+        const bool may_have_grown = gap > 0 && !partition.open.empty();
+        if (may_have_grown) ++gaps;
+        if (may_have_grown || is_cut) topics.partitions.skip_to(name, partition.end + (may_have_grown ? gap : 0));
+    }
+    return gaps;
+}
+
+std::optional<PartitionSpec> spec_of(const container::SnapshotTopics& topics, SegmentKey key) {
+    const auto found = topics.segments.find(key);
+    if (found == topics.segments.end() || found->second.role != TopicRole::kPartition) return std::nullopt;
+    PartitionSpec spec = topics.partitions.find(found->second.partition)->spec;
+    spec.segment_keys = found->second.keys;
+    return spec;
+}
+
+bool merge_frames(SnapshotSegment& parent, const SnapshotSegment& source, std::int64_t time_ms, ContainerImage& image) {
+    SegmentFrames* const frames = image.topics.find(parent.key);
+    const SegmentFrames* const merged = image.topics.find(source.key);
+    if (container::topic_merge_problem(frames, merged) != nullptr) return false;
+    if (frames == nullptr || source.length == 0) return true;
+    ByteBuffer stamp;
+    container::encode_stamp_frame(image.topics.partitions.find(frames->partition)->end,
+                                  std::max<std::int64_t>(time_ms, 0), stamp);
+    frames->advance(container::parse_frame(stamp.view()).value(), time_ms);
+    frames->adopt(*merged, time_ms);
+    image.topics.partitions.follow(*frames, {}, image.wall_ms);
+    const std::int64_t stamp_at = std::exchange(parent.length, parent.length + std::ssize(stamp));
+    image.added[parent.key].emplace(stamp_at, std::move(stamp));
+    return true;
+}
+
+Task<Result<void>> find_raised_starts(storage::ObjectStorage& storage, ContainerId id,
+                                      const controller::backup::SegmentStates& states, ContainerImage& image) {
+    const std::set<ObjectId> none;
+    for (const SnapshotSegment& row : image.segments) {
+        SegmentFrames* const frames = image.topics.find(row.key);
+        const auto state =
+            frames != nullptr && frames->role == TopicRole::kPartition ? states.find(row.name) : states.end();
+        if (state == states.end()) continue;
+        const EventPosition start{state->second.start};
+        if (start <= frames->start.event || start >= frames->end.event) continue;
+        const Result<container::TopicPlace> frame =
+            co_await container::find_frame(*frames, start, reader_of(storage, id, row, none));
+        if (!frame) co_return Error{frame.error()}.while_doing("segment '" + row.name + "'");
+        raise_start(*frames, *frame, start, image);
+    }
+    co_return ok();
+}
+
+bool apply_topic_state(const controller::backup::SegmentState& state, SnapshotSegment& row, ContainerImage& image) {
+    if (state.is_new && state.policy.partition) create_partition_segment(state, row, image);
+    SegmentFrames* const frames = image.topics.find(row.key);
+    if (frames == nullptr) return false;
+    if (frames->role == TopicRole::kPartition) {
+        if (state.policy.partition)
+            image.topics.partitions.configure(frames->partition, state.policy.partition->settings);
+        const EventPosition start{state.start};
+        // The truncation may lie beyond the bytes that remain.
+        frames->end.event = std::max(frames->end.event, start);
+        if (start > frames->start.event)
+            raise_start(*frames, start == frames->end.event ? frames->end : frames->start.frame, start, image);
+    }
+    fit_row(*frames, row);
+    return true;
+}
+
+}  // namespace millrace::migrate
