@@ -25,8 +25,8 @@ millrace_library(cli
     transfer/atomic_write.cc transfer/group_read.cc transfer/last_events.cc transfer/stream_read.cc
     transfer/stream_write.cc transfer/write_run.cc
   USES access auth base bookie client cluster config controller frontend http http_client inspect keyvalue_rocksdb limits load log
-    migrate model node node_process os process proto rpc rpc_grpc runtime runtime_asio schema security settings store
-    standalone state storage_s3 tables telemetry tls transport wire
+    migrate model node node_process os process proto rest rpc rpc_grpc runtime runtime_asio schema security settings store
+    standalone state storage_s3 tables telemetry tiering tls transport wire
   LIBRARIES CLI11::CLI11 nlohmann_json::nlohmann_json ${MILLRACE_RE2}
   UNOPTIMIZED commands/ command_tree.cc completion.cc help_format.cc reference_page.cc run.cc settings_options.cc
   # These handle passwords.

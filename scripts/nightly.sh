@@ -216,6 +216,7 @@ night_http() {
     mkdir -p build/nginx
     [[ -x build/nginx/usr/sbin/nginx ]] || (cd build/nginx && apt-get download -qq nginx && dpkg-deb --extract nginx_*.deb .)
     /usr/bin/python3 -B "$system/server/http_proxy_test.py"
+    TEST_TIER=night python3 -B "$system/server/watching_test.py"
     HTTP_KILLS=50 /usr/bin/python3 -B "$system/server/http_faults_test.py"
     HTTP_KILLS=20 HTTP_CLUSTER=1 /usr/bin/python3 -B "$system/server/http_faults_test.py"
     HTTP_SEGMENTS=9900 /usr/bin/python3 -B "$system/server/http_faults_test.py"

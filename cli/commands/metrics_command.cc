@@ -13,6 +13,7 @@
 #include "common/auth/authenticator.h"
 #include "common/http/http_metrics.h"
 #include "common/limits/limits_metrics.h"
+#include "common/telemetry/audit_log.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/metrics.h"
 #include "common/telemetry/process_metrics.h"
@@ -29,8 +30,11 @@
 #include "segmentstore/store/placement.h"
 #include "segmentstore/store/server_metrics.h"
 #include "segmentstore/tables/table_metrics.h"
+#include "segmentstore/tiering/untiered_age.h"
 #include "server/node/node_metrics.h"
 #include "server/process/engine_metrics.h"
+#include "server/process/operator_metrics.h"
+#include "server/rest/sampler.h"
 #include "server/security/rpc_metrics.h"
 #include "server/security/security_metrics.h"
 
@@ -52,6 +56,11 @@ std::vector<telemetry::MetricAbout> every_metric() {
     const controller::time::WatermarkMetrics watermarks;
     const controller::transactions::TransactionMetrics transactions;
     const server::NodeMetrics node;
+    const server::NodeProcessMetrics node_process;
+    tiering::untiered_age_gauge(ContainerId{0});
+    server::publish_version();
+    server::publish_space("data", {});
+    server::rest::Sampler::describe_metrics();
     server::RpcMetrics calls{"other"};
     calls.errors.count(ErrorCode::kInternal);
     const server::EngineMetrics engine;
@@ -60,6 +69,7 @@ std::vector<telemetry::MetricAbout> every_metric() {
     const limits::LimitsMetrics limited;
     limits::LimitsMetrics::stored_bytes("other");
     const server::SecurityMetrics security;
+    const audit::AuditMetrics audited;
     controller::access::GuardMetrics guard;
     guard.refusals.count(ErrorCode::kInternal);
     auth::Authenticator::describe_metrics();

@@ -10,15 +10,16 @@ AuthService::AuthService(const Runtime& runtime, const AuthOptions& options)
     watchers_.emplace_back(runtime, "token key file", options.token_key_file, kMaxKeyFileBytes,
                            [this](std::string_view text) { return tokens_.load_keys(text); });
     if (!options.users_file.empty()) {
-        watchers_.emplace_back(runtime, "users file", options.users_file, kMaxUsersFileBytes,
-                               [this, path = options.users_file](std::string_view text) -> Result<void> {
-                                   MR_TRY(Users users, Users::parse(text));
-                                   for (const std::string& warning : users.warnings())
-                                       MR_LOG_WARN("users file has a needless entry", {"path", path},
-                                                   {"reason", warning});
-                                   authenticator_.set_users(std::move(users));
-                                   return ok();
-                               });
+        watchers_.emplace_back(
+            runtime, "users file", options.users_file, kMaxUsersFileBytes,
+            [this, path = options.users_file, on_users = options.on_users](std::string_view text) -> Result<void> {
+                MR_TRY(Users users, Users::parse(text));
+                for (const std::string& warning : users.warnings())
+                    MR_LOG_WARN("users file has a needless entry", {"path", path}, {"reason", warning});
+                if (on_users) on_users(users);
+                authenticator_.set_users(std::move(users));
+                return ok();
+            });
     }
     if (!options.jwt_keys_file.empty()) {
         watchers_.emplace_back(runtime, "JWT keys file", options.jwt_keys_file, kMaxKeyFileBytes,

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <list>
 #include <memory>
 #include <optional>
@@ -24,6 +25,7 @@ struct AuthOptions {
     std::optional<KeySource> jwt_keys_source;
     std::chrono::seconds token_life = kDefaultTokenLife;
     AuthenticatorOptions authenticator;
+    std::function<void(const Users&)> on_users{};  // sees each version of the users file that comes into force
 };
 
 class AuthService {

@@ -9,6 +9,7 @@
 #include "common/auth/password_checker.h"
 #include "common/auth/text.h"
 #include "common/runtime/crossing.h"
+#include "common/telemetry/audit.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/metrics.h"
 
@@ -62,6 +63,10 @@ Result<Identity> recorded(const MethodMetrics& method, std::string_view user, co
         method.deferred.add();
         MR_LOG_WARN("authentication deferred", {"method", method.name}, {"peer", credentials.peer},
                     {"reason", result.error().detail()});
+    }
+    if (!result) {
+        audit::refused({.user = std::string{user}, .peer = credentials.peer, .action = "login", .detail = method.name},
+                       result.error().detail());
     }
     return result;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Records changes and refusals in the process's audit log (docs/operate/audit.md). Without one, these calls only run
+// Records changes and refusals in the process's audit log (docs/formats/audit.md). Without one, these calls only run
 // the work. An entry must hold no secret and no event. Any thread.
 //
 //     audit::refused({.user = name, .peer = peer, .action = "read", .object = "shop/orders"}, error.detail());

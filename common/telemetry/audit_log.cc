@@ -58,17 +58,25 @@ std::string line_of(std::string head, const Outcome& outcome) {
     return head + "}\n";
 }
 
-// Returns the last kTailBytes of the file, after it has cut off what an interrupted append has left.
+// Returns the last kTailBytes of the file, after it has removed the broken lines of an interrupted append.
 Task<Result<std::string>> mend_tail(File& file) {
     MR_CO_TRY(const std::uint64_t size, co_await file.size());
     const std::uint64_t begin = size - std::min(size, kTailBytes);
     std::string tail(size - begin, '\0');
     MR_CO_TRY_VOID(co_await file.read_at(begin, std::as_writable_bytes(std::span{tail})));
-    // After a loss of power, a block that was not written reads as zeros.
-    const std::size_t last_end = tail.rfind('\n', tail.find('\0'));
-    const std::size_t whole = last_end == tail.npos ? 0 : last_end + 1;
-    if (whole < tail.size()) MR_CO_TRY_VOID(co_await file.truncate(begin + whole));
-    tail.resize(whole);
+    const auto start_of_line = [&tail](std::size_t at) {
+        const std::size_t end = tail.rfind('\n', at);
+        return end == tail.npos ? 0 : end + 1;
+    };
+    tail.resize(start_of_line(tail.npos));
+    if (begin + tail.size() < size) MR_CO_TRY_VOID(co_await file.truncate(begin + tail.size()));
+    // After a loss of power, a block that was not written reads as zeros. Blanks keep the whole lines after it.
+    for (std::size_t hole = tail.find('\0'); hole != tail.npos; hole = tail.find('\0', hole)) {
+        const std::size_t from = start_of_line(hole);
+        const std::string blanks(tail.find('\n', hole) - from, ' ');
+        MR_CO_TRY_VOID(co_await file.write_at(begin + from, as_bytes(blanks)));
+        tail.replace(from, blanks.size(), blanks);
+    }
     // A killed process may have left lines in the page cache only.
     MR_CO_TRY_VOID(co_await file.sync());
     co_return tail;
@@ -249,13 +257,17 @@ void AuditLog::refused(const Entry& entry, std::string_view reason) {
 
 Task<void> AuditLog::write_refusals(bool ends_period) {
     std::string lines;
+    std::uint64_t own_lines = 0;
+    std::uint64_t counted_only = 0;
     const auto count_omitted = [&](const std::string& host, std::uint64_t count) {
+        counted_only += count;
         lines += head_of(runtime_.clock.wall_now(), "", {.peer = host, .action = "omitted"}) +
                  R"(,"result":"refused","reason":"too many refusals","count":)" + std::to_string(count) + "}\n";
     };
     {
         const std::lock_guard lock{refusals_mutex_};
         lines = std::exchange(refusals_, {});
+        own_lines = static_cast<std::uint64_t>(std::ranges::count(lines, '\n'));
         if (ends_period) {
             for (const auto& [host, count] : std::exchange(refusals_by_host_, {})) {
                 if (count > kRefusalsPerHost) count_omitted(host, count - kRefusalsPerHost);
@@ -268,14 +280,13 @@ Task<void> AuditLog::write_refusals(bool ends_period) {
         if (ends_period) refusals_trouble_.clear();
         co_return;
     }
-    const auto count = static_cast<std::uint64_t>(std::ranges::count(lines, '\n'));
     const Permits::Permit permit = co_await writing_.take();
     const Result<void> written = co_await append_refusals(std::move(lines));
     note_trouble(refusals_trouble_, written);
     if (written) co_return;
-    metrics_.omitted.add(count);
+    metrics_.omitted.add(own_lines);
     const std::lock_guard lock{refusals_mutex_};
-    refusals_of_others_ += count;
+    refusals_of_others_ += own_lines + counted_only;
 }
 
 Task<Result<void>> AuditLog::append_refusals(std::string lines) {

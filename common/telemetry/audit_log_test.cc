@@ -42,7 +42,7 @@ struct AuditedMachine {
         const ByteBuffer bytes = node.disk().contents("/audit/" + file);
         std::vector<nlohmann::json> all;
         for (const std::string_view line : split(as_text(bytes.view()), "\n"))
-            all.push_back(nlohmann::json::parse(line));
+            if (!trimmed(line).empty()) all.push_back(nlohmann::json::parse(line));
         return all;
     }
 
@@ -119,6 +119,20 @@ TEST(AuditLog, AFileAtItsLimitLosesNothingThroughARestart) {
     machine.world.run([&] { return machine.node.runtime().disk.rename("/audit/changes.jsonl", "/audit/old"); }).value();
     machine.close();
     EXPECT_EQ(machine.lines("old").size() + machine.lines("changes.jsonl").size(), 8u);
+}
+
+TEST(AuditLog, AHoleCostsOnlyItsOwnLines) {
+    AuditedMachine machine;
+    machine.open();
+    for (const char* object : {"a", "b", "c"}) ASSERT_TRUE(machine.run_change(object));
+    machine.close();
+    const std::size_t size = machine.node.disk().contents("/audit/changes.jsonl").size();
+    machine.node.disk().overwrite("/audit/changes.jsonl", size / 2, as_bytes(std::string(10, '\0')));
+    machine.open();
+    machine.close();
+    const auto lines = machine.lines("changes.jsonl");
+    ASSERT_EQ(lines.size(), 2u);
+    EXPECT_EQ(lines[1].at("object"), "c");
 }
 
 TEST(AuditLog, AFloodOfRefusalsIsCountedAndBounded) {

@@ -7,6 +7,7 @@
 #include <list>
 #include <map>
 
+#include "common/telemetry/audit.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/metrics.h"
 #include "common/telemetry/rate_limit.h"
@@ -163,6 +164,10 @@ private:
             if (!closed_) report(pending->stopped, session.peer() + what, true);
         } else if (outcome.failure) {
             report(outcome.failure->reason, outcome.failure->error.detail(), outcome.heard);
+            if (std::string_view{outcome.failure->reason} == reason::kCertificate) {
+                audit::refused({.peer = session.peer(), .action = "login", .detail = "certificate"},
+                               outcome.failure->error.detail());
+            }
             co_await send_refusal(session, *outcome.failure);
             stop(pending, reason::kClosed);
         } else {

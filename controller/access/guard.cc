@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/telemetry/log.h"
+#include "controller/access/audited.h"
 #include "controller/access/lookups.h"
 #include "controller/access/schema_calls.h"
 
@@ -65,7 +66,7 @@ public:
     static Task<Result<std::string>> handle(std::shared_ptr<Guard> self, const proto::ControllerMethod* row,
                                             rpc::Request request) {
         if (row != nullptr && row->resource == proto::Resource::kNone) {
-            co_return co_await self->run(*row, std::move(request));
+            co_return co_await self->run(*row, std::move(request), "");
         }
         auth::Credentials credentials{std::exchange(request.metadata[kAuthorization], {}), request.certificate_name,
                                       request.peer};
@@ -79,7 +80,7 @@ public:
                  "there is no call " + request.method.substr(0, kShownPathBytes) + " in the controller's protocol"});
         }
         // A node forwards only calls that it has checked, and adds the user's token to the reply itself.
-        if (identity->node) co_return co_await self->run(*row, std::move(request));
+        if (identity->node) co_return co_await self->run(*row, std::move(request), identity->name());
 
         // Besides these two, handlers read only the headers that nodes send to each other, which a user must not forge.
         std::erase_if(request.metadata,
@@ -89,23 +90,24 @@ public:
     }
 
 private:
-    Task<Result<std::string>> run(const proto::ControllerMethod& row, rpc::Request request) const {
-        return handlers_.at(row.path())(std::move(request));
+    Task<Result<std::string>> run(const proto::ControllerMethod& row, rpc::Request request,
+                                  std::string_view user) const {
+        return run_audited(row, handlers_.at(row.path()), std::move(request), user);
     }
 
     Task<Result<std::string>> handle_for(const Caller& caller, const proto::ControllerMethod& row,
                                          rpc::Request request) {
         const std::string peer = request.peer;
         const Result<Subject> subject = subject_of(row, request.body);
-        if (!subject) co_return refused(caller, row, peer, subject.error());
+        if (!subject) co_return refused(caller, row, request, subject.error());
         const Result<std::string> token = co_await authorize(caller, row, *subject);
         // Clients ask for missing groups in normal use, so that is no refusal.
         if (!token && token.error().is(ErrorCode::kNotFound)) co_return token;
-        if (!token) co_return refused(caller, row, peer, token.error());
+        if (!token) co_return refused(caller, row, request, token.error());
 
         Task<Result<std::string>> work = row.rule == proto::Rule::kListsReadable
                                              ? list_readable(handlers_, caller, row, std::move(request.body))
-                                             : run(row, std::move(request));
+                                             : run(row, std::move(request), caller.identity().name());
         Result<std::string> reply = without_blame(co_await std::move(work));
         if (row.log == proto::Log::kYes && !subject->routine) {
             MR_LOG_INFO("user asked for a change", {"user", caller.identity().name()}, {"call", row.name},
@@ -138,9 +140,11 @@ private:
         co_return tokens_.issue(identity.name(), grants, not_after);
     }
 
-    Error refused(const Caller& caller, const proto::ControllerMethod& row, const std::string& peer, Error error) {
+    Error refused(const Caller& caller, const proto::ControllerMethod& row, const rpc::Request& request, Error error) {
         MR_LOG_WARN("call refused", {"user", caller.identity().name()}, {"call", row.name}, {"reason", error},
-                    {"peer", peer});
+                    {"peer", request.peer});
+        if (audit::is_on() && error.is(ErrorCode::kPermissionDenied))
+            audit::refused(audit_entry(row, request, caller.identity().name()), error.detail());
         return counted(std::move(error));
     }
 

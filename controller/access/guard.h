@@ -41,8 +41,8 @@ struct GuardMetrics {
 std::unique_ptr<rpc::Rpc> guard_calls(std::unique_ptr<rpc::Rpc> inner, auth::Authenticator& authenticator,
                                       const auth::TokenAuthority& tokens, GuardOptions options = {});
 
-// Wraps `inner` to apply `admit` on a server without security. Such a server cannot tell a client from a node that
-// forwards a call, so it believes the call's headers.
+// Wraps `inner` to apply `admit` and the audit log on a server without security. Such a server cannot tell a client
+// from a node that forwards a call, so it believes the call's headers.
 std::unique_ptr<rpc::Rpc> limit_calls(std::unique_ptr<rpc::Rpc> inner, Admit admit);
 
 }  // namespace millrace::controller::access

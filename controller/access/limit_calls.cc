@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Applies the limits of scopes to the calls of a server without security.
+// Applies the limits of scopes and the audit log to the calls of a server without security.
 #include <utility>
 
+#include "controller/access/audited.h"
 #include "controller/access/guard.h"
 #include "controller/access/subject.h"
 #include "controller/transactions/router.h"
@@ -15,10 +16,10 @@ Task<Result<std::string>> run_admitted(Admit admit, const proto::ControllerMetho
                                        rpc::Request request) {
     // The handler answers a malformed request, as it does without limits.
     const Result<Subject> subject = subject_of(row, request.body);
-    if (subject && !subject->scope.empty() && !request.metadata.contains(transactions::kForwardedHeader)) {
+    if (admit && subject && !subject->scope.empty() && !request.metadata.contains(transactions::kForwardedHeader)) {
         MR_CO_TRY_VOID(co_await admit(subject->scope));
     }
-    co_return co_await handler(std::move(request));
+    co_return co_await run_audited(row, handler, std::move(request), "");
 }
 
 class LimitedRpc final : public rpc::Rpc {
@@ -29,7 +30,7 @@ public:
                                                      rpc::Handler otherwise) override {
         for (auto& [path, handler] : handlers) {
             const proto::ControllerMethod* const row = proto::find_method(path);
-            if (row == nullptr) continue;
+            if (row == nullptr || (!admit_ && row->log == proto::Log::kNo)) continue;
             handler = [admit = admit_, row, inner = handler](rpc::Request request) {
                 return run_admitted(admit, *row, inner, std::move(request));
             };
@@ -46,7 +47,7 @@ private:
 }  // namespace
 
 std::unique_ptr<rpc::Rpc> limit_calls(std::unique_ptr<rpc::Rpc> inner, Admit admit) {
-    if (!admit) return inner;
+    if (!admit && !audit::is_on()) return inner;
     return std::make_unique<LimitedRpc>(std::move(inner), std::move(admit));
 }
 

@@ -6,6 +6,7 @@
 
 #include "common/auth/rules.h"
 #include "common/base/binary.h"
+#include "common/telemetry/audit.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/port/access.h"
 #include "segmentstore/port/answers.h"
@@ -181,6 +182,7 @@ wire::AuthTokenCheckFailed ConnectionAccess::refusal(wire::RequestId request, co
 
 Error ConnectionAccess::refuse(Refusal reason, Error error, std::string_view user) {
     shared_.metrics.refused(reason).add();
+    audit::refused({.user = std::string{user}, .peer = connection_.peer(), .action = "useDataPort"}, error.detail());
     if (const auto dropped = shared_.access.log.line(shared_.runtime.clock.now())) {
         MR_LOG_WARN("the data port refuses a peer", {"peer", connection_.peer()}, {"user", std::string{user}},
                     {"reason", error.detail()}, {"lines_dropped", *dropped});

@@ -70,9 +70,14 @@ void Mover::update_untiered() {
     const std::uint64_t bytes = parts_.table.bytes() - windows_.cursor_bytes();
     parts_.pace.change_untiered(std::exchange(untiered_bytes_, bytes), bytes);
     parts_.metrics.untiered_bytes.set(static_cast<double>(bytes));
+    // A recovery from the storage alone finds a window only through a snapshot.
+    if (!parts_.container.stopped()) age_.note(parts_.table.bytes(), snapshot_cursor_bytes_);
 }
 
-void Mover::leave_pace() { parts_.pace.change_untiered(std::exchange(untiered_bytes_, 0), 0); }
+void Mover::leave_pace() {
+    parts_.pace.change_untiered(std::exchange(untiered_bytes_, 0), 0);
+    age_.clear();
+}
 
 void Mover::on_committed(std::optional<LogPosition> end, MonotonicTime now) {
     if (parts_.table.cursor() != windows_.cursor()) {
@@ -309,6 +314,7 @@ Task<Result<void>> Mover::take_snapshot() {
     move.reset();
     snapshot_due_ = false;
     snapshot_cursor_bytes_ = windows_.cursor_bytes();
+    if (!parts_.container.stopped()) age_.note(parts_.table.bytes(), snapshot_cursor_bytes_);
     proved_at_ = parts_.clock.now();
     ++snapshots_anchored_;
     MR_CO_TRY_VOID(

@@ -30,6 +30,7 @@
 #include "segmentstore/tiering/steps.h"
 #include "segmentstore/tiering/storage_check.h"
 #include "segmentstore/tiering/turns.h"
+#include "segmentstore/tiering/untiered_age.h"
 #include "segmentstore/tiering/windows.h"
 
 namespace millrace::tiering {
@@ -130,6 +131,8 @@ private:
     StorageCheck check_{{steps_, parts_.clock, parts_.storage, parts_.table.objects(), snapshots_, compactor_,
                          [this] { prove_deaths_soon(); }},
                         options_};
+
+    UntieredAge age_{steps_.id(), parts_.clock};
 
     std::uint64_t untiered_bytes_ = 0;  // the value last reported to the Pace
     std::uint64_t released_ = 0;        // the last seen value of SegmentTable::released()

@@ -2,7 +2,7 @@
 #
 # events: appends and reads for callers that keep no state in the server, such as those of the REST API.
 millrace_library(events
-  SOURCES appender.cc batch.cc cursor.cc event_json.cc numbered_flow.cc numbered_request.cc sessions.cc shares.cc
+  SOURCES appender.cc batch.cc cursor.cc event_json.cc field_filter.cc numbered_flow.cc numbered_request.cc sessions.cc shares.cc
     tails.cc tickets.cc unpack.cc writing.cc
   USES auth base client frontend model runtime schema wire
   LIBRARIES ZLIB::ZLIB ${MILLRACE_ZSTD})

@@ -113,6 +113,7 @@ Result<void> Cursor::learn(SegmentId segment, const Result<wire::StreamSegmentIn
         offset = info->start_offset;
         truncated_ = true;
     }
+    if (only && segment != *only) offset = info->write_offset;
     reading.end = info->write_offset;
     reading.sealed = info->is_sealed;
     return ok();

@@ -30,6 +30,8 @@ public:
     Task<Result<void>> open(std::string from);
     // If set, open() asks this before it does any work for the segments of a position, which a caller can invent.
     std::function<Result<void>(std::size_t segments)> admit;
+    // If set before open(), the position passes the events of all other segments without reading them.
+    std::optional<SegmentId> only;
 
     // Returns some of the next events, from the segments in turns. It may return none even if has_work().
     // Call take() for any number of the first ones; the next peek() returns the others again.

@@ -52,12 +52,13 @@ bool EventView::decodes_this(const StoredEvent& event) const {
 }
 
 std::size_t EventView::bytes_needed(const StoredEvent& event) const {
-    return std::min(event.size, contains.empty() && !decodes_this(event) ? bytes_max : kBytesMax);
+    return std::min(event.size, !filters() && !decodes_this(event) ? bytes_max : kBytesMax);
 }
 
 std::string EventView::show(const StoredEvent& event, std::string_view decoded, std::string_view fault) const {
     const std::string_view bytes = as_text(event.data);
     if (!contains.empty() && !holds_text(bytes, contains) && !holds_text(decoded, contains)) return "";
+    if (where && !where->matches(decodes_this(event) ? decoded : bytes)) return "";
     std::string out;
     out.reserve(80 + std::min(bytes.size(), bytes_max));
     schema::append_integer(out.append("{\"segment\":"), event.segment.value);

@@ -4,12 +4,14 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "common/base/bytes.h"
 #include "common/model/segment_name.h"
 #include "common/schema/schema.h"
+#include "server/events/field_filter.h"
 
 namespace millrace::server::events {
 
@@ -30,11 +32,13 @@ struct EventView {
     bool decodes = false;
     std::string contains{};
     schema::Dialect dialect = schema::Dialect::kPlain;
+    std::optional<FieldFilter> where{};
 
+    bool filters() const { return !contains.empty() || where; }
     bool decodes_this(const StoredEvent& event) const;
     // The number of the event's bytes that show() needs.
     std::size_t bytes_needed(const StoredEvent& event) const;
-    // Returns "" if `contains` rules the event out. If decodes_this(), pass either `decoded` or its `fault`.
+    // Returns "" if a filter rules the event out. If decodes_this(), pass either `decoded` or its `fault`.
     std::string show(const StoredEvent& event, std::string_view decoded, std::string_view fault) const;
 };
 

@@ -35,8 +35,11 @@ Task<void> CopyKeeper::run() {
     Clock& clock = runtime_.clock;
     MonotonicTime due = clock.now();
     while (!gate_.closed()) {
+        if (is_responsible() && !current_at_) current_at_ = clock.now();
         if (!is_responsible()) {
             failing_since_.reset();
+            // Without ZooKeeper no node saves a copy, so the age goes on.
+            if (view_.is_current()) current_at_.reset();
         } else if (clock.now() >= due) {
             std::optional<Permits::Permit> permit{co_await saving_.take()};
             const Result<void> saved = co_await save();
@@ -64,10 +67,17 @@ Task<Result<void>> CopyKeeper::save_now() {
 Task<Result<void>> CopyKeeper::save() {
     if (gate_.closed()) co_return ok();
     const std::shared_ptr<metadata::MetadataStore> session = view_.session();
+    const MonotonicTime began = runtime_.clock.now();
     const Result<StoredCopy> copy = co_await save_metadata(runtime_, *session, *storage_, &last_);
     if (!copy) co_return copy.error();
+    if (current_at_) current_at_ = began;
     if (copy->is_new) MR_LOG_INFO("metadata saved in long-term storage", {"copy", "meta/" + copy->name.document()});
     co_return ok();
+}
+
+std::optional<std::chrono::nanoseconds> CopyKeeper::age() const {
+    if (!current_at_) return std::nullopt;
+    return runtime_.clock.now() - *current_at_;
 }
 
 std::string CopyKeeper::trouble() const {

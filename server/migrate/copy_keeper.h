@@ -27,6 +27,8 @@ public:
     Task<Result<void>> save_now();
     // Why copies have failed for a whole period; empty if they have not.
     std::string trouble() const;
+    // How long ago the last good copy began, or else this node became responsible. Empty while another node is.
+    std::optional<std::chrono::nanoseconds> age() const;
     // Close the session first, or this waits for a copy that is being read.
     Task<void> close();
 
@@ -43,6 +45,7 @@ private:
     controller::ClusterChanges changes_;
     LastCopy last_{changes_};
     std::optional<MonotonicTime> failing_since_;
+    std::optional<MonotonicTime> current_at_;
     std::string error_;
     Permits saving_{1};
     Signal closing_;

@@ -32,4 +32,13 @@ struct NodeMetrics {
         "millrace_cluster_suspicions_total", "Times that a watched node stopped answering this node's heartbeats");
 };
 
+// These exist from the start of the process on, while it may still wait for ZooKeeper.
+struct NodeProcessMetrics {
+    telemetry::Gauge& zookeeper_connected =
+        telemetry::gauge("millrace_cluster_zookeeper_connected_state", "1 while this node is connected to ZooKeeper");
+    telemetry::Gauge& metadata_copy_age = telemetry::gauge(
+        "millrace_cluster_metadata_copy_age_seconds",
+        "Time since the metadata's copy in long-term storage was last up to date, on the node that saves it");
+};
+
 }  // namespace millrace::server

@@ -19,6 +19,7 @@
 #include "server/os/machine.h"
 #include "server/os/output.h"
 #include "server/os/signals.h"
+#include "server/process/operator_metrics.h"
 #include "server/rest/api.h"
 #include "server/rest/node_record.h"
 #include "server/security/http_guard.h"
@@ -83,6 +84,12 @@ ServerProcess::ServerProcess(Runtime runtime, const ServerSettings& settings,
 int ServerProcess::run(const ServerSettings& settings, const std::optional<std::string>& node_host,
                        const Assemble& assemble, const Report& report) {
     log_line::set_level(settings.level());
+    const bool as_json = settings.log_format->word == "json";
+    if (as_json) log_line::write_as_json();
+    const Report report_as_json = [](const Error& error) {
+        MR_LOG_ERROR("the server exits", {"reason", error});
+        (void)log_line::flush(kLogFlushTimeout);
+    };
     raise_descriptor_limit();
     return_memory_in_background();
     // Logging has its own thread, so that a slow stderr blocks nothing else.
@@ -95,7 +102,7 @@ int ServerProcess::run(const ServerSettings& settings, const std::optional<std::
         options.blocking_threads = 8;  // leaves threads for metadata while tables wait for RocksDB
         AsioRuntime runtime{options};
         code = runtime.run_main([&]() -> Task<int> {
-            ServerProcess process{runtime.bundle(), settings, node_host, report};
+            ServerProcess process{runtime.bundle(), settings, node_host, as_json ? report_as_json : report};
             co_return co_await process.serve(runtime, assemble);
         });
     }
@@ -153,7 +160,20 @@ Task<Result<void>> ServerProcess::open_http() {
         engine_metrics_.sample();
         if (!gate_.closed()) assembly_->sample();
     });
+    publish_version();
+    if (*settings_.sample_period > std::chrono::seconds{0}) start_sampler();
     co_return co_await start_pages();
+}
+
+void ServerProcess::start_sampler() {
+    sampler_.emplace(
+        security_.controller_runtime(), local_calls_,
+        rest::SamplerOptions{.period = *settings_.sample_period,
+                             .inside = [this](const Endpoint& store) { return assembly_->address_inside(store); },
+                             .controllers = [this] { return assembly_->controllers(); },
+                             .groups_may_have_changed = [this] { return assembly_->groups_may_have_changed(); },
+                             .node_token = controller_options().node_token,
+                             .certificate_name = security_.node_name()});
 }
 
 Task<Result<void>> ServerProcess::start_pages() {
@@ -168,15 +188,19 @@ Task<Result<void>> ServerProcess::start_pages() {
     auto pages = health_pages(health);
     telemetry::HttpServerOptions options = settings_.http();
     options.kept_max = std::min(options.kept_max, descriptor_limit() / 16);
+    const std::string storage = settings_.storage_root();
+    const auto node = std::make_shared<rest::NodeRecord>(
+        runtime_, settings_.data_dir->text, storage.starts_with("s3://") ? "" : storage, settings_.audit_dir->text);
+    repeat(kSampleEvery, [node]() -> Task<void> {
+        for (const rest::NodeRecord::Volume& volume : co_await node->volumes()) publish_space(volume.use, volume.space);
+    });
     // Password checks for pages may take half of the connections, so an eighth remains for probes.
     if (settings_.http_api->word == "on") {
-        const std::string storage = settings_.storage_root();
-        const auto node = std::make_shared<rest::NodeRecord>(runtime_, settings_.data_dir->text,
-                                                             storage.starts_with("s3://") ? "" : storage);
         repeat(kSampleEvery, [node]() -> Task<void> { co_return node->sample(); });
         options.service =
             rest::make_api(security_.controller_runtime(), local_calls_,
                            {.node = node,
+                            .sampler = sampler_ ? &*sampler_ : nullptr,
                             .authenticator = security_.auth() != nullptr ? &security_.auth()->authenticator() : nullptr,
                             .uses_tls = security_.certificate() != nullptr,
                             .limits = security_.limits(),
@@ -289,7 +313,9 @@ void ServerProcess::repeat(std::chrono::seconds pause, std::function<Task<void>(
 
 Task<void> ServerProcess::stop() {
     health_.stopping();
+    if (sampler_) sampler_->stop();
     co_await assembly_->close();
+    if (sampler_) co_await sampler_->close();
     if (second_http_) co_await second_http_->close();
     if (http_) co_await http_->close();
     co_await security_.close();

@@ -20,6 +20,7 @@
 #include "common/telemetry/process_metrics.h"
 #include "server/process/engine_metrics.h"
 #include "server/process/event_loops.h"
+#include "server/rest/sampler.h"
 #include "server/security/security.h"
 #include "server/settings/server_settings.h"
 
@@ -46,6 +47,10 @@ public:
     virtual void sample() = 0;
     // Turns a segment store's address for clients into one that this process reaches.
     virtual Endpoint address_inside(const Endpoint& store) const = 0;
+    // The number of controllers in the cluster; at least 1.
+    virtual std::size_t controllers() const { return 1; }
+    // See rest::SamplerOptions.
+    virtual Task<bool> groups_may_have_changed() { co_return true; }
 };
 
 class ServerProcess {
@@ -101,6 +106,7 @@ private:
 
     Task<int> serve(AsioRuntime& asio, const Assemble& assemble);
     Task<void> end_on_signal();
+    void start_sampler();
     Task<Result<void>> start_pages();
     void log_browser_address(bool has_controller) const;
     Task<void> stop();
@@ -114,6 +120,7 @@ private:
     EventLoops loops_;
     rest::LocalCalls local_calls_;
     std::unique_ptr<rpc::Rpc> rpc_;
+    std::optional<rest::Sampler> sampler_;
     telemetry::Health health_;
     telemetry::ProcessMetrics metrics_;
     EngineMetrics engine_metrics_;

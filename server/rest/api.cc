@@ -8,6 +8,7 @@
 
 #include "common/base/text.h"
 #include "common/runtime/with_network.h"
+#include "common/telemetry/audit.h"
 #include "server/console/pages.h"
 #include "server/frontend/job_network.h"
 #include "server/rest/admission.h"
@@ -26,7 +27,9 @@ Lane lane_of(const Match& match) {
     return match.handle == follow_stream ? Lane::kFollowers : Lane::kOther;
 }
 
-bool moves_events(const Match& match) { return lane_of(match) != Lane::kOther || match.handle == read_page; }
+bool moves_events(const Match& match) {
+    return lane_of(match) != Lane::kOther || match.handle == read_page || match.handle == get_event;
+}
 
 // A request from its login on.
 struct Job {
@@ -194,8 +197,10 @@ private:
 
     // `call` lives in the waiting caller's frame.
     Task<HttpResponse> answer_route(telemetry::HttpCall& call, Match match, bool is_shared) {
-        if (const Result<void> allowed = check_browser(call.headers, is_shared); !allowed)
+        if (const Result<void> allowed = check_browser(call.headers, is_shared); !allowed) {
+            audit::refused({.peer = call.request.stream->peer(), .action = "useFromBrowser"}, allowed.error().detail());
             co_return error_reply(allowed.error());
+        }
         if (match.allowed.empty() && is_registry_path(call.request.path)) co_return no_registry_route(call);
         if (match.allowed.empty()) co_return error_reply(404, "no such route; /api/v1/openapi.yaml lists the routes");
         if (match.handle == nullptr) co_return wrong_method(match.allowed);
@@ -336,6 +341,8 @@ private:
                   .body = {},
                   .transfer = transfer ? &*transfer : nullptr};
         call.node = options_.node.get();
+        call.sampler = options_.sampler;
+        call.peer = job.credentials.peer;
         if (job.body) {
             const Result<void> fits = check_reading(job.content_type, *job.body, Reading::kJson);
             if (!fits) co_return error_reply(415, fits.error().detail());

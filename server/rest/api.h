@@ -25,9 +25,11 @@ class Limits;
 namespace millrace::server::rest {
 
 class NodeRecord;
+class Sampler;
 
 struct ApiOptions {
     std::shared_ptr<NodeRecord> node;
+    const Sampler* sampler = nullptr;              // may be null
     auth::Authenticator* authenticator = nullptr;  // null with security off
     bool uses_tls = false;
     limits::Limits* limits = nullptr;  // null without a limits file

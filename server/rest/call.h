@@ -29,6 +29,7 @@ using Answer = Task<Result<HttpResponse>>;
 inline constexpr std::int64_t kAnyNumber = std::numeric_limits<std::int64_t>::max();
 
 class NodeRecord;
+class Sampler;
 struct Transfer;
 
 struct Call {
@@ -43,6 +44,8 @@ struct Call {
     Body body;                     // an object for POST and PUT
     Transfer* transfer = nullptr;  // set for the routes that move events
     NodeRecord* node = nullptr;
+    const Sampler* sampler = nullptr;  // null if sample-period-seconds is 0
+    std::string peer{};
 
     const std::string& scope() const { return path.at("scope"); }
     StreamName stream() const { return {scope(), path.at("stream")}; }

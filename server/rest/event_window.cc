@@ -73,7 +73,8 @@ WindowEvents events_in(const EventWindow& window, const EventChoice& choice, Dec
         const std::size_t at = starts.back();
         const std::size_t size = end_of_event(bytes, at) - at - kWindowHeaderBytes;
         const std::string_view payload = as_text(bytes.subspan(at + kWindowHeaderBytes, size));
-        bool is_chosen = has_part(payload, choice.contains);
+        const bool has_text = has_part(payload, choice.contains);
+        bool is_chosen = has_text && (!choice.where || choice.where->matches(payload));
         if (!is_chosen && filter != nullptr && filter->ids.contains(schema::schema_id_of(payload).value_or(0))) {
             if (filter->decoder.missing(payload)) {
                 found.undecoded = payload;
@@ -82,7 +83,7 @@ WindowEvents events_in(const EventWindow& window, const EventChoice& choice, Dec
             std::string json;
             const Result<void> decoded = filter->decoder.decode(payload, json);
             filtered += !decoded && decoded.error().is(ErrorCode::kTooLarge) ? kFilteredBytesMax / 4 : json.size();
-            is_chosen = has_part(json, choice.contains);
+            is_chosen = (has_text || has_part(json, choice.contains)) && (!choice.where || choice.where->matches(json));
         }
         found.begin = window.begin + static_cast<std::int64_t>(at);
         if (!is_chosen) continue;

@@ -12,6 +12,7 @@
 
 #include "common/base/bytes.h"
 #include "common/schema/events.h"
+#include "server/events/field_filter.h"
 #include "server/rest/call.h"
 
 namespace millrace::server::rest {
@@ -41,6 +42,10 @@ struct EventChoice {
     std::size_t shown_bytes = 0;
     bool decodes = false;
     std::string contains{};
+    std::optional<events::FieldFilter> where{};
+    std::optional<SegmentId> segment{};
+
+    bool filters() const { return !contains.empty() || where; }
 };
 
 struct WindowEvents {

@@ -3,9 +3,12 @@
 
 namespace millrace::server::rest {
 
-NodeRecord::NodeRecord(Runtime runtime, std::string data_directory, std::string storage_directory) : runtime_{runtime} {
+NodeRecord::NodeRecord(Runtime runtime, std::string data_directory, std::string storage_directory,
+                       std::string audit_directory)
+    : runtime_{runtime} {
     if (!data_directory.empty()) volumes_.push_back({"data", std::move(data_directory)});
     if (!storage_directory.empty()) volumes_.push_back({"storage", std::move(storage_directory)});
+    if (!audit_directory.empty()) volumes_.push_back({"audit", std::move(audit_directory)});
 }
 
 NodeRecord::Latency NodeRecord::latency_now() {

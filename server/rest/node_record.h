@@ -28,7 +28,7 @@ public:
     };
 
     // An empty name stands for a directory that this process lacks.
-    NodeRecord(Runtime runtime, std::string data_directory, std::string storage_directory);
+    NodeRecord(Runtime runtime, std::string data_directory, std::string storage_directory, std::string audit_directory);
 
     Latency latency_now();
     // Adds the present latency to recent(), which keeps five minutes if the calls are 5 s apart.

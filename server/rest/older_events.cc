@@ -30,8 +30,9 @@ public:
     Task<Result<void>> open(std::int64_t second, std::map<SegmentId, std::int64_t> ends) {
         client::ControllerClient& controller = call_.client.controller;
         MR_CO_TRY(const auto head, co_await controller.head(stream_));
-        if (choice_.decodes && !choice_.contains.empty()) MR_CO_TRY_VOID(co_await make_filter());
+        if (choice_.decodes && choice_.filters()) MR_CO_TRY_VOID(co_await make_filter());
         MR_CO_TRY(std::vector<SegmentId> ids, co_await controller.segments_between(stream_, head, {}));
+        if (choice_.segment) std::erase_if(ids, [this](SegmentId id) { return id != *choice_.segment; });
         std::ranges::sort(ids, std::greater{});
         skipped_ = ids.size() - std::min(ids.size(), kMergedSegmentsMax);
         const auto add = [&](std::size_t i) -> Task<Result<void>> {
@@ -167,7 +168,7 @@ private:
 
     Task<WindowEvents> search_once(const EventWindow& window) {
         std::optional<Permits::Permit> permit;
-        if (filter_) permit.emplace(co_await call_.schema_work.take());
+        if (filter_ || choice_.where) permit.emplace(co_await call_.schema_work.take());
         co_return co_await run_blocking(call_.client.runtime.blocking,
                                         [&] { return events_in(window, choice_, filter_.get()); });
     }
@@ -183,7 +184,7 @@ private:
 
     Task<Result<void>> examine(Cursor& cursor) {
         cursor.examined = cursor.start;
-        const std::int64_t first_size = choice_.contains.empty() ? kFirstWindowBytes : 8 * kFirstWindowBytes;
+        const std::int64_t first_size = choice_.filters() ? 8 * kFirstWindowBytes : kFirstWindowBytes;
         for (std::int64_t size = first_size; size <= kWindowBytesMax; size *= 8) {
             const std::int64_t begin = std::max(cursor.start, cursor.end - size);
             read_bytes_ += cursor.end - begin;
@@ -235,6 +236,8 @@ Answer get_newest_events(Call& call) {
 
 Answer get_older_events(Call& call) {
     MR_CO_TRY(EventChoice choice, event_choice(call, call.text("contains")));
+    MR_CO_TRY(choice.where, events::FieldFilter::parse(call.text("where")));
+    MR_CO_TRY(choice.segment, segment_in(call));
     const std::string before = call.text("before");
     std::string_view rest = before;
     const auto second = before.empty() ? kEndOfSeconds : parse_number<std::int64_t>(take_until(rest, ',')).value_or(-1);

@@ -77,7 +77,7 @@ Answer get_cluster(Call& call) {
 
 Answer get_node_latency(Call& call) {
     // This is a part of /metrics, and needs the same permission.
-    if (call.caller) MR_CO_TRY_VOID(check_metrics_reader(*call.caller));
+    if (call.caller) MR_CO_TRY_VOID(check_metrics_reader(*call.caller, call.peer));
     const NodeRecord::Latency now = call.node->latency_now();
     Json recent = Json::array();
     for (const NodeRecord::Latency& sample : call.node->recent())
@@ -90,7 +90,7 @@ Answer get_node_latency(Call& call) {
 }
 
 Answer get_node_space(Call& call) {
-    if (call.caller) MR_CO_TRY_VOID(check_metrics_reader(*call.caller));
+    if (call.caller) MR_CO_TRY_VOID(check_metrics_reader(*call.caller, call.peer));
     const std::vector<NodeRecord::Volume> volumes = co_await call.node->volumes();
     Json disks = Json::array();
     for (const NodeRecord::Volume& volume : volumes) {
@@ -109,7 +109,11 @@ Answer describe_stream(Call& call) {
 Answer get_storage(Call& call) {
     client::StreamAdmin admin{call.client};
     MR_CO_TRY(const StreamStorage storage, co_await admin.storage(call.stream()));
-    co_return json_text_reply(server::to_json(storage).dump());
+    MR_CO_TRY(const auto head, co_await call.client.controller.head(call.stream()));
+    Json json = server::to_json(storage);
+    json["truncated"] =
+        std::ranges::any_of(head, [](const auto& one) { return one.second > 0 || one.first.epoch().number() > 0; });
+    co_return json_reply(json);
 }
 
 Answer get_history(Call& call) {

@@ -11,6 +11,8 @@ namespace millrace::server::rest {
 namespace pb = io::pravega::controller::stream::api::grpc::v1;
 
 pb::StreamInfo stream_info(const StreamName& stream);
+// The client library's StreamConfig has no tags, so some routes use the protocol's message. In pravega_routes.cc.
+Task<Result<pb::StreamConfig>> stored_config(client::ControllerClient& controller, StreamName stream);
 // Reads a CreateStreamRequest or an UpdateStreamRequest. kInvalidArgument names the field.
 Result<pb::StreamConfig> read_stream_request(const StreamName& stream, const Body& body);
 Json stream_property(const StreamName& stream, const pb::StreamConfig& config);

@@ -17,16 +17,6 @@ namespace {
 
 Error missing(const std::string& what) { return {ErrorCode::kNotFound, what + " does not exist"}; }
 
-// The client library's StreamConfig has no tags, so these routes use the protocol's messages.
-Task<Result<pb::StreamConfig>> stored_config(client::ControllerClient& controller, StreamName stream) {
-    const pb::StreamInfo request = stream_info(stream);
-    pb::StreamConfig config;
-    const auto called =
-        co_await client::call_into(controller, "getStreamConfiguration", controller.normally(), request, config);
-    if (called) co_return config;
-    co_return called.error().is(ErrorCode::kNotFound) ? missing("stream " + stream.to_string()) : called.error();
-}
-
 // Counts the segments of `from` whose keys lie in several segments of `to`. Both cover all keys in order.
 std::int64_t count_divided(const records::History::Epoch& from, const records::History::Epoch& to) {
     std::int64_t divided = 0;
@@ -39,6 +29,15 @@ std::int64_t count_divided(const records::History::Epoch& from, const records::H
 }
 
 }  // namespace
+
+Task<Result<pb::StreamConfig>> stored_config(client::ControllerClient& controller, StreamName stream) {
+    const pb::StreamInfo request = stream_info(stream);
+    pb::StreamConfig config;
+    const auto called =
+        co_await client::call_into(controller, "getStreamConfiguration", controller.normally(), request, config);
+    if (called) co_return config;
+    co_return called.error().is(ErrorCode::kNotFound) ? missing("stream " + stream.to_string()) : called.error();
+}
 
 Answer list_scopes(Call& call) {
     MR_CO_TRY(std::vector<std::string> names, co_await call.client.controller.list_scopes());

@@ -44,8 +44,13 @@ Result<EventView> view_of(const Call& call) {
     MR_TRY(const std::int64_t bytes_max, call.number("max_bytes", 0, EventView::kBytesMax, EventView::kBytesMax));
     MR_TRY(const bool decodes, flag_in(call, "decode"));
     MR_TRY(const schema::Dialect dialect, dialect_in(call, decodes, "decode=true"));
-    return EventView{std::array{kText, kJson, kBase64}.at(format), static_cast<std::size_t>(bytes_max), decodes,
-                     call.text("contains"), dialect};
+    MR_TRY(auto where, events::FieldFilter::parse(call.text("where")));
+    return EventView{std::array{kText, kJson, kBase64}.at(format),
+                     static_cast<std::size_t>(bytes_max),
+                     decodes,
+                     call.text("contains"),
+                     dialect,
+                     std::move(where)};
 }
 
 struct Start {
@@ -254,6 +259,7 @@ public:
     PageReader(Call& call, EventView view, std::size_t limit) : call_{call}, view_{std::move(view)}, wanted_{limit} {}
 
     Answer read(Start start) {
+        MR_CO_TRY(cursor_.only, segment_in(call_));
         MR_CO_TRY_VOID(co_await cursor_.open(std::move(start.from)));
         // A store sends an eighth of a second's budget at a time.
         const std::size_t round_bytes =
@@ -268,8 +274,7 @@ public:
             if (is_first)
                 enough_at_ =
                     clock_.now() + std::min<std::chrono::nanoseconds>(kPageTime, (ends_at_ - clock_.now()) / 2);
-            const std::size_t events_max =
-                view_.contains.empty() ? std::min(wanted_, kRoundEventsMax) : kRoundEventsMax;
+            const std::size_t events_max = view_.filters() ? kRoundEventsMax : std::min(wanted_, kRoundEventsMax);
             Result<std::vector<StoredEvent>> round = co_await cursor_.peek(events_max, round_bytes);
             pace_.settle_read(round_bytes, cursor_.take_bytes_read());
             MR_CO_TRY_VOID(round);
@@ -353,8 +358,9 @@ private:
 }  // namespace
 
 Answer read_page(Call& call) {
-    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead,
-                                  {"from", "limit", "format", "decode", "dialect", "max_bytes", "contains"}));
+    MR_CO_TRY_VOID(
+        check_transfer(call, Permission::kRead,
+                       {"from", "limit", "format", "decode", "dialect", "max_bytes", "contains", "where", "segment"}));
     MR_CO_TRY(const EventView view, view_of(call));
     MR_CO_TRY(const std::int64_t limit, call.number("limit", 1, 10'000, 100));
     MR_CO_TRY(Start start, start_of(call, "head"));
@@ -363,9 +369,9 @@ Answer read_page(Call& call) {
 }
 
 Answer follow_stream(Call& call) {
-    MR_CO_TRY_VOID(
-        check_transfer(call, Permission::kRead,
-                       {"from", "batch", "format", "decode", "dialect", "max_bytes", "contains", "access_token"}));
+    MR_CO_TRY_VOID(check_transfer(
+        call, Permission::kRead,
+        {"from", "batch", "format", "decode", "dialect", "max_bytes", "contains", "where", "access_token"}));
     MR_CO_TRY(EventView view, view_of(call));
     MR_CO_TRY(const bool batches, flag_in(call, "batch"));
     Start start{std::exchange(call.transfer->last_event_id, {}), ""};

@@ -220,9 +220,13 @@ HttpResponse in_registry_form(HttpResponse response, const telemetry::HttpCall& 
 }
 
 Task<Result<SchemaReply>> ask_registry(Call& call, SchemaRequest request) {
-    request.set_scope(call.scope());
-    MR_CO_TRY(const std::string body, co_await call.client.controller.call(std::string{schema::method_for(request)},
-                                                                           request.SerializeAsString()));
+    return ask_registry(call.client, call.scope(), std::move(request));
+}
+
+Task<Result<SchemaReply>> ask_registry(client::ClientCore& client, std::string scope, SchemaRequest request) {
+    request.set_scope(std::move(scope));
+    MR_CO_TRY(const std::string body,
+              co_await client.controller.call(std::string{schema::method_for(request)}, request.SerializeAsString()));
     SchemaReply reply;
     if (!reply.ParseFromString(body)) co_return Error{ErrorCode::kInternal, "the registry's reply is malformed"};
     co_return reply;

@@ -23,6 +23,8 @@ bool is_generic_registry_body(const telemetry::HttpCall& call);
 HttpResponse in_registry_form(HttpResponse response, const telemetry::HttpCall& call);
 // Sets the request's scope. The reply may be a refusal.
 Task<Result<records::SchemaReply>> ask_registry(Call& call, records::SchemaRequest request);
+Task<Result<records::SchemaReply>> ask_registry(client::ClientCore& client, std::string scope,
+                                                records::SchemaRequest request);
 
 // Exactly one of the two is empty.
 struct DecodedEvent {

@@ -61,6 +61,16 @@ Answer search_streams(Call& call);
 Answer search_groups(Call& call);
 Answer search_tables(Call& call);
 
+// subject_search.cc
+Answer search_subjects(Call& call);
+
+// change_routes.cc
+Answer update_policies(Call& call);
+Answer reset_group(Call& call);
+
+// whole_event.cc
+Answer get_event(Call& call);
+
 // group_lag.cc
 Answer get_group_lag(Call& call);
 

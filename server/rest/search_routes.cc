@@ -13,7 +13,10 @@
 #include "common/runtime/at_once.h"
 #include "server/frontend/group_json.h"
 #include "server/frontend/json_text.h"
+#include "server/rest/group_lag.h"
+#include "server/rest/pravega_config.h"
 #include "server/rest/routes.h"
+#include "server/rest/sampler.h"
 #include "server/rest/transfer.h"
 
 namespace millrace::server::rest {
@@ -115,11 +118,31 @@ Task<Result<std::vector<GroupName>>> groups_that_read(Call& call, std::vector<Gr
     co_return readers;
 }
 
+// `rows` are sorted by name. The quieter streams have no names, so they count only for a caller who sees all streams.
+Json recent_throughput(const Call& call, const std::vector<cluster::Rates::Stream>& rows) {
+    Json recent = Json::array();
+    if (call.sampler == nullptr) return recent;
+    const bool sees_all =
+        call.text("scope").empty() && call.text("search").empty() && (!call.caller || call.caller->administrator());
+    for (const Sampler::Throughput& sample : call.sampler->throughput()) {
+        double sum = sees_all ? sample.others : 0;
+        for (const auto& [stream, rate] : sample.busiest) {
+            const bool may_read =
+                !call.caller || call.caller->may(Permission::kRead, auth::stream_resource(stream.scope, stream.stream));
+            if (may_read && std::ranges::binary_search(rows, stream, {}, &cluster::Rates::Stream::stream)) sum += rate;
+        }
+        recent.push_back({{"time_ms", sample.time_ms}, {"bytes_per_second", sum}});
+    }
+    return recent;
+}
+
 }  // namespace
 
 Answer search_streams(Call& call) {
     using Row = cluster::Rates::Stream;
     MR_CO_TRY(const bool has_sizes, flag_in(call, "sizes"));
+    MR_CO_TRY(const bool has_tags, flag_in(call, "tags"));
+    MR_CO_TRY(const bool has_recent, flag_in(call, "recent"));
     MR_CO_TRY(const Paging paging, Paging::of(call, 50, 500));
     const std::string sort = call.text("sort");
     if (!sort.empty() && sort != "name" && sort != "rate") co_return bad_input("sort must be name or rate");
@@ -149,6 +172,7 @@ Answer search_streams(Call& call) {
         events_per_second += busy.events_per_second;
         bytes_per_second += busy.bytes_per_second;
     }
+    const Json recent = has_recent ? recent_throughput(call, rows) : Json{};
     if (sort == "rate") cluster::sort_by_rate(rows);
 
     const std::span<const Row> page = paging.page_of(rows);
@@ -166,6 +190,11 @@ Answer search_streams(Call& call) {
                       {"segment_count", segments ? segments->size() : 0},
                       {"events_per_second", page[i].events_per_second},
                       {"bytes_per_second", page[i].bytes_per_second}};
+        if (has_tags) {
+            const Result<pb::StreamConfig> config = co_await stored_config(controller, page[i].stream);
+            Json& tags = streams[i]["tags"] = Json::array();
+            for (int at = 0; config && at < config->tags().tag_size(); ++at) tags.push_back(config->tags().tag(at));
+        }
         if (!has_sizes) co_return ok();
         // One segment without a store must not hide the other streams.
         const Result<StreamStorage> storage = co_await admin.storage(page[i].stream);
@@ -173,11 +202,13 @@ Answer search_streams(Call& call) {
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, page.size(), describe));
-    co_return json_reply({{"total", rows.size()},
-                          {"events_per_second", events_per_second},
-                          {"bytes_per_second", bytes_per_second},
-                          {"rates_complete", rates.complete},
-                          {"streams", std::move(streams)}});
+    Json reply_body{{"total", rows.size()},
+                    {"events_per_second", events_per_second},
+                    {"bytes_per_second", bytes_per_second},
+                    {"rates_complete", rates.complete},
+                    {"streams", std::move(streams)}};
+    if (has_recent) reply_body["recent"] = recent;
+    co_return json_reply(reply_body);
 }
 
 Answer search_groups(Call& call) {
@@ -185,17 +216,22 @@ Answer search_groups(Call& call) {
     client::group::GroupAdmin admin{call.client};
     const auto list = [&](const std::string& scope) { return admin.list(scope); };
     MR_CO_TRY(std::vector<GroupName> names, co_await names_in_scopes<GroupName>(call, list));
+    const std::string search = lower_case(call.text("search"));
+    std::erase_if(
+        names, [&](const GroupName& name) { return lower_case(name.to_string()).find(search) == std::string::npos; });
     if (!call.text("stream").empty()) {
         MR_CO_TRY(names, co_await groups_that_read(call, names, call.text("stream")));
     }
     const std::span<const GroupName> page = paging.page_of(names);
     std::vector<std::string> groups(page.size());
+    std::vector<GroupName> described;
     Json failed = Json::array();
     client::group::ReplayLimits limits;
     const auto describe = [&](std::size_t i) -> Task<Result<void>> {
         const Result<GroupDescription> group = co_await admin.describe_within(page[i], limits);
         if (group) {
             groups[i] = group_as_json(page[i], *group);
+            described.push_back(page[i]);
         } else {
             failed.push_back({{"scope", page[i].scope}, {"group", page[i].group}, {"message", group.error().detail()}});
         }
@@ -203,8 +239,9 @@ Answer search_groups(Call& call) {
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, page.size(), describe));
     std::erase(groups, "");
+    MR_CO_TRY(const std::string recent, recent_lag_field(call, described, call.text("stream")));
     co_return json_text_reply("{\"total\":" + std::to_string(names.size()) + ",\"groups\":[" + join(groups, ",") +
-                              "],\"failed\":" + json_text(failed) + "}");
+                              "],\"failed\":" + json_text(failed) + recent + "}");
 }
 
 Answer search_tables(Call& call) {

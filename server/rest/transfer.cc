@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
+#include "common/telemetry/audit.h"
 
 namespace millrace::server::rest {
 
@@ -20,9 +21,17 @@ Result<void> check_transfer(const Call& call, Permission permission, std::initia
     if (!call.caller) return ok();
     const std::string resource = auth::stream_resource(stream.scope, stream.stream);
     if (call.caller->may(permission, resource)) return ok();
-    return Error{ErrorCode::kPermissionDenied, "user '" + std::string{call.caller->name()} + "' needs " +
-                                                   (permission == Permission::kRead ? "READ" : "READ_UPDATE") + " on " +
-                                                   resource};
+    const std::string user{call.caller->name()};
+    const std::string why =
+        "user '" + user + "' needs " + std::string{auth::permission_name(permission)} + " on " + resource;
+    const char* const action = permission == Permission::kRead ? "readEvents" : "appendEvents";
+    audit::refused({.user = user, .peer = call.peer, .action = action, .object = stream.to_string()}, why);
+    return Error{ErrorCode::kPermissionDenied, why};
+}
+
+Result<std::optional<SegmentId>> segment_in(const Call& call) {
+    MR_TRY(const std::int64_t id, call.number("segment", 0, kAnyNumber, -1));
+    return id < 0 ? std::nullopt : std::optional{SegmentId{id}};
 }
 
 Result<std::size_t> choice_in(const Call& call, const std::string& name,

@@ -39,6 +39,8 @@ Result<void> check_transfer(const Call& call, Permission permission, std::initia
 Result<std::size_t> choice_in(const Call& call, const std::string& name, std::initializer_list<std::string_view> words);
 // Takes true and false in any case, because Python writes True.
 Result<bool> flag_in(const Call& call, const std::string& name);
+// The parameter `segment`, if the query has it.
+Result<std::optional<SegmentId>> segment_in(const Call& call);
 // `applies`: the request encodes or decodes, which the parameter `needs` asks for.
 Result<schema::Dialect> dialect_in(const Call& call, bool applies, const std::string& needs);
 

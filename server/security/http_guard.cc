@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/auth/authenticator.h"
+#include "common/telemetry/audit.h"
 #include "common/tls/network.h"
 
 namespace millrace::server {
@@ -30,13 +31,12 @@ HttpResponse refusal_page(const Error& error) {
     return response;
 }
 
-Task<Result<void>> check_page_reader(PageGuard& guard, auth::Credentials credentials) {
+Task<Result<auth::Identity>> page_reader(PageGuard& guard, auth::Credentials credentials) {
     if (guard.free_checks == 0) co_return Error{ErrorCode::kUnavailable, "too many requests wait for a password check"};
     --guard.free_checks;
     const Result<auth::Identity> caller = co_await guard.authenticator.authenticate(std::move(credentials));
     ++guard.free_checks;
-    if (!caller) co_return caller.error();
-    co_return check_metrics_reader(*caller);
+    co_return caller;
 }
 
 Task<std::optional<HttpResponse>> guard_page(std::shared_ptr<PageGuard> guard, telemetry::HttpRequest request) {
@@ -45,9 +45,11 @@ Task<std::optional<HttpResponse>> guard_page(std::shared_ptr<PageGuard> guard, t
     const bool is_public = detailed != guard->detailed.end();
     // A probe is not a failed attempt.
     if (is_public && credentials.authorization.empty() && credentials.certificate_name.empty()) co_return std::nullopt;
-    const Result<void> allowed = co_await check_page_reader(*guard, std::move(credentials));
-    if (is_public && allowed) co_return detailed->second();
-    if (is_public || allowed) co_return std::nullopt;
+    const Result<auth::Identity> caller = co_await page_reader(*guard, credentials);
+    if (is_public && caller && caller->may(Permission::kRead, auth::root_resource())) co_return detailed->second();
+    if (is_public) co_return std::nullopt;
+    const Result<void> allowed = caller ? check_metrics_reader(*caller, credentials.peer) : caller.error();
+    if (allowed) co_return std::nullopt;
     co_return refusal_page(allowed.error());
 }
 
@@ -57,10 +59,12 @@ auth::Credentials credentials_of(const telemetry::HttpRequest& request) {
     return {request.authorization, tls::peer_name(*request.stream), request.stream->peer()};
 }
 
-Result<void> check_metrics_reader(const auth::Identity& caller) {
+Result<void> check_metrics_reader(const auth::Identity& caller, const std::string& peer) {
     if (caller.may(Permission::kRead, auth::root_resource())) return ok();
-    return Error{ErrorCode::kPermissionDenied,
-                 "user '" + std::string{caller.name()} + "' needs READ on " + auth::root_resource()};
+    const std::string user{caller.name()};
+    const std::string why = "user '" + user + "' needs READ on " + auth::root_resource();
+    audit::refused({.user = user, .peer = peer, .action = "readMetrics"}, why);
+    return Error{ErrorCode::kPermissionDenied, why};
 }
 
 void add_challenges(HttpResponse& response, bool offers_basic) {

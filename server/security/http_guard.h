@@ -18,8 +18,8 @@ struct Identity;
 namespace millrace::server {
 
 auth::Credentials credentials_of(const telemetry::HttpRequest& request);
-// kPermissionDenied unless the caller has READ on the root.
-Result<void> check_metrics_reader(const auth::Identity& caller);
+// kPermissionDenied unless the caller has READ on the root. The audit log records a refusal.
+Result<void> check_metrics_reader(const auth::Identity& caller, const std::string& peer);
 // Adds the headers that tell the receiver of a 401 how to log in.
 void add_challenges(telemetry::HttpResponse& response, bool offers_basic);
 

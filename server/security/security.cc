@@ -23,6 +23,7 @@
 #include "server/security/rpc_metrics.h"
 #include "server/security/security_metrics.h"
 #include "server/security/server_certificate.h"
+#include "server/security/user_audit.h"
 #include "server/settings/secret_names.h"
 
 namespace millrace::server {
@@ -72,6 +73,7 @@ Security::Security(Runtime runtime, const ServerSettings& settings, std::optiona
 Security::~Security() = default;
 
 Task<Result<void>> Security::start() {
+    if (auto started = co_await start_audit(); !started) co_return std::move(started).error().while_doing("audit-dir");
     if (settings_.authenticates() || settings_.uses_tls()) {
         if (auto made = co_await make_secrets(); !made) co_return std::move(made).error().while_doing("secrets");
         MR_CO_TRY_VOID(co_await check_modes());
@@ -85,6 +87,15 @@ Task<Result<void>> Security::start() {
     }
     if (certificate_) gate_.spawn(runtime_.executor, [this] { return keep_certificate(); });
     gate_.spawn(runtime_.executor, [this] { return repeat_warnings(); });
+    co_return ok();
+}
+
+Task<Result<void>> Security::start_audit() {
+    const std::string& directory = server_.audit_dir->text;
+    if (directory.empty()) co_return ok();
+    MR_CO_TRY(audit_, co_await audit::AuditLog::open(runtime_, {directory, server_.audit_bytes->bytes}));
+    audit::use_in_process(audit_.get());
+    if (settings_.authenticates()) user_audit_ = std::make_unique<UserAudit>(runtime_, *audit_, directory);
     co_return ok();
 }
 
@@ -223,6 +234,7 @@ Task<Result<void>> Security::start_auth() {
              "name its audience in jwt-audience");
     }
     if (certificate_) options.authenticator.node_names = node_names_;
+    if (user_audit_) options.on_users = [this](const auth::Users& users) { user_audit_->note(users); };
     MR_CO_TRY(auth_, co_await auth::AuthService::start(runtime_, std::move(options)));
     co_return ok();
 }
@@ -323,6 +335,7 @@ void Security::report(telemetry::Health& health) const {
     if (certificate_) health.degraded("certificates", certificate_->trouble());
     if (auth_) health.degraded("authentication", auth_->trouble());
     if (limits_) health.degraded("limits", limits_->trouble());
+    if (audit_) health.degraded("audit log", audit_->trouble());
 }
 
 Task<void> Security::keep_certificate() {
@@ -356,6 +369,9 @@ Task<void> Security::close() {
     co_await gate_.close();
     if (limits_) co_await limits_->close();
     if (auth_) co_await auth_->close();
+    if (user_audit_) co_await user_audit_->close();
+    audit::use_in_process(nullptr);
+    if (audit_) co_await audit_->close();
 }
 
 }  // namespace millrace::server

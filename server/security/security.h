@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// All that protects one server process: its secrets, TLS, users, tokens and limits, and the warnings about what is left
-// open. With security off it hands out the plain network and leaves options as they are.
+// All that protects one server process: its secrets, TLS, users, tokens, limits and audit log, and the warnings about
+// what is left open. With security off it hands out the plain network and leaves options as they are.
 // Thread rule: the shard's executor. Lifetime: outlives the parts that use it; close() must have completed before
 // destruction.
 #pragma once
@@ -18,6 +18,9 @@
 #include "server/frontend/local_calls.h"
 #include "server/settings/server_settings.h"
 
+namespace millrace::audit {
+class AuditLog;
+}
 namespace millrace::auth {
 class AuthService;
 }
@@ -31,6 +34,7 @@ struct Options;
 namespace millrace::server {
 
 class ServerCertificate;
+class UserAudit;
 
 class Security {
 public:
@@ -61,6 +65,8 @@ public:
 
     // Null if authentication is off.
     auth::AuthService* auth() const { return auth_.get(); }
+    // The certificate's name with which this process may use a node's token in a local call. Empty if TLS is off.
+    std::string node_name() const { return certificate_ && !node_names_.empty() ? node_names_.front() : ""; }
     // Null without a limits file.
     limits::Limits* limits() const { return limits_.get(); }
     // Null if TLS is off.
@@ -79,6 +85,7 @@ private:
     std::string secret_path(const std::string& given, std::string_view name) const;
     Task<Result<void>> make_secrets();
     Task<Result<void>> check_modes();
+    Task<Result<void>> start_audit();
     Task<Result<void>> start_tls();
     Task<Result<void>> start_auth();
     tls::Options tls_options(const char* port) const;
@@ -92,6 +99,8 @@ private:
     const std::optional<std::string> node_host_;
     const std::string directory_;
     const std::vector<std::string> node_names_;
+    std::unique_ptr<audit::AuditLog> audit_;
+    std::unique_ptr<UserAudit> user_audit_;
     std::unique_ptr<ServerCertificate> certificate_;
     std::unique_ptr<auth::AuthService> auth_;
     std::unique_ptr<limits::Limits> limits_;

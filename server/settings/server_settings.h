@@ -225,6 +225,27 @@ struct ServerSettings : config::SettingsSet {
                                               config::Choice{"info"},
                                               "Lowest level of the messages logged to stderr",
                                               {.words = {"debug", "info", "warn", "error"}}};
+    config::Setting<config::Choice> log_format{*this,
+                                               "log-format",
+                                               config::Choice{"text"},
+                                               "Form of the log's lines: key=value pairs, or JSON objects",
+                                               {.words = {"text", "json"}}};
+    config::Setting<config::Path> audit_dir{
+        *this,
+        "audit-dir",
+        {},
+        "Dedicated directory for the audit log of changes and refusals; without it, the server keeps none",
+        {.placeholder = "DIR"}};
+    Bytes audit_bytes{*this,
+                      "audit-bytes-max",
+                      {1ull << 30},
+                      "Maximum size of the audit log's file of changes; soon after it, the server refuses changes",
+                      {.min = kMiB}};
+    Time sample_period{*this,
+                       "sample-period-seconds",
+                       10 * kSecond,
+                       "Interval between measurements of the groups' lag and the total throughput; 0 turns them off",
+                       {.max = 3600 * kSecond}};
     Number http_connections = number_setting("http-connections-max", Http::kConnectionsMax,
                                              "Maximum number of connections on each HTTP port");
     Time http_request =

@@ -7,11 +7,23 @@
 #include "common/auth/tokens.h"
 #include "common/auth/users.h"
 #include "common/base/text.h"
+#include "common/telemetry/audit_log.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/stopped_clock.h"
 
 namespace millrace::fuzz {
+
+void audit_slot(ByteView input) {
+    const ByteBuffer own = own_buffer(input);
+    const std::string_view text = as_text(own.view());
+    const auto line = audit::decode_slot(text);
+    MR_CHECK(line ? !*line || text.find(**line) != text.npos : line.error().is(ErrorCode::kUnsupported));
+    // Only a right checksum leads to the rest of the parser.
+    const std::string_view fitting = text.substr(0, std::min<std::size_t>(text.find('\0'), 2000));
+    const auto again = audit::decode_slot(audit::encode_slot(fitting));
+    MR_CHECK(again ? *again == fitting : again.error().is(ErrorCode::kUnsupported));
+}
 
 void authorization_header(ByteView input) {
     const ByteBuffer own = own_buffer(input);

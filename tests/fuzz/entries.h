@@ -48,6 +48,8 @@ void delegation_token(ByteView input);
 void bearer_token(ByteView input);
 // Parses a users file, and edits it.
 void users_file(ByteView input);
+// Decodes a slot of the audit log.
+void audit_slot(ByteView input);
 
 // Limits for tenants:
 

@@ -85,6 +85,8 @@ block()
   set(Python3_EXECUTABLE ${PROJECT_SOURCE_DIR}/build/http/bin/python)
   millrace_system_test(http_clients SPLIT server/http_clients_test.py)
 endblock()
+millrace_system_test(audit security/audit_test.py)
+millrace_system_test(watching SPLIT server/watching_test.py)
 millrace_system_test(top cli/top_test.py)
 millrace_system_test(limits server/limits_test.py)
 # Debian's Selenium is installed only for Debian's Python.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/node/process/node_server.h"
 
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -10,6 +11,7 @@
 #include "common/cluster/records.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/telemetry/log.h"
+#include "controller/cluster/cluster_changes.h"
 #include "segmentstore/storage/history/storage_history.h"
 #include "server/frontend/version.h"
 #include "server/migrate/copy_keeper.h"
@@ -17,6 +19,7 @@
 #include "server/node/disk_guard.h"
 #include "server/node/history_keeper.h"
 #include "server/node/join.h"
+#include "server/node/node_metrics.h"
 #include "server/node/process/node_disk.h"
 #include "server/node/retry.h"
 #include "server/os/files.h"
@@ -71,7 +74,9 @@ public:
     bool can_end_start() const override { return true; }
     Task<void> close() override;
     void update_health() override;
-    void sample() override { warn_of_plain_bookies(); }
+    void sample() override;
+    std::size_t controllers() const override;
+    Task<bool> groups_may_have_changed() override;
     Endpoint address_inside(const Endpoint& store) const override;
 
 private:
@@ -105,6 +110,8 @@ private:
     std::string awaits_storage_;  // why the start waits
     std::optional<ClusterNode> node_;
     std::optional<migrate::CopyKeeper> copy_keeper_;
+    std::optional<controller::ClusterChanges> group_changes_;
+    NodeProcessMetrics metrics_;
     bool ending_ = false;
 };
 
@@ -302,6 +309,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
     if (settings_.is_controller) {
         const Result<void> started = co_await node_->start_controller(process_.controller_options());
         if (!started) co_return port_error("controller", settings_.controller_port, started.error());
+        group_changes_.emplace(runtime_.clock, process_.rpc(), node_->view());
     }
     co_return ok();
 }
@@ -339,7 +347,29 @@ Task<void> NodeServer::close() {
     co_await agreement_.close();
     if (disk_) co_await disk_->close();
     if (copy_keeper_) co_await copy_keeper_->close();
+    if (group_changes_) co_await group_changes_->close();
     if (history_) co_await history_->close();
+}
+
+void NodeServer::sample() {
+    warn_of_plain_bookies();
+    metrics_.zookeeper_connected.set(sessions_.trouble().empty() ? 1 : 0);
+    const auto age = copy_keeper_ ? copy_keeper_->age() : std::nullopt;
+    metrics_.metadata_copy_age.set(age ? std::chrono::duration<double>{*age}.count() : telemetry::Gauge::kNotKnown);
+}
+
+std::size_t NodeServer::controllers() const {
+    if (!node_) return 1;
+    const auto has_controller = [](const auto& one) { return one.second.controller.has_value(); };
+    return static_cast<std::size_t>(
+        std::max<std::ptrdiff_t>(1, std::ranges::count_if(node_->view().state().members, has_controller)));
+}
+
+Task<bool> NodeServer::groups_may_have_changed() {
+    if (!group_changes_) co_return true;
+    const controller::store::ChangedPaths paths = co_await group_changes_->poll();
+    // Every reader group has a stream with this prefix.
+    co_return !paths || std::ranges::any_of(*paths, [](const auto& path) { return path.find("_RG") != path.npos; });
 }
 
 // An operator can change the kind of log while the node runs.

@@ -73,7 +73,7 @@ def log_bytes_of(ensemble):
 @tiers.second
 class ZooKeeperCostTest(ClusterCase):
     def test_idle_streams_and_transactions(self):
-        periods = ("--retention-period-seconds", "1s", "--metadata-copy-seconds", "1s")
+        periods = ("--retention-period-seconds", "1s", "--metadata-copy-seconds", "1s", "--sample-period-seconds", "1s")
         self.nodes = self.cluster(*periods, name="millrace", count=3 if tiers.AT_NIGHT else 2, session_s=20).start()
         succeed("scope", "create", "orders", controller=self.nodes.controllers)
         self.calls = Calls(self, self.nodes[2].controller)

@@ -182,11 +182,13 @@ class RoutesTest(AccessCase):
             "updateStreamState": {"streamState": "SEALED"},
             "scaleStream": {"seal": [0], "ranges": [[0, 0.5], [0.5, 1]]},
             "truncateStream": {"at": "tail"},
+            "updatePolicies": {"retention": {"type": "none"}},
+            "resetGroup": {"to": "head"},
         }
         names = {"scope": "empty" if name == "deleteScope" else SCOPE, "stream": "orders", "group": "printers"}
         names["table"] = "prices"
         values = {key: value for key, value in names.items() if f"{{{key}}}" in OPERATIONS[name].path}
-        query = {"from": 0, "to": 1} if "Scaling" in name else {}
+        query = {"from": 0, "to": 1} if "Scaling" in name else {"segment": 0, "offset": 0} if name == "getEvent" else {}
         # A follower that has seen the end gets a reply that ends.
         reply = rest.ask(name, bodies.get(name), {"Last-Event-ID": "end"}, **values, **query)
         if reply.status >= 400:

@@ -122,6 +122,9 @@ class OperationsTest(RestCase):
         self.assertEqual((updated["scalingPolicy"], updated["tags"]), (FIXED, []))
         self.assertEqual(self.json("stream", "describe", "shop/Clicks")["retention"]["keep_at_least_bytes"], 5 << 20)
         self.refusal(404, "updateStream", update, scope="shop", stream="none")
+        self.refusal(404, "updatePolicies", {}, scope="shop", stream="none")
+        rest("updatePolicies", {}, **ORDERS)
+        self.assertEqual(rest("searchSubjects"), {"total": 0, "subjects": []})
 
     def check_history(self):
         rest = self.rest
@@ -210,6 +213,8 @@ class OperationsTest(RestCase):
         unread = {each["id"]: (each["unread_bytes"], each["oldest_unread_ms"]) for each in lag["segments"]}
         self.assertEqual(unread.pop(newest["segment"]), (len(b"unread") + 8, newest["time_ms"]))
         self.assertEqual((list(unread.values()), lag["group"]), ([(0, None)], groups[0]))
+        self.assertEqual(rest("getEvent", **ORDERS, segment=newest["segment"], offset=newest["offset"]), "unread")
+        self.assertEqual(rest("resetGroup", {"to": "tail"}, scope="shop", group="billing"), {"dropped_streams": []})
         rest("deleteReaderGroup", scope="shop", group="billing")
         for name in ("getGroupLag", "getReaderGroup", "deleteReaderGroup"):
             self.refusal(404, name, scope="shop", group="billing")

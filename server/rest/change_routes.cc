@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The routes that reset a reader group, and that change some policies of a stream while the rest stays.
+#include <set>
+
+#include "client/group/group_admin.h"
+#include "client/streams/stream_admin.h"
+#include "controller/stream/epoch.h"
+#include "server/os/wall_time.h"
+#include "server/rest/routes.h"
+
+namespace millrace::server::rest {
+namespace {
+
+// A misspelt bound of a retention policy would delete events.
+Result<void> check_keys(const Body& object, const std::string& what, const std::set<std::string>& known) {
+    if (!object.is_object()) return bad_input(what + " must be an object");
+    for (const auto& item : object.items()) {
+        if (!known.contains(item.key()))
+            return bad_input(what + " cannot have the field '" + item.key().substr(0, 100) + "'");
+    }
+    return ok();
+}
+
+Result<ScalingPolicy> scaling_in(const Body& json) {
+    MR_TRY_VOID(check_keys(json, "scaling", {"type", "target_rate", "scale_factor"}));
+    MR_TRY(const std::string type, text_in(json, "type"));
+    if (type == "fixed") return ScalingPolicy{};
+    if (type != "events" && type != "kib") return bad_input("the type of scaling must be fixed, events or kib");
+    MR_TRY(const std::int64_t rate, number_in(json, "target_rate", 1, INT32_MAX, std::nullopt));
+    MR_TRY(const std::int64_t factor, number_in(json, "scale_factor", 1, INT32_MAX, 2));
+    return ScalingPolicy{type == "events" ? ScalingPolicy::By::kEvents : ScalingPolicy::By::kKibibytes,
+                         static_cast<std::int32_t>(rate), static_cast<std::int32_t>(factor)};
+}
+
+Result<RetentionPolicy> retention_in(const Body& json) {
+    const Result<std::string> type = text_in(json, "type");
+    if (!type || (*type != "none" && *type != "time" && *type != "size"))
+        return bad_input("the type of retention must be none, time or size");
+    if (*type == "none") {
+        MR_TRY_VOID(check_keys(json, "retention of the type none", {"type"}));
+        return RetentionPolicy{};
+    }
+    const std::string unit = *type == "time" ? "_ms" : "_bytes";
+    MR_TRY_VOID(check_keys(json, "retention by " + *type, {"type", "keep_at_least" + unit, "keep_at_most" + unit}));
+    MR_TRY(const std::int64_t least, number_in(json, "keep_at_least" + unit, 0, kAnyNumber, 0));
+    MR_TRY(const std::int64_t most, number_in(json, "keep_at_most" + unit, 0, kAnyNumber, 0));
+    if (least == 0 && most == 0) return bad_input("retention needs keep_at_least" + unit + " or keep_at_most" + unit);
+    if (most != 0 && most < least) return bad_input("the maximum to keep is less than the minimum");
+    return RetentionPolicy{*type == "time" ? RetentionPolicy::By::kMilliseconds : RetentionPolicy::By::kBytes, least,
+                           most};
+}
+
+}  // namespace
+
+Answer update_policies(Call& call) {
+    MR_CO_TRY_VOID(check_keys(call.body, "the body", {"min_segments", "scaling", "retention"}));
+    client::StreamAdmin admin{call.client};
+    MR_CO_TRY(StreamConfig config, co_await admin.configuration(call.stream()));
+    config.writer_timeout.reset();
+    MR_CO_TRY(const std::int64_t segments,
+              number_in(call.body, "min_segments", 1, controller::stream::kMaxSegments, config.min_segments));
+    config.min_segments = static_cast<std::int32_t>(segments);
+    if (const Body* const scaling = field_of(call.body, "scaling")) {
+        MR_CO_TRY(config.scaling, scaling_in(*scaling));
+    }
+    if (const Body* const retention = field_of(call.body, "retention")) {
+        MR_CO_TRY(config.retention, retention_in(*retention));
+    }
+    MR_CO_TRY_VOID(co_await admin.update_configuration(call.stream(), config));
+    co_return no_content();
+}
+
+Answer reset_group(Call& call) {
+    MR_CO_TRY_VOID(check_keys(call.body, "the body", {"to"}));
+    MR_CO_TRY(const std::string to, text_in(call.body, "to"));
+    const Result<ParsedTime> time = parse_time(to, Instant{std::chrono::milliseconds{call.now_ms()}});
+    const bool is_time = to != "head" && to != "tail";
+    if (is_time && !time) co_return bad_input("to must be head, tail or a time: " + time.error().detail());
+
+    const GroupName name{call.scope(), call.path.at("group")};
+    client::group::GroupAdmin groups{call.client};
+    // This refuses a log that would take the server too much work to replay.
+    client::group::ReplayLimits limits;
+    MR_CO_TRY(const GroupDescription group, co_await groups.describe_within(name, limits));
+    GroupConfig config = group.config;
+    config.streams.clear();
+    client::StreamAdmin streams{call.client};
+    Json dropped = Json::array();
+    for (GroupStream one : group.config.streams) {
+        // The clock's nanoseconds end in 2262.
+        constexpr Instant kLatest{std::chrono::sys_days{std::chrono::year{2200} / 1 / 1}};
+        const Result<Position> from =
+            co_await (is_time        ? streams.position_at(one.stream, std::clamp(time->time, Instant{}, kLatest))
+                      : to == "head" ? streams.head(one.stream)
+                                     : streams.tail(one.stream));
+        if (!from && !from.error().is(ErrorCode::kNotFound)) co_return from.error();
+        if (from) {
+            one.from = *from;
+            config.streams.push_back(std::move(one));
+            continue;
+        }
+        // A truncation can remove a segment during the search, so only the controller shows that the stream is gone.
+        const Result<StreamConfig> exists = co_await streams.configuration(one.stream);
+        if (exists) co_return Error{ErrorCode::kUnavailable, one.stream.to_string() + " has just changed; try again"};
+        if (!exists.error().is(ErrorCode::kNotFound)) co_return exists.error();
+        dropped.push_back(one.stream.to_string());
+    }
+    if (config.streams.empty()) {
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "all streams of group " + name.to_string() + " were deleted; delete the group"};
+    }
+    MR_CO_TRY_VOID(co_await groups.reset(name, std::move(config)));
+    Json reply{{"dropped_streams", std::move(dropped)}};
+    if (is_time && !time->remark.empty()) reply["remark"] = time->remark;
+    co_return json_reply(reply);
+}
+
+}  // namespace millrace::server::rest
