@@ -3,7 +3,11 @@
 
 #include <string>
 
+// The bundle is one string of over 64 KiB, which Clang takes.
+#pragma clang diagnostic push
+#pragma clang diagnostic ignored "-Woverlength-strings"
 #include "server/console/embedded_files.h"
+#pragma clang diagnostic pop
 
 namespace millrace::server {
 namespace {

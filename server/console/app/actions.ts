@@ -3,24 +3,15 @@
 // The dialogs that change scopes and streams. The server decides who may do what.
 
 import { api, fullName, type Stream, type StreamName, type StreamRequest, segmentName } from "./api";
-import { confirmChange, field, showField, textInput } from "./dialog";
+import { confirmChange, field, INT_MAX, numberInput, select, showField, textInput } from "./dialog";
 import { h, render } from "./dom";
 import { counted, keyRange } from "./format";
 import { scopeLink, streamLink } from "./route";
 
 const NAME_HINT = "Letters, digits, dots and hyphens.";
-const INT_MAX = 2 ** 31 - 1;
 
 const nameInput = (name: string, value = "") =>
   textInput(name, { value, pattern: "(?!\\.\\.?$)[A-Za-z0-9.\\-]+", maxlength: 250, title: NAME_HINT });
-const numberInput = (name: string, value: number, max: number) =>
-  textInput(name, { type: "number", value, min: 1, max });
-const select = (name: string, options: Record<string, string>) =>
-  h(
-    "select",
-    { name },
-    Object.entries(options).map(([value, text]) => h("option", { value }, text)),
-  );
 
 export function createScope(): void {
   const name = nameInput("scope");

@@ -2,13 +2,14 @@
 //
 // The routes that the console uses, with the fields that it reads. server/rest/openapi.yaml defines them.
 
-import { call } from "./http";
+import { call, download } from "./http";
 
 export interface Session {
   user: string | null;
   administrator: boolean;
   security: boolean;
   version: string;
+  time_ms: number;
 }
 
 export interface ClusterNode {
@@ -37,7 +38,7 @@ export interface Cluster {
 }
 
 export interface Disk {
-  use: "data" | "storage";
+  use: "data" | "storage" | "audit";
   free_bytes: number;
   total_bytes: number;
 }
@@ -66,12 +67,14 @@ export interface StreamSummary extends StreamName, Rates {
   state: "active" | "sealed" | "unknown";
   segment_count: number;
   stored_bytes?: number | null;
+  tags?: string[];
 }
 
 export interface StreamList extends Rates {
   total: number;
   rates_complete: boolean;
   streams: StreamSummary[];
+  recent?: { time_ms: number; bytes_per_second: number }[];
 }
 
 export interface Keys {
@@ -88,6 +91,7 @@ export interface Segment extends Keys {
 export interface Scaling {
   type: "fixed" | "events" | "kib";
   target_rate?: number;
+  scale_factor?: number;
 }
 
 export interface Storage {
@@ -95,6 +99,7 @@ export interface Storage {
   containers: number;
   container_live_bytes: number;
   container_dead_bytes: number;
+  truncated: boolean;
 }
 
 export interface Stream extends StreamName {
@@ -160,6 +165,22 @@ export interface SchemaVersion {
   schema: string;
 }
 
+export interface SubjectName {
+  scope: string;
+  subject: string;
+}
+
+export interface Subject extends SubjectName {
+  versions: number[];
+  compatibility: string;
+  inherited: boolean;
+}
+
+export interface PastLag {
+  time_ms: number;
+  unread_bytes: number;
+}
+
 export interface GroupName {
   scope: string;
   group: string;
@@ -208,6 +229,7 @@ export interface GroupList {
   total: number;
   groups: Group[];
   failed: { scope: string; group: string; message: string }[];
+  recent?: PastLag[];
 }
 
 export interface StreamRequest {
@@ -239,8 +261,8 @@ function inPath(name: string): string {
 const own = (name: StreamName) => `api/v1/streams/${inPath(name.scope)}/${inPath(name.stream)}`;
 const ofTable = (name: TableName) => `api/v1/tables/${inPath(name.scope)}/${inPath(name.table)}`;
 const pravega = (name: StreamName) => `v1/scopes/${inPath(name.scope)}/streams/${inPath(name.stream)}`;
-const subject = (name: StreamName, kind: string) =>
-  `registry/${inPath(name.scope)}/${kind}/${inPath(`${name.stream}-value`)}`;
+const ofGroup = (name: GroupName) => `api/v1/groups/${inPath(name.scope)}/${inPath(name.group)}`;
+const subject = (name: SubjectName, kind: string) => `registry/${inPath(name.scope)}/${kind}/${inPath(name.subject)}`;
 
 export const api = {
   session: () => get<Session>("api/v1/whoami"),
@@ -267,10 +289,14 @@ export const api = {
     const at = events.map((event) => `${event.segment}:${event.offset}`).join();
     return (await get<{ times_ms: (number | null)[] }>(`${own(name)}/event-times`, { at })).times_ms;
   },
+  wholeEvent: (name: StreamName, { segment, offset }: StoredEvent, decoded: boolean) =>
+    download(withQuery(`${own(name)}/event`, { segment, offset, decode: String(decoded) })),
+  tags: async (name: StreamName) => (await get<{ tags: string[] }>(pravega(name))).tags,
   group: (name: GroupName) =>
-    get<{ time_ms: number; group: Group; segments: SegmentLag[] }>(
-      `api/v1/groups/${inPath(name.scope)}/${inPath(name.group)}`,
-    ),
+    get<{ time_ms: number; group: Group; segments: SegmentLag[]; recent: PastLag[] }>(ofGroup(name), {
+      recent: "true",
+    }),
+  subjects: (query: Query) => get<{ total: number; subjects: Subject[] }>("api/v1/subjects", query),
   tables: (query: Query) => get<{ total: number; tables: TableName[] }>("api/v1/tables", query),
   table: (name: TableName) => get<Table>(ofTable(name)),
   entries: (name: TableName, query: Query) =>
@@ -279,10 +305,10 @@ export const api = {
     const wanted = `${name.stream}-value`;
     return (await get<string[]>(`registry/${inPath(name.scope)}/subjects`, { subjectPrefix: wanted })).includes(wanted);
   },
-  schemaVersions: (name: StreamName) => get<number[]>(`${subject(name, "subjects")}/versions`),
-  schema: (name: StreamName, version: number | "latest") =>
+  schemaVersions: (name: SubjectName) => get<number[]>(`${subject(name, "subjects")}/versions`),
+  schema: (name: SubjectName, version: number | "latest") =>
     get<SchemaVersion>(`${subject(name, "subjects")}/versions/${version}`),
-  compatibility: async (name: StreamName) =>
+  compatibility: async (name: SubjectName) =>
     (await get<{ compatibilityLevel: string }>(subject(name, "config"), { defaultToGlobal: "true" }))
       .compatibilityLevel,
 
@@ -295,4 +321,9 @@ export const api = {
   truncate: (name: StreamName, at: string) => call("POST", `${own(name)}/truncate`, { at }),
   seal: (name: StreamName) => call("PUT", `${pravega(name)}/state`, { streamState: "SEALED" }),
   deleteStream: (name: StreamName) => call("DELETE", pravega(name)),
+  updatePolicies: (name: StreamName, policies: object) => call("POST", `${own(name)}/policies`, policies),
+  resetGroup: (name: GroupName, to: string) =>
+    call<{ dropped_streams: string[] }>("POST", `${ofGroup(name)}/reset`, { to }),
+  deleteGroup: (name: GroupName) =>
+    call("DELETE", `v1/scopes/${inPath(name.scope)}/readergroups/${inPath(name.group)}`),
 };

@@ -25,6 +25,13 @@ export interface ChartOptions {
 
 const KEPT_MS = 300_000;
 
+let serverAheadMs = 0;
+
+/** Lets a chart join the server's samples with its own, even if the two clocks differ. */
+export function noteServerTime(ms: number): void {
+  serverAheadMs = ms - Date.now();
+}
+
 /** Also drops the charts that have no recent sample, which bounds the storage. */
 function keptSamples(name: string): Sample[] {
   for (const other of keptNames().filter((one) => one.startsWith("chart "))) {
@@ -64,12 +71,16 @@ export class Chart {
     this.draw();
   }
 
-  /** For values of which the server keeps no history: the chart keeps the last five minutes. */
-  add(values: Sample["values"]): void {
+  /** Adds the present values, and keeps five minutes. The server's `past` fills the times when the page did not poll. */
+  add(values: Sample["values"], past: Sample[] = []): void {
     const ms = Date.now();
-    const recent = this.samples.filter((sample) => sample.ms > ms - KEPT_MS && sample.ms < ms);
-    // No line may cross a time in which the page did not poll.
-    if (ms - (recent.at(-1)?.ms ?? ms) > 20_000) recent.push({ ms: ms - 1, values: [] });
+    const polledMs = this.samples.at(-1)?.ms ?? 0;
+    const missed = past
+      .map((sample) => ({ ...sample, ms: sample.ms - serverAheadMs }))
+      .filter((sample) => ms - polledMs > 10_000 && sample.ms > polledMs);
+    const recent = [...this.samples, ...missed].filter((sample) => sample.ms > ms - KEPT_MS && sample.ms < ms);
+    // No line may cross a time that has no samples.
+    if (missed.length === 0 && ms - (recent.at(-1)?.ms ?? ms) > 20_000) recent.push({ ms: ms - 1, values: [] });
     this.show([...recent, { ms, values }]);
     if (this.options.keptAs) keep(`chart ${this.options.keptAs}`, this.samples);
   }

@@ -3,6 +3,7 @@
 // The console's entry point: the frame around the pages, the login, and the choice of a page by its address.
 
 import { api, type Session } from "./api";
+import { noteServerTime } from "./chart";
 import { h, render } from "./dom";
 import { groupPage, groupsPage } from "./group_page";
 import { forgetCredentials } from "./http";
@@ -13,6 +14,7 @@ import { connection, isOffline, isPaused, poll, setPaused } from "./poll";
 import { currentRoute, type Page } from "./route";
 import { streamPage } from "./stream_page";
 import { streamsPage } from "./streams_page";
+import { subjectPage, subjectsPage } from "./subject_page";
 import { tablePage, tablesPage } from "./table_page";
 import { button, empty, loading, problem, toasts } from "./widgets";
 
@@ -56,7 +58,13 @@ function showFrame(): void {
     h("a", { href: `#/${name}`, "aria-current": name === section && "page" }, label);
   render(
     navigation,
-    session && [link("", "Overview"), link("streams", "Streams"), link("groups", "Groups"), link("tables", "Tables")],
+    session && [
+      link("", "Overview"),
+      link("streams", "Streams"),
+      link("groups", "Groups"),
+      link("schemas", "Schemas"),
+      link("tables", "Tables"),
+    ],
   );
   const state = isOffline() ? "Offline" : isPaused() ? "Paused" : "Live";
   const isLoggedIn = session?.security === true;
@@ -95,6 +103,7 @@ function pageAtAddress(signal: AbortSignal): Page {
     if (section === "streams")
       return isOne ? streamPage(signal, { scope, stream: name }) : streamsPage(signal, scope ?? "");
     if (section === "groups") return isOne ? groupPage(signal, { scope, group: name }) : groupsPage(signal);
+    if (section === "schemas") return isOne ? subjectPage(signal, scope, name) : subjectsPage(signal);
     if (section === "tables") return isOne ? tablePage(signal, { scope, table: name }) : tablesPage(signal);
   }
   const title = "No such page";
@@ -104,6 +113,7 @@ function pageAtAddress(signal: AbortSignal): Page {
 function begin(current: Session): void {
   session = current;
   noteUser(current);
+  noteServerTime(current.time_ms);
   show(pageAtAddress);
 }
 

@@ -6,10 +6,19 @@ export type Format = "auto" | "text" | "json" | "hex";
 
 export const fromBase64 = (text: string) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 
+export function toBase64(data: Uint8Array): string {
+  let text = "";
+  for (let at = 0; at < data.length; at += 8192) text += String.fromCharCode(...data.subarray(at, at + 8192));
+  return btoa(text);
+}
+
 // Control characters are invisible, and those for the direction of writing could disguise an event's content.
 const HIDDEN = /[^\P{Cc}\t\n]|[\p{Bidi_Control}\ufeff]/gu;
 const visible = (text: string) =>
   text.replace(HIDDEN, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: such a code begins with ESC
+const COLOUR_CODE = /\x1b\[[0-9;]*(?:[A-Za-z]|$)/g;
 
 const hexDigits = (data: number[]) => data.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
 
@@ -33,7 +42,7 @@ function asJson(text: string): string | undefined {
   }
   let depth = 0;
   const newLine = () => `\n${"  ".repeat(Math.min(depth, 20))}`;
-  return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
     if (token === "{" || token === "[") depth++;
     if (token === "}" || token === "]") depth--;
     if (token === "{" || token === "[" || token === ",") return token + newLine();
@@ -43,10 +52,11 @@ function asJson(text: string): string | undefined {
 }
 
 /** Returns nothing for data that should appear as hex. */
-function asText(data: Uint8Array, format: Format, isCut: boolean): string | undefined {
+export function asText(data: Uint8Array, format: Format, isCut: boolean): string | undefined {
   // The cut may have split the last character, which is no sign of binary data.
   const text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(data, { stream: isCut });
-  const isBinary = /[^\P{Cc}\t\n\r]|\ufffd/u.test(text);
+  // Neither is the colour code of a log line.
+  const isBinary = /[^\P{Cc}\t\n\r]|\ufffd/u.test(text.replace(COLOUR_CODE, ""));
   return format === "hex" || (format === "auto" && isBinary) ? undefined : text;
 }
 

@@ -24,6 +24,17 @@ export function field(label: string, control: HTMLElement, hint?: Child): HTMLEl
 export const textInput = (name: string, attributes: Record<string, string | number | boolean> = {}) =>
   h("input", { name, required: true, autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes });
 
+export const INT_MAX = 2 ** 31 - 1;
+
+export const numberInput = (name: string, value: number, max: number) =>
+  textInput(name, { type: "number", value, min: 1, max });
+export const select = (name: string, options: Record<string, string>) =>
+  h(
+    "select",
+    { name },
+    Object.entries(options).map(([value, text]) => h("option", { value }, text)),
+  );
+
 /** Shows or hides a field. A hidden field takes no part in the form's validation. */
 export function showField(control: HTMLInputElement | HTMLSelectElement, shown: boolean): void {
   control.disabled = !shown;

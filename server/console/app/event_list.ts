@@ -20,16 +20,19 @@ export interface EventList {
 export const keyOfEvent = (event: StoredEvent) => `${event.segment} ${event.offset}`;
 export const listFrom = (next: string): EventList => ({ events: [], next, isComplete: false });
 
+/** The parameters that choose events. An empty one chooses all. */
+export type Filter = Record<"contains" | "where" | "segment", string>;
+
 export class EventLoader {
   constructor(
     private readonly name: StreamName,
-    private readonly contains: string,
+    private readonly filter: Filter,
   ) {}
 
   /** Adds older events. */
   async backward(list: EventList): Promise<EventList> {
     const limit = PAGE_ROWS - list.events.length;
-    const reply = await api.olderEvents(this.name, { before: list.next ?? "", contains: this.contains, limit });
+    const reply = await api.olderEvents(this.name, { before: list.next ?? "", ...this.filter, limit });
     return {
       ...list,
       events: [...list.events, ...reply.events],
@@ -50,7 +53,7 @@ export class EventLoader {
   /** Makes the page of the newest events, or brings it up to date. */
   async newest(list: EventList): Promise<EventList> {
     if (list.tail !== undefined && !list.isComplete) return this.backward(list);
-    if (list.tail === undefined || !this.contains) {
+    if (list.tail === undefined || !(this.filter.contains || this.filter.where)) {
       // The tail comes first, so that no event falls between the two requests.
       const tail = (await api.eventPage(this.name, { from: "tail" })).position;
       return tail === list.tail ? list : this.backward({ ...listFrom(""), tail });
@@ -65,7 +68,7 @@ export class EventLoader {
   }
 
   private async after(from: string, limit: number) {
-    const page = await api.eventPage(this.name, { from, contains: this.contains, limit });
+    const page = await api.eventPage(this.name, { from, ...this.filter, limit });
     const times = page.events.length > 0 ? await api.eventTimes(this.name, page.events) : [];
     return { ...page, events: page.events.map((event, at) => ({ ...event, time_ms: times[at] })) };
   }

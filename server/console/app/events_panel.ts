@@ -10,6 +10,7 @@ import { bytes, count, counted, dateTime } from "./format";
 import { Payloads } from "./payload";
 import { connection, isOffline, poll } from "./poll";
 import { remember, remembered } from "./route";
+import type { SegmentChoice } from "./segment_choice";
 import {
   badge,
   button,
@@ -30,7 +31,7 @@ const STARTS: [string, string][] = [
   ["before", "Up to a time"],
 ];
 
-export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement {
+export function eventsPanel(signal: AbortSignal, name: StreamName, segment: SegmentChoice): HTMLElement {
   const content = h("div", { class: "events" });
   const footer = h("div", { class: "pager" });
   const payloads = new Payloads(() => show());
@@ -42,10 +43,14 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
     "aria-label": "Time, in this browser's zone",
   });
   const filter = searchInput("contains", "Filter by text");
+  const where = searchInput("where", "By field: user.id=42");
+  where.title = "A field of the event's JSON, one of = != < <= > >= ~ (contains), and a value";
+  const searches = () => filter.value !== "" || where.value.trim() !== "";
   const follow = h("input", { type: "checkbox", name: "follow", checked: true });
   // The address has an instant, so that it means the same in every zone.
   time.value = dateTime(Date.parse(remembered("time")) || Date.now() - 300_000).replace(" ", "T");
   filter.value = remembered("contains");
+  where.value = remembered("where");
 
   // The start of each page after the first, up to the one that is shown.
   let trail: string[] = [];
@@ -61,8 +66,17 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
     { title: "Segment", cell: (event) => segmentName(event.segment), class: "minor" },
     { title: "Offset", cell: (event) => count(event.offset), class: "number minor" },
     { title: "Size", cell: (event) => bytes(event.size), class: "number minor" },
-    { title: "Event", cell: (event) => [mark(event), payloads.cell(keyOfEvent(event), event)], class: "wide" },
+    {
+      title: "Event",
+      cell: (event) => [mark(event), payloads.cell(keyOfEvent(event), event, sourceOf(event))],
+      class: "wide",
+    },
   ];
+
+  const sourceOf = (event: StoredEvent) => ({
+    fileName: `${name.scope}-${name.stream}-${segmentName(event.segment)}-${event.offset}`,
+    load: (decoded: boolean) => api.wholeEvent(name, event, decoded),
+  });
 
   function mark(event: StoredEvent): HTMLElement | false {
     if (!hasSchema || event.decoded !== undefined) return false;
@@ -70,16 +84,16 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
   }
 
   function nothing(): HTMLElement {
-    if (!list.isComplete) return empty("", filter.value ? "Searching…" : "Loading…");
-    if (filter.value) return empty("No event matches", "The filter tells upper case from lower case.");
-    if (trail.length > 0 || !time.hidden) return empty("No events here");
+    if (!list.isComplete) return empty("", searches() ? "Searching…" : "Loading…");
+    if (searches()) return empty("No event matches", "Only ~ ignores upper and lower case.");
+    if (trail.length > 0 || !time.hidden || segment.value) return empty("No events here");
     return empty("No events", "Write some with ", h("code", {}, `millrace write ${fullName(name)}`), ".");
   }
 
   function status(): string {
     const reached = Number.parseInt(list.next ?? "", 10);
     if (!list.isComplete)
-      return filter.value && !isForward() && reached ? `Searching, now at ${dateTime(1000 * reached)}…` : "Loading…";
+      return searches() && !isForward() && reached ? `Searching, now at ${dateTime(1000 * reached)}…` : "Loading…";
     if (follows() && payloads.opened.size > 0) return "The list holds still while an event is open.";
     return `Page ${trail.length + 1}, ${isForward() ? "oldest" : "newest"} first`;
   }
@@ -109,7 +123,7 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
     loads?.abort();
     const own = new AbortController();
     loads = own;
-    const loader = new EventLoader(name, filter.value);
+    const loader = new EventLoader(name, { contains: filter.value, where: where.value.trim(), segment: segment.value });
     poll(own.signal, {
       get everyMs() {
         return list.isComplete || isOffline() ? 1000 : 0;
@@ -141,17 +155,22 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
     time.hidden = start.value() !== "after" && start.value() !== "before";
     remember("time", time.hidden ? "" : (new Date(time.value).toJSON() ?? ""));
     remember("contains", filter.value);
-    payloads.opened.clear();
+    remember("where", where.value);
+    payloads.closeAll();
     list = firstList();
     show();
     load();
   }
 
   let typing: number | undefined;
-  filter.oninput = time.oninput = () => {
-    clearTimeout(typing);
-    typing = setTimeout(() => signal.aborted || go([]), 250);
-  };
+  segment.changed = () => go([]);
+  filter.oninput =
+    where.oninput =
+    time.oninput =
+      () => {
+        clearTimeout(typing);
+        typing = setTimeout(() => signal.aborted || go([]), 250);
+      };
   follow.onchange = () => {
     if (list.isComplete && follows()) load();
     else if (list.isComplete) loads?.abort();
@@ -175,7 +194,9 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
   const tools = [
     start.element,
     time,
+    segment.element,
     filter,
+    where,
     payloads.format.element,
     h("label", { class: "choice" }, follow, "Follow"),
   ];
@@ -190,6 +211,7 @@ export function eventsPanel(signal: AbortSignal, name: StreamName): HTMLElement 
     ),
     footer,
     content,
+    h("p", { class: "hint" }, "A routing key chooses the segment, but the stream does not store it."),
   );
 }
 

@@ -23,11 +23,22 @@ export const clock = (ms: number) => new Date(ms).toLocaleTimeString("en-GB");
 /** "2026-12-18 10:00:30", in local time. */
 export const dateTime = (ms: number) => new Date(ms).toLocaleString("sv");
 
+/** "45 s", "3 min 57 s", "2 d" */
 export function duration(ms: number): string {
-  const seconds = ms / 1000;
-  if (seconds >= 86_400) return `${rounded(seconds / 86_400)} d`;
-  if (seconds >= 3600) return `${rounded(seconds / 3600)} h`;
-  return seconds >= 60 ? `${rounded(seconds / 60)} min` : `${rounded(seconds)} s`;
+  if (ms < 60_000) return `${rounded(ms / 1000)} s`;
+  const seconds = Math.floor(ms / 1000);
+  const parts = [
+    [Math.floor(seconds / 86_400), "d"],
+    [Math.floor(seconds / 3600) % 24, "h"],
+    [Math.floor(seconds / 60) % 60, "min"],
+    [seconds % 60, "s"],
+  ] as const;
+  const first = parts.findIndex(([amount]) => amount > 0);
+  return parts
+    .slice(first, first + 2)
+    .filter(([amount]) => amount > 0)
+    .map(([amount, unit]) => `${amount}\u00a0${unit}`)
+    .join(" ");
 }
 
 /** Shows enough digits to tell the two ends apart. */

@@ -5,15 +5,19 @@
 import { api, type Group, type GroupName, type GroupSegment, type SegmentLag, segmentName } from "./api";
 import { h, render } from "./dom";
 import { bytes, count, counted, dateTime, duration } from "./format";
+import { deleteGroup, resetGroup } from "./group_actions";
 import { statusOf } from "./http";
-import { groupsPanel, lagChart } from "./panels";
+import { groupsPanel, lagChart, lagSamples } from "./panels";
 import { poll } from "./poll";
-import type { Page } from "./route";
-import { badge, type Column, card, empty, loading, pagedTable, problem, tile } from "./widgets";
+import { type Page, remember, remembered } from "./route";
+import { badge, button, type Column, card, empty, loading, pagedTable, problem, searchInput, tile } from "./widgets";
 
 export function groupsPage(signal: AbortSignal): Page {
   const title = "Reader groups";
-  const list = h("section", { class: "card" }, groupsPanel(signal, ""));
+  const search = searchInput("search", "Search groups");
+  search.value = remembered("search");
+  search.addEventListener("input", () => remember("search", search.value));
+  const list = h("section", { class: "card" }, h("div", { class: "bar" }, search), groupsPanel(signal, "", { search }));
   return { title, element: h("div", { class: "page" }, h("h1", {}, title), list) };
 }
 
@@ -30,7 +34,7 @@ const LAG_COLUMNS: Column<LagRow>[] = [
   { title: "Reader", cell: (row) => row.reader.cloneNode(true) },
   { title: "Next offset", cell: (row) => count(row.offset), class: "number minor" },
   { title: "Lag", cell: (row) => bytes(row.unread_bytes), class: "number" },
-  { title: "Oldest unread", cell: (row) => row.age, class: "number" },
+  { title: "Oldest unread", cell: (row) => row.age, class: "number wraps" },
 ];
 
 const READER_COLUMNS: Column<Group["readers"][number]>[] = [
@@ -41,6 +45,7 @@ const READER_COLUMNS: Column<Group["readers"][number]>[] = [
 
 export function groupPage(signal: AbortSignal, name: GroupName): Page {
   const title = `${name.scope}/${name.group}`;
+  const actions = h("div", { class: "tools" });
   const tiles = h("dl", { class: "tiles" });
   const [trouble, segments, readers] = [loading(), h("div"), h("div")];
   const showSegments = pagedTable(segments, "Lag by segment", LAG_COLUMNS, keyOfSegment);
@@ -57,8 +62,13 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
   poll(signal, {
     everyMs: 2000,
     load: () => api.group(name),
-    show({ time_ms, group, segments: parts }) {
+    show({ time_ms, group, segments: parts, recent }) {
       body.hidden = false;
+      render(
+        actions,
+        button("Reset", () => resetGroup(group)),
+        button("Delete", () => deleteGroup(group)),
+      );
       const deleted = group.streams.filter((one) => one.deleted);
       const advice = ["Run ", h("code", {}, `millrace group reset ${title} --to current`), ", or delete the group."];
       render(
@@ -97,13 +107,13 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
           `retention ${group.subscription === "none" ? "does not wait" : "waits"} for it`,
         ),
       );
-      chart.add([group.unread_bytes]);
+      chart.add([group.unread_bytes], lagSamples(recent));
 
       const owners = new Map<string, Node>(group.unassigned.map((one) => [keyOfSegment(one), badge("none", "warn")]));
       for (const reader of group.readers) {
         for (const one of reader.segments) owners.set(keyOfSegment(one), h("bdi", {}, reader.name));
       }
-      const later = badge("after its predecessors");
+      const later = h("small", {}, "after its predecessors");
       showSegments(
         parts.map((part) => ({
           ...part,
@@ -117,13 +127,12 @@ export function groupPage(signal: AbortSignal, name: GroupName): Page {
     },
     fail(error) {
       body.hidden = true;
+      render(actions);
       const back = h("a", { href: "#/groups" }, "Show all groups");
       render(trouble, statusOf(error) === 404 ? empty(`The group ${title} does not exist`, back) : problem(error));
     },
   });
   const heading = h("h1", {}, h("a", { href: "#/groups" }, name.scope), "/", name.group);
-  return {
-    title,
-    element: h("div", { class: "page" }, h("div", { class: "tools" }, heading, badge("reader group")), trouble, body),
-  };
+  const top = h("div", { class: "bar" }, h("div", { class: "tools" }, heading, badge("reader group")), actions);
+  return { title, element: h("div", { class: "page" }, top, trouble, body) };
 }

@@ -49,14 +49,14 @@ function reasonIn(body: string, response: Response): string {
 }
 
 /** `path` has no leading slash: it is relative, so that the console also works below a proxy's prefix. */
-export async function call<Reply>(method: string, path: string, request?: unknown): Promise<Reply> {
+async function send(method: string, path: string, request?: unknown): Promise<Uint8Array> {
   // X-Requested-With asks the server not to trigger the browser's own login dialog.
   const headers = new Headers({ "X-Requested-With": "millrace-console" });
   if (authorization) headers.set("Authorization", authorization);
   if (method !== "GET")
     headers.set("Content-Type", request instanceof Blob ? "application/octet-stream" : "application/json");
   let response: Response;
-  let body: string;
+  let body: Uint8Array;
   try {
     response = await fetch(`../${path}`, {
       method,
@@ -65,11 +65,18 @@ export async function call<Reply>(method: string, path: string, request?: unknow
       cache: "no-store",
       signal: AbortSignal.timeout(method === "GET" ? READ_TIMEOUT_MS : CHANGE_TIMEOUT_MS),
     });
-    body = await response.text();
+    body = new Uint8Array(await response.arrayBuffer());
   } catch {
     const doubt = method === "GET" ? "" : " The change may or may not have happened.";
     throw new ApiError(0, `The server does not answer.${doubt}`);
   }
-  if (!response.ok) throw new ApiError(response.status, reasonIn(body, response));
+  if (!response.ok) throw new ApiError(response.status, reasonIn(new TextDecoder().decode(body), response));
+  return body;
+}
+
+export const download = (path: string) => send("GET", path);
+
+export async function call<Reply>(method: string, path: string, request?: unknown): Promise<Reply> {
+  const body = new TextDecoder().decode(await send(method, path, request));
   return body ? JSON.parse(body) : (undefined as Reply);
 }

@@ -46,7 +46,7 @@ function nodeTable(cluster: Cluster): Child {
 function spaceTile(cluster: Cluster, disks: Disk[]): Child {
   const places = [
     ...disks.map((disk) => {
-      const use = disk.use === "data" ? "data" : "long-term storage";
+      const use = { data: "data", storage: "long-term storage", audit: "the audit log" }[disk.use];
       return { free: disk.free_bytes, about: `of ${bytes(disk.total_bytes)} for ${use}` };
     }),
     ...cluster.nodes.flatMap(({ id, bookie }) =>
@@ -127,11 +127,12 @@ export function overviewPage(signal: AbortSignal): Page {
   });
   poll(signal, {
     everyMs: 2000,
-    load: () => api.streams(query()),
+    load: () => api.streams({ ...query(), recent: "true" }),
     show(reply) {
       list = reply;
       showTiles();
-      throughput.add([reply.bytes_per_second]);
+      const past = reply.recent?.map((one) => ({ ms: one.time_ms, values: [one.bytes_per_second] }));
+      throughput.add([reply.bytes_per_second], past);
       showList();
     },
     fail(error) {

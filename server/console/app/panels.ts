@@ -2,14 +2,35 @@
 //
 // The panels that several pages have: throughput, latency, streams and reader groups.
 
-import { api, fullName, type Group, type GroupList, type Query, type StreamList } from "./api";
+import {
+  api,
+  fullName,
+  type Group,
+  type GroupList,
+  type PastLag,
+  type Query,
+  type StreamList,
+  type StreamSummary,
+} from "./api";
 import { Chart } from "./chart";
 import { type Child, h, render } from "./dom";
 import { byteAxisLimit, byteRate, bytes, count, latency, short } from "./format";
 import { sum } from "./heat";
 import { poll } from "./poll";
 import { groupLink, streamLink } from "./route";
-import { badge, type Column, card, empty, loading, PAGE_ROWS, pager, pageStart, problem, table } from "./widgets";
+import {
+  badge,
+  type Column,
+  card,
+  empty,
+  loading,
+  PAGE_ROWS,
+  pager,
+  pageStart,
+  problem,
+  table,
+  tagList,
+} from "./widgets";
 
 export const throughputChart = (signal: AbortSignal, keptAs?: string) =>
   new Chart(signal, {
@@ -30,6 +51,9 @@ export const lagChart = (signal: AbortSignal, series: string, keptAs: string) =>
     emptyText: "No reader groups",
     keptAs,
   });
+
+export const lagSamples = (past: PastLag[] = []) =>
+  past.map((one) => ({ ms: one.time_ms, values: [one.unread_bytes] }));
 
 /** Interpolates inside a bucket. Returns milliseconds, or nothing for an empty histogram. */
 function quantile(bounds: number[], counts: number[], share: number): number | undefined {
@@ -70,7 +94,8 @@ export function latencyCard(signal: AbortSignal): HTMLElement {
 
 export const stateBadge = (state: string) => badge(state, state === "active" ? "good" : "plain");
 
-export type Sizes = Map<string, number | null | undefined>;
+/** The sizes and tags of streams, by their names. */
+export type Sizes = Map<string, StreamSummary>;
 
 /** Polls apart from the list and less often, because the server asks every segment. Returns a function that reloads. */
 export function pollSizes(signal: AbortSignal, query: () => Query, show: (sizes: Sizes) => void): () => void {
@@ -81,9 +106,9 @@ export function pollSizes(signal: AbortSignal, query: () => Query, show: (sizes:
     },
     async load() {
       const began = performance.now();
-      const list = await api.streams({ ...query(), sizes: "true" });
+      const list = await api.streams({ ...query(), sizes: "true", tags: "true" });
       tookMs = performance.now() - began;
-      return new Map(list.streams.map((one) => [fullName(one), one.stored_bytes]));
+      return new Map(list.streams.map((one) => [fullName(one), one]));
     },
     show,
     fail: () => show(new Map()),
@@ -94,10 +119,16 @@ export const bytesOrDash = (size: number | null | undefined) => (typeof size ===
 
 export function streamTable(name: string, list: StreamList, sizes: Sizes): Child {
   const columns: Column<StreamList["streams"][number]>[] = [
-    { title: "Stream", cell: (one) => h("a", { href: streamLink(one.scope, one.stream) }, fullName(one)) },
+    {
+      title: "Stream",
+      cell: (one) => [
+        h("a", { href: streamLink(one.scope, one.stream) }, fullName(one)),
+        tagList(sizes.get(fullName(one))?.tags),
+      ],
+    },
     { title: "State", cell: (one) => stateBadge(one.state), class: "minor" },
     { title: "Segments", cell: (one) => count(one.segment_count), class: "number minor" },
-    { title: "Stored", cell: (one) => bytesOrDash(sizes.get(fullName(one))), class: "number" },
+    { title: "Stored", cell: (one) => bytesOrDash(sizes.get(fullName(one))?.stored_bytes), class: "number" },
     { title: "Events/s", cell: (one) => short(one.events_per_second), class: "number minor" },
     { title: "Throughput", cell: (one) => byteRate(one.bytes_per_second), class: "number" },
   ];
@@ -111,8 +142,14 @@ export function streamTable(name: string, list: StreamList, sizes: Sizes): Child
 export const lagOf = (group: Group, stream: string) =>
   stream ? (group.streams.find((one) => one.stream === stream)?.unread_bytes ?? 0) : group.unread_bytes;
 
-/** The groups that read `stream`, or all groups if it is empty. `onList` gets nothing after a refusal. */
-export function groupsPanel(signal: AbortSignal, stream: string, onList?: (list?: GroupList) => void): HTMLElement {
+interface GroupsOptions {
+  /** Gets nothing after a refusal. */
+  onList?(list?: GroupList): void;
+  search?: HTMLInputElement;
+}
+
+/** The groups that read `stream`, or all groups if it is empty. */
+export function groupsPanel(signal: AbortSignal, stream: string, { onList, search }: GroupsOptions = {}): HTMLElement {
   const element = loading();
   const nameOf = (group: { scope: string; group: string }) => `${group.scope}/${group.group}`;
   const few = (items: Child[]) => [
@@ -137,14 +174,26 @@ export function groupsPanel(signal: AbortSignal, stream: string, onList?: (list?
     first = to;
     reload();
   };
+  search?.addEventListener("input", () => go(0));
+  const nothing = () =>
+    search?.value
+      ? empty("No group matches")
+      : empty("No reader groups", "Start one with ", h("code", {}, readCommand(stream)), ".");
   const reload = poll(signal, {
     everyMs: 2000,
-    load: () => api.groups({ stream, offset: first, limit: PAGE_ROWS }),
+    load: () =>
+      api.groups({
+        stream,
+        search: search?.value.trim() ?? "",
+        recent: String(!!onList),
+        offset: first,
+        limit: PAGE_ROWS,
+      }),
     show(list) {
       if (first !== pageStart(first, list.total)) go(pageStart(first, list.total));
       render(
         element,
-        list.total === 0 && empty("No reader groups", "Start one with ", h("code", {}, readCommand(stream)), "."),
+        list.total === 0 && nothing(),
         list.groups.length > 0 && table("Reader groups", columns, list.groups, nameOf),
         list.failed.map((one) => h("p", { class: "problem" }, `${nameOf(one)}: ${one.message}`)),
         pager(first, list.total, go),

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The schema of a stream, and its versions.
+// The versions of a subject's schema.
 
-import { api, fullName, type SchemaVersion, type StreamName } from "./api";
+import { api, type SchemaVersion, type SubjectName } from "./api";
 import { decode } from "./decode";
-import { h, render } from "./dom";
+import { type Child, h, render } from "./dom";
 import { counted } from "./format";
 import { statusOf } from "./http";
 import { poll } from "./poll";
@@ -12,7 +12,8 @@ import { badge, empty, loading, problem } from "./widgets";
 
 const TYPE_NAMES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
 
-export function schemaPanel(signal: AbortSignal, name: StreamName): HTMLElement {
+/** `advice` appears if the subject does not exist. */
+export function schemaPanel(signal: AbortSignal, name: SubjectName, advice: Child): HTMLElement {
   const content = loading();
   const select = h("select", { name: "version" });
   const about = h("div", { class: "tools" });
@@ -45,7 +46,6 @@ export function schemaPanel(signal: AbortSignal, name: StreamName): HTMLElement 
     show: (loaded) => show(...loaded),
     fail(error) {
       bar.hidden = true;
-      const advice = ["Add one with ", h("code", {}, `millrace schema register ${fullName(name)} FILE`), "."];
       render(content, statusOf(error) === 404 ? empty("No schema", advice) : problem(error));
     },
   });

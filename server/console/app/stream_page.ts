@@ -19,12 +19,14 @@ import { eventsPanel } from "./events_panel";
 import { byteRate, bytes, count, counted, duration, keyRange, short } from "./format";
 import { heatLoader, totalOf } from "./heat";
 import { statusOf } from "./http";
-import { groupsPanel, lagChart, lagOf, stateBadge, throughputChart } from "./panels";
+import { groupsPanel, lagChart, lagOf, lagSamples, stateBadge, throughputChart } from "./panels";
+import { changeRetention, changeScaling } from "./policy_actions";
 import { poll } from "./poll";
 import { type Page, remember, remembered, scopeLink } from "./route";
 import { schemaPanel } from "./schema_panel";
+import { SegmentChoice } from "./segment_choice";
 import { SegmentMap } from "./segment_map";
-import { button, type Column, card, empty, loading, pagedTable, problem, tile } from "./widgets";
+import { button, type Column, card, empty, loading, pagedTable, problem, tagList, tile } from "./widgets";
 
 const SEGMENT_COLUMNS: Column<Segment>[] = [
   { title: "Segment", cell: (one) => segmentName(one.id) },
@@ -34,26 +36,33 @@ const SEGMENT_COLUMNS: Column<Segment>[] = [
   { title: "Size", cell: (one) => bytes(one.length - one.start_offset), class: "number" },
 ];
 
-function scalingTile({ scaling }: Stream): HTMLElement {
-  if (scaling.type === "fixed") return tile("Scaling", "Manual");
+const changeButton = (stream: Stream, label: string, change: (stream: Stream) => void) =>
+  stream.state === "active" && button(label, () => change(stream));
+
+function scalingTile(stream: Stream): HTMLElement {
+  const { scaling } = stream;
+  const change = changeButton(stream, "Change scaling", changeScaling);
+  if (scaling.type === "fixed") return tile("Scaling", "Manual", "", change);
   const rate = scaling.target_rate ?? 0;
   const target = scaling.type === "kib" ? byteRate(rate * 1024) : `${short(rate)} events/s`;
-  return tile("Scaling", "Automatic", `${target} per segment`);
+  return tile("Scaling", "Automatic", `${target} per segment`, change);
 }
 
-function retentionTile({ retention }: Stream): HTMLElement {
-  if (retention.type === "none") return tile("Retention", "Unlimited");
+function retentionTile(stream: Stream): HTMLElement {
+  const { retention } = stream;
+  const change = changeButton(stream, "Change retention", changeRetention);
+  if (retention.type === "none") return tile("Retention", "Unlimited", "", change);
   const spell = retention.type === "time" ? duration : bytes;
   const least = retention.keep_at_least_ms ?? retention.keep_at_least_bytes;
   const most = retention.keep_at_most_ms ?? retention.keep_at_most_bytes;
-  if (!least) return tile("Retention", most ? spell(most) : "Unlimited", most ? "at most" : "");
-  return tile("Retention", spell(least), most ? `at least, and ${spell(most)} at most` : "at least");
+  if (!least) return tile("Retention", most ? spell(most) : "Unlimited", most ? "at most" : "", change);
+  return tile("Retention", spell(least), most ? `at least, and ${spell(most)} at most` : "at least", change);
 }
 
 /** The server counts dead bytes for whole containers, which other streams share. */
 function storageTile(storage: Storage | undefined): HTMLElement {
   if (!storage) return tile("Stored", "–");
-  const dead = storage.container_dead_bytes;
+  const dead = storage.truncated ? storage.container_dead_bytes : 0;
   return tile("Stored", bytes(storage.live_bytes), dead > 0 && `up to ${bytes(dead)} more to be freed`);
 }
 
@@ -94,7 +103,7 @@ function tabs(signal: AbortSignal, panels: [name: string, label: string, open: (
 
 export function streamPage(signal: AbortSignal, name: StreamName): Page {
   const title = fullName(name);
-  const [state, actions] = [h("span"), h("div", { class: "tools" })];
+  const [state, tags, actions] = [h("span"), h("span"), h("div", { class: "tools" })];
   const tiles = h("dl", { class: "tiles" });
   const [trouble, mapTrouble, segments] = [loading(), h("div"), h("div")];
   const showSegments = pagedTable(segments, "Current segments", SEGMENT_COLUMNS, (one) => String(one.id));
@@ -137,11 +146,16 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     throughput.show(samples);
   });
   const lag = lagChart(signal, "Slowest group", `stream ${title}`);
-  const groupList = groupsPanel(signal, title, (list) => {
-    groups = list;
-    lag.add([worstLag()]);
-    showTiles();
+  const groupList = groupsPanel(signal, title, {
+    onList(list) {
+      groups = list;
+      lag.add([worstLag()], lagSamples(list?.recent));
+      showTiles();
+    },
   });
+  const segmentChoice = new SegmentChoice();
+  const subject = { scope: name.scope, subject: `${name.stream}-value` };
+  const schemaAdvice = () => ["Add one with ", h("code", {}, `millrace schema register ${title} FILE`), "."];
   const charts = h(
     "div",
     { class: "columns" },
@@ -155,10 +169,10 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     tiles,
     tabs(signal, [
       ["load", "Load", () => h("div", { class: "page" }, map.element, charts)],
-      ["events", "Events", (shown) => framed(eventsPanel(shown, name))],
+      ["events", "Events", (shown) => framed(eventsPanel(shown, name, segmentChoice))],
       ["segments", "Segments", () => framed(segments)],
       ["groups", "Reader groups", () => framed(groupList)],
-      ["schema", "Schema", (shown) => framed(schemaPanel(shown, name))],
+      ["schema", "Schema", (shown) => framed(schemaPanel(shown, subject, schemaAdvice()))],
     ]),
   );
   map.element.append(mapTrouble);
@@ -172,7 +186,9 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       const reply = await api.stream(name);
       // Only a scale changes the history. A wide stream gets fewer epochs of it.
       if (reply.epoch !== stream?.epoch || reply.segments.length !== stream.segments.length) {
-        map.showHistory(await api.history(name, Math.ceil(2000 / Math.max(20, reply.segments.length))));
+        const history = await api.history(name, Math.ceil(2000 / Math.max(20, reply.segments.length)));
+        map.showHistory(history);
+        segmentChoice.show(history.segments);
       }
       return reply;
     },
@@ -234,8 +250,14 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     },
     fail: (error) => render(mapTrouble, problem(error)),
   });
+  poll(signal, {
+    everyMs: 10_000,
+    load: () => api.tags(name),
+    show: (all) => render(tags, tagList(all)),
+    fail: () => render(tags),
+  });
 
   const heading = h("h1", {}, h("a", { href: scopeLink(name.scope) }, name.scope), "/", name.stream);
-  const top = h("div", { class: "bar" }, h("div", { class: "tools" }, heading, state), actions);
+  const top = h("div", { class: "bar" }, h("div", { class: "tools" }, heading, state, tags), actions);
   return { title, element: h("div", { class: "page" }, top, trouble, body) };
 }

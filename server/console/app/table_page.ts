@@ -5,19 +5,18 @@
 import { api, type TableEntry, type TableName } from "./api";
 import { fromBase64, oneLine } from "./decode";
 import { h, render } from "./dom";
-import { bytes, count, counted } from "./format";
+import { bytes, count } from "./format";
 import { statusOf } from "./http";
 import { Payloads } from "./payload";
 import { poll } from "./poll";
 import { type Page, remember, remembered } from "./route";
+import { searchPage } from "./search_page";
 import {
   badge,
   type Column,
   empty,
   loading,
   PAGE_ROWS,
-  pager,
-  pageStart,
   problem,
   searchInput,
   stepButton,
@@ -27,44 +26,15 @@ import {
 
 const nameOf = (name: TableName) => `${name.scope}/${name.table}`;
 
-export function tablesPage(signal: AbortSignal): Page {
-  const results = loading();
-  const total = h("span", { class: "hint", role: "status" });
-  const search = searchInput("tables", "Search tables");
-  search.value = remembered("search");
-  let first = 0;
-  const go = (to: number) => {
-    first = to;
-    reload();
-  };
-  search.oninput = () => {
-    remember("search", search.value);
-    go(0);
-  };
-  const columns: Column<TableName>[] = [
-    { title: "Table", cell: (one) => h("a", { href: `#/tables/${nameOf(one)}` }, nameOf(one)) },
-  ];
-  const nothing = () =>
-    search.value
-      ? empty("No table matches")
-      : empty("No tables yet", "Create one with ", h("code", {}, "millrace table create SCOPE/TABLE"), ".");
-  const reload = poll(signal, {
-    everyMs: 5000,
-    load: () => api.tables({ search: search.value.trim(), offset: first, limit: PAGE_ROWS }),
-    show(list) {
-      if (first !== pageStart(first, list.total)) go(pageStart(first, list.total));
-      render(total, counted(list.total, "table"));
-      render(
-        results,
-        list.total > 0 ? table("Tables", columns, list.tables, nameOf) : nothing(),
-        pager(first, list.total, go),
-      );
-    },
-    fail: (error) => render(results, problem(error)),
+export const tablesPage = (signal: AbortSignal) =>
+  searchPage<TableName>(signal, {
+    title: "Tables",
+    noun: "table",
+    columns: [{ title: "Table", cell: (one) => h("a", { href: `#/tables/${nameOf(one)}` }, nameOf(one)) }],
+    key: nameOf,
+    load: (query) => api.tables(query).then((list) => [list.total, list.tables]),
+    command: "millrace table create SCOPE/TABLE",
   });
-  const list = h("section", { class: "card" }, h("div", { class: "bar" }, search, total), results);
-  return { title: "Tables", element: h("div", { class: "page" }, h("h1", {}, "Tables"), list) };
-}
 
 export function tablePage(signal: AbortSignal, name: TableName): Page {
   const title = nameOf(name);

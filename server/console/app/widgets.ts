@@ -13,8 +13,17 @@ export const button = (label: string, onclick: () => void, kind?: "primary" | "d
 export const badge = (text: string, kind: "good" | "warn" | "bad" | "plain" = "plain") =>
   h("span", { class: `badge ${kind}` }, text);
 
-export const tile = (label: string, value: Child, detail: Child = "") =>
-  h("div", { class: "tile" }, h("dt", {}, label), h("dd", { class: "value" }, value), h("dd", {}, detail));
+export const tagList = (tags: string[] = []) => tags.map((tag) => [" ", h("bdi", { class: "badge plain tag" }, tag)]);
+
+export const tile = (label: string, value: Child, detail: Child = "", action: Child = "") =>
+  h(
+    "div",
+    { class: "tile" },
+    h("dt", {}, label),
+    h("dd", { class: "value" }, value),
+    h("dd", {}, detail),
+    action && h("dd", {}, action),
+  );
 
 export const card = (title: string, tools: Child, ...content: Child[]) =>
   h("section", { class: "card" }, h("header", {}, h("h2", {}, title), h("div", { class: "tools" }, tools)), content);
@@ -58,7 +67,7 @@ export interface Column<Row> {
   title: string;
   cell(row: Row): Child;
   /** "number" aligns to the right. A phone leaves "minor" columns out. "wide" takes the remaining width. */
-  class?: "number" | "minor" | "number minor" | "wide";
+  class?: "number" | "minor" | "number minor" | "number wraps" | "wide";
 }
 
 export function table<Row>(name: string, columns: Column<Row>[], rows: Row[], key: (row: Row) => string): HTMLElement {

@@ -11,6 +11,7 @@ import subprocess
 import threading
 import time
 import unittest
+from pathlib import Path
 
 from selenium.webdriver import ActionChains, Keys
 
@@ -20,7 +21,8 @@ from lib.browser import DESKTOP, PHONE, Browser
 from lib.harness import SystemTest, wait_for
 from lib.nodes import ClusterCase, needs_zookeeper
 from lib.raw_calls import OK, Http2, field
-from lib.schemas import record
+from lib.rest_client import Rest
+from lib.schemas import body_of, record
 from lib.secure import SecureTest
 from lib.shell_user import ShellTest
 
@@ -87,7 +89,9 @@ class ConsoleTest(InBrowser, ShellTest):
     SEGMENTS = 2
 
     def server(self, *_):
-        return super().server(*(() if tiers.AT_NIGHT else ("--scaling-window-seconds", "1s")))
+        return super().server(
+            *(() if tiers.AT_NIGHT else ("--scaling-window-seconds", "1s", "--sample-period-seconds", "1s"))
+        )
 
     def visit(self, page=""):
         super().visit(f"http://{self.running.http}/{page}")
@@ -165,6 +169,99 @@ class ConsoleTest(InBrowser, ShellTest):
         self.see_lines([str(number) for number in range(49, 60)])
         browser.fill(prefix="item1")
         self.see_lines([str(number) for number in range(10, 20)])
+
+    @tiers.second
+    def test_a_group_is_reset_and_deleted_and_policies_change(self):
+        rest = Rest(self.running.http)
+        fixed = {"type": "FIXED_NUM_SEGMENTS", "minSegments": 2}
+        rest("updateStream", {"scalingPolicy": fixed, "streamTags": ["<b>billing"]}, scope="s", stream="t")
+        self.lines("group", "create", "s/g", "t")
+        self.lines("group", "create", "s/other", "t")
+        self.lines("write", "s/t", "--key", "k", stdin=b"x" * (2048 - 8))
+        self.visit("console/#/streams")
+        browser.see("s/t <b>billing\tactive")
+        browser.click("s/t")
+        browser.see("<b>billing", "main .bar")
+        browser.click("Change retention")
+        browser.fill(retention="By age", least="237", unit="seconds", confirmation="s/t")
+        self.check_accessibility()
+        browser.screenshot("console-retention")
+        browser.click("Save retention")
+        browser.see("3\u00a0min 57\u00a0s", ".tiles")
+        browser.click("Change scaling")
+        browser.fill(scaling="Automatic, by events per second", target="70")
+        browser.click("Save scaling")
+        browser.see("70 events/s per segment", ".tiles")
+        self.assertEqual(self.json("stream", "describe", "s/t")["retention"]["keep_at_least_ms"], 237_000)
+        self.assertEqual(rest("getStream", scope="s", stream="t")["tags"], ["<b>billing"])
+
+        def recent():
+            return rest("getGroupLag", scope="s", group="g", recent="true")["recent"]
+
+        # The first drawing of a chart has the server's samples.
+        wait_for(lambda: len(recent()) >= 3, "three samples", pause_s=0.2)
+        browser.click("Pause")
+        for page, chart in (("", "Throughput"), ("groups/s/g", "Reader lag")):
+            browser.script(f"location.hash = '#/{page}'")
+            line = browser.wait(
+                lambda: browser.find(f"//*[starts-with(@aria-label, '{chart}')]//*[@class='line']"), chart
+            )
+            self.assertGreater(line.get_attribute("d").count(","), 3)
+        browser.click("Resume")
+        for to, unread in (("The tail: skip all unread events", "0 B"), ("A time", "2 KiB")):
+            browser.click("Reset")
+            browser.fill(to=to, confirmation="s/g")
+            browser.screenshot("console-reset")
+            browser.click("Reset group")
+            browser.see(f"Lag\n{unread}", ".tiles")
+        browser.resize(PHONE)
+        uncut = "return [...document.querySelectorAll('.scroll')].every((one) => one.scrollWidth <= one.clientWidth)"
+        browser.wait(lambda: browser.script(uncut), "tables that fit a phone")
+        browser.resize(DESKTOP)
+        browser.click("Delete")
+        browser.fill(confirmation="s/g" + Keys.ENTER)
+        browser.see("s/other")
+        self.assertEqual(rest("searchGroups")["total"], 1)
+        browser.fill(search="nothing")
+        browser.see("No group matches")
+
+    @tiers.second
+    def test_a_whole_event_filters_and_subjects(self):
+        rest, names = Rest(self.running.http), {"scope": "s", "stream": "t"}
+        large = json.dumps({"user": {"id": 2}, "text": "é" * 9000 + " the end"}, ensure_ascii=False)
+        for event in ('{"user": {"id": 1}}', large, "\x1b[31mred\x1b[0m"):
+            rest("appendEvents", event.encode(), key="k", **names)
+        self.visit("console/#/streams/s/t?tab=events")
+        browser.see("\\u001b[31mred", ".events")
+        browser.fill(where="user.id>1")
+        self.open_events(1)
+        browser.see("The first 4 KiB of", ".events")
+        browser.screenshot("console-event")
+        cdp = browser.driver.execute_cdp_cmd
+        cdp("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": self.directory})
+        cdp("Browser.grantPermissions", {"permissions": ["clipboardReadWrite", "clipboardSanitizedWrite"]})
+        browser.click("Save")
+        (saved,) = wait_for(lambda: list(Path(self.directory).glob("s-t-*.txt")), "the saved event", pause_s=0.1)
+        self.assertEqual(saved.read_bytes(), large.encode())
+        browser.click("Copy")
+        browser.see("Copied the event.")
+        self.assertEqual(browser.script("return navigator.clipboard.readText()"), large)
+        browser.click("Show all")
+        browser.see('the end"\n}', ".events pre")
+        self.check_accessibility()
+        empty = next(one for one in self.segments() if one["length"] == 0)
+        keys = f"{empty['min_key']:g} \u2013 {empty['max_key']:g}"
+        browser.fill(segment=f"0.{empty['id']} (keys {keys})")
+        browser.see("No event matches")
+
+        for subject in ("t-key", "types/a+b %"):
+            rest("registerSchema", body_of(record(("cents", "long"))), scope="s", subject=subject)
+        browser.click("Schemas")
+        browser.see("s/t-key\tBACKWARD (of the scope)\t1\t1")
+        self.check_accessibility()
+        self.check_phone("console-phone-subjects")
+        browser.click("s/types/a+b %")
+        browser.see('"name": "cents"')
 
     def test_a_new_stream_splits_in_the_map(self):
         self.visit()

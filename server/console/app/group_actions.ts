@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The dialogs that reset and delete a reader group.
+
+import { api, type Group } from "./api";
+import { confirmChange, field, select, showField, textInput } from "./dialog";
+import { h } from "./dom";
+import { counted, dateTime } from "./format";
+
+const nameOf = (group: Group) => `${group.scope}/${group.group}`;
+
+export function resetGroup(group: Group): void {
+  const to = select("to", {
+    head: "The head: read all events again",
+    tail: "The tail: skip all unread events",
+    time: "A time",
+  });
+  const time = textInput("time", { type: "datetime-local", step: 1 });
+  time.value = dateTime(Date.now() - 3_600_000).replace(" ", "T");
+  const content = [
+    h("p", {}, "The group forgets its position and its checkpoints, in all its streams."),
+    group.readers.length > 0 && h("p", {}, `It has ${counted(group.readers.length, "reader")}, which must join again.`),
+    field("Continue at", to),
+    field("Time", time, "In this browser's zone. The group continues with the events stored from then on."),
+  ];
+  to.onchange = () => showField(time, to.value === "time");
+  showField(time, false);
+  confirmChange({
+    title: `Reset ${nameOf(group)}?`,
+    content,
+    verb: "Reset group",
+    typeToConfirm: nameOf(group),
+    async apply() {
+      const reply = await api.resetGroup(group, time.disabled ? to.value : new Date(time.value).toISOString());
+      const dropped = reply.dropped_streams.join(", ");
+      return `Reset the group ${nameOf(group)}.${dropped && ` It no longer reads ${dropped}.`}`;
+    },
+  });
+}
+
+export function deleteGroup(group: Group): void {
+  confirmChange({
+    title: `Delete ${nameOf(group)}?`,
+    content: [
+      h("p", {}, "This permanently deletes the group's position and its checkpoints. Its readers fail."),
+      group.subscription !== "none" &&
+        h("p", {}, "Retention no longer waits for it, and may delete its unread events."),
+    ],
+    verb: "Delete group",
+    typeToConfirm: nameOf(group),
+    async apply() {
+      await api.deleteGroup(group);
+      location.hash = "#/groups";
+      return `Deleted the group ${nameOf(group)}.`;
+    },
+  });
+}
