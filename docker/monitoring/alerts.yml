@@ -83,6 +83,14 @@ groups:
           summary: "The journal of {{ $labels.instance }} has no room for new events."
           runbook: docs/troubleshooting.md#millracediskfull
 
+      - alert: MillraceSpaceLow
+        expr: millrace_disk_free_bytes / millrace_disk_size_bytes < 0.15
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk for {{ $labels.use }} of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free."
+          runbook: docs/troubleshooting.md#millracespacelow
+
       - alert: MillraceTieringFails
         expr: sum by (job, instance) (rate(millrace_segmentstore_tiering_failures_total[5m])) > 0
         for: 10m
@@ -90,6 +98,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot move events to long-term storage."
           runbook: docs/troubleshooting.md#millracetieringfails
+
+      - alert: MillraceStorageBehind
+        expr: max by (job, instance) (millrace_segmentstore_untiered_age_seconds) > 1800
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Long-term storage lacks changes of {{ $labels.instance }} that are over 30 minutes old."
+          runbook: docs/troubleshooting.md#millracestoragebehind
 
       - alert: MillraceDiskSlow
         expr: histogram_quantile(0.99, rate(millrace_log_journal_commit_seconds_bucket[5m])) > 0.25
@@ -117,6 +133,23 @@ groups:
 
   - name: millrace-streams
     rules:
+      # Every controller reports each group.
+      - alert: MillraceGroupLags
+        expr: min by (job, kind, group) (millrace_groups_lag_seconds) > 900
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The group {{ $labels.group }} of {{ $labels.job }} is {{ $value | humanizeDuration }} behind."
+          runbook: docs/troubleshooting.md#millracegrouplags
+
+      - alert: MillraceLagUnknown
+        expr: min by (job) (millrace_groups_unmeasured_count) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} cannot measure the lag of {{ $value }} groups."
+          runbook: docs/troubleshooting.md#millracelagunknown
+
       - alert: MillraceRetentionFails
         expr: rate(millrace_controller_retention_failures_total[15m]) > 0
         for: 30m
@@ -152,6 +185,14 @@ groups:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 21 days, or has expired."
           runbook: docs/troubleshooting.md#millracecertificateexpires
 
+      - alert: MillraceAuditLogFull
+        expr: millrace_audit_unwritten_count > 0 or millrace_audit_room_bytes < 64 * 1024 * 1024
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} is running out of room, after which the server refuses changes."
+          runbook: docs/troubleshooting.md#millraceauditlogfull
+
       - alert: MillraceLoginsFail
         expr: sum by (job, instance) (rate(millrace_auth_attempts_total{outcome=~"refused|deferred"}[5m])) > 0.1
         for: 15m
@@ -171,6 +212,14 @@ groups:
           summary: "The cluster {{ $labels.job }} has no leader. ZooKeeper may be unreachable."
           runbook: docs/troubleshooting.md#millracenoleader
 
+      - alert: MillraceZooKeeperLost
+        expr: millrace_cluster_zookeeper_connected_state == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no connection to ZooKeeper."
+          runbook: docs/troubleshooting.md#millracezookeeperlost
+
       # Every node reports the count for the whole cluster.
       - alert: MillraceContainersUnserved
         expr: max by (job) (millrace_cluster_unserved_containers_count) > 0
@@ -187,6 +236,22 @@ groups:
         annotations:
           summary: "The newest events of {{ $value }} containers of {{ $labels.job }} have too few copies."
           runbook: docs/troubleshooting.md#millraceunderreplicated
+
+      - alert: MillraceMetadataCopyOld
+        expr: max by (job) (millrace_cluster_metadata_copy_age_seconds) > 1800
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The copy of the metadata of {{ $labels.job }} is over 30 minutes old."
+          runbook: docs/troubleshooting.md#millracemetadatacopyold
+
+      - alert: MillraceVersionsDiffer
+        expr: count by (job) (count by (job, version) (millrace_build_info)) > 1
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "The nodes of {{ $labels.job }} run {{ $value }} versions."
+          runbook: docs/troubleshooting.md#millraceversionsdiffer
 
       # A bookie counts as nearly full below a fifth of its space, or below 512 MiB.
       - alert: MillraceBookieSpaceLow

@@ -199,6 +199,27 @@ tests:
               runbook: docs/troubleshooting.md#millracediskfull
       - {eval_time: 10m, alertname: MillraceDiskFull, exp_alerts: []}
 
+  - name: MillraceSpaceLow
+    interval: 1m
+    input_series:
+      - series: 'millrace_disk_free_bytes{job="millrace", instance="bad", use="data"}'
+        values: 10x20
+      - series: 'millrace_disk_size_bytes{job="millrace", instance="bad", use="data"}'
+        values: 100x20
+      - series: 'millrace_disk_free_bytes{job="millrace", instance="good", use="data"}'
+        values: 20x20
+      - series: 'millrace_disk_size_bytes{job="millrace", instance="good", use="data"}'
+        values: 100x20
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MillraceSpaceLow, exp_alerts: []}
+      - eval_time: 6m
+        alertname: MillraceSpaceLow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: millrace, instance: bad, use: data}
+            exp_annotations:
+              summary: The disk for data of bad has only 10% free.
+              runbook: docs/troubleshooting.md#millracespacelow
+
   - name: MillraceTieringFails
     interval: 1m
     input_series:
@@ -216,6 +237,23 @@ tests:
               summary: bad cannot move events to long-term storage.
               runbook: docs/troubleshooting.md#millracetieringfails
       - {eval_time: 32m, alertname: MillraceTieringFails, exp_alerts: []}
+
+  - name: MillraceStorageBehind
+    interval: 1m
+    input_series:
+      - series: 'millrace_segmentstore_untiered_age_seconds{job="millrace", instance="bad", container="1"}'
+        values: 1860+60x20
+      - series: 'millrace_segmentstore_untiered_age_seconds{job="millrace", instance="good", container="2"}'
+        values: 750x20
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MillraceStorageBehind, exp_alerts: []}
+      - eval_time: 6m
+        alertname: MillraceStorageBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: millrace, instance: bad}
+            exp_annotations:
+              summary: Long-term storage lacks changes of bad that are over 30 minutes old.
+              runbook: docs/troubleshooting.md#millracestoragebehind
 
   - name: MillraceDiskSlow
     interval: 1m
@@ -297,6 +335,42 @@ tests:
               runbook: docs/troubleshooting.md#millracewritersthrottled
       - {eval_time: 37m, alertname: MillraceWritersThrottled, exp_alerts: []}
 
+  - name: MillraceGroupLags
+    interval: 1m
+    input_series:
+      - series: 'millrace_groups_lag_seconds{job="millrace", instance="one", kind="reader", group="s/stuck"}'
+        values: 1200x20
+      - series: 'millrace_groups_lag_seconds{job="millrace", instance="two", kind="reader", group="s/stuck"}'
+        values: 1210x20
+      - series: 'millrace_groups_lag_seconds{job="millrace", instance="one", kind="reader", group="s/catches-up"}'
+        values: 1200x5 10x15
+    alert_rule_test:
+      - {eval_time: 9m, alertname: MillraceGroupLags, exp_alerts: []}
+      - eval_time: 11m
+        alertname: MillraceGroupLags
+        exp_alerts:
+          - exp_labels: {severity: warning, job: millrace, kind: reader, group: s/stuck}
+            exp_annotations:
+              summary: The group s/stuck of millrace is 20m 0s behind.
+              runbook: docs/troubleshooting.md#millracegrouplags
+
+  - name: MillraceLagUnknown
+    interval: 1m
+    input_series:
+      - series: 'millrace_groups_unmeasured_count{job="millrace", instance="one"}'
+        values: 2x20
+      - series: 'millrace_groups_unmeasured_count{job="millrace-failover", instance="one"}'
+        values: 0 5 5 0x17
+    alert_rule_test:
+      - {eval_time: 14m, alertname: MillraceLagUnknown, exp_alerts: []}
+      - eval_time: 16m
+        alertname: MillraceLagUnknown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: millrace}
+            exp_annotations:
+              summary: millrace cannot measure the lag of 2 groups.
+              runbook: docs/troubleshooting.md#millracelagunknown
+
   - name: MillraceRetentionFails
     interval: 1m
     input_series:
@@ -371,6 +445,27 @@ tests:
               runbook: docs/troubleshooting.md#millracecertificateexpires
       - {eval_time: 13m, alertname: MillraceCertificateExpires, exp_alerts: []}
 
+  - name: MillraceAuditLogFull
+    interval: 1m
+    input_series:
+      - series: 'millrace_audit_unwritten_count{job="millrace", instance="bad"}'
+        values: 3x20
+      - series: 'millrace_audit_room_bytes{job="millrace", instance="bad"}'
+        values: 1000x20
+      - series: 'millrace_audit_unwritten_count{job="millrace", instance="good"}'
+        values: 0x20
+      - series: 'millrace_audit_room_bytes{job="millrace", instance="good"}'
+        values: 1e9x20
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MillraceAuditLogFull, exp_alerts: []}
+      - eval_time: 3m
+        alertname: MillraceAuditLogFull
+        exp_alerts:
+          - exp_labels: {severity: warning, job: millrace, instance: bad}
+            exp_annotations:
+              summary: The audit log of bad is running out of room, after which the server refuses changes.
+              runbook: docs/troubleshooting.md#millraceauditlogfull
+
   - name: MillraceLoginsFail
     interval: 1m
     input_series:
@@ -412,6 +507,23 @@ tests:
               runbook: docs/troubleshooting.md#millracenoleader
       - {eval_time: 5m, alertname: MillraceNoLeader, exp_alerts: []}
 
+  - name: MillraceZooKeeperLost
+    interval: 1m
+    input_series:
+      - series: 'millrace_cluster_zookeeper_connected_state{job="millrace", instance="bad"}'
+        values: 0x20
+      - series: 'millrace_cluster_zookeeper_connected_state{job="millrace", instance="reconnects"}'
+        values: 1 1 0 1x17
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MillraceZooKeeperLost, exp_alerts: []}
+      - eval_time: 3m
+        alertname: MillraceZooKeeperLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: millrace, instance: bad}
+            exp_annotations:
+              summary: bad has no connection to ZooKeeper.
+              runbook: docs/troubleshooting.md#millracezookeeperlost
+
   - name: MillraceContainersUnserved
     interval: 1m
     input_series:
@@ -451,6 +563,44 @@ tests:
               summary: The newest events of 16 containers of millrace have too few copies.
               runbook: docs/troubleshooting.md#millraceunderreplicated
       - {eval_time: 12m, alertname: MillraceUnderReplicated, exp_alerts: []}
+
+  - name: MillraceMetadataCopyOld
+    interval: 1m
+    input_series:
+      - series: 'millrace_cluster_metadata_copy_age_seconds{job="millrace", instance="one"}'
+        values: 1860+60x20
+      - series: 'millrace_cluster_metadata_copy_age_seconds{job="millrace-good", instance="one"}'
+        values: 300x20
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MillraceMetadataCopyOld, exp_alerts: []}
+      - eval_time: 6m
+        alertname: MillraceMetadataCopyOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: millrace}
+            exp_annotations:
+              summary: The copy of the metadata of millrace is over 30 minutes old.
+              runbook: docs/troubleshooting.md#millracemetadatacopyold
+
+  - name: MillraceVersionsDiffer
+    interval: 1m
+    input_series:
+      - series: 'millrace_build_info{job="millrace", instance="one", version="1"}'
+        values: 1x400
+      - series: 'millrace_build_info{job="millrace", instance="two", version="2"}'
+        values: 1x400
+      - series: 'millrace_build_info{job="millrace-good", instance="one", version="2"}'
+        values: 1x400
+      - series: 'millrace_build_info{job="millrace-good", instance="two", version="2"}'
+        values: 1x400
+    alert_rule_test:
+      - {eval_time: 359m, alertname: MillraceVersionsDiffer, exp_alerts: []}
+      - eval_time: 361m
+        alertname: MillraceVersionsDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning, job: millrace}
+            exp_annotations:
+              summary: The nodes of millrace run 2 versions.
+              runbook: docs/troubleshooting.md#millraceversionsdiffer
 
   - name: MillraceBookieSpaceLow
     interval: 1m

@@ -94,8 +94,11 @@ class FilesTest(SystemTest):
 @needs_prometheus
 @needs_zookeeper
 class ServersTest(SecureTest):
-    # The metrics that each job lacks. The standalone server uses S3, and the cluster a directory.
-    LACKS = (("millrace-one", ("millrace_cluster_", "millrace_bookie_")), ("millrace-three", ("millrace_storage_s3_",)))
+    # The metrics that each job lacks. The standalone server uses S3 and an audit log, and the cluster neither.
+    LACKS = (
+        ("millrace-one", ("millrace_cluster_", "millrace_bookie_")),
+        ("millrace-three", ("millrace_storage_s3_", "millrace_audit_")),
+    )
 
     def setUp(self):
         super().setUp()
@@ -106,10 +109,19 @@ class ServersTest(SecureTest):
         (add_user,) = re.findall(r"millrace (user add .*) --data-dir", page)
         added = run(*add_user.replace("'", "").split(), "--secrets-dir", str(self.secrets.directory))
         Path(self.path("millrace.password")).write_bytes(self.done(added).out)
-        cluster = self.cluster = self.secure_cluster("--containers", "3")
+        cluster = self.cluster = self.secure_cluster("--containers", "3", "--sample-period-seconds", "2")
         aws = {**KEYS, "AWS_ENDPOINT_URL": f"http://127.0.0.1:{s3.wait_until_ready().port}"}
         with mock.patch.dict(os.environ, aws):
-            server = self.secure_server("--storage", f"s3://{BUCKET}/one", "--containers", "1")
+            server = self.secure_server(
+                "--storage",
+                f"s3://{BUCKET}/one",
+                "--containers",
+                "1",
+                "--audit-dir",
+                self.path("audit"),
+                "--sample-period-seconds",
+                "2",
+            )
         self.controllers = (server.controller, cluster.controllers)
 
         (example,) = re.findall(r"```yaml\n(.*?) *```", page, re.DOTALL)
@@ -130,6 +142,7 @@ class ServersTest(SecureTest):
             self.done(self.secrets.run(controller, "scope", "create", "a"))
             policy = ("--scaling", "events", "--target-rate", "1000")
             self.done(self.secrets.run(controller, "stream", "create", "a/b", *policy))
+            self.done(self.secrets.run(controller, "group", "create", "a/readers", "b"))
         self.prometheus.wait_for_targets(4)
 
     def expected(self, queries):
@@ -174,7 +187,7 @@ class ServersTest(SecureTest):
 
         # A rate remembers a slow moment of the test's machine for minutes, and the machine's disk may be nearly full.
         for name, rule in alerts().items():
-            if "m])" not in rule["expr"] and name != "MillraceBookieSpaceLow":
+            if "m])" not in rule["expr"] and not name.endswith("SpaceLow"):
                 wait_for(lambda: not self.prometheus.query(rule["expr"]), f"{name} to be quiet", pause_s=0.5)
 
         # A node must stop reporting a container that it has handed over, or sums count the container twice.
