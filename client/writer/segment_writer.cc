@@ -275,6 +275,10 @@ std::optional<SegmentWriter::Ending> SegmentWriter::handle(const wire::Message& 
     }
     if (const auto* refused = std::get_if<wire::ErrorMessage>(&message)) {
         if (auto limit = limit_refusal(refused->message)) return Ending{End::kFatal, std::move(*limit)};
+        // Code 0 is an illegal argument, such as bytes that a topic does not take. A retry would send them again.
+        if (refused->error_code == 0)
+            return Ending{End::kFatal,
+                          Error{ErrorCode::kInvalidArgument, "the segment store refused: " + refused->message}};
         return broken("reports: " + refused->message);
     }
     if (const auto* refused = std::get_if<wire::OperationUnsupported>(&message)) {
