@@ -179,7 +179,7 @@ Task<Result<void>> objects_table(Runtime, StoreView& view, const AdminArguments&
                 table.row({name.to_string(), std::string{}, 0, 0, 0, "damaged: " + looked.error().detail()});
                 continue;
             }
-            constexpr const char* kKinds[] = {"", "data", "snapshot", "index", "past"};
+            constexpr const char* kKinds[] = {"", "data", "snapshot", "index", "past", "shelf"};
             // All extents of an object were in use when an index took it.
             const bool is_member = known != nullptr && container->objects().find(object) == nullptr;
             const std::uint64_t live = is_member ? looked->footer.extents.size() : known ? known->live_extents : 0;

@@ -8,6 +8,7 @@ millrace_library(container
 millrace_test(container SOURCES codec_test.cc container_test.cc container_tiering_test.cc extent_loader_test.cc
           tiering_test.cc time_index_test.cc many_segments_test.cc large_appends_test.cc USES container sim)
 millrace_test(container_compaction SOURCES compaction_formats_test.cc compaction_test.cc USES container sim)
+millrace_test(container_shelves SOURCES shelf_test.cc USES container sim)
 millrace_test(container_losses SOURCES storage_losses_test.cc USES container sim)
 millrace_test(container_storage_faults SOURCES storage_faults_test.cc USES container storage_testing sim)
 millrace_test(container_sim

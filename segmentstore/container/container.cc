@@ -66,8 +66,11 @@ Task<Result<void>> Container::recover() {
 Task<Result<void>> Container::replay_log() {
     MR_CO_TRY_VOID(co_await mover_.load_snapshot());
     const Lsn snapshot = mover_.anchored() ? mover_.anchored()->lsn : Lsn{};
-    Replay replay{options_.id, log_, table_, snapshot,
-                  [this](std::optional<LogPosition> end) { mover_.on_committed(end, clock_.now()); }};
+    // The tools that inspect a container look at all its segments.
+    if (options_.read_only) MR_CO_TRY_VOID(co_await shelf_loader_.take_back_all());
+    Replay replay{options_.id, log_,
+                  table_,      shelf_loader_,
+                  snapshot,    [this](std::optional<LogPosition> end) { mover_.on_committed(end, clock_.now()); }};
     MR_CO_TRY_VOID(co_await replay.run(executor_, settlement_));
     if (stopped_) co_return Error{ErrorCode::kClosed, "the container stopped"};
     admitted_ = table_.committed();
@@ -172,6 +175,7 @@ Outcome Container::create_named(std::string_view name, const ScalePolicy& policy
     if (const auto existing = table_.find(name); existing && !existing->admitted.deleted) {
         return {Status::kAlreadyExists, fact(existing->admitted.newest)};
     }
+    if (table_.may_be_shelved(name)) return {Status::kNotRecalled, Lsn{}};
     if (const auto refused = refusal()) return {*refused, Lsn{}};
     const SegmentKey key{next(admitted_).number()};
     const auto segment = table_.add(std::string{name}, key, policy);
@@ -187,7 +191,7 @@ Outcome Container::create_named(std::string_view name, const ScalePolicy& policy
 Outcome Container::seal(std::string_view name) {
     if (stopped_) return {Status::kStopped, Lsn{}};
     const auto segment = table_.find(name);
-    if (!segment) return {Status::kNoSuchSegment, fact(Lsn{})};
+    if (!segment) return {absence(name), fact(Lsn{})};
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(segment->admitted.newest)};
     if (segment->admitted.sealed) return {Status::kSealed, fact(segment->admitted.newest)};
     if (const auto refused = refusal()) return {*refused, Lsn{}};
@@ -202,7 +206,7 @@ Outcome Container::seal(std::string_view name) {
 Outcome Container::remove(std::string_view name) {
     if (stopped_) return {Status::kStopped, Lsn{}};
     const auto segment = table_.find(name);
-    if (!segment) return {Status::kNoSuchSegment, fact(Lsn{})};
+    if (!segment) return {absence(name), fact(Lsn{})};
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(segment->admitted.newest)};
     if (const auto refused = refusal()) return {*refused, Lsn{}};
     segment->admitted.deleted = true;
@@ -218,6 +222,10 @@ InfoOutcome Container::info(std::string_view name) const {
     if (stopped_) return {};
     InfoOutcome outcome;
     const auto segment = table_.find(name);
+    if (!segment && table_.may_be_shelved(name)) {
+        outcome.status = Status::kNotRecalled;
+        return outcome;
+    }
     if (full()) {
         // Admitted operations may take long to commit, so answer from the committed state.
         if (!segment || !segment->committed.exists) {
@@ -247,15 +255,20 @@ InfoOutcome Container::info(std::string_view name) const {
 }
 
 bool Container::must_recall(std::string_view name, std::span<const AttributeId> ids) const {
-    const auto segment = stopped_ ? nullptr : table_.find(name);
+    if (!stopped_ && table_.may_be_shelved(name)) return true;
+    const auto segment = stopped_ || ids.empty() ? nullptr : table_.find(name);
     return segment && std::ranges::any_of(ids, [&](const AttributeId& id) { return recall_.is_needed(*segment, id); });
 }
 
 Task<Result<void>> Container::recall(std::string name, std::vector<AttributeId> ids) {
     MR_CO_TRY(const Gate::Pass pass, gate_.enter());
-    const auto segment = table_.find(name);
-    if (!segment) co_return ok();
-    Result<void> recalled = co_await recall_.run(segment, std::move(ids));
+    Result<void> recalled = ok();
+    if (table_.may_be_shelved(name)) {
+        Recall::Work lend = [this, name] { return shelf_loader_.lend(name); };
+        recalled = co_await recall_.run(std::move(lend));
+    }
+    if (const auto segment = table_.find(name); recalled && segment && !ids.empty())
+        recalled = co_await recall_.run(segment, std::move(ids));
     // A new owner may have removed the object.
     if (!recalled && recalled.error().is(ErrorCode::kCorrupt)) MR_CO_TRY_VOID(co_await prove_ownership());
     co_return recalled;
@@ -288,7 +301,7 @@ SetupOutcome Container::setup_append(std::string_view name, WriterId writer) {
     const auto segment = table_.find(name);
     outcome.depends_on = fact(segment ? segment->admitted.newest : Lsn{});
     if (!segment || segment->admitted.deleted) {
-        outcome.status = Status::kNoSuchSegment;
+        outcome.status = absence(name);
         return outcome;
     }
     if (recall_.lacks(*segment, writer)) {
@@ -350,7 +363,7 @@ AppendOutcome Container::append(const WriterHandle& handle, const EventNumbers& 
 TruncateOutcome Container::truncate(std::string_view name, std::int64_t offset) {
     if (stopped_) return {};
     const auto segment = table_.find(name);
-    if (!segment) return {Status::kNoSuchSegment, fact(Lsn{}), 0};
+    if (!segment) return {absence(name), fact(Lsn{}), 0};
     const Lsn newest = segment->admitted.newest;
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(newest), 0};
     if (segment->topic) return truncate_events(*segment, EventPosition{offset});
@@ -366,7 +379,7 @@ TruncateOutcome Container::truncate(std::string_view name, std::int64_t offset) 
 AttributeOutcome Container::attribute(std::string_view name, AttributeId id) const {
     if (stopped_) return {};
     const auto segment = table_.find(name);
-    if (!segment) return {Status::kNoSuchSegment, fact(Lsn{})};
+    if (!segment) return {absence(name), fact(Lsn{})};
     const Dependency since = fact(segment->admitted.newest);
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, since};
     if (segment->topic && is_offset_attribute(id)) return partition_offset(*segment, id);
@@ -427,6 +440,7 @@ Lsn Container::admit(OperationType type, const std::shared_ptr<Segment>& segment
     Operation operation{wall_ms(now), std::move(what)};
     admitted_ = next(admitted_);
     if (segment) {
+        if (segment->committed.sealed) table_.take_back(segment->key, operation.wall_ms);
         segment->admitted.newest = admitted_;
         segment->admitted.last_modified_ms = operation.wall_ms;
     }
@@ -503,11 +517,11 @@ void Container::count_append(const PendingOperation& append, MonotonicTime now) 
     metrics_.append_seconds.observe(std::chrono::duration<double>(now - append.admitted_at).count());
 }
 
-void Container::count_segments() { metrics_.segments.set(static_cast<double>(table_.size())); }
+void Container::count_segments() { metrics_.segments.set(static_cast<double>(counts().segments)); }
 
 Container::Counts Container::counts() const {
     Counts counts = counts_;
-    counts.segments = table_.size();
+    counts.segments = table_.size() + table_.shelves().segments();
     counts.windows = mover_.windows_moved();
     counts.snapshots = mover_.snapshots_anchored();
     counts.compactions = mover_.compactor().jobs();

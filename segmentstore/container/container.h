@@ -45,6 +45,7 @@
 #include "segmentstore/state/segment_table.h"
 #include "segmentstore/storage/object_storage.h"
 #include "segmentstore/tiering/mover.h"
+#include "segmentstore/tiering/shelf_loader.h"
 
 namespace millrace::container {
 
@@ -117,6 +118,7 @@ public:
     // Past writers and old time marks may lie in long-term storage only. Before a call that uses a writer's id or an
     // attribute, call recall() while must_recall() holds, and do not suspend afterwards. Otherwise the call answers
     // kNotRecalled. For offset_at(), the id is offset_at_attribute(). Internal segments need no recall of attributes.
+    // A shelved segment needs a recall before any call that names it, even without ids.
     bool must_recall(std::string_view name, std::span<const AttributeId> ids) const;
     // Errors: kCorrupt (the data is lost); others are transient.
     Task<Result<void>> recall(std::string name, std::vector<AttributeId> ids);
@@ -264,8 +266,9 @@ public:
 
     ContainerId id() const { return options_.id; }
     Counts counts() const;
-    // Committed segments, sorted by key.
+    // Committed segments, sorted by key. This omits the shelved ones, unless the container is read-only.
     std::vector<std::shared_ptr<const Segment>> segments() const { return table_.sorted_by_key(); }
+    const Shelves& shelves() const { return table_.shelves(); }
     // The objects in long-term storage, according to the committed state, without the members of indexes.
     const ObjectTable& objects() const { return table_.objects(); }
     // The oldest log position that the container still needs.
@@ -283,6 +286,10 @@ private:
     };
 
     Dependency done(Lsn lsn) const { return settlement_.done(lsn); }
+    // The status for a name that the table does not find.
+    Status absence(std::string_view name) const {
+        return table_.may_be_shelved(name) ? Status::kNotRecalled : Status::kNoSuchSegment;
+    }
     Outcome create_named(std::string_view name, const ScalePolicy& policy, std::optional<TopicCreation> topic = {});
     std::int64_t wall_ms(MonotonicTime now);
     Lsn admit(OperationType type, const std::shared_ptr<Segment>& segment, Operation::What what,
@@ -345,6 +352,7 @@ private:
     Recall recall_{executor_, clock_, options_.id, options_.storage, table_.digests(), gate_};
     DigestLoader digest_loader_{{options_.id, clock_, options_.storage, cache_.pace(), table_, recall_},
                                 options_.tiering};
+    tiering::ShelfLoader shelf_loader_{{*this, options_.id, clock_, options_.storage, &cache_, table_}};
     tiering::Mover mover_;
     std::unique_ptr<LogWriter> writer_;  // exists from recover() until close()
 

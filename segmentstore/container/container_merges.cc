@@ -69,6 +69,7 @@ const char* merge_problem(const Segment& target, const Segment& source) {
 MergeOutcome Container::merge(std::string_view target_name, std::string_view source_name,
                               std::span<const AttributeChange> changes) {
     if (stopped_) return {};
+    if (table_.may_be_shelved(target_name) || table_.may_be_shelved(source_name)) return {Status::kNotRecalled, Lsn{}};
     const auto target = table_.find(target_name);
     const auto source = table_.find(source_name);
     const Lsn newest = std::max(target ? target->admitted.newest : Lsn{}, source ? source->admitted.newest : Lsn{});
@@ -90,6 +91,7 @@ MergeOutcome Container::merge(std::string_view target_name, std::string_view sou
     const std::int64_t stored_at = target->admitted.length;
     target->admitted.length += source->admitted.length;
     target->merge_depth = std::max(target->merge_depth, static_cast<std::uint8_t>(source->merge_depth + 1));
+    table_.take_back(source->key, wall_ms(clock_.now()));
     source->admitted.deleted = true;
     MergeSegment operation{
         target->key, stored_at, source->key, source->admitted.length, {attributes->begin(), attributes->end()}};

@@ -33,6 +33,11 @@ TEST_P(ContainerCrash, KeepsWhatItAnswered) {
     EXPECT_EQ(workload.run(), "");
 }
 
+TEST_P(ContainerCrash, KeepsItsShelvedSegments) {
+    ContainerWorkload workload{seed(), true};
+    EXPECT_EQ(workload.run(), "");
+}
+
 INSTANTIATE_TEST_SUITE_P(Seeds, ContainerCrash, sim::seeds(25), sim::seed_name);
 
 TEST(ContainerWorkloadTest, GivesTheSameEventsForTheSameSeed) {

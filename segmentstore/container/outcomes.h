@@ -30,7 +30,7 @@ enum class Status : std::uint8_t {
     kConditionFailed,     // the segment's length or the attribute's value is not the expected one
     kTruncated,           // the offset is outside the segment, or was truncated
     kFull,                // the disk is full; nothing new is admitted
-    kNotRecalled,         // the attribute is in long-term storage; see Container::must_recall()
+    kNotRecalled,         // the attribute or the segment is in long-term storage; see Container::must_recall()
     kStopped,             // the log has failed, or the container is closing or closed
 };
 
@@ -199,6 +199,7 @@ private:
     std::shared_ptr<Segment> segment_;  // null if the segment does not exist
     std::int64_t offset_ = 0;
     bool waited_ = false;
+    bool needs_recall_ = false;  // the segment may be shelved
 };
 
 // Is notified when waiting replies may be sent. Called on the executor, never inside an admission.

@@ -28,6 +28,11 @@ TEST_P(ContainerOwners, KeepWhatAnyOfThemAnswered) {
     EXPECT_EQ(workload.run(), "");
 }
 
+TEST_P(ContainerOwners, KeepTheirShelvedSegments) {
+    OwnersWorkload workload{seed(), true};
+    EXPECT_EQ(workload.run(), "");
+}
+
 INSTANTIATE_TEST_SUITE_P(Seeds, ContainerOwners, sim::seeds(60), sim::seed_name);
 
 TEST(OwnersWorkloadTest, GivesTheSameEventsForTheSameSeed) {
@@ -83,11 +88,24 @@ TEST(OwnersWorkloadTest, ReachesEveryGapBetweenTheStepsOfTiering) {
     EXPECT_GT(sum.from_snapshots, 50u);
 }
 
+TEST(OwnersWorkloadTest, ShelvesOften) {
+    std::uint64_t lookups = 0;
+    std::uint64_t shelved = 0;
+    for (std::uint64_t seed = 200; seed < 220; ++seed) {
+        OwnersWorkload workload{seed, true};
+        EXPECT_EQ(workload.run(), "") << "seed " << seed;
+        lookups += workload.counts().shelf_lookups;
+        shelved += workload.counts().shelved_at_takeovers;
+    }
+    EXPECT_GT(lookups, 200u);
+    EXPECT_GT(shelved, 80u);
+}
+
 // The first seed that finds a violation, or 0.
 std::uint64_t owners_seed_that_catches(const char* mistake) {
     const sim::ScopedMutant mutant{mistake};
     for (std::uint64_t seed = 1; seed <= 1000; ++seed) {
-        OwnersWorkload workload{seed};
+        OwnersWorkload workload{seed, std::string_view{mistake}.starts_with("shelf.")};
         const std::string violation = workload.run();
         if (violation.empty()) continue;
         std::fprintf(stderr, "seed %llu: %s\n", static_cast<unsigned long long>(seed), violation.c_str());
@@ -145,6 +163,12 @@ INSTANTIATE_TEST_SUITE_P(Owners, CompactionMutants,
                                            "compaction.older_run_wins", "compaction.overlook_cut_extent",
                                            "compaction.reuse_removed_name", "compaction.snapshot_without_removals",
                                            "compaction.trust_earlier_snapshot"),
+                         [](const auto& info) { return std::string{std::strchr(info.param, '.') + 1}; });
+
+INSTANTIATE_TEST_SUITE_P(Shelves, CompactionMutants,
+                         ::testing::Values("shelf.compact_without_shelved", "shelf.drop_held_segment",
+                                           "shelf.last_name_is_highest", "shelf.replay_without_shelves",
+                                           "shelf.trust_stale_search", "shelf.shelve_changed_segment"),
                          [](const auto& info) { return std::string{std::strchr(info.param, '.') + 1}; });
 
 TEST(OwnersMutants, ALogThatForgetsItsPromiseIsCaught) {

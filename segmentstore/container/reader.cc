@@ -86,6 +86,12 @@ ReadCursor Reader::at(std::shared_ptr<Segment> segment, std::int64_t offset) {
     return cursor;
 }
 
+ReadCursor Reader::open(std::string_view name, std::int64_t offset) const {
+    ReadCursor cursor = at(sources_.table.find(name), offset);
+    cursor.needs_recall_ = !cursor.found() && sources_.table.may_be_shelved(name);
+    return cursor;
+}
+
 ReadOutcome Reader::no_segment() const {
     ReadOutcome outcome = read_status(ReadStatus::kNoSuchSegment);
     outcome.depends_on = settlement_.fact(Lsn{});
@@ -104,6 +110,11 @@ std::optional<ReadOutcome> Reader::overtaken(const ReadCursor& cursor) const {
 
 ReadOutcome Reader::read_now(ReadCursor& cursor, std::size_t length) {
     if (closed_) return read_status(ReadStatus::kStopped);
+    if (cursor.needs_recall_) {
+        ReadOutcome failed = read_status(ReadStatus::kFailed);
+        failed.error = Error{ErrorCode::kUnavailable, "the segment has not come back from long-term storage"};
+        return failed;
+    }
     if (!cursor.segment_) return no_segment();
     if (cursor.offset_ < 0) return read_status(ReadStatus::kIllegalOffset);
     const Segment& segment = *cursor.segment_;

@@ -48,7 +48,7 @@ public:
           gate_{gate},
           extent_loader_{std::move(executor), container, sources.cache, sources.storage, gate} {}
 
-    ReadCursor open(std::string_view name, std::int64_t offset) const { return at(sources_.table.find(name), offset); }
+    ReadCursor open(std::string_view name, std::int64_t offset) const;
     static ReadCursor at(std::shared_ptr<Segment> segment, std::int64_t offset);
     ReadOutcome read_now(ReadCursor& cursor, std::size_t length);
     void read_on(const ReadCursor& cursor, std::size_t length, ReadOutcome& outcome);

@@ -74,12 +74,7 @@ std::int64_t Recall::offset_at(const Segment& segment, std::int64_t time_ms) con
 }
 
 Task<Result<void>> Recall::run(std::shared_ptr<Segment> segment, std::vector<AttributeId> ids) {
-    if (storage_ == nullptr || running_ >= kRunningMax || gate_.closed())
-        co_return Error{ErrorCode::kUnavailable, "long-term storage does not answer"};
-    // A storage call cannot be cancelled, so the reads go on by themselves when the caller gives up.
-    const auto result = std::make_shared<OneShot<Result<void>>>();
-    ++running_;
-    gate_.spawn(executor_, [this, segment = std::move(segment), ids = std::move(ids), result]() -> Task<void> {
+    return run([this, segment = std::move(segment), ids = std::move(ids)]() -> Task<Result<void>> {
         Result<void> loaded = ok();
         for (const AttributeId& id : ids) {
             const auto is_wanted = [&] { return loaded && !gate_.closed() && is_needed(*segment, id); };
@@ -89,6 +84,18 @@ Task<Result<void>> Recall::run(std::shared_ptr<Segment> segment, std::vector<Att
             }
             while (is_wanted()) loaded = co_await load(*segment, id);
         }
+        co_return loaded;
+    });
+}
+
+Task<Result<void>> Recall::run(Work work) {
+    if (storage_ == nullptr || running_ >= kRunningMax || gate_.closed())
+        co_return Error{ErrorCode::kUnavailable, "long-term storage does not answer"};
+    // A storage call cannot be cancelled, so the reads go on by themselves when the caller gives up.
+    const auto result = std::make_shared<OneShot<Result<void>>>();
+    ++running_;
+    gate_.spawn(executor_, [this, work = std::move(work), result]() -> Task<void> {
+        Result<void> loaded = co_await work();
         --running_;
         result->set(std::move(loaded));
     });

@@ -8,6 +8,7 @@
 
 #include <chrono>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -43,6 +44,9 @@ public:
     // Afterwards, is_needed() is false unless compaction has changed the segment's runs meanwhile. Call it inside the
     // gate. Errors: kCorrupt (a run is lost), kTimedOut, those of the storage.
     Task<Result<void>> run(std::shared_ptr<Segment> segment, std::vector<AttributeId> ids);
+    // Runs other reads under the same limits.
+    using Work = std::function<Task<Result<void>>()>;
+    Task<Result<void>> run(Work work);
     bool is_busy() const { return running_ >= kRunningMax / 16; }
 
     // Like TimeIndex::offset_at(), for all marks of the segment. Without a recall, the offset may be earlier.

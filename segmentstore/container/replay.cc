@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/runtime/gate.h"
+#include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/state/topic_change.h"
 
@@ -67,8 +68,10 @@ Task<Result<void>> Replay::run(Executor executor, Settlement& settlement) {
         const std::shared_ptr<Slot> slot = std::move(ahead.front());
         ahead.pop_front();
         const Result<Bytes> body = co_await slot->wait();
-        result =
-            body ? apply_entry(index, body->view()) : Error{body.error()}.while_doing("log entry " + to_string(index));
+        if (body)
+            result = co_await apply_entry(index, body->view());
+        else
+            result = Error{body.error()}.while_doing("log entry " + to_string(index));
     }
     if (result && table_.committed() < snapshot_) {
         result = Error{ErrorCode::kCorrupt, "the log ends with operation " + to_string(table_.committed()) +
@@ -94,19 +97,34 @@ Task<Result<Bytes>> Replay::read_entry(log::Index index, Settlement& settlement)
     }
 }
 
-Result<void> Replay::apply_entry(log::Index index, ByteView body) {
+std::optional<SegmentKey> Replay::shelved_subject(const ReplayedOperation& operation) const {
+    if (table_.shelves().empty() || table_.committed() < snapshot_ || MR_MUTANT("shelf.replay_without_shelves"))
+        return std::nullopt;
+    // No other operation can name a sealed segment.
+    const Operation::What& what = operation.decoded.operation.what;
+    std::optional<SegmentKey> key;
+    if (const auto* remove = std::get_if<DeleteSegment>(&what)) key = remove->segment;
+    if (const auto* truncate = std::get_if<TruncateSegment>(&what)) key = truncate->segment;
+    if (const auto* merge = std::get_if<MergeSegment>(&what)) key = merge->source;
+    return key && !table_.find(*key) ? key : std::nullopt;
+}
+
+Task<Result<void>> Replay::apply_entry(log::Index index, ByteView body) {
     std::vector<ReplayedOperation> operations;
-    MR_TRY_VOID(assembler_.feed(index, body, operations));
+    MR_CO_TRY_VOID(assembler_.feed(index, body, operations));
     for (ReplayedOperation& operation : operations) {
-        Result<void> applied = apply(operation);
+        Result<void> applied = ok();
+        if (const std::optional<SegmentKey> key = shelved_subject(operation))
+            applied = co_await shelves_.take_back(*key);
+        if (applied) applied = apply(operation);
         if (!applied) {
-            return std::move(applied).error().while_doing("log entry " + to_string(index) + ", operation " +
-                                                          to_string(next(table_.committed())));
+            co_return std::move(applied).error().while_doing("log entry " + to_string(index) + ", operation " +
+                                                             to_string(next(table_.committed())));
         }
     }
     applied_(assembler_.inside_operation() ? std::nullopt
                                            : std::optional{LogPosition{next(index), table_.committed()}});
-    return ok();
+    co_return ok();
 }
 
 Result<void> Replay::apply(ReplayedOperation& operation) {

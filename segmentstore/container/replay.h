@@ -16,6 +16,7 @@
 #include "segmentstore/log/durable_log.h"
 #include "segmentstore/state/entry.h"
 #include "segmentstore/state/segment_table.h"
+#include "segmentstore/tiering/shelf_loader.h"
 
 namespace millrace::container {
 
@@ -24,11 +25,12 @@ public:
     // The table holds the content of a snapshot of operation `snapshot`, or nothing if that is Lsn{}. After each log
     // entry, the replay calls `applied` with the position where the next operation begins, unless one continues in the
     // next entry.
-    Replay(ContainerId container, log::DurableLog& log, SegmentTable& table, Lsn snapshot,
-           std::function<void(std::optional<LogPosition>)> applied)
+    Replay(ContainerId container, log::DurableLog& log, SegmentTable& table, tiering::ShelfLoader& shelves,
+           Lsn snapshot, std::function<void(std::optional<LogPosition>)> applied)
         : container_{container},
           log_{log},
           table_{table},
+          shelves_{shelves},
           snapshot_{snapshot},
           applied_{std::move(applied)},
           assembler_{log.first() > log::Index{1}} {}
@@ -38,7 +40,9 @@ public:
 
 private:
     Task<Result<Bytes>> read_entry(log::Index index, Settlement& settlement);
-    Result<void> apply_entry(log::Index index, ByteView body);
+    Task<Result<void>> apply_entry(log::Index index, ByteView body);
+    // Returns the segment that the next operation changes, if that may lie on a shelf.
+    std::optional<SegmentKey> shelved_subject(const ReplayedOperation& operation) const;
     Result<void> apply(ReplayedOperation& operation);
     // Records the log location of an operation that the snapshot already includes.
     Result<void> locate(ReplayedOperation& operation);
@@ -63,6 +67,7 @@ private:
     const ContainerId container_;
     log::DurableLog& log_;
     SegmentTable& table_;
+    tiering::ShelfLoader& shelves_;
     const Lsn snapshot_;
     const std::function<void(std::optional<LogPosition>)> applied_;
     OperationAssembler assembler_;

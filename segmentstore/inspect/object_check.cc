@@ -73,7 +73,7 @@ Task<Result<CheckedObject>> check_object(storage::ObjectStorage& storage, storag
     if (object.kind == tiering::ObjectKind::kSnapshot) {
         MR_CO_TRY_VOID(co_await check_snapshot(storage, name, object.bytes));
     }
-    if (object.kind == tiering::ObjectKind::kIndex || object.kind == tiering::ObjectKind::kPast) {
+    if (object.kind != tiering::ObjectKind::kData && object.kind != tiering::ObjectKind::kSnapshot) {
         MR_CO_TRY_VOID(co_await tiering::read_body(storage, name, nullptr));
     }
     for (const tiering::StoredExtent& extent : object.footer.extents) {

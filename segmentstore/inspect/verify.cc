@@ -86,7 +86,12 @@ private:
             // Without a lost index, its members would seem to be left over.
             if (objects && history.lost().empty()) known = std::move(*objects);
             for (const auto& segment : container->segments()) {
-                for (const container::PastRun& run : segment->past) past_[run.object] = segment->name;
+                for (const container::PastRun& run : segment->past)
+                    past_[run.object] = "segment '" + segment->name + "' has past writers in it";
+            }
+            for (const auto& [first, shelf] : container->shelves().all()) {
+                for (const ObjectId copy : shelf.place.copies)
+                    past_[copy] = "it is one of two copies of a list of sealed segments";
             }
         }
         co_await check_objects(view.storage(), id, known, references);
@@ -159,10 +164,9 @@ private:
                 report_.remarks.push_back("object " + name.to_string() + " is left over: nothing refers to it");
             }
         }
-        for (const auto& [object, segment] : past) {
+        for (const auto& [object, use] : past) {
             const storage::ObjectName name{id, object.epoch, object.sequence};
-            report_.damage.push_back("object " + name.to_string() + " is missing; segment '" + segment +
-                                     "' has past writers in it");
+            report_.damage.push_back("object " + name.to_string() + " is missing; " + use);
         }
         for (const auto& [object, missing] : references) {
             const storage::ObjectName name{id, object.epoch, object.sequence};
@@ -212,7 +216,7 @@ private:
     const Runtime runtime_;
     const StorePlace place_;
     VerifyReport report_;
-    std::map<ObjectId, std::string> past_;  // the container's objects of past runs, each with one of its segments
+    std::map<ObjectId, std::string> past_;  // the container's past runs and shelves, each with its use
 };
 
 }  // namespace

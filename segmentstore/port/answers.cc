@@ -87,6 +87,8 @@ const char* message_for(Hindrance hindrance) {
             return kStorageAwayMessage;
         case Hindrance::kPastLost:
             return kPastLostMessage;
+        case Hindrance::kShelfLost:
+            return kShelfLostMessage;
     }
     return nullptr;
 }

@@ -25,10 +25,13 @@ inline constexpr const char* kFullMessage =
 inline constexpr const char* kStoppedMessage =
     "the segment's container has closed here; ask the controller where it serves";
 inline constexpr const char* kStorageAwayMessage =
-    "long-term storage does not answer, and only it has the segment's past writers and times; the request works again "
+    "long-term storage does not answer, and only it has the segment, or its past writers and times; the request works "
+    "again "
     "once the storage is back";
 inline constexpr const char* kPastLostMessage =
     "long-term storage has lost the segment's past writers; the store's log names the object and the remedy";
+inline constexpr const char* kShelfLostMessage =
+    "long-term storage has lost a list of sealed segments; the store's log names the objects and the remedy";
 
 // One of the messages above, or null without a hindrance.
 const char* message_for(Hindrance hindrance);

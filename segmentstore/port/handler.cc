@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "segmentstore/port/handler.h"
 
+#include <algorithm>
+#include <span>
 #include <type_traits>
 #include <utility>
 
@@ -22,6 +24,20 @@ std::vector<container::AttributeId> attributes_of(const wire::Message& message) 
     if (merge == nullptr || merge->attribute_updates.size() > SegmentMerges::kMaxAttributeUpdates) return ids;
     for (const wire::AttributeUpdate& update : merge->attribute_updates) ids.push_back({update.attribute_id.bytes});
     return ids;
+}
+
+// Transactions and large events are never shelved, so the merges of real clients have no such source.
+std::vector<std::string> shelvable_sources(const wire::Message& message) {
+    // The container keeps only the results of its latest lookups, so a request with more could wait for ever.
+    constexpr std::size_t kSourcesMax = 128;
+    std::span<const std::string> all;
+    if (const auto* merge = std::get_if<wire::MergeSegments>(&message)) all = {&merge->source, 1};
+    if (const auto* batch = std::get_if<wire::MergeSegmentsBatch>(&message)) all = batch->sources;
+    std::vector<std::string> sources;
+    for (const std::string& source : all) {
+        if (sources.size() < kSourcesMax && container::has_shelvable_name(source)) sources.push_back(source);
+    }
+    return sources;
 }
 
 std::string_view segment_concerned(const wire::Message& message) {
@@ -82,8 +98,12 @@ void Handler::take(Request request) {
     const container::AdmissionCredits::Claim claim{shared_.credits, bytes};
     std::vector<container::AttributeId> ids = attributes_of(request.message);
     const std::string_view segment = segment_concerned(request.message);
-    if (!held_.has_to_wait(kind, place) && !held_.must_recall(place, segment, ids)) return serve(request, nullptr);
-    HeldRequests::Subject subject{std::string{segment}, std::move(ids)};
+    std::vector<std::string> sources = shelvable_sources(request.message);
+    const auto is_shelved = [&](const std::string& source) { return held_.must_recall(place, source, {}); };
+    if (!held_.has_to_wait(kind, place) && !held_.must_recall(place, segment, ids) &&
+        std::ranges::none_of(sources, is_shelved))
+        return serve(request, nullptr);
+    HeldRequests::Subject subject{std::string{segment}, std::move(ids), {}, std::move(sources)};
     held_.hold(
         kind, place, bytes, [this, held = std::move(request)](Hindrance why) mutable { serve(held, message_for(why)); },
         std::move(subject));

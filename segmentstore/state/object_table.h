@@ -21,7 +21,7 @@ public:
     enum class Role : std::uint8_t {
         kData,   // also a snapshot
         kIndex,  // lists other objects, its members, and all their extents in use
-        kPast,   // holds past writers and old time marks
+        kPast,   // holds past writers and old time marks, or is the copy of a shelf
     };
     // Two values of Object::dirty_since_ms that lie before any real time.
     static constexpr std::int64_t kEraseNow = 1;

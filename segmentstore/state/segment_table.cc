@@ -168,14 +168,14 @@ void SegmentTable::begin_at(LogPosition cursor, std::int64_t wall_ms) {
     cursor_ = cursor;
     committed_ = cursor.lsn;
     wall_ms_ = window_ms_ = wall_ms;
-    by_key_.for_each([this](const std::shared_ptr<Segment>& segment) {
-        const auto count = [this](ObjectId id, std::uint64_t bytes) {
-            if (ObjectTable::Object* const object = objects_.find(id)) object->live_bytes += bytes;
-        };
-        for (const TieredExtent& extent : segment->tiered.extents())
-            count(extent.object, extent.bytes_from(segment->committed.start_offset));
-        for (const PastRun& run : segment->past) count(run.object, run.bytes());
-    });
+    const auto count = [this](ObjectId id, std::uint64_t bytes) {
+        if (ObjectTable::Object* const object = objects_.find(id)) object->live_bytes += bytes;
+    };
+    by_key_.for_each([&count](const std::shared_ptr<Segment>& segment) { for_each_reference(*segment, count); });
+    for (const auto& [id, use] : shelves_.uses()) count(id, use.bytes);
+    for (const auto& [id, shelf] : shelves_.all()) {
+        for (const ObjectId copy : shelf.place.copies) count(copy, shelf.live_bytes);
+    }
 }
 
 void SegmentTable::reserve(std::size_t segments) {

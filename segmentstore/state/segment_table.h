@@ -23,6 +23,7 @@
 #include "segmentstore/state/past_digests.h"
 #include "segmentstore/state/segment.h"
 #include "segmentstore/state/segments_by_key.h"
+#include "segmentstore/state/shelves.h"
 
 namespace millrace::container {
 
@@ -109,6 +110,26 @@ public:
     // The last result of begin_rearranging().
     Lsn rearranged() const { return rearranged_; }
 
+    // Sealed segments may lie on shelves; see segment_table_shelves.cc. Only find() by name sees one, while it is lent.
+    Shelves& shelves() { return shelves_; }
+    const Shelves& shelves() const { return shelves_; }
+    // Whether only long-term storage can tell if a segment has this name.
+    bool may_be_shelved(std::string_view name) const { return shelves_.may_have(name) && !by_name_.contains(name); }
+    bool can_shelve(const Segment& segment) const;
+    // Both follow begin_rearranging(). The shelf's copies are in objects(), unless it has no rows.
+    void shelve(const std::shared_ptr<Segment>& segment, ObjectId shelf, std::uint32_t row_bytes);
+    void add_shelf(const Shelf& shelf, std::span<const ObjectId> replaced);
+    // Returns the segment, or its twin that was lent before. Returns nullptr if another segment has the name.
+    std::shared_ptr<Segment> lend(std::shared_ptr<Segment> segment, ObjectId shelf, std::uint32_t row_bytes);
+    // Notes that no shelf has the name.
+    void note_absent(const std::string& name);
+    // Forgets the absent names and the unused lent segments that were there at the last sweep.
+    void sweep_lent();
+    // Makes a lent segment resident. Call this before any change of a sealed segment.
+    void take_back(SegmentKey key, std::int64_t now_ms) {
+        if (shelves_.lent() > 0) take_back_lent(key, now_ms);
+    }
+
     // Ends restoring from a snapshot. REQUIRES: nothing was applied yet.
     void begin_at(LogPosition cursor, std::int64_t wall_ms);
     // Makes room for this many segments.
@@ -133,7 +154,7 @@ public:
     // Segments with bytes that are in the log only.
     const std::vector<std::shared_ptr<Segment>>& untiered() const { return untiered_; }
 
-    // Counts the committed segments that have a name.
+    // Counts the committed segments that have a name and are not shelved.
     std::size_t size() const { return by_key_.size() - merged_sources_; }
     // These three also include merged sources.
     std::vector<std::shared_ptr<const Segment>> sorted_by_key() const;
@@ -195,6 +216,7 @@ private:
     // The bytes before `start` were dead already.
     void release(const std::vector<TieredExtent>& dropped, std::int64_t start, Lsn lsn);
     void release_past(Segment& segment, std::size_t kept, Lsn lsn);
+    void take_back_lent(SegmentKey key, std::int64_t now_ms);
 
     DataCache& cache_;
     // The admitted state. Each key points into the name of its own segment.
@@ -221,6 +243,7 @@ private:
     std::size_t merged_sources_ = 0;  // the number of merged sources in by_key_
     ObjectTable objects_;
     PastDigests digests_;
+    Shelves shelves_;
     mutable std::shared_ptr<TopicTable> topics_;
     LogPosition cursor_;
     Lsn committed_;

@@ -51,7 +51,8 @@ inline constexpr std::uint8_t kTopicRowPart = 1;
 inline constexpr std::uint8_t kTopicBodyPart = 2;
 inline constexpr std::array<std::uint8_t, 1> kKnownRowParts{kTopicRowPart};
 
-inline constexpr std::array<std::uint8_t, 1> kKnownBodyParts{kTopicBodyPart};
+inline constexpr std::uint8_t kShelvesPart = 1;
+inline constexpr std::array<std::uint8_t, 2> kKnownBodyParts{kShelvesPart, kTopicBodyPart};
 
 struct SnapshotSegment {
     SegmentKey key;

@@ -20,9 +20,14 @@ bool HeldRequests::has_to_wait(RequestKind kind, ContainerId place) const {
 
 bool HeldRequests::must_recall(ContainerId place, std::string_view segment,
                                std::span<const container::AttributeId> ids) const {
-    if (ids.empty()) return false;
     const ContainerHandle& container = shared_.containers.find(place);
     return container && container->must_recall(segment, ids);
+}
+
+const std::string* HeldRequests::shelved_source(ContainerId place, const Subject& subject) const {
+    const auto found =
+        std::ranges::find_if(subject.sources, [&](const std::string& one) { return must_recall(place, one, {}); });
+    return found == subject.sources.end() ? nullptr : &*found;
 }
 
 bool HeldRequests::must_follow(ContainerId place, const Request& request) const {
@@ -38,6 +43,7 @@ bool HeldRequests::must_follow(ContainerId place, const Request& request) const 
 
 void HeldRequests::hold(RequestKind kind, ContainerId place, std::size_t bytes, Answer answer, Subject subject) {
     bytes += sizeof(Request) + subject.segment.size() + subject.ids.size() * sizeof(container::AttributeId);
+    for (const std::string& source : subject.sources) bytes += source.size();
     if (shared_.containers.is_opening(place) && bytes_ + bytes > bytes_max()) return answer(Hindrance::kStopped);
     bytes_ += bytes;
     shared_.held_bytes += bytes;
@@ -81,12 +87,16 @@ Task<Hindrance> HeldRequests::recall(ContainerHandle container, const Request& r
         const Permits::Permit permit = co_await recalls_.take();
         if (stopped_) co_return Hindrance::kStopped;
         if (request.since >= storage_failed_at_) {
-            const Result<void> recalled = co_await container->recall(request.subject.segment, request.subject.ids);
+            const std::string* const source = shelved_source(container->id(), request.subject);
+            const std::string& segment = source != nullptr ? *source : request.subject.segment;
+            std::vector<container::AttributeId> ids;
+            if (source == nullptr) ids = request.subject.ids;
+            const Result<void> recalled = co_await container->recall(segment, std::move(ids));
             if (recalled) co_return Hindrance::kNone;
             if (container->stopped()) {
                 hindrance = Hindrance::kStopped;
             } else if (recalled.error().is(ErrorCode::kCorrupt)) {
-                hindrance = Hindrance::kPastLost;
+                hindrance = container->must_recall(segment, {}) ? Hindrance::kShelfLost : Hindrance::kPastLost;
                 shared_.report_bad_read(recalled.error());
             } else {
                 storage_failed_at_ = clock.now();

@@ -40,6 +40,7 @@ enum class Hindrance : std::uint8_t {
     kStopped,      // its container has closed here, is stuck, or did not open in time
     kStorageAway,  // it needs long-term storage, which does not answer
     kPastLost,     // long-term storage has lost the attributes that it needs
+    kShelfLost,    // long-term storage has lost a shelf that may have its segment
 };
 
 class HeldRequests {
@@ -65,7 +66,8 @@ public:
     struct Subject {
         std::string segment;
         std::vector<container::AttributeId> ids{};
-        std::optional<WriterId> writer{};  // set for a set-up and an append
+        std::optional<WriterId> writer{};    // set for a set-up and an append
+        std::vector<std::string> sources{};  // those of a merge that may be shelved
     };
 
     // The object's coroutines run in `gate`.
@@ -74,7 +76,7 @@ public:
 
     // Whether a request must be held, either because it cannot run yet or because earlier requests are held.
     bool has_to_wait(RequestKind kind, ContainerId place) const;
-    // Whether a request must be held until these attributes have come back from long-term storage.
+    // Whether a request must be held until the segment or these attributes have come back from long-term storage.
     bool must_recall(ContainerId place, std::string_view segment, std::span<const container::AttributeId> ids) const;
     void hold(RequestKind kind, ContainerId place, std::size_t bytes, Answer answer, Subject subject);
 
@@ -109,8 +111,10 @@ private:
         shared_.held_bytes -= request.bytes;
     }
     bool must_recall(ContainerId place, const Request& request) const {
-        return must_recall(place, request.subject.segment, request.subject.ids);
+        return must_recall(place, request.subject.segment, request.subject.ids) ||
+               shelved_source(place, request.subject) != nullptr;
     }
+    const std::string* shelved_source(ContainerId place, const Subject& subject) const;
     // Whether the request must stay behind one that has stepped aside.
     bool must_follow(ContainerId place, const Request& request) const;
     void enqueue(QueueKey key, Request request);

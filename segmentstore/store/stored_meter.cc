@@ -14,16 +14,24 @@ constexpr std::int64_t kSegmentsPerTurn = 5000;
 std::int64_t add_segments(const container::Container& container, const tables::Tables* tables,
                           const limits::LimitsFile& file, limits::Usage& usage) {
     const auto segments = container.segments();
+    const auto is_limited = [&file](std::string_view scope) {
+        return file.others[limits::Limit::kStored] != limits::kUnlimited || file.scopes.contains(scope);
+    };
     bool complete = true;
     for (const auto& segment : segments) {
         if (segment->admitted.deleted || segment->merged || container::is_internal_name(segment->name)) continue;
         const std::string_view scope = limits::scope_of(segment->name);
-        if (file.others[limits::Limit::kStored] == limits::kUnlimited && !file.scopes.contains(scope)) continue;
+        if (!is_limited(scope)) continue;
         std::optional<std::int64_t> bytes = segment->admitted.length - segment->admitted.start_offset;
         if (segment->policy.is_table() && tables != nullptr) bytes = tables->bytes_of(*segment);
         complete = complete && bytes.has_value();
         if (bytes.value_or(0) <= 0) continue;
         usage.scopes[std::string{scope}].add(static_cast<std::uint64_t>(*bytes), limits::holds_state(segment->name));
+    }
+    for (const auto& [stream, shelved] : container.shelves().streams()) {
+        const std::string_view scope = limits::scope_of(stream);
+        if (shelved.bytes > 0 && is_limited(scope))
+            usage.scopes[std::string{scope}].add(shelved.bytes, limits::holds_state(stream));
     }
     if (complete) usage.containers.insert(container.id().number());
     return static_cast<std::int64_t>(segments.size());

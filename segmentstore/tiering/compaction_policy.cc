@@ -2,6 +2,7 @@
 #include "segmentstore/tiering/compaction_policy.h"
 
 #include <algorithm>
+#include <bit>
 #include <cstdlib>
 #include <map>
 #include <tuple>
@@ -27,6 +28,10 @@ constexpr std::uint64_t kLivePerDead = 8;
 constexpr std::uint64_t kLivePerDeadWhenFull = 64;
 // An urgent job takes at most this part of a window, or one object. Small jobs fit, and free their space soon.
 constexpr std::uint64_t kUrgentJobsPerWindow = 8;
+// A job brings the shelved segments of its objects into memory, so it takes about this many of their extents.
+constexpr std::uint64_t kJobShelvedMax = 16 * 1024;
+// Objects of past runs are joined up to this size.
+constexpr std::uint64_t kPastJoinBytesMax = 64 * 1024 * 1024;
 
 std::int64_t whole_ms(std::chrono::nanoseconds time) {
     return std::chrono::duration_cast<std::chrono::milliseconds>(time).count();
@@ -140,23 +145,27 @@ bool is_worth_joining(const Candidates& level, std::size_t segments, const Tieri
            (level.size() >= options.fan_in && extents >= options.fan_in * segments);
 }
 
-}  // namespace
-
-bool is_frugal(const TieringOptions& options) {
-    return !options.storage_has_reserve && !MR_MUTANT("compaction.copy_takes_all_room");
+std::uint64_t shelved_references(const CompactionView& view, container::ObjectId id) {
+    return view.shelves == nullptr ? 0 : view.shelves->references_to(id);
 }
 
-std::optional<CompactionJob> choose_job(const CompactionView& view, const TieringOptions& options) {
+std::optional<CompactionJob> choose_any_job(const CompactionView& view, const TieringOptions& options) {
     Candidates unmeasured;
     Candidates dirty;
     std::map<std::uint8_t, Candidates> joinable;   // by level
     std::map<std::uint8_t, Candidates> indexable;  // by the level that their index would have
+    std::map<int, Candidates> pinned_past;         // by the order of their size
     std::uint64_t live = 0;
     for (const auto& [id, object] : view.table.objects()) {
         if (!object.in_use() || view.is_set_aside(id)) continue;
         live += object.live_bytes;
         if (object.role == ListedRole::kData && object.bytes == 0) unmeasured.push_back(&object);
         if (object.dead_bytes() > 0) dirty.push_back(&object);
+        const std::uint64_t shelved = shelved_references(view, id);
+        if (shelved > kJobShelvedMax / 2) continue;
+        // A sealed segment gets no new run that would take the place of its last one.
+        if (object.role == ListedRole::kPast && shelved > 0 && object.live_bytes <= kPastJoinBytesMax / 4)
+            pinned_past[static_cast<int>(std::bit_width(object.live_bytes)) / 4].push_back(&object);
         if (is_joinable(object, options)) {
             joinable[object.level].push_back(&object);
         } else if (object.role != ListedRole::kPast && object.dead_bytes() == 0) {
@@ -179,7 +188,26 @@ std::optional<CompactionJob> choose_job(const CompactionView& view, const Tierin
         objects.erase(objects.begin(), objects.begin() + static_cast<std::ptrdiff_t>(options.fan_in));
         return job_of(JobKind::kIndex, objects, UINT64_MAX);
     }
+    for (const auto& [order, objects] : pinned_past) {
+        if (objects.size() >= options.fan_in) return job_of(JobKind::kPast, objects, kPastJoinBytesMax);
+    }
     return std::nullopt;
+}
+
+}  // namespace
+
+bool is_frugal(const TieringOptions& options) {
+    return !options.storage_has_reserve && !MR_MUTANT("compaction.copy_takes_all_room");
+}
+
+std::optional<CompactionJob> choose_job(const CompactionView& view, const TieringOptions& options) {
+    std::optional<CompactionJob> job = choose_any_job(view, options);
+    std::uint64_t shelved = 0;
+    for (std::size_t i = 0; job && i < job->objects.size(); ++i) {
+        shelved += shelved_references(view, job->objects[i]);
+        if (i > 0 && shelved > kJobShelvedMax) job->objects.resize(i);
+    }
+    return job;
 }
 
 }  // namespace millrace::tiering

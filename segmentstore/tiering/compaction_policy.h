@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "segmentstore/state/object_table.h"
+#include "segmentstore/state/shelves.h"
 #include "segmentstore/tiering/steps.h"
 
 namespace millrace::tiering {
@@ -22,6 +23,7 @@ struct CompactionJob {
         kIndex,    // move the objects and their extents from memory into an index
         kOpen,     // bring the contents of an index back into memory
         kPast,     // write runs of past writers and time marks, also in the place of the runs in these objects
+        kShelve,   // move sealed segments from memory to a shelf, which also replaces the shelves in these objects
     };
     Kind kind = Kind::kMeasure;
     std::vector<container::ObjectId> objects;  // sorted
@@ -40,6 +42,7 @@ struct CompactionView {
     bool needs_space = false;           // the storage is short of space, so dead bytes cannot wait
     bool lacked_space = false;          // the last job did not fit
     std::uint64_t reclaimed_bytes = 0;  // by the urgent jobs since the storage became full
+    const container::Shelves* shelves = nullptr;
 };
 // Whether urgent jobs are as small as possible, and run one at a time. Without a reserve, a copy that just fits would
 // leave no space for the snapshot that frees its sources.

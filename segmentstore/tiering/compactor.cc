@@ -148,13 +148,19 @@ std::optional<CompactionJob> Compactor::next_job() {
     const std::int64_t now = now_ms();
     follow_clock(now);
     std::erase_if(set_aside_, [this](const auto& entry) { return !is_in_use(entry.first); });
-    if (auto job = next_reopening()) return job;
+    if (auto job = next_reopening()) return with_shelves(job);
     // Two such looks in a row could keep all other jobs waiting.
     looked_for_past_ = !looked_for_past_ && parts_.clock.now() >= past_due_;
     if (looked_for_past_) return CompactionJob{CompactionJob::Kind::kPast, {}};
-    return choose_job({objects(), parts_.table.size(), now, [this](ObjectId id) { return is_set_aside(id); },
-                       parts_.needs_space(), lacks_of_space_ > 0, reclaimed_bytes_},
-                      options_);
+    const CompactionJob shelving{CompactionJob::Kind::kShelve, {}};
+    looked_for_sealed_ = !looked_for_sealed_ && parts_.clock.now() >= shelving_due_ && may_shelve();
+    if (looked_for_sealed_) return shelving;
+    const std::optional<CompactionJob> job =
+        choose_job({objects(), parts_.table.size(), now, [this](ObjectId id) { return is_set_aside(id); },
+                    parts_.needs_space(), lacks_of_space_ > 0, reclaimed_bytes_, &parts_.table.shelves()},
+                   options_);
+    if (!job && has_more_to_shelve_) return shelving;
+    return with_shelves(job);
 }
 
 // An early erasure costs only a copy, so bytes of unknown age count as old.
@@ -178,6 +184,9 @@ void Compactor::follow_clock(std::int64_t now_ms) {
 Task<Result<void>> Compactor::do_job(const CompactionJob& job) {
     using enum CompactionJob::Kind;
     if (job.kind == kMeasure) co_return co_await measure(job);
+    if (job.kind == kShelve) co_return co_await shelve(job);
+    MR_CO_TRY(const bool can_go_on, co_await take_back_users(job));
+    if (!can_go_on) co_return ok();
     if (job.kind == kIndex) co_return co_await make_index(job);
     if (job.kind == kOpen) co_return co_await open_index(job);
     MR_CO_TRY_VOID(co_await (job.kind == kPast ? store_past(job) : copy(job)));

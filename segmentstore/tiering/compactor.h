@@ -59,7 +59,8 @@ public:
     void retry_soon();
     // Makes each object that has dead bytes now, or may get a copy of them, due for removal without a grace.
     void erase_now();
-    // Opens these indexes before any other job, which rebuilds the lost ones. Returns whether it still tries to.
+    // Opens these indexes and replaces these shelves before any other job, which mends the lost ones. Returns whether
+    // it still tries to.
     bool reopen(std::set<container::ObjectId> indexes);
 
     bool is_idle() const { return idle_; }
@@ -85,6 +86,7 @@ private:
         bool lacked_space = false;
     };
     struct PastShare;
+    struct ShelfDraft;
 
     // Defined in compactor.cc.
     std::optional<CompactionJob> next_job();
@@ -139,6 +141,19 @@ private:
     Task<Result<void>> write_past_attributes(PastShare& share, BodyWriter& writer);
     Task<Result<void>> write_past_times(PastShare& share, BodyWriter& writer);
 
+    // Defined in compactor_shelves.cc.
+    bool may_shelve() const;
+    // Turns a job that would rewrite or rebuild the copy of a shelf into one that replaces the shelf.
+    std::optional<CompactionJob> with_shelves(std::optional<CompactionJob> job) const;
+    // A job must see all references to its objects. Returns whether it can go on.
+    Task<Result<bool>> take_back_users(const CompactionJob& job);
+    Task<Result<void>> shelve(const CompactionJob& job);
+    Task<Result<void>> draft_fresh_rows(ShelfDraft& draft);
+    // Returns false if it has set an unreadable shelf aside.
+    Task<Result<bool>> draft_old_rows(ShelfDraft& draft);
+    Task<Result<void>> write_shelf(ShelfDraft& draft, container::Shelf& shelf);
+    void put_up_shelf(ShelfDraft draft, container::Shelf shelf);
+
     const Parts parts_;
     const TieringOptions& options_;
     Turns turns_;
@@ -149,9 +164,14 @@ private:
     std::optional<std::int64_t> wall_offset_ms_;  // the wall clock minus the monotonic one, at the last look for a job
     std::map<ObjectId, SetAside> set_aside_;
     std::set<ObjectId> to_reopen_;
-    MonotonicTime past_due_;        // the time of the next look for past writers and old time marks
-    bool looked_for_past_ = false;  // the last job was such a look
-    bool has_more_past_ = false;    // that look left some work for the next
+    MonotonicTime past_due_;          // the time of the next look for past writers and old time marks
+    bool looked_for_past_ = false;    // the last job was such a look
+    bool has_more_past_ = false;      // that look left some work for the next
+    MonotonicTime shelving_due_;      // the time of the next look for segments to shelve
+    bool looked_for_sealed_ = false;  // no other job had its chance since that look
+    bool has_more_to_shelve_ = false;
+    container::Lsn last_look_at_;  // the log's cursor at the last look
+    container::Lsn idle_through_;  // the cursor at the look before; a segment that has changed since then stays
     std::string failure_;
     int lacks_of_space_ = 0;  // the jobs in a row that did not fit
     bool retry_soon_ = false;

@@ -91,6 +91,12 @@ Task<Result<void>> Compactor::make_index(const CompactionJob& job) {
 }
 
 bool Compactor::reopen(std::set<ObjectId> indexes) {
+    // Once an operator has restored one copy of a lost shelf, the other must not wait for the next try.
+    const auto is_back = [&](ObjectId id) { return to_reopen_.contains(id) && !indexes.contains(id); };
+    for (const auto& [id, shelf] : parts_.table.shelves().all()) {
+        if (std::ranges::none_of(shelf.place.copies, is_back)) continue;
+        for (const ObjectId copy : shelf.place.copies) set_aside_.erase(copy);
+    }
     to_reopen_ = std::move(indexes);
     if (!next_reopening()) return false;
     wake();

@@ -9,6 +9,8 @@
 #include "segmentstore/tiering/body_object.h"
 #include "segmentstore/tiering/object_writer.h"
 #include "segmentstore/tiering/past_reader.h"
+#include "segmentstore/tiering/shelf_reader.h"
+#include "segmentstore/tiering/snapshot_row.h"
 
 namespace millrace::tiering {
 
@@ -113,6 +115,28 @@ Task<Result<void>> History::add_run(const container::PastRun& run,
     MR_CO_TRY(const container::TimeIndex older, co_await reader.times());
     append_marks(marks_of(older), times);
     co_return ok();
+}
+
+Task<Result<bool>> History::unshelve(container::Snapshot& snapshot) {
+    MR_CO_TRY(const container::Shelves shelves, shelves_of(snapshot));
+    bool is_whole = true;
+    for (const auto& [id, shelf] : shelves.all()) {
+        if (shelf.taken.size() == shelf.rows) continue;
+        ShelfReader reader{storage_, container_, shelf.place};
+        Result<std::vector<container::ShelvedRow>> rows = co_await reader.rows();
+        if (!rows) {
+            MR_CO_TRY_VOID(note_lost(id, rows.error()));
+            is_whole = false;
+            continue;
+        }
+        for (container::ShelvedRow& one : *rows) {
+            if (!shelf.taken.contains(one.row.key)) snapshot.segments.push_back(std::move(one.row));
+        }
+    }
+    std::ranges::sort(snapshot.segments, {}, &container::SnapshotSegment::key);
+    snapshot.head.segments = snapshot.segments.size();
+    std::erase_if(snapshot.parts, [](const auto& part) { return part.type == container::kShelvesPart; });
+    co_return is_whole;
 }
 
 Task<Result<void>> History::expand(container::SnapshotSegment& row) {

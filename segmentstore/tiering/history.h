@@ -35,6 +35,8 @@ public:
     // Adds the members of all indexes, and their members.
     Task<Result<std::map<container::ObjectId, container::ObjectTable::Object>>> objects(
         std::map<container::ObjectId, container::ObjectTable::Object> listed);
+    // Makes the snapshot hold the rows of its shelves itself. Returns false if a shelf is lost.
+    Task<Result<bool>> unshelve(container::Snapshot& snapshot);
     // Makes the row hold its extents, attributes and time marks itself.
     Task<Result<void>> expand(container::SnapshotSegment& row);
 

@@ -128,8 +128,8 @@ private:
     Windows windows_;
     Snapshots snapshots_;
     Compactor compactor_;
-    StorageCheck check_{{steps_, parts_.clock, parts_.storage, parts_.table.objects(), snapshots_, compactor_,
-                         [this] { prove_deaths_soon(); }},
+    StorageCheck check_{{steps_, parts_.clock, parts_.storage, parts_.table.objects(), parts_.table.shelves(),
+                         snapshots_, compactor_, [this] { prove_deaths_soon(); }},
                         options_};
 
     UntieredAge age_{steps_.id(), parts_.clock};

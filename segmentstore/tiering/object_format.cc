@@ -69,7 +69,7 @@ Result<ObjectHeader> decode_object_header(ByteView bytes) {
     LittleEndianReader reader{bytes.subspan(kHeaderMagic.size() + 4)};
     ObjectHeader header;
     const std::uint32_t kind = reader.u32();
-    if (kind < static_cast<std::uint32_t>(ObjectKind::kData) || kind > static_cast<std::uint32_t>(ObjectKind::kPast)) {
+    if (kind < static_cast<std::uint32_t>(ObjectKind::kData) || kind > static_cast<std::uint32_t>(ObjectKind::kShelf)) {
         return object_corrupt("the object is of unknown kind " + std::to_string(kind));
     }
     header.kind = static_cast<ObjectKind>(kind);

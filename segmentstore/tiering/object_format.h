@@ -23,7 +23,7 @@ inline constexpr std::size_t kMaxExtentBytes = 1024 * 1024;
 // Limits the memory that a damaged trailer can make a reader allocate.
 inline constexpr std::size_t kMaxFooterBytes = 256 * 1024 * 1024;
 
-enum class ObjectKind : std::uint8_t { kData = 1, kSnapshot = 2, kIndex = 3, kPast = 4 };
+enum class ObjectKind : std::uint8_t { kData = 1, kSnapshot = 2, kIndex = 3, kPast = 4, kShelf = 5 };
 
 struct ObjectHeader {
     ObjectKind kind = ObjectKind::kData;

@@ -42,6 +42,7 @@ void fill_row(const container::Segment& segment, container::Lsn committed, conta
 
 std::vector<container::SnapshotPart> body_parts(const container::SegmentTable& table) {
     std::vector<container::SnapshotPart> parts;
+    if (!table.shelves().empty()) parts.push_back({container::kShelvesPart, table.shelves().encode()});
     container::add_topic_part(table, parts);
     return parts;
 }
@@ -52,6 +53,26 @@ container::SnapshotSegment snapshot_row(const container::Segment& segment, conta
     container::SnapshotSegment row;
     fill_row(segment, committed, row);
     return row;
+}
+
+std::shared_ptr<container::Segment> segment_of(const container::SegmentTable& table, container::SnapshotSegment& row) {
+    auto segment = table.make(row.name, row.key, row.policy);
+    segment->admitted = {row.length, row.start_offset, row.sealed, false, row.last_modified_ms, row.newest};
+    segment->committed = {true, row.length, row.start_offset, row.sealed, false, row.last_modified_ms};
+    if (!row.attributes.empty()) segment->attributes.reserve(row.attributes.size());
+    for (const auto& [id, value] : row.attributes) segment->attributes[id] = {value, value, 0, {}};
+    segment->tiered.restore(std::move(row.extents), row.tiered_end);
+    segment->times = std::move(row.times);
+    segment->merged = row.merged;
+    segment->past = std::move(row.past);
+    segment->extents.restart_at(row.tiered_end);
+    return segment;
+}
+
+Result<container::Shelves> shelves_of(const container::Snapshot& snapshot) {
+    const auto part = std::ranges::find(snapshot.parts, container::kShelvesPart, &container::SnapshotPart::type);
+    if (part == snapshot.parts.end()) return container::Shelves{};
+    return container::Shelves::decode(as_bytes(part->bytes));
 }
 
 SnapshotEncoder::SnapshotEncoder(container::SegmentTable& table, container::LogPosition cursor, std::uint32_t version)

@@ -10,6 +10,7 @@
 #include "segmentstore/state/topic_snapshot.h"
 #include "segmentstore/tiering/object_format.h"
 #include "segmentstore/tiering/snapshot_encoder.h"
+#include "segmentstore/tiering/snapshot_row.h"
 
 namespace millrace::tiering {
 
@@ -216,21 +217,13 @@ Task<Result<Bytes>> Snapshots::read_body(const Anchor& anchor, const storage::Ob
 Result<void> Snapshots::restore(container::Snapshot& snapshot) {
     table_.reserve(snapshot.segments.size());
     for (SnapshotSegment& row : snapshot.segments) {
-        const auto segment = table_.make(row.name, row.key, row.policy);
-        segment->admitted = {row.length, row.start_offset, row.sealed, false, row.last_modified_ms, row.newest};
-        segment->committed = {true, row.length, row.start_offset, row.sealed, false, row.last_modified_ms};
-        if (!row.attributes.empty()) segment->attributes.reserve(row.attributes.size());
-        for (const auto& [id, value] : row.attributes) segment->attributes[id] = {value, value, 0, {}};
-        segment->tiered.restore(std::move(row.extents), row.tiered_end);
-        segment->times = std::move(row.times);
-        segment->merged = row.merged;
-        segment->past = std::move(row.past);
-        segment->extents.restart_at(row.tiered_end);
+        const auto segment = segment_of(table_, row);
         if (!table_.restore(segment)) return log_without_state("it lists segment '" + row.name + "' twice");
     }
     MR_TRY_VOID(container::restore_topics(snapshot, table_));
     if (!table_.restore_merges()) return log_without_state("its merged segments do not match their targets");
     for (const ObjectTable::Object& object : snapshot.objects) table_.objects().put(object);
+    MR_TRY(table_.shelves(), shelves_of(snapshot));
     table_.begin_at(snapshot.head.cursor, snapshot.head.wall_ms);
     return ok();
 }

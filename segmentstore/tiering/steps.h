@@ -75,6 +75,12 @@ struct TieringOptions {
     std::size_t past_bytes = 1024;
     // The filters that tell a new writer from a past one take at most this much of a container's memory.
     std::uint64_t past_filter_bytes = 4ull * 1024 * 1024;
+    // This many sealed segments stay in memory: those that have changed last. The others go to shelves.
+    std::size_t sealed_kept = 64;
+    // Fewer segments than this are not worth a new shelf. At least 1.
+    std::size_t shelf_rows_min = 16;
+    // A shelf ends with the row that takes it to this size.
+    std::uint64_t shelf_bytes = 2ull * 1024 * 1024;
 };
 
 // Names a flush or an erasure, so that its progress can be asked for.

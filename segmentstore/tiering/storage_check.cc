@@ -209,6 +209,8 @@ Result<StorageFindings> StorageCheck::conclude(Census& census) {
     std::set<ObjectId> to_open;
     for (const ObjectId id : census.lost_indexes)
         std::ranges::copy(census.chain(id), std::inserter(to_open, to_open.end()));
+    std::ranges::copy_if(census.missing, std::inserter(to_open, to_open.end()),
+                         [this](ObjectId id) { return parts_.shelves.has_copy(id); });
     if (needs_snapshot) parts_.renew_snapshot();
     findings.is_mending = parts_.compactor.reopen(std::move(to_open)) || needs_snapshot;
 

@@ -2,7 +2,7 @@
 //
 // Compares a container's state with what long-term storage really holds, on request and now and then
 // (docs/internals/decisions/erasure.md#a-check-of-the-storage). It asks for a new snapshot in the place of a lost one,
-// and for the rebuilding of a lost index. It checks that objects exist, and reads only the indexes.
+// and for the rebuilding of a lost index or copy of a shelf. It checks that objects exist, and reads only the indexes.
 // Thread rule: the container's executor. Lifetime: all calls have ended before destruction; the parts outlive it.
 #pragma once
 
@@ -36,6 +36,7 @@ public:
         Clock& clock;
         storage::ObjectStorage* storage;
         const container::ObjectTable& objects;
+        const container::Shelves& shelves;
         const Snapshots& snapshots;
         Compactor& compactor;
         std::function<void()> renew_snapshot;

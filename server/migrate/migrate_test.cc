@@ -200,6 +200,45 @@ TEST_F(StorageTest, ACompactedContainerIsSalvagedWithItsOldExtentsAndPastWriters
     EXPECT_TRUE(world_.run([&] { return store_image(*storage_, {kId, first_epoch_of(1), 1}, result.image); }).ok());
 }
 
+TEST_F(StorageTest, ShelvedSegmentsAreSalvagedAndALostShelfCostsNoObject) {
+    log::FakeLogDisk disk;
+    log::FakeLog log{disk};
+    container::AdmissionCredits credits{1 << 20};
+    container::DataCache cache{1 << 20};
+    container::ContainerOptions options{kId, storage_.get()};
+    options.tiering.level = [] { return kNewestLevel; };
+    options.tiering.sealed_kept = 0;
+    container::Container source{node_.runtime().executor, node_.runtime().clock, log, credits, cache, options, nullptr};
+    ASSERT_TRUE(world_.run([&] { return source.recover(); }).ok());
+    for (int number = 0; number < 20; ++number) {
+        const std::string name = "s/t/" + std::to_string(number) + ".#epoch.0";
+        ASSERT_EQ(source.create(name, {}).status, container::Status::kOk);
+        const Bytes event = Bytes::copy_of("0123456789");
+        (void)source.append(source.setup_append(name, {}).handle, {1, 1, 1}, {&event, 1});
+        ASSERT_EQ(source.seal(name).status, container::Status::kOk);
+    }
+    world_.run_for(std::chrono::hours{1});
+    ASSERT_TRUE(world_.run([&] { return source.recall(kSegment, {}); }).ok());
+    ASSERT_EQ(source.remove(kSegment).status, container::Status::kOk);
+    world_.run_for(std::chrono::minutes{20});
+    const container::Shelf shelf = source.shelves().all().begin()->second;
+    ASSERT_EQ(shelf.taken.size(), 1u);
+    world_.run([&] { return source.close(); });
+
+    ObjectId events;
+    for (const ObjectId copy : shelf.place.copies) {
+        const SalvagedContainer result = salvaged(0);
+        EXPECT_THAT(result.findings, IsEmpty());
+        ASSERT_EQ(result.states.size(), 19u);
+        EXPECT_FALSE(result.states.contains(kSegment));
+        events = result.image.segments.at(0).extents.at(0).object;
+        ASSERT_TRUE(world_.run([&] { return storage_->remove({kId, copy.epoch, copy.sequence}); }).ok());
+    }
+    const SalvagedContainer result = salvaged(0);
+    EXPECT_THAT(result.findings, has_finding("list sealed segments"));
+    EXPECT_FALSE(result.image.garbage.contains(events));
+}
+
 TEST_F(StorageTest, OnlyChangedMetadataIsCopiedAndTheNewestCopiesStay) {
     metadata::MemoryMetadataStore session{world_.clock()};
     const auto create = [&](std::string path, std::string value) {

@@ -262,6 +262,10 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
     if (!snapshot) snapshot.emplace();
     result.known_through = snapshot->head.lsn;
 
+    tiering::History shelves{storage, id};
+    MR_CO_TRY(const bool has_all_rows, co_await shelves.unshelve(*snapshot));
+    for (const auto& [object, error] : shelves.lost())
+        note(error.detail() + ". Otherwise their events are not recovered, but stay in the storage");
     std::set<ObjectId> missing;
     MR_CO_TRY(const auto lost, co_await expand_snapshot(storage, id, *snapshot));
     for (const auto& [object, error] : lost) {
@@ -297,13 +301,23 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
         if (topics.find(segment->key) != nullptr) continue;
         MR_CO_TRY(event_ends[segment->key], co_await find_event_ends(storage, id, *segment, missing));
     }
-    result.is_damaged = result.is_damaged || !missing.empty();
+    result.is_damaged = result.is_damaged || !missing.empty() || !has_all_rows;
+    // Any object may have the events of the segments whose rows are lost.
+    for (const container::ObjectTable::Object& object : snapshot->objects) {
+        if (!has_all_rows && object.in_use() && object.role == container::ObjectTable::Role::kData)
+            result.spared.insert(object.id);
+    }
     MR_CO_TRY(const KeptFrames kept, co_await recount_topics(storage, id, *snapshot, topics, missing));
     result.image.topics = topics;
     cut_to_storage(id, std::move(*snapshot), missing, result, event_ends, kept);
     if (const std::size_t gaps = settle_partitions(topics, result.coverage == LogCoverage::kWhole, result.image)) {
         note("Kafka's clients may have seen records that are lost, so the offsets of " + counted(gaps, "partition") +
              " go on " + std::to_string(kRecoveryOffsetGap) + " higher");
+    }
+    if (!has_all_rows) {
+        for (const ObjectId object : result.spared) result.image.garbage.erase(object);
+        result.complete_ms = 0;
+        result.coverage = std::min(result.coverage, LogCoverage::kPartial);
     }
     if (result.lost_bytes > 0) result.coverage = std::min(result.coverage, LogCoverage::kPartial);
     if (result.coverage == LogCoverage::kWhole) result.complete_ms = controller::backup::kCompleteToTheEnd;

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Fuzzes snapshots and their anchors. The caller verifies a body's checksum, so every input reaches the decoder.
+// Fuzzes snapshots, their anchors and shelves. The caller verifies a body's checksum, so every input reaches the
+// decoder.
 #include <algorithm>
 
+#include "segmentstore/state/shelf_format.h"
+#include "segmentstore/state/shelves.h"
 #include "segmentstore/state/snapshot.h"
 #include "tests/fuzz/allocation_bound.h"
 #include "tests/fuzz/entries.h"
@@ -34,11 +37,31 @@ void check_snapshot_body(ByteView bytes) {
     MR_CHECK(std::ranges::equal(encoded_body(*decoded), bytes));
 }
 
+void check_shelves(ByteView bytes) {
+    const Bytes own{own_buffer(bytes)};
+    if (const auto shelves = container::Shelves::decode(own.view())) {
+        MR_CHECK(shelves->encode() == as_text(bytes));
+    } else {
+        check_refusal(shelves.error());
+    }
+    if (const auto directory = container::ShelfDirectory::decode(own)) {
+        MR_CHECK(directory->find("s/t/0.#epoch.0").size() <= bytes.size());
+    } else {
+        check_refusal(directory.error());
+    }
+    if (const auto rows = container::decode_shelf_page(own.view())) {
+        for (const auto& [row, size] : *rows) MR_CHECK(container::encode_shelf_row(row).bytes.size() == size);
+    } else {
+        check_refusal(rows.error());
+    }
+}
+
 }  // namespace
 
 void snapshot(ByteView input) {
     const AllocationBound bound{64 * 1024 + 32 * input.size()};
     check_snapshot_body(input);
+    check_shelves(input);
     const ByteBuffer own = own_buffer(input);
     if (const auto anchor = container::decode_anchor(own.view())) {
         MR_CHECK(std::ranges::equal(container::encode_anchor(*anchor).view(), own));

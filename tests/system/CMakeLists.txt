@@ -126,6 +126,7 @@ millrace_system_test(erasure SPLIT server/erasure_test.py StandaloneTest Cluster
 millrace_system_test(storage_losses SPLIT server/storage_losses_test.py)
 millrace_system_test(past server/past_test.py)
 millrace_system_test(growth server/growth_test.py GrowthTest)
+millrace_system_test(shelves server/shelves_test.py ShelvesTest)
 millrace_system_test(admin cli/admin_test.py)
 millrace_system_test(user_command security/user_command_test.py)
 millrace_system_test(segmentstore server/segmentstore_test.py)

@@ -25,6 +25,14 @@ inline void draw_compaction(Random& random, TieringOptions& options) {
     options.past_bytes = random.between(2, 80);
 }
 
+// Makes a container shelve its few sealed segments, on many small shelves.
+inline void draw_shelving(Random& random, TieringOptions& options) {
+    options.max_age = std::chrono::milliseconds{random.between(1, 8)};
+    options.sealed_kept = random.between(0, 2);
+    options.shelf_rows_min = random.between(1, 3);
+    options.shelf_bytes = random.one_in(2) ? 500 : 100'000;
+}
+
 // Counts the references to each object again, and compares the sums with the table. Returns the first difference.
 inline std::string check_references(const Container& container) {
     std::map<ObjectId, std::pair<std::uint64_t, std::uint64_t>> counted;
@@ -33,9 +41,14 @@ inline std::string check_references(const Container& container) {
             ++counted[id].first;
             counted[id].second += bytes;
         };
-        for (const TieredExtent& extent : segment->tiered.extents())
-            count(extent.object, extent.bytes_from(segment->committed.start_offset));
-        for (const PastRun& run : segment->past) count(run.object, run.bytes());
+        for_each_reference(*segment, count);
+    }
+    for (const auto& [id, use] : container.shelves().uses()) {
+        counted[id].first += use.references;
+        counted[id].second += use.bytes;
+    }
+    for (const auto& [id, shelf] : container.shelves().all()) {
+        for (const ObjectId copy : shelf.place.copies) counted[copy] = {1, shelf.live_bytes};
     }
     for (const auto& [id, object] : container.objects().objects()) counted[id];
     for (const auto& [id, sums] : counted) {
@@ -66,6 +79,23 @@ inline std::map<ObjectId, ObjectTable::Object> known_objects(const Container& co
         }
     }
     return known;
+}
+
+// The start offset and the length of each segment, also of the shelved ones.
+inline std::map<SegmentKey, std::pair<std::int64_t, std::int64_t>> live_ranges(const Container& container,
+                                                                               const StoredObjects& stored) {
+    std::map<SegmentKey, std::pair<std::int64_t, std::int64_t>> ranges;
+    for (const auto& segment : container.segments())
+        ranges[segment->key] = {segment->committed.start_offset, segment->committed.length};
+    for (const auto& [id, shelf] : container.shelves().all()) {
+        const ByteView body = stored.at(tiering::object_name(container.id(), id)).view();
+        const auto rows =
+            decode_shelf_page(body.first(shelf.place.directory_position).subspan(tiering::kObjectHeaderBytes));
+        for (const auto& [row, bytes] : rows.value()) {
+            if (!shelf.taken.contains(row.key)) ranges[row.key] = {row.start_offset, row.length};
+        }
+    }
+    return ranges;
 }
 
 // The bytes of events in these objects, by their own trailers.

@@ -75,6 +75,29 @@ ModelSegment* ContainerClient::find(std::size_t name) {
 
 void ContainerClient::step() {
     const std::size_t name = options_.names[random_.between(0, options_.names.size())];
+    if (!container_.must_recall(name_of(name), {})) return step_on(name);
+    ++counts_.shelf_lookups;
+    gate_.spawn(executor_, [this, name]() -> Task<void> {
+        if (co_await recall(name, std::nullopt)) step_on(name);
+    });
+}
+
+void ContainerClient::age(std::size_t name) {
+    if (const ModelSegment* const segment = find(name)) {
+        if (!segment->sealed) return seal(name);
+        if (random_.one_in(8)) return truncate(name);
+        if (random_.one_in(8)) return remove(name);
+        return info(name);
+    }
+    create(name);
+    if (find(name) == nullptr) return;
+    set_up(name, 0);
+    if (!sessions_.empty()) append(sessions_.size() - 1);
+    if (!random_.one_in(3)) disconnect(name);
+}
+
+void ContainerClient::step_on(std::size_t name) {
+    if (options_.seals_often && random_.one_in(3)) return age(name);
     switch (random_.between(0, 40)) {
         case 0:
         case 1:
@@ -110,14 +133,15 @@ void ContainerClient::step() {
             return with_attribute(name, client_attribute(number), [=, this] { set_attribute(name, number); });
         }
         default:
-            return append();
+            if (!sessions_.empty()) append(random_.between(0, sessions_.size()));
     }
 }
 
-Task<bool> ContainerClient::recall(std::size_t name, AttributeId id) {
-    while (!dead_ && container_.must_recall(name_of(name), {&id, 1})) {
-        std::vector<AttributeId> ids{id};
-        const Result<void> recalled = co_await container_.recall(name_of(name), std::move(ids));
+Task<bool> ContainerClient::recall(std::size_t name, std::optional<AttributeId> id) {
+    std::vector<AttributeId> ids;
+    if (id) ids.push_back(*id);
+    while (!dead_ && container_.must_recall(name_of(name), ids)) {
+        const Result<void> recalled = co_await container_.recall(name_of(name), ids);
         if (recalled) continue;
         if (!dead_ && !recalled.error().is(ErrorCode::kTimedOut)) judge_.read_failed(recalled.error());
         co_return false;
@@ -153,6 +177,7 @@ Task<void> ContainerClient::check() {
 // Compares the segment, as a client sees it, with the model.
 Task<void> ContainerClient::check_segment(std::size_t name) {
     const std::string segment = name_of(name);
+    if (container_.must_recall(segment, {}) && !co_await recall(name, std::nullopt)) co_return;
     const ModelSegment* const found = find(name);
     const InfoOutcome info = container_.info(segment);
     if (info.status == Status::kStopped) co_return;
@@ -196,6 +221,7 @@ Task<void> ContainerClient::check_segment(std::size_t name) {
     // Truncated bytes are not compared.
     std::string bytes = expected.bytes.substr(0, static_cast<std::size_t>(expected.start));
     while (bytes.size() < expected.bytes.size()) {
+        if (container_.must_recall(segment, {}) && !co_await recall(name, std::nullopt)) co_return;
         ReadWait wait;
         const ReadOutcome read =
             co_await container_.read(segment, static_cast<std::int64_t>(bytes.size()), 300'000, wait);
@@ -309,9 +335,7 @@ void ContainerClient::set_up(std::size_t name, std::size_t writer) {
     answer(setup.depends_on, model_.newest(name));
 }
 
-void ContainerClient::append() {
-    if (sessions_.empty()) return;
-    const std::size_t index = random_.between(0, sessions_.size());
+void ContainerClient::append(std::size_t index) {
     const Session& session = sessions_[index];
     const ModelSegment* const segment = find(session.name);
     const bool same = segment != nullptr && segment->incarnation == session.incarnation;

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <list>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -48,10 +49,12 @@ public:
         std::vector<std::size_t> names;
         std::uint64_t large_one_in = 1000;
         std::uint64_t large_bytes_max = 1'500'000;
+        bool seals_often = false;
     };
     struct Counts {
         std::uint64_t operations = 0;
         std::uint64_t cold_reads = 0;
+        std::uint64_t shelf_lookups = 0;
     };
 
     ContainerClient(Executor executor, Clock& clock, Random& random, Container& container, ContainerModel& model,
@@ -88,8 +91,11 @@ private:
     void answer(Dependency depends_on, std::uint64_t fact);
     Task<void> check_segment(std::size_t name);
 
-    // Brings the attribute into memory, as a session does. Returns false if that failed.
-    Task<bool> recall(std::size_t name, AttributeId id);
+    void step_on(std::size_t name);
+    // Takes the segment to the next stage of a short life.
+    void age(std::size_t name);
+    // Brings the segment and the attribute into memory, as a session does. Returns false if that failed.
+    Task<bool> recall(std::size_t name, std::optional<AttributeId> id);
     // Makes the request at once, or after a recall.
     void with_attribute(std::size_t name, AttributeId id, std::function<void()> request);
     void disconnect(std::size_t name);
@@ -99,7 +105,7 @@ private:
     void remove(std::size_t name);
     void info(std::size_t name);
     void set_up(std::size_t name, std::size_t writer);
-    void append();
+    void append(std::size_t session);
     void truncate(std::size_t name);
     void attribute(std::size_t name, std::size_t attribute);
     void set_attribute(std::size_t name, std::size_t attribute);

@@ -15,7 +15,7 @@ constexpr std::uint64_t kWorkloadMiB = 1024 * 1024;
 
 }  // namespace
 
-ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
+ContainerWorkload::ContainerWorkload(std::uint64_t seed, bool shelves) : world_{seed}, shelves_{shelves} {
     Random& random = world_.random();
     sim::DiskOptions disk;
     disk.tear_bytes = random.one_in(4) ? 512 : 4096;
@@ -27,7 +27,7 @@ ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
     world_.enable_rare();
     cache_bytes_ = random.one_in(2) ? 64 * 1024 : 8 * kWorkloadMiB;
     large_one_in_ = tight_disk_ ? 30 : random.one_in(2) ? 60 : 1000;
-    tiers_ = !random.one_in(3);
+    tiers_ = shelves || !random.one_in(3);
     tiering_.window_bytes = random.between(4, 400) * 1024;
     tiering_.max_age = std::chrono::milliseconds{random.between(1, 40)};
     tiering_.retry = std::chrono::milliseconds{random.between(1, 10)};
@@ -40,6 +40,7 @@ ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
     pause_one_in_ = static_cast<std::uint32_t>(random.between(2, 30));
     if (random.one_in(2)) reserve_bytes_ = random.between(1, 5) * kWorkloadMiB;
     clock_jumps_ = random.one_in(3);
+    if (shelves) draw_shelving(random, tiering_);
     draw_compaction(random, tiering_);
     if (tiers_ && random.one_in(3)) {
         bucket_.emplace(world_.fork_seed(), bucket_faults_);
@@ -49,8 +50,8 @@ ContainerWorkload::ContainerWorkload(std::uint64_t seed) : world_{seed} {
             .unavailable_in = random.one_in(2) ? 20u : 0u, .late_in = random.between(3, 10), .late_max = 1s};
     }
     // Some seeds never compact, and some begin with the objects and snapshots of an older version.
-    const std::uint64_t from_window = random.one_in(2) ? 0 : random.between(1, 40);
-    if (!random.one_in(5))
+    const std::uint64_t from_window = shelves || random.one_in(2) ? 0 : random.between(1, 40);
+    if (shelves || !random.one_in(5))
         tiering_.level = [this, from_window] { return windows_ >= from_window ? kNewestLevel : kSecondLevel; };
 }
 
@@ -177,7 +178,8 @@ Task<bool> ContainerWorkload::open(LifePtr life) {
         life->recovered.push_back(life->containers.back()->committed().number());
         ContainerClient::Options client;
         client.large_one_in = large_one_in_;
-        for (std::size_t name = i; name < kNames; name += kContainers) client.names.push_back(name);
+        client.seals_often = shelves_;
+        for (std::size_t name = i; name < (shelves_ ? 20u : 5u); name += kContainers) client.names.push_back(name);
         life->clients.push_back(std::make_unique<ContainerClient>(world_.executor(), world_.clock(), world_.random(),
                                                                   *life->containers.back(), models_[i], supply_,
                                                                   judges_[i], std::move(client)));
@@ -252,7 +254,7 @@ Task<void> ContainerWorkload::work(LifePtr life, std::shared_ptr<bool> done) {
     for (std::uint64_t i = 0; i < steps && !life->dead && !life->failed && violation_.empty(); ++i) {
         life->clients[random.between(0, kContainers)]->step();
         if (clock_jumps_ && random.one_in(50)) jump_far(*node_, random);
-        if (random.one_in(pause_one_in_)) {
+        if (random.one_in(shelves_ ? 2 : pause_one_in_)) {
             co_await sleep_for(clock, std::chrono::microseconds{random.between(0, 2'000)});
         }
         const bool full = std::any_of(life->containers.begin(), life->containers.end(),

@@ -24,7 +24,8 @@ namespace millrace::container {
 
 class ContainerWorkload {
 public:
-    explicit ContainerWorkload(std::uint64_t seed);
+    // With `shelves`, there are more segments, and most of them are sealed and shelved.
+    explicit ContainerWorkload(std::uint64_t seed, bool shelves = false);
     ~ContainerWorkload();
 
     // Returns the first violation, or an empty string.
@@ -44,7 +45,6 @@ public:
 
 private:
     static constexpr std::uint32_t kContainers = 2;
-    static constexpr std::size_t kNames = 5;
 
     // Receives the findings of one container's client.
     class Judge final : public ContainerJudge {
@@ -87,6 +87,7 @@ private:
     Task<void> work(LifePtr life, std::shared_ptr<bool> done);
 
     sim::World world_;
+    const bool shelves_;
     sim::Node* node_ = nullptr;
     std::optional<storage::SharedStorage> bucket_;  // some seeds use it in place of a directory on the node's disk
     storage::SharedStorageFaults bucket_faults_;

@@ -64,7 +64,7 @@ public:
     bool dead = false;
 };
 
-OwnersWorkload::OwnersWorkload(std::uint64_t seed) : world_{seed} {
+OwnersWorkload::OwnersWorkload(std::uint64_t seed, bool shelves) : world_{seed} {
     Random& random = world_.random();
     nodes_ = {&world_.add_node("a"), &world_.add_node("b")};
     nodes_[1]->jump_wall_clock(std::chrono::milliseconds{static_cast<std::int64_t>(random.between(0, 10'000)) - 5'000});
@@ -94,11 +94,18 @@ OwnersWorkload::OwnersWorkload(std::uint64_t seed) : world_{seed} {
     client_.large_bytes_max = 3'000'000;
     pause_one_in_ = random.between(2, 30);
     clocks_jump_ = random.one_in(3);
+    if (shelves) {
+        draw_shelving(random, tiering_);
+        client_.names = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+        client_.seals_often = true;
+        client_.large_bytes_max = 300'000;
+        pause_one_in_ = random.between(2, 5);
+    }
     draw_compaction(random, tiering_);
     if (random.one_in(4)) storage_->set_capacity(random.between(1, 8) * 256 * 1024, random.one_in(3) ? 0 : 128 * 1024);
     // Some seeds never compact. In others the feature level rises while an owner runs.
-    const MonotonicTime from = world_.clock().now() + (random.one_in(2) ? 0us : some_time(300'000));
-    if (!random.one_in(5))
+    const MonotonicTime from = world_.clock().now() + (shelves || random.one_in(2) ? 0us : some_time(300'000));
+    if (shelves || !random.one_in(5))
         tiering_.level = [this, from] { return world_.clock().now() >= from ? kNewestLevel : kSecondLevel; };
 }
 
@@ -116,7 +123,7 @@ std::string OwnersWorkload::run() {
     OwnerPtr owner = open_on(*nodes_[0], false);
     const std::uint64_t hand_overs = world_.random().between(2, 6);
     for (std::uint64_t i = 0; i < hand_overs && owner; ++i) {
-        world_.run_for(some_time(60'000));
+        world_.run_for(some_time(client_.seals_often ? 300'000 : 60'000));
         owner = hand_over(owner);
     }
     if (owner) finish(owner);
@@ -202,6 +209,7 @@ void OwnersWorkload::succeed(Owner& owner) {
     if (owner.dead) owner.client->die();
     newest_ = owner.shared_from_this();
     if (owner.container->anchored_snapshot()) ++counts_.from_snapshots;
+    counts_.shelved_at_takeovers += owner.container->shelves().segments();
     // Check for leaks: the container must know every object in long-term storage.
     const auto known = known_objects(*owner.container, storage_->objects());
     for (const auto& [name, bytes] : storage_->objects()) {
@@ -244,7 +252,10 @@ void OwnersWorkload::end(OwnerPtr owner) {
     if (owner->credits.taken() != 0) {
         owner->violation(std::to_string(owner->credits.taken()) + " credits were not returned");
     }
-    if (owner->client) counts_.operations += owner->client->counts().operations;
+    if (owner->client) {
+        counts_.operations += owner->client->counts().operations;
+        counts_.shelf_lookups += owner->client->counts().shelf_lookups;
+    }
     if (owner->container) {
         counts_.windows += owner->container->counts().windows;
         counts_.snapshots += owner->container->counts().snapshots;
@@ -339,14 +350,15 @@ void OwnersWorkload::must_erase(const OwnerPtr& owner) {
         const Ticket ticket = world_.run([&]() -> Task<Ticket> { co_return container.erase_now(); });
         if (!world_.run_until([&] { return container.missing(ticket).empty(); }, 1min))
             violation("an erasure does not end: " + container.missing(ticket));
+        const auto ranges = live_ranges(container, storage_->objects());
         for (const auto& [name, bytes] : storage_->objects()) {
             const auto trailer = tiering::decode_object_trailer(bytes.view().last(tiering::kObjectTrailerBytes));
             if (!trailer) continue;
             const ByteView listed = bytes.view().subspan(trailer->footer_begin, trailer->footer_bytes);
             const auto footer = tiering::decode_object_footer(listed, *trailer);
             for (const tiering::StoredExtent& extent : footer->extents) {
-                const auto segment = container.find(SegmentKey{extent.segment});
-                if (!segment || extent.offset < segment->committed.start_offset)
+                const auto segment = ranges.find(SegmentKey{extent.segment});
+                if (segment == ranges.end() || extent.offset < segment->second.first)
                     violation("object " + name.to_string() + " has dead bytes after an erasure");
             }
         }
@@ -355,6 +367,8 @@ void OwnersWorkload::must_erase(const OwnerPtr& owner) {
         const auto is_erased = [&] {
             std::int64_t live = 0;
             for (const auto& segment : container.segments()) live += segment->live_bytes();
+            for (const auto& [name, stream] : container.shelves().streams())
+                live += static_cast<std::int64_t>(stream.bytes);
             return std::cmp_equal(event_bytes_in(storage_->objects()), live);
         };
         for (int i = 0; i < 100 && !is_erased(); ++i) {

@@ -25,7 +25,8 @@ namespace millrace::container {
 
 class OwnersWorkload {
 public:
-    explicit OwnersWorkload(std::uint64_t seed);
+    // With `shelves`, there are more segments, and most of them are sealed and shelved.
+    explicit OwnersWorkload(std::uint64_t seed, bool shelves = false);
     ~OwnersWorkload();
 
     // Returns the first violation, or an empty string.
@@ -40,6 +41,8 @@ public:
         std::uint64_t windows = 0;
         std::uint64_t snapshots = 0;
         std::uint64_t compactions = 0;
+        std::uint64_t shelf_lookups = 0;
+        std::uint64_t shelved_at_takeovers = 0;
         std::uint64_t from_snapshots = 0;  // owners that recovered from a snapshot
         TieringGaps gaps;
     };
