@@ -14,6 +14,7 @@
 #include <cstdlib>
 #include <ctime>
 #include <map>
+#include <utility>
 
 #include "common/telemetry/log.h"
 #include "tests/bench/year_load.h"
@@ -98,7 +99,11 @@ private:
         for (const auto& [name, bytes] : nodes_.storage().objects()) stored += bytes.size();
         for (std::uint32_t node = 1; node <= nodes_.size(); ++node)
             journals += nodes_.machine(node).disk().used_bytes();
-        const std::vector<std::string> paths = nodes_.metadata_paths();
+        // The epochs of a kept stream grow at the rate that docs/internals/growth.md states, so they count apart.
+        std::vector<std::string> paths = nodes_.metadata_paths();
+        const std::size_t kept = std::erase_if(paths, YearLoad::is_kept_history);
+        print("znodes_of_kept_epochs", kept);
+        MR_CHECK(std::cmp_less_equal(kept, load_->kept_scales() + load_->kept_scales() / 63 + 1));
         for (const std::string& path : paths) metadata += path.size() + nodes_.ensemble().peek(path)->value.size();
         print("stored", stored);
         print("objects", nodes_.storage().objects().size());
@@ -144,6 +149,7 @@ private:
         const std::uint64_t reads = counts.reads;
         load_->read_slow_stream();
         print("reads_for_slow_stream", counts.reads - reads);
+        load_->read_kept_stream();
     }
 
     const int windows_;

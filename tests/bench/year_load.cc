@@ -18,12 +18,15 @@ namespace {
 const StreamName kFast{"year", "fast"};
 // Short-lived writers use a stream that never scales, so all of them stay in the past of one segment.
 const StreamName kJobs{"year", "jobs"};
+const StreamName kKept{"year", "kept"};
 const GroupName kReaders{"year", "readers"};
 constexpr std::size_t kSmallBytes = 100;
 constexpr int kFastEvents = 96;
 constexpr std::size_t kFastBytes = 10'000;
 constexpr int kShortLivedWriters = 5;
 constexpr int kCommits = 2;
+constexpr int kKeptSegments = 16;
+constexpr int kKeptScalesPerDay = 4;
 
 StreamName slow_stream(std::size_t number) { return {"year", "sensor" + std::to_string(number)}; }
 
@@ -67,6 +70,8 @@ Task<Result<void>> YearLoad::set_up(int slow_streams) {
         .min_segments = 2,
         .retention = {.by = RetentionPolicy::By::kMilliseconds, .least = std::chrono::milliseconds{48h}.count()}};
     MR_CO_TRY([[maybe_unused]] const bool made_fast, co_await streams_.create_stream(kFast, fast));
+    const StreamConfig kept{.min_segments = kKeptSegments};
+    MR_CO_TRY([[maybe_unused]] const bool made_kept, co_await streams_.create_stream(kKept, kept));
     MR_CO_TRY([[maybe_unused]] const bool made_jobs, co_await streams_.create_stream(kJobs, {}));
     MR_CO_TRY([[maybe_unused]] const bool made_group, co_await groups_.create(kReaders, {.streams = {{kFast}}}));
     MR_CO_TRY(fast_, co_await client::WriterCore::open(client_, kFast, {}));
@@ -91,10 +96,14 @@ Task<Result<void>> YearLoad::write_slow() {
     co_return ok();
 }
 
-Task<Result<void>> YearLoad::read_slow() {
-    MR_CO_TRY(const auto reader, co_await client::ReaderCore::open(client_, slow_stream(0), {}));
+Task<Result<void>> YearLoad::read_slow() { return read_numbers(slow_stream(0), slow_events_); }
+
+Task<Result<void>> YearLoad::read_kept() { return read_numbers(kKept, kept_scales_); }
+
+Task<Result<void>> YearLoad::read_numbers(StreamName stream, std::int64_t events) {
+    MR_CO_TRY(const auto reader, co_await client::ReaderCore::open(client_, stream, {}));
     client::Consumer consumer{reader->handover(), reader->start_position(), [reader] { reader->resume(); }};
-    for (std::int64_t count = 0; count < slow_events_;) {
+    for (std::int64_t count = 0; count < events;) {
         const auto next = consumer.poll();
         if (!next) {
             co_await reader->wait_arrived(world_.now() + 1s);
@@ -108,9 +117,9 @@ Task<Result<void>> YearLoad::read_slow() {
     co_return ok();
 }
 
-Task<Result<void>> YearLoad::write_once(StreamName stream) {
+Task<Result<void>> YearLoad::write_once(StreamName stream, std::int64_t number) {
     MR_CO_TRY(const auto writer, co_await client::WriterCore::open(client_, stream, {}));
-    MR_CO_TRY_VOID(writer->write(0.5, small_event(0), {}));
+    MR_CO_TRY_VOID(writer->write(0.5, small_event(number), {}));
     MR_CO_TRY_VOID(co_await flush(*writer));
     co_await writer->stop();
     co_return ok();
@@ -150,7 +159,23 @@ Task<Result<void>> YearLoad::read_in_group(GroupName group, int events) {
     co_return co_await member->leave();
 }
 
+// Each scale replaces all segments.
+Task<Result<void>> YearLoad::scale_kept() {
+    MR_CO_TRY_VOID(co_await write_once(kKept, kept_scales_++));
+    MR_CO_TRY(const StreamDescription kept, co_await streams_.describe(kKept));
+    std::vector<SegmentId> sealed;
+    std::vector<KeyRange> ranges;
+    for (const auto& segment : kept.segments) {
+        const auto number = static_cast<double>(sealed.size());
+        ranges.push_back({number / kKeptSegments, (number + 1) / kKeptSegments});
+        sealed.push_back(segment.id);
+    }
+    MR_CO_TRY_VOID(co_await streams_.scale(kKept, sealed, ranges));
+    co_return ok();
+}
+
 Task<Result<void>> YearLoad::daily_work(int day) {
+    for (int i = 0; i < kKeptScalesPerDay; ++i) MR_CO_TRY_VOID(co_await scale_kept());
     MR_CO_TRY(const StreamDescription fast, co_await streams_.describe(kFast));
     std::vector<SegmentId> sealed;
     for (const auto& segment : fast.segments) sealed.push_back(segment.id);
@@ -172,7 +197,7 @@ Task<Result<void>> YearLoad::daily_work(int day) {
 std::int64_t YearLoad::live_bytes() {
     std::int64_t bytes = 0;
     must([&]() -> Task<Result<void>> {
-        std::vector<StreamName> names{kFast, kJobs};
+        std::vector<StreamName> names{kFast, kJobs, kKept};
         for (std::size_t number = 0; number < slow_.size(); ++number) names.push_back(slow_stream(number));
         for (const StreamName& name : names) {
             MR_CO_TRY(const StreamStorage storage, co_await streams_.storage(name));

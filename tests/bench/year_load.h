@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The clients of the benchmark of a year: slow streams that keep everything, a fast stream with retention that scales
-// daily, short-lived writers, transactions and reader groups. Any failure ends the program.
-// Thread rule: the world's thread. Lifetime: it lives until the process exits.
+// daily, a kept stream that scales more often, short-lived writers, transactions and reader groups. Any failure ends
+// the program. Thread rule: the world's thread. Lifetime: it lives until the process exits.
 #pragma once
 
 #include <memory>
@@ -23,7 +23,7 @@ public:
     void window() {
         must([this] { return write_window(); });
     }
-    // Scales the fast stream, and makes and deletes a stream and a group.
+    // Scales the fast and the kept stream, and makes and deletes a stream and a group.
     void new_day(int day) {
         must([this, day] { return daily_work(day); });
     }
@@ -35,6 +35,13 @@ public:
     void read_slow_stream() {
         must([this] { return read_slow(); });
     }
+    // Reads the kept stream from its head, and checks that no event is missing.
+    void read_kept_stream() {
+        must([this] { return read_kept(); });
+    }
+    // Whether the path belongs to the epochs of the kept stream.
+    static bool is_kept_history(const std::string& path) { return path.find("/+kept/") != std::string::npos; }
+    int kept_scales() const { return kept_scales_; }
     // The events that all streams keep, with their framing.
     std::int64_t live_bytes();
 
@@ -44,7 +51,11 @@ private:
     Task<Result<void>> write_window();
     Task<Result<void>> write_slow();
     Task<Result<void>> read_slow();
-    Task<Result<void>> write_once(StreamName stream);
+    Task<Result<void>> read_kept();
+    // Reads this many events, and checks that their numbers count up from 0.
+    Task<Result<void>> read_numbers(StreamName stream, std::int64_t events);
+    Task<Result<void>> scale_kept();
+    Task<Result<void>> write_once(StreamName stream, std::int64_t number = 0);
     Task<Result<void>> transact(bool commits);
     Task<Result<void>> read_in_group(GroupName group, int events);
     Task<Result<void>> daily_work(int day);
@@ -58,6 +69,7 @@ private:
     std::vector<std::shared_ptr<client::WriterCore>> slow_;
     std::shared_ptr<client::WriterCore> fast_;
     std::int64_t slow_events_ = 0;  // in each stream
+    int kept_scales_ = 0;
 };
 
 }  // namespace millrace::bench
