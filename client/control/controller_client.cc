@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/control/call_into.h"
 #include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
@@ -138,6 +139,16 @@ Error refused(std::string_view what, int status) {
 
 }  // namespace
 
+Task<Result<bool>> made_stream(ControllerClient& controller, const pb::StreamConfig& request, Fate before) {
+    if (before == Fate::kNotApplied) co_return false;
+    const Result<StreamConfig> found =
+        co_await controller.configuration({request.streaminfo().scope(), request.streaminfo().stream()});
+    if (!found) co_return refusal(found.error(), before);
+    const StreamConfig wanted = config_of(request);
+    co_return found->min_segments == wanted.min_segments && found->scaling == wanted.scaling &&
+        found->retention == wanted.retention;
+}
+
 ControllerClient::ControllerClient(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address,
                                    std::chrono::nanoseconds connect_timeout)
     : runtime_{runtime},
@@ -178,6 +189,11 @@ Task<std::invoke_result_t<Judge, const Reply&>> ControllerClient::change(std::op
         co_return refusal(no_such_stream(*about), answer.error().fate());
     }
     MR_CO_TRY(const Reply reply, parsed<Reply>(answer->body, controllers_.answered_last(), name));
+    if constexpr (std::is_same_v<Reply, pb::CreateScopeStatus>) {
+        if (reply.status() == Reply::SCOPE_EXISTS && answer->before == Fate::kUnknown) co_return true;
+    } else if constexpr (std::is_same_v<Reply, pb::CreateStreamStatus>) {
+        if (reply.status() == Reply::STREAM_EXISTS) co_return co_await made_stream(*this, request, answer->before);
+    }
     auto result = judge(reply);
     if (!result) co_return refusal(std::move(result).error(), answer->before);
     co_return result;
@@ -251,8 +267,6 @@ Task<Result<bool>> ControllerClient::create_stream(StreamName stream, StreamConf
             switch (reply.status()) {
                 case pb::CreateStreamStatus::SUCCESS:
                     return true;
-                case pb::CreateStreamStatus::STREAM_EXISTS:
-                    return false;
                 case pb::CreateStreamStatus::SCOPE_NOT_FOUND:
                     return no_such_scope(stream.scope);
                 case pb::CreateStreamStatus::INVALID_STREAM_NAME:

@@ -5,6 +5,7 @@
 
 #include <gtest/gtest.h>
 
+#include "client/table/calls.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
 #include "tests/sim/world.h"
@@ -116,6 +117,45 @@ TEST_F(ControllerClientTest, AnErrorHasTheFateOfAllAttempts) {
     EXPECT_EQ(remove_after(lost, never_left).error().fate(), Fate::kUnknown);
     EXPECT_EQ(remove_after(never_left, Error{ErrorCode::kNoSpace, "full"}).error().fate(), Fate::kNotApplied);
     EXPECT_TRUE(remove_after(lost, reply_with<pb::DeleteStreamStatus>(pb::DeleteStreamStatus::SUCCESS)).ok());
+}
+
+TEST_F(ControllerClientTest, ACreateWhoseReplyWasLostSucceeds) {
+    using Replies = std::vector<Result<std::string>>;
+    const auto created = [&](const Replies& replies, auto create) {
+        calls = 0;
+        script = [&](const std::string&) { return replies.at(static_cast<std::size_t>(calls - 1)); };
+        return world.run(create).value();
+    };
+    const Error lost{ErrorCode::kTimedOut, "no answer in time", Fate::kUnknown};
+    const Error never_left{ErrorCode::kUnavailable, "connection refused"};
+
+    const auto scope = [&] { return controller.create_scope("s"); };
+    const std::string has_scope = reply_with<pb::CreateScopeStatus>(pb::CreateScopeStatus::SCOPE_EXISTS);
+    EXPECT_TRUE(created({lost, has_scope}, scope));
+    EXPECT_FALSE(created({never_left, has_scope}, scope));
+
+    const std::string has_stream = reply_with<pb::CreateStreamStatus>(pb::CreateStreamStatus::STREAM_EXISTS);
+    pb::StreamConfig stored;
+    stored.mutable_scalingpolicy()->set_minnumsegments(3);
+    const auto of = [&](int segments) {
+        return [&, segments] { return controller.create_stream(stream, {.min_segments = segments}); };
+    };
+    EXPECT_TRUE(created({lost, has_stream, stored.SerializeAsString()}, of(3)));
+    EXPECT_FALSE(created({lost, has_stream, stored.SerializeAsString()}, of(4)));
+    EXPECT_FALSE(created({never_left, has_stream}, of(3)));
+
+    const auto table = [&] { return table::create_table(controller, {"s", "t"}, {.partitions = 1}); };
+    const auto has_table = reply_with<pb::CreateKeyValueTableStatus>(pb::CreateKeyValueTableStatus::TABLE_EXISTS);
+    pb::SegmentRanges ranges;
+    ranges.add_segmentranges()->set_maxkey(1);
+    const auto with_keys_of = [](int bytes) {
+        pb::KeyValueTableConfigResponse reply;
+        reply.mutable_config()->set_primarykeylength(bytes);
+        return reply.SerializeAsString();
+    };
+    EXPECT_TRUE(created({lost, has_table, ranges.SerializeAsString(), with_keys_of(64)}, table));
+    EXPECT_FALSE(created({lost, has_table, ranges.SerializeAsString(), with_keys_of(8)}, table));
+    EXPECT_FALSE(created({never_left, has_table}, table));
 }
 
 TEST_F(ControllerClientTest, TurnsStatusesIntoResults) {

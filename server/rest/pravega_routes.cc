@@ -107,6 +107,10 @@ Answer create_stream(Call& call) {
     pb::CreateStreamStatus reply;
     const auto called = co_await client::call_into(controller, "createStream", controller.normally(), config, reply);
     if (!called) co_return called.error();
+    if (reply.status() == pb::CreateStreamStatus::STREAM_EXISTS) {
+        MR_CO_TRY(const bool is_own, co_await client::made_stream(controller, config, *called));
+        if (is_own) reply.set_status(pb::CreateStreamStatus::SUCCESS);
+    }
     switch (reply.status()) {
         case pb::CreateStreamStatus::SUCCESS:
             co_return json_reply(stream_property(stream, config), 201);

@@ -39,11 +39,12 @@ public final class Streams {
     /** Creates a scope, which is a namespace of streams. Returns false if it exists already. */
     public boolean createScope(String scope) {
         StreamName.checkForUser("scope", scope);
-        return change(
+        Creation creation = create(
                 "createScope",
                 Messages.scope(scope),
                 Pb.CreateScopeStatus.parser(),
                 reply -> Messages.succeeded(reply.getStatus(), "create scope " + scope, ""));
+        return creation.made() || creation.inDoubt();
     }
 
     /** Deletes an empty scope. */
@@ -89,11 +90,13 @@ public final class Streams {
     /** Creates a stream in an existing scope. Returns false if it exists already, with whatever configuration. */
     public boolean create(StreamName stream, StreamConfig config) {
         StreamName.checkForUser("stream", stream.stream());
-        return change(
+        Creation creation = create(
                 "createStream",
                 Messages.config(Pb.StreamConfig.getDefaultInstance(), stream, config),
                 Pb.CreateStreamStatus.parser(),
                 reply -> Messages.succeeded(reply.getStatus(), "create stream " + stream, ""));
+        // An attempt whose reply was lost has probably made a stream that has this configuration.
+        return creation.made() || (creation.inDoubt() && config(stream).equals(config));
     }
 
     /** Returns the stream's policies. */
@@ -280,6 +283,17 @@ public final class Streams {
 
     private <R, T> T ask(String method, MessageLite request, Parser<R> parser, Function<R, T> judge) {
         return core.loop.await(() -> controllers.call(method, request, parser, controllers.normally, judge));
+    }
+
+    private record Creation(boolean made, boolean inDoubt) {}
+
+    private <R> Creation create(String method, MessageLite request, Parser<R> parser, Function<R, Boolean> judge) {
+        return core.loop.await(() -> controllers.callInDoubt(
+                method,
+                request,
+                parser,
+                controllers.forWorkflow,
+                (reply, inDoubt) -> new Creation(judge.apply(reply), inDoubt)));
     }
 
     private <R, T> T change(String method, MessageLite request, Parser<R> parser, Function<R, T> judge) {
