@@ -37,6 +37,7 @@ void DataCache::set_budget(std::size_t bytes) {
 }
 
 void DataCache::count_filled(std::size_t bytes) {
+    traffic_ += bytes;
     if (!on_filled_) return;
     for (filled_ += bytes; filled_ >= fill_step_; filled_ -= fill_step_) on_filled_();
 }
@@ -52,6 +53,7 @@ Bytes DataCache::find_read(const ReadKey& key) {
     entries_.splice(entries_.end(), entries_, found->second);
     found->second->used_at = ++uses_;
     found->second->ahead.reset();
+    traffic_ += found->second->body.size();
     return found->second->body;
 }
 
@@ -99,21 +101,30 @@ DataCache::Blocks::iterator DataCache::new_block(SegmentCache& owner, std::int64
 }
 
 void DataCache::make_room(std::size_t bytes) {
-    while (block_bytes_ + entry_bytes_ + bytes > budget_ && !(entries_.empty() && moved_.empty() && blocks_.empty())) {
-        // Evict reads and moved blocks by age, so that a writer's moved blocks do not displace fresh read-ahead. Evict
-        // untiered blocks last, because tiering would have to read them from the log again.
-        if (!entries_.empty() && (moved_.empty() || entries_.front().used_at < moved_.front().moved_at)) {
-            drop_oldest_read();
-            continue;
-        }
-        const auto first = moved_.empty() ? blocks_.begin() : moved_.begin();
-        SegmentCache& owner = *first->owner;
-        // A segment's blocks are created and tiered in offset order, so its first block is the oldest.
-        MR_CHECK(owner.blocks_.front() == first);
-        owner.blocks_.erase(owner.blocks_.begin());
-        if (owner.blocks_.empty()) owner.blocks_.shrink_to_fit();
-        drop(first);
+    while (block_bytes_ + entry_bytes_ + bytes > budget_ && !(entries_.empty() && moved_.empty() && blocks_.empty()))
+        evict_one();
+}
+
+void DataCache::evict_one() {
+    // Evict reads and moved blocks by age, so that a writer's moved blocks do not displace fresh read-ahead. Evict
+    // untiered blocks last, because tiering would have to read them from the log again.
+    if (!entries_.empty() && (moved_.empty() || entries_.front().used_at < moved_.front().moved_at)) {
+        drop_oldest_read();
+        return;
     }
+    const auto first = moved_.empty() ? blocks_.begin() : moved_.begin();
+    SegmentCache& owner = *first->owner;
+    // A segment's blocks are created and tiered in offset order, so its first block is the oldest.
+    MR_CHECK(owner.blocks_.front() == first);
+    owner.blocks_.erase(owner.blocks_.begin());
+    if (owner.blocks_.empty()) owner.blocks_.shrink_to_fit();
+    drop(first);
+}
+
+// Readers' positions and watermarks trickle through the cache of an idle server too.
+void DataCache::shrink_if_idle() {
+    if (std::exchange(traffic_, 0) > budget_ / 256) return;
+    while (bytes() > budget_ / 16 && !(entries_.empty() && moved_.empty())) evict_one();
 }
 
 void DataCache::drop(Blocks::iterator block) {
@@ -212,6 +223,7 @@ Bytes SegmentCache::find(std::int64_t offset, std::size_t length) const {
     const auto inside = static_cast<std::size_t>(offset - block.begin);
     if (inside >= block.used) return {};
     const std::size_t take = std::min(length, block.used - inside);
+    cache_.traffic_ += take;
     return Bytes{block.memory, ByteView{block.memory.get() + inside, take}};
 }
 

@@ -45,6 +45,10 @@ public:
     std::size_t budget() const { return budget_; }
     // Changes the budget, and evicts down to it.
     void set_budget(std::size_t bytes);
+    // Call this once in kIdleAfter. If hardly any bytes came or went since the last call, the cache drops its oldest
+    // tiered blocks and reads, down to a sixteenth of its budget.
+    void shrink_if_idle();
+    static constexpr std::chrono::minutes kIdleAfter{1};
     // Calls `filled` each time that another `bytes` have come into the cache.
     void on_filled(std::size_t bytes, std::function<void()> filled) {
         fill_step_ = bytes;
@@ -113,6 +117,7 @@ private:
     Blocks::iterator new_block(SegmentCache& owner, std::int64_t begin, std::size_t capacity,
                                std::shared_ptr<std::byte[]> memory = nullptr);
     void make_room(std::size_t bytes);
+    void evict_one();
     void count_filled(std::size_t bytes);
     void drop(Blocks::iterator block);
     void set_moved(Blocks::iterator block, bool moved);
@@ -145,6 +150,7 @@ private:
 
     Permits loads_{16};
     tiering::Pace pace_{budget_};
+    std::size_t traffic_ = 0;  // the bytes that came in or were found since the last shrink_if_idle()
 };
 
 // Holds the newest bytes of one segment. A large merge leaves a gap.

@@ -42,6 +42,9 @@ Task<void> SegmentStoreImpl::watch_shards() {
     for (std::chrono::seconds passed = period; co_await pause(period); passed += period) {
         co_await collect_reports();
         if (passed % kHousekeepingEvery == std::chrono::seconds{0}) keep_house();
+        if (passed % container::DataCache::kIdleAfter != std::chrono::seconds{0}) continue;
+        for (std::size_t loop = 0; loop < commons_.container_loops; ++loop)
+            tell(loop, [](Shard& shard) { shard.cache().shrink_if_idle(); });
     }
 }
 
