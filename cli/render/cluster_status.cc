@@ -84,6 +84,11 @@ std::string lines_about_exceptions(const cluster::Status& status) {
         }
     }
     for (const StatusNode& node : status.nodes) {
+        if (node.wrong_evictions > 0) {
+            text += "\nnode " + std::to_string(node.id) + " is on probation after " +
+                    counted(node.wrong_evictions, "eviction") +
+                    ": it waits longer for containers. Check its machine and its network";
+        }
         for (const cluster::Trouble& trouble : node.report.troubles) {
             text += "\nnode " + std::to_string(node.id) + ": " + trouble.part + ": " + trouble.sentence;
         }

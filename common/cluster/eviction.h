@@ -16,7 +16,7 @@ namespace millrace::cluster {
 
 // Each node has this many watchers, and watches as many. Three of five still agree if two die with their target.
 inline constexpr std::size_t kWatchersMax = 5;
-// After this many wrong evictions only the end of its session removes a node.
+// After this many wrong evictions only the end of its session removes a node that has no containers.
 inline constexpr std::uint32_t kWrongEvictionsMax = 3;
 // A node forgets one wrong eviction in this time.
 inline constexpr std::chrono::hours kForgiveAfter{1};

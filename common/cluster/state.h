@@ -54,7 +54,7 @@ struct Registration {
     ContainerReport containers;
     NodeReport report{};
     std::set<metadata::ChangeId> suspects{};  // the registrations of watched nodes that do not answer (eviction.h)
-    std::uint32_t wrong_evictions = 0;        // each doubles the silence that this node's watchers allow
+    std::uint32_t wrong_evictions = 0;        // the node is on probation; each doubles its wait for containers
     std::optional<Endpoint> kafka{};          // for Kafka's clients; empty if that port is off
 
     // The address by which people know the node.

@@ -36,6 +36,7 @@ Status status_of(const ClusterState& state) {
     }
     for (const auto& [id, member] : state.members) {
         nodes[id] = {id, member.state, 0, member.address(), member.report};
+        nodes[id].wrong_evictions = member.wrong_evictions;
         status.under_replicated += member.containers.under_replicated;
     }
     // During a move, two nodes report the same log.
@@ -68,6 +69,7 @@ std::string encode(const Status& status) {
             row.mutable_report()->set_zone(node.report.zone);
         }
         row.set_drained(node.drained);
+        row.set_wrong_evictions(node.wrong_evictions);
     }
     for (const Status::Place& place : status.places) {
         records::ClusterStatus::Place& row = *record.add_places();
@@ -95,7 +97,7 @@ Result<Status> decode_status(const std::string& bytes) {
         status.nodes.push_back(
             {row.id(), state, row.containers(), to_endpoint(row.address()),
              state == NodeState::kGone ? NodeReport{.zone = row.report().zone()} : to_report(row.report()),
-             row.drained()});
+             row.drained(), row.wrong_evictions()});
     }
     for (const records::ClusterStatus::Place& row : record.places()) {
         status.places.push_back({row.server(), row.assigned(), row.pinned()});

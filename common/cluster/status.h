@@ -23,6 +23,7 @@ struct Status {
         Endpoint address;
         NodeReport report{};  // has only the zone if the node is gone
         bool drained = false;
+        std::uint32_t wrong_evictions = 0;  // see Registration
         bool operator==(const Node&) const = default;
     };
     struct Place {

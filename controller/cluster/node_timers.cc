@@ -11,14 +11,20 @@ NodeVerdicts NodeTimers::judge(const cluster::ClusterState& state, MonotonicTime
                                std::chrono::nanoseconds current_for) {
     note_arrivals(state, now);
     NodeVerdicts verdicts{.gone = gone(state, now, current_for), .stable = {}};
-    for (const auto& [id, arrival] : arrivals_) {
+    for (auto& [id, arrival] : arrivals_) {
         const auto up_for = now - arrival.at;
         // A node behind a flapping link would otherwise get containers between any two of its evictions.
         const std::uint32_t wrong = std::min(state.members.at(id).wrong_evictions, cluster::kWrongEvictionsMax);
         const auto probation = times_.rebalance_after * (1 << wrong);
+        // Its watchers do not evict it for a short silence, so a suspicion must start the wait again.
+        const auto suspects_it = [&arrival](const auto& one) {
+            return one.second.suspects.contains(arrival.registration);
+        };
+        if (wrong > 0 && std::ranges::any_of(state.members, suspects_it)) arrival.suspected_at = now;
+        const auto answers_for = now - std::max(arrival.at, arrival.suspected_at);
         if (arrival.restarts >= kCrashesMax && up_for < kCrashWindow) {
             verdicts.crashing.insert(id);
-        } else if (arrival.is_new || (probation.count() > 0 && up_for >= probation)) {
+        } else if (arrival.is_new || (probation.count() > 0 && answers_for >= probation)) {
             verdicts.stable.insert(id);
         }
     }

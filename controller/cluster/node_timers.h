@@ -42,6 +42,7 @@ private:
         MonotonicTime at;
         bool is_new = false;  // to the cluster
         int restarts = 0;
+        MonotonicTime suspected_at = MonotonicTime::min();  // while it was on probation
     };
 
     std::set<cluster::NodeId> gone(const cluster::ClusterState& state, MonotonicTime now,

@@ -61,12 +61,18 @@ private:
         return state_.is_in_place(container) && map_.assigned[container.number()] == state_.assignee(container)->id;
     }
 
+    // A node that reaches only ZooKeeper registers again at once, perhaps before the leader has missed it.
+    bool has_outrun_its_eviction(const Member& node) const {
+        const auto mark = map_.evicted.find(node.id);
+        return mark != map_.evicted.end() && mark->second != node.stat.created && node.wrong_evictions > 0;
+    }
+
     void fail_over(ContainerId container) {
         const NodeId node = map_.assigned[container.number()];
         const Member* const member = state_.member(node);
         const auto cannot_serve = [&](const Member* one) {
             const cluster::ContainerReport& has = one->containers;
-            return has.unservable.contains(container) ||
+            return has.unservable.contains(container) || has_outrun_its_eviction(*one) ||
                    (verdicts_.crashing.contains(one->id) && !has.serving.contains(container));
         };
         const bool is_orphan =

@@ -4,5 +4,5 @@
 # and reports their load to the controllers.
 set(MILLRACE_OPTIMIZE size)
 millrace_library(cluster_store
-  SOURCES assignments.cc cluster_store.cc hand_overs.cc load_sender.cc
+  SOURCES assignments.cc bookie_probe.cc cluster_store.cc hand_overs.cc load_sender.cc
   USES base cluster container ledger limits load metadata model rpc runtime storage store telemetry)

@@ -3,14 +3,17 @@
 
 #include <algorithm>
 
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 
 namespace millrace::segmentstore {
 
-Assignments::Assignments(Clock& clock, SegmentStore& store, const cluster::View& view, cluster::NodeId node)
+Assignments::Assignments(Clock& clock, SegmentStore& store, ledger::LedgerLogs& logs, const cluster::View& view,
+                         cluster::NodeId node)
     : clock_{clock},
       store_{store},
+      logs_{logs},
       view_{view},
       node_{node},
       history_(view.state().containers()),
@@ -30,7 +33,8 @@ cluster::ContainerReport Assignments::follow(const Conditions& conditions) {
         if (view_.is_current()) open_or_close(container, status, conditions);
         if (status.serving) report.serving.insert(container);
         const bool needs_storage = status.serving ? conditions.lost_storage : conditions.lacks_storage;
-        if (declines(container, status) || needs_storage) report.unservable.insert(container);
+        if (declines(container, status, conditions) || needs_storage || conditions.lost_bookies)
+            report.unservable.insert(container);
     }
     return report;
 }
@@ -38,7 +42,13 @@ cluster::ContainerReport Assignments::follow(const Conditions& conditions) {
 void Assignments::open_or_close(ContainerId container, const ContainerStatus& status, const Conditions& conditions) {
     if (!is_assigned_here(container)) {
         const bool is_needed = status.serving && !view_.state().is_in_place(container);
-        if ((status.wanted || status.halted) && !is_needed) store_.serve(container, false);
+        if (is_needed) return;
+        if (status.wanted || status.halted) store_.serve(container, false);
+        // The log of a declined container may never hear that it is fenced. Its clients would wait for it, and its
+        // takeover would compete with that of the next node.
+        const bool has_moved = view_.state().map.assigned[container.number()] != node_;
+        if (has_moved && clock_.now() < history_[container.number()].declined_until)
+            logs_.yield_log(container, status.wanted && !status.serving);
         return;
     }
     // The map has moved the container away and back. An idle container does not notice that it has lost its log, so
@@ -57,22 +67,47 @@ void Assignments::open_or_close(ContainerId container, const ContainerStatus& st
     store_.serve(container, true);
 }
 
-bool Assignments::declines(ContainerId container, const ContainerStatus& status) {
+bool Assignments::is_stuck(ContainerId container, const ContainerStatus& status) const {
+    if (!status.waiting_since) return false;
+    const MonotonicTime progressed_at =
+        MR_MUTANT("cluster.progress_does_not_count") ? MonotonicTime::min() : logs_.progressed_at(container);
+    const auto waited = clock_.now() - std::max({*status.waiting_since, progressed_at, excused_until_,
+                                                 history_[container.number()].awaited_until});
+    if (waited < kStuckAfter) return false;
+    if (MR_MUTANT("cluster.time_limit_stays")) return true;
+    constexpr std::ptrdiff_t kDoublingsMax = 4;
+    const std::ptrdiff_t failed = std::ranges::count_if(view_.state().members, [&](const auto& one) {
+        return one.first != node_ && one.second.containers.unservable.contains(container);
+    });
+    return waited >= kStuckAfter * (1 << std::min(failed, kDoublingsMax));
+}
+
+bool Assignments::declines(ContainerId container, const ContainerStatus& status, const Conditions& conditions) {
     History& history = history_[container.number()];
     const MonotonicTime now = clock_.now();
-    const bool is_stuck = status.waiting_since &&
-                          now - std::max({*status.waiting_since, excused_until_, history.awaited_until}) >= kStuckAfter;
-    const bool fails = is_stuck || status.failing;
-    if (is_assigned_here(container)) {
-        if (status.serving && !fails) history = {};
-        if (fails && now >= history.declined_until) {
-            MR_PROBE("cluster.container_declined");
-            history.declined_until = now + history.declines.next();
-            MR_LOG_WARN("this node cannot serve a container; another one should try",
-                        {"container", container.number()});
-        }
+    const char* const fault = conditions.lost_bookies       ? "it reaches too few bookies"
+                              : status.failing              ? "the container does not open"
+                              : is_stuck(container, status) ? "the log makes no progress"
+                                                            : nullptr;
+    if (status.serving && status.wanted && fault == nullptr) history = {};
+    if (history.keeps_damaged_until && now >= history.declined_until && view_.state().is_in_place(container))
+        history.keeps_damaged_until.reset();
+    if (!is_assigned_here(container) || now < history.declined_until) return now < history.declined_until;
+    if (fault != nullptr) {
+        decline(container, history.declines.next(), fault);
+    } else if (status.halted && now >= history.keeps_damaged_until.value_or(now) &&
+               !MR_MUTANT("cluster.halted_container_stays")) {
+        decline(container, history.keeps_damaged_until ? kDeclineFor : history.declines.next(), "the container halts");
+        history.keeps_damaged_until = history.declined_until + kKeepDamagedFor;
     }
     return now < history.declined_until;
+}
+
+void Assignments::decline(ContainerId container, std::chrono::nanoseconds duration, const char* reason) {
+    MR_PROBE("cluster.container_declined");
+    history_[container.number()].declined_until = clock_.now() + duration;
+    MR_LOG_WARN("this node cannot serve a container; another one should try", {"container", container.number()},
+                {"reason", reason});
 }
 
 }  // namespace millrace::segmentstore

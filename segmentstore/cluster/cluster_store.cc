@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
 
@@ -12,6 +13,7 @@ namespace millrace::segmentstore {
 Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     check_storage_ = std::move(options.check_storage);
     ack_quorum_ = options.logs.ack_quorum;
+    probe_.emplace(runtime_, bookies_, ack_quorum_);
     const std::string own_name = options.records.owner;
     records_ = ledger::make_log_records(runtime_, sessions_, std::move(options.records));
     // A lower bound would cut every large window short.
@@ -28,7 +30,7 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
     options.store.container_changed = [this] { view_.wake(); };
     MR_CO_TRY(store_, co_await SegmentStore::start(runtime_, std::move(options.store), std::move(logs),
                                                    std::move(options.storage)));
-    assignments_.emplace(runtime_.clock, *store_, view_, node_);
+    assignments_.emplace(runtime_.clock, *store_, *logs_, view_, node_);
     hand_overs_.emplace(runtime_, *store_, view_, node_);
     gate_.spawn(runtime_.executor, [this] { return watch_storage(); });
     gate_.spawn(runtime_.executor, [this] { return watch_isolation(); });
@@ -38,6 +40,7 @@ Task<Result<void>> ClusterStore::start(ClusterStoreOptions options) {
 
 cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool is_urgent) {
     hand_overs_->follow(is_urgent);
+    follow_bookies();
     level_ = ask_level_();
     lacks_room_ = ask_lack_of_room_ && ask_lack_of_room_();
     const MonotonicTime now = runtime_.clock.now();
@@ -45,6 +48,7 @@ cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool is_urgent) 
     cluster::ContainerReport report =
         assignments_->follow({.leaving = leaving,
                               .cluster_has_bookies = bookies_.writable().size() >= ack_quorum_,
+                              .lost_bookies = has_lost_bookies(),
                               .lacks_storage = storage_missing_for >= kCheckEvery,
                               .lost_storage = storage_missing_for >= kStorageOutageMax,
                               .awaited = hand_overs_->awaited(),
@@ -56,12 +60,34 @@ cluster::ContainerReport ClusterStore::follow_map(bool leaving, bool is_urgent) 
     return report;
 }
 
+bool ClusterStore::has_lost_bookies() const { return probe_->is_cut_off(); }
+
+void ClusterStore::follow_bookies() {
+    // The bookies of nodes that do not answer at all are lost to everybody.
+    const bool has_enough = view_.is_registered_here(node_) &&
+                            bookies_.writable().size() >= ack_quorum_ + view_.state().member(node_)->suspects.size();
+    if (!has_enough || MR_MUTANT("cluster.bookies_not_probed")) return probe_->excuse();
+    probe_->follow(logs_->activity(), [this] { view_.wake(); });
+}
+
+bool ClusterStore::is_served_reluctantly(ContainerId container) const {
+    return std::ranges::any_of(view_.state().members, [&](const auto& one) {
+        const cluster::ContainerReport& has = one.second.containers;
+        return one.first != node_ && has.serving.contains(container) && has.unservable.contains(container);
+    });
+}
+
 // A claim fences the present owner. It must not rest on an old map, or come from a node that cannot replace that owner.
 Task<Result<void>> ClusterStore::may_claim(ContainerId container) {
     if (const Result<void> mounted = co_await check_storage(); !mounted) {
         co_return Error{ErrorCode::kFailedPrecondition, mounted.error().detail()};
     }
-    co_return co_await confirm_assignment(container);
+    // If the bookies are silent for all nodes, the owner will be the first to commit again.
+    const bool is_no_better = is_served_reluctantly(container) && !co_await probe_->reaches_quorum();
+    MR_CO_TRY_VOID(co_await confirm_assignment(container));
+    if (is_no_better && !MR_MUTANT("cluster.claims_without_bookies"))
+        co_return Error{ErrorCode::kUnavailable, "this node reaches too few bookies, like the container's owner"};
+    co_return ok();
 }
 
 Task<Result<void>> ClusterStore::await_release(ContainerId container) {
@@ -143,6 +169,7 @@ Task<void> ClusterStore::close() {
     closing_.notify_all();
     if (hand_overs_) co_await hand_overs_->close();
     if (store_) co_await store_->close();
+    if (probe_) co_await probe_->close();
     co_await gate_.close();
 }
 

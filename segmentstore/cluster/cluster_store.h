@@ -14,6 +14,7 @@
 
 #include "common/cluster/view.h"
 #include "segmentstore/cluster/assignments.h"
+#include "segmentstore/cluster/bookie_probe.h"
 #include "segmentstore/cluster/hand_overs.h"
 #include "segmentstore/log/ledger/ledger_logs.h"
 #include "segmentstore/log/ledger/log_records.h"
@@ -50,12 +51,16 @@ public:
     SegmentStore& store() { return *store_; }
     const SegmentStore& store() const { return *store_; }
     const ledger::LedgerLogs& logs() const { return *logs_; }
+    // Whether the other nodes and enough bookies seem to work, but this node reaches too few of the bookies.
+    bool has_lost_bookies() const;
     std::string storage_trouble() const { return storage_error_.empty() ? store_->storage_trouble() : storage_error_; }
 
     Task<void> close();
 
 private:
     Task<Result<void>> may_claim(ContainerId container);
+    void follow_bookies();
+    bool is_served_reluctantly(ContainerId container) const;
     Task<Result<void>> await_release(ContainerId container);
     Task<Result<void>> confirm_assignment(ContainerId container);
     Task<Result<void>> check_storage();
@@ -76,6 +81,7 @@ private:
     std::unique_ptr<ledger::LogRecords> records_;
     ledger::LedgerLogs* logs_ = nullptr;  // the store owns them
     std::unique_ptr<SegmentStore> store_;
+    std::optional<BookieProbe> probe_;
     std::optional<Assignments> assignments_;
     std::optional<HandOvers> hand_overs_;
     std::optional<MonotonicTime> storage_missing_since_;

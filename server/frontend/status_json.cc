@@ -25,6 +25,7 @@ StatusJson node_as_json(const cluster::Status& status, const StatusNode& node) {
     const cluster::NodeReport& report = node.report;
     json["zone"] = report.zone;
     json["drained"] = node.drained;
+    json["probation"] = node.wrong_evictions;
     json["version"] = report.software.empty() ? StatusJson{} : StatusJson(report.software);
     json["level"] = node.state == cluster::NodeState::kGone ? StatusJson{} : StatusJson(report.level);
     json["troubles"] = StatusJson::array();

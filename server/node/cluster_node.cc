@@ -228,7 +228,8 @@ void ClusterNode::follow_store() {
         if (trust_calls_.value_or(settings.trust_calls) != settings.trust_calls) options_.disk->trust();
         trust_calls_ = settings.trust_calls;
     }
-    registration_.report.bookie = bookie_->follow(ending_);
+    // If this node has lost the other bookies, their nodes have probably lost this one. Takeovers must not wait for it.
+    registration_.report.bookie = bookie_->follow(ending_ || store_->has_lost_bookies());
     registration_.containers = store_->follow_map(ending_, urgent_from_.passed(runtime_.clock));
 }
 

@@ -21,11 +21,7 @@ class PeerWatch::Peer {
 public:
     Peer(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, const cluster::Member& member,
          const controller::segments::TokenSource& token)
-        : node{member.id},
-          patience{1 << std::min(member.wrong_evictions, cluster::kWrongEvictionsMax)},
-          clock_{runtime.clock},
-          rpc_{rpc},
-          shows_token_{token != nullptr} {
+        : node{member.id}, clock_{runtime.clock}, rpc_{rpc}, shows_token_{token != nullptr} {
         if (member.controller) controller_ = cluster::controller_inside(member);
         if (!member.data) return;
         const auto report = [&view, id = node](std::string finding) {
@@ -61,7 +57,7 @@ public:
     }
 
     const cluster::NodeId node;
-    int patience;  // multiplies the time limits
+    int misses = 0;  // in a row
     bool suspect = false;
     bool dropped = false;
 
@@ -92,13 +88,10 @@ std::set<metadata::ChangeId> PeerWatch::follow() {
     if (stopped_) return suspects;
     choose_peers();
     for (const auto& [registration, peer] : peers_) {
-        const std::uint32_t wrong =
-            MR_MUTANT("cluster.patience_stays") ? 0 : view_.state().members.at(peer->node).wrong_evictions;
-        peer->patience = 1 << std::min(wrong, cluster::kWrongEvictionsMax);
-        if (peer->suspect && wrong < cluster::kWrongEvictionsMax) suspects.insert(registration);
+        if (peer->suspect) suspects.insert(registration);
     }
     if (suspects.empty() || evicting_ || !view_.is_registered_here(node_)) return suspects;
-    if (cluster::condemned(view_.state(), ring_, node_).empty()) return suspects;
+    if (condemned().empty()) return suspects;
     evicting_ = true;
     gate_.spawn(runtime_.executor, [this]() -> Task<void> {
         co_await evict_condemned();
@@ -136,18 +129,17 @@ void PeerWatch::drop(PeerPtr peer) {
 }
 
 Task<void> PeerWatch::watch(PeerPtr peer) {
-    constexpr int kMissesMax = 4;
-    int misses = 0;  // a heartbeat that times out counts twice
+    int& misses = peer->misses;
     while (!peer->dropped) {
-        const Deadline deadline = Deadline::after(runtime_.clock, kAnswerTime * peer->patience);
+        const Deadline deadline = Deadline::after(runtime_.clock, kAnswerTime);
         const Result<void> answer = co_await peer->ping(deadline);
         if (peer->dropped) break;
         const bool is_silent = !answer && deadline.passed(runtime_.clock);
         // The silent machine may also run the ZooKeeper server that this node would send its suspicion to.
         if (is_silent && misses < kMissesMax) sessions_.doubt_server();
-        misses = answer ? 0 : std::min(misses + (is_silent ? 2 : 1), kMissesMax);
-        if (is_silent && MR_MUTANT("cluster.one_miss_suspects")) misses = kMissesMax;
-        if (const bool suspect = misses == kMissesMax; std::exchange(peer->suspect, suspect) != suspect) {
+        misses = answer ? 0 : std::min(misses + (is_silent ? 2 : 1), kMissesMax << cluster::kWrongEvictionsMax);
+        if (is_silent && MR_MUTANT("cluster.one_miss_suspects")) misses = std::max(misses, kMissesMax);
+        if (const bool suspect = misses >= kMissesMax; std::exchange(peer->suspect, suspect) != suspect) {
             if (suspect) {
                 metrics_.suspicions.add();
                 MR_LOG_WARN("a node does not answer", {"node", peer->node}, {"reason", answer.error().detail()});
@@ -163,13 +155,29 @@ Task<void> PeerWatch::watch(PeerPtr peer) {
         } else if (answer || peer->suspect) {
             co_await peer->pause(next_beat(runtime_.clock, kHeartbeatEvery) - runtime_.clock.now());
         } else if (!is_silent) {
-            co_await peer->pause(kRetryPause * peer->patience);
+            co_await peer->pause(kRetryPause);
         }
     }
 }
 
+// Evicting a node without containers gains little, so each eviction that it has survived doubles the silence allowed.
+std::set<cluster::NodeId> PeerWatch::condemned() const {
+    const cluster::ClusterState& state = view_.state();
+    std::set<cluster::NodeId> nodes = cluster::condemned(state, ring_, node_);
+    std::erase_if(nodes, [&](cluster::NodeId node) {
+        const cluster::Member& member = state.members.at(node);
+        if (member.wrong_evictions == 0 || MR_MUTANT("cluster.patience_stays")) return false;
+        if (std::ranges::count(state.map.assigned, node) > 0 && !MR_MUTANT("cluster.patience_with_owners"))
+            return false;
+        const auto peer = peers_.find(member.stat.created);
+        return member.wrong_evictions >= cluster::kWrongEvictionsMax || peer == peers_.end() ||
+               peer->second->misses < kMissesMax << member.wrong_evictions;
+    });
+    return nodes;
+}
+
 Task<void> PeerWatch::evict_condemned() {
-    const std::set<cluster::NodeId> asked_for = cluster::condemned(view_.state(), ring_, node_);
+    const std::set<cluster::NodeId> asked_for = condemned();
     if (asked_for.empty()) co_return;
     if (!co_await reaches_majority(asked_for)) {
         MR_PROBE("cluster.minority_evicts_nobody");
@@ -179,7 +187,7 @@ Task<void> PeerWatch::evict_condemned() {
     // Other evictors and the leader write the map too. A lost race needs no new count of the majority.
     const Deadline count_expires = Deadline::after(runtime_.clock, kAnswerTime);
     while (!stopped_ && view_.is_registered_here(node_) && !count_expires.passed(runtime_.clock)) {
-        const std::set<cluster::NodeId> nodes = cluster::condemned(view_.state(), ring_, node_);
+        const std::set<cluster::NodeId> nodes = condemned();
         if (nodes.empty()) co_return;
         const std::shared_ptr<metadata::MetadataStore> session = view_.session();
         const Result<metadata::ChangeId> written = co_await session->multi(cluster::evict(view_.state(), node_, nodes));

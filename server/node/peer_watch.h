@@ -27,6 +27,7 @@ public:
     // instead of time means that a pause of this process costs a peer only one of them.
     static constexpr std::chrono::milliseconds kAnswerTime{1000};
     static constexpr std::chrono::milliseconds kRetryPause{100};
+    static constexpr int kMissesMax = 4;  // a heartbeat that times out counts twice
 
     PeerWatch(Runtime runtime, metadata::KeptSessions& sessions, rpc::Rpc& rpc, cluster::View& view,
               cluster::NodeId node, std::function<std::string()> node_token);
@@ -45,6 +46,7 @@ private:
     void choose_peers();
     void drop(PeerPtr peer);
     Task<void> watch(PeerPtr peer);
+    std::set<cluster::NodeId> condemned() const;
     Task<void> evict_condemned();
     Task<bool> reaches_majority(std::set<cluster::NodeId> without);
 

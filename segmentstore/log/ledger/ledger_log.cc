@@ -58,6 +58,20 @@ void LedgerLog::fail(Error error) {
     roll_.notify_all();
 }
 
+void LedgerLog::give_way(bool ends_reads) {
+    fail({ErrorCode::kFenced, "this node has left log " + to_string(id_) + " to another one"});
+    if (ends_reads) reader_.close();
+}
+
+MonotonicTime LedgerLog::progressed_at() const {
+    return std::max({committed_at_, stepped_at_, tail_ ? tail_->learnt_at() : MonotonicTime::min()});
+}
+
+std::optional<MonotonicTime> LedgerLog::waiting_since() const {
+    if (is_over() || (current_ && sent_.empty() && !unreadable_)) return std::nullopt;
+    return std::max(progressed_at(), busy_since_);
+}
+
 EntryId LedgerLog::entry_of(log::Index index) const {
     return EntryId{static_cast<std::int64_t>(index.number() - current_first_.number()) + kFirstEntry.number()};
 }
@@ -71,6 +85,7 @@ Task<Result<log::Index>> LedgerLog::append(std::vector<Bytes> body) {
         co_return Error{ErrorCode::kTooLarge,
                         "an entry of " + std::to_string(append->bytes) + " B; 1 B to 1 MiB are possible"};
     append->body = std::move(body);
+    if (sent_.empty()) busy_since_ = context_.runtime.clock.now();
     waiting_.push_back(append);
     send_waiting();
     co_return co_await append->done.wait();
@@ -102,6 +117,7 @@ void LedgerLog::count_entries() {
             const AppendPtr append = std::move(sent_.front());
             sent_.pop_front();
             counted_bytes_ += append->bytes;
+            committed_at_ = context_.runtime.clock.now();
             append->done.set(std::exchange(next_, millrace::next(next_)));
         }
         send_waiting();

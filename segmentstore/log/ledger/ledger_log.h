@@ -66,6 +66,11 @@ public:
     bool is_shedding() const { return has_ledger_before(shed_before_); }
     // Ends recover() with kClosed.
     void abandon();
+    // These serve LedgerLogs::yield_log(), activity() and progressed_at().
+    void give_way(bool ends_reads);
+    std::optional<MonotonicTime> waiting_since() const;
+    MonotonicTime committed_at() const { return committed_at_; }
+    MonotonicTime progressed_at() const;
 
     log::Index first() const override { return keeper_->record().first_needed; }
     log::Index next() const override { return next_; }
@@ -169,6 +174,10 @@ private:
     log::ErasureTimer erasure_timer_{context_.options.erase_every, context_.runtime.clock.now()};
     MonotonicTime next_erasure_request_{};
     log::Index next_at_last_check_;
+    MonotonicTime committed_at_ = MonotonicTime::min();
+    MonotonicTime busy_since_{};                               // when sent_ last stopped being empty
+    MonotonicTime stepped_at_ = context_.runtime.clock.now();  // the takeover's last step; the claim is the first
+    bool has_begun_ledger_ = false;
     bool stalled_ = false;  // entries are in flight, but none has committed since the last look()
     bool closing_ = false;
     bool asking_who_fenced_ = false;

@@ -70,7 +70,10 @@ Task<Result<void>> LedgerLog::begin_ledger(bool is_prepared) {
     while (!is_over() && !writer->ready() && writer->gone(BookieWatch::kAnswerTime).empty() && clock.now() < latest)
         co_await changed_.wait_until(clock, clock.now() + kLook);
     if (is_over()) co_return closed_error();
-    if (writer->ready()) co_return ok();
+    if (writer->ready()) {
+        if (!std::exchange(has_begun_ledger_, true)) stepped_at_ = clock.now();
+        co_return ok();
+    }
     MR_PROBE("ledger.header_refused");
     std::string missing;
     for (const BookieId& bookie : writer->without_header()) {
@@ -146,6 +149,7 @@ Task<Result<void>> LedgerLog::recover() {
         if (!is_over()) ready = co_await begin_ledger(false);
     }
     if (is_over()) co_return closed_error();
+    stepped_at_ = context_.runtime.clock.now();
     // Expose no entry until the switch is known to have succeeded.
     Result<void> switched = co_await switch_ledgers(tail.last, tail.ledger_bytes, first);
     while (!is_over() && !switched && switched.error().is(ErrorCode::kUnavailable)) {

@@ -65,6 +65,28 @@ public:
         return "";
     }
 
+    Activity activity() const override {
+        Activity all;
+        if (lacks_bookies_ > 0) all.waiting_since = MonotonicTime::min();
+        for (const auto& [id, log] : *living_) {
+            if (log == nullptr) continue;
+            all.committed_at = std::max(all.committed_at, log->committed_at());
+            if (const auto since = log->waiting_since())
+                all.waiting_since = std::min(*since, all.waiting_since.value_or(*since));
+        }
+        return all;
+    }
+
+    MonotonicTime progressed_at(ContainerId id) const override {
+        const auto log = living_->find(id);
+        return log == living_->end() || log->second == nullptr ? MonotonicTime::min() : log->second->progressed_at();
+    }
+
+    void yield_log(ContainerId id, bool ends_reads) override {
+        const auto log = living_->find(id);
+        if (log != living_->end() && log->second != nullptr) log->second->give_way(ends_reads);
+    }
+
     std::uint32_t under_replicated() const override {
         return static_cast<std::uint32_t>(std::ranges::count_if(
             *living_, [](const auto& one) { return one.second != nullptr && one.second->lacks_copies(); }));

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -44,6 +45,19 @@ struct LedgerLogsOptions {
 
 class LedgerLogs : public log::Logs {
 public:
+    struct Activity {
+        // The start of the longest wait of an append, a takeover or a replay, counted from its last progress.
+        std::optional<MonotonicTime> waiting_since;
+        MonotonicTime committed_at = MonotonicTime::min();  // the last commit of any open log
+    };
+    virtual Activity activity() const = 0;
+    // When the log last committed an entry, or its takeover came a step further. A retry is no progress.
+    // MonotonicTime::min() if this process has not claimed the log.
+    virtual MonotonicTime progressed_at(ContainerId log) const = 0;
+    // Ends the log's takeover and its appends with kFenced, without waiting for bookies to say so. `ends_reads` also
+    // ends a replay. This has no effect on a log that this process has not claimed.
+    virtual void yield_log(ContainerId log, bool ends_reads) = 0;
+
     // How many of this process's logs have a ledger with fewer than `copies` healthy members.
     virtual std::uint32_t under_replicated() const = 0;
     // How many have a ledger with an ack quorum in one zone.

@@ -113,6 +113,8 @@ Task<void> TailReader::ask_now(std::size_t member, ConnectionPtr connection, Ent
 
 void TailReader::answered(std::size_t member, EntryId entry, const Result<Entry>& answer) {
     Member& m = members_[member];
+    if ((answer || answer.error().is(ErrorCode::kNotFound)) && m.answered.insert(entry).second)
+        learnt_at_ = clock_.now();
     if (!answer) {
         const Error& error = answer.error();
         if (ends_connection(error)) {
@@ -227,7 +229,8 @@ Task<std::uint64_t> TailReader::bytes_at_base() {
     if (const auto known = end_.bytes_at_base()) co_return *known;
     for (std::size_t i = 0; i < members_.size(); ++i) {
         const ConnectionPtr connection = members_[i].connection;
-        if (!connection) continue;
+        // A member that has not answered its fence would only delay the takeover.
+        if (!connection || !end_.is_fenced(i)) continue;
         const Result<Entry> entry = co_await watch_.read_soon(connection, run_.id, end_.base());
         if (entry) co_return entry->ledger_bytes;
     }

@@ -39,6 +39,8 @@ public:
 
     // Names the members that read() is waiting for; empty if it is not waiting.
     std::string trouble() const;
+    // When a member last answered a question that it had not answered before.
+    MonotonicTime learnt_at() const { return learnt_at_; }
 
 private:
     struct Member {
@@ -48,8 +50,9 @@ private:
         std::set<EntryId> asked{};       // on this connection
         std::vector<EntryId> refused{};  // failed reads, to be retried
         MonotonicTime refused_at{};
-        bool unsure = false;      // a read has failed on this connection
-        bool headerless = false;  // it has said on this connection that it lacks its original header
+        std::set<EntryId> answered{};  // on any connection
+        bool unsure = false;           // a read has failed on this connection
+        bool headerless = false;       // it has said on this connection that it lacks its original header
     };
 
     Task<void> serve(std::size_t member);
@@ -80,6 +83,7 @@ private:
     std::vector<Member> members_;
     std::map<EntryId, MonotonicTime> first_asked_;
     MonotonicTime begun_{};
+    MonotonicTime learnt_at_ = MonotonicTime::min();
     bool stopped_ = false;
     bool done_ = false;
     Signal changed_;

@@ -145,6 +145,7 @@ Task<Result<Bytes>> SharedStorage::Client::read(ObjectName name, std::uint64_t o
     const std::uint64_t count = std::min<std::uint64_t>(length, found->second.size() - begin);
     ++storage_.counts_.reads;
     storage_.counts_.bytes_read += count;
+    if (garbled_) co_return Bytes::copy_of(std::string(count, '\0'));
     co_return found->second.slice(begin, count);
 }
 

@@ -112,6 +112,8 @@ public:
 
     // The process is dead: no further call has any effect.
     void die() { dead_ = true; }
+    // This process reads zeros, as from a broken mount. The objects stay intact.
+    void set_garbled(bool garbled) { garbled_ = garbled; }
 
     Task<Result<std::unique_ptr<ObjectWriter>>> create(ObjectName name, Claim claim) override;
     Task<Result<Bytes>> read(ObjectName name, std::uint64_t offset, std::size_t length) override;
@@ -131,6 +133,7 @@ private:
     const std::uint64_t number_;
     MonotonicTime short_until_;
     bool dead_ = false;
+    bool garbled_ = false;
 };
 
 }  // namespace millrace::storage

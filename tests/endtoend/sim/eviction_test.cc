@@ -216,7 +216,9 @@ TEST_F(Eviction, NoticesAnEvictionByAMinority) {
 
 TEST_F(Eviction, AFlappingLinkStopsMovingContainers) {
     EXPECT_LE(flap(), 2u);
-    EXPECT_TRUE(nodes_->at_rest());
+    // The node gets no containers until its link has worked for a whole probation.
+    EXPECT_EQ(std::ranges::count(nodes_->state().map.assigned, 3u), 0);
+    EXPECT_TRUE(within(10s, [this] { return nodes_->at_rest(); }));
     EXPECT_TRUE(writes_within(1s));
 }
 TEST_F(Eviction, NoticesContainersThatCircle) {

@@ -124,6 +124,9 @@ metadata::MetadataStore& SimNodes::zookeeper() { return *own_sessions_->newest; 
 sim::Node& SimNodes::machine(std::uint32_t node) { return *machines_.at(node - 1).host; }
 bool SimNodes::runs(std::uint32_t node) const { return machines_.at(node - 1).process != nullptr; }
 void SimNodes::set_mount(std::uint32_t node, Mount mount) { machines_.at(node - 1).mount = mount; }
+void SimNodes::garble_storage(std::uint32_t node, bool garbled) {
+    machines_.at(node - 1).process->storage->set_garbled(garbled);
+}
 
 const server::ClusterNode* SimNodes::node(std::uint32_t node) const {
     const auto& process = machines_.at(node - 1).process;

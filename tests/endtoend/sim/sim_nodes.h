@@ -95,6 +95,8 @@ public:
     void keep_sessions() { ensemble_.options().session_timeout = std::chrono::hours{1}; }
     void expire_session(std::uint32_t node);
     void set_mount(std::uint32_t node, Mount mount);
+    // See SharedStorage::Client::set_garbled(). REQUIRES: the node runs.
+    void garble_storage(std::uint32_t node, bool garbled);
     // See Options::zones. Each node takes its zone at its next start.
     void set_zones(std::uint32_t zones) { zones_ = zones; }
     std::string zone_of(std::uint32_t node) const { return zones_ == 0 ? "" : "z" + std::to_string(node % zones_); }

@@ -5,7 +5,8 @@
 Each node runs in a network namespace of its own, so this needs root. Long-term storage is a directory, which no fault
 cuts off. The history checker judges what the writers wrote and the readers got. For each fault, the program reports
 how soon the other two nodes append to all containers, and the longest time in which a key had no new event at the
-reader. The goal for the first is the session timeout plus 5 seconds; a slow machine may miss it, which is no failure.
+reader. The goal for the first is 5 seconds, plus the session timeout for all faults but `bookies`. A slow machine may
+miss it, which is no failure.
 MILLRACE_SEED replays the choices, not the timing.
 
 The faults, by default all:
@@ -55,7 +56,7 @@ class Faults:
         pause = f"longest pause at the reader {self.load.take_longest_pause():.1f} s"
         if self.takeover_s is None:
             return pause
-        goal_s = self.nodes.session_s + GOAL_BEYOND_SESSION_S
+        goal_s = (0 if name == "bookies" else self.nodes.session_s) + GOAL_BEYOND_SESSION_S
         verdict = "met" if self.takeover_s <= goal_s else "MISSED"
         return f"the others append after {self.takeover_s:.1f} s (goal of {goal_s} s {verdict}); {pause}"
 

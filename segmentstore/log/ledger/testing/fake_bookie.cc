@@ -51,7 +51,8 @@ Task<std::optional<Response>> FakeBookie::serve(Request request) {
     }
     const auto longest = static_cast<std::uint64_t>(trouble_.sync_time_max.count());
     if (record != 0 && longest > 0) {
-        co_await sleep_for(clock_, std::chrono::nanoseconds{random_.between(0, longest)});
+        co_await sleep_for(clock_,
+                           std::max(trouble_.sync_time_min, std::chrono::nanoseconds{random_.between(0, longest)}));
     }
     if (life != life_ || !running_ || trouble_.silent) co_return std::nullopt;
     if (response.status == Status::kOk) sync(record);

@@ -34,6 +34,7 @@ struct BookieTrouble {
     bool unsure = false;                // answers EIO instead of "no such entry", as after a rollback
     std::uint32_t io_error_one_in = 0;  // fails an add; half of those entries are stored anyway
     std::uint32_t too_busy_one_in = 0;
+    std::chrono::nanoseconds sync_time_min{0};
     std::chrono::nanoseconds sync_time_max = std::chrono::milliseconds{2};
     std::uint32_t read_error_one_in = 0;  // fails a read; half of the fencing ones have fenced anyway
 
