@@ -115,11 +115,23 @@ Result<void> Admission::Ticket::hold_events(std::size_t bytes) {
     return no_memory("events", all_.batches_);
 }
 
-Task<void> Admission::Ticket::account_for(HttpResponse& response, MonotonicTime until) const {
-    if (response.body.size() <= kSmallReplyBytes) co_return;
-    auto memory = std::make_shared<events::Shares::Grant>(all_.replies_, owner);
-    const std::size_t bytes = std::min(response.body.size(), all_.replies_.limit());
-    if (co_await memory->resize(bytes, all_.runtime_.clock, until)) response.account = std::move(memory);
+Task<Result<void>> Admission::Ticket::hold_reply(std::size_t bytes, std::optional<MonotonicTime> wait_until) {
+    if (!reply_) reply_ = std::make_shared<events::Shares::Grant>(all_.replies_, owner);
+    bytes = std::min(bytes, all_.replies_.limit());
+    if (bytes <= reply_->amount()) co_return ok();
+    if (!wait_until && reply_->try_resize(bytes)) co_return ok();
+    if (wait_until) {
+        // Replies that waited with a part of their memory could block each other.
+        reply_->shrink(0);
+        if (co_await reply_->resize(bytes, all_.runtime_.clock, *wait_until)) co_return ok();
+    }
+    co_return no_memory("replies", all_.replies_);
+}
+
+Task<void> Admission::Ticket::account_for(HttpResponse& response, MonotonicTime until) {
+    if (response.body.size() <= kSmallReplyBytes || !co_await hold_reply(response.body.size(), until)) co_return;
+    reply_->shrink(response.body.size());
+    response.account = std::move(reply_);
 }
 
 }  // namespace millrace::server::rest

@@ -45,8 +45,11 @@ public:
         HttpResponse refusal() { return std::move(refusal_); }
         // Holds memory for the events of an append. kNoSpace names the limit.
         Result<void> hold_events(std::size_t bytes);
+        // Holds this much memory for a reply in the making, or the whole pool if that is less. Without `wait_until`,
+        // it succeeds only if the memory is free now. kNoSpace names the limit.
+        Task<Result<void>> hold_reply(std::size_t bytes, std::optional<MonotonicTime> wait_until);
         // Lets a slow client take a large reply at this owner's cost. The request keeps its place while it waits.
-        Task<void> account_for(HttpResponse& response, MonotonicTime until) const;
+        Task<void> account_for(HttpResponse& response, MonotonicTime until);
 
         const events::Owner owner;
         const Pace pace;
@@ -62,6 +65,7 @@ public:
         events::Shares::Grant body_;
         events::Shares::Grant batch_;
         events::Shares::Grant place_;
+        std::shared_ptr<events::Shares::Grant> reply_;  // null until a reply needs memory
         HttpResponse refusal_;
     };
 

@@ -23,6 +23,8 @@ constexpr std::size_t kShownInlineBytes = 64 * 1024;
 constexpr std::size_t kPageBytes = 4 * 1024 * 1024;
 constexpr std::size_t kScannedBytes = 16 * 1024 * 1024;
 constexpr std::chrono::seconds kPageTime{2};
+// The number of running requests bounds the memory of pages up to this size.
+constexpr std::size_t kUnreservedPageBytes = 512 * 1024;
 
 // A follower holds one round of events and the text of about as much. More needs a reservation.
 constexpr std::size_t kFollowRoundBytes = 32 * 1024;
@@ -71,6 +73,27 @@ Result<Start> start_of(const Call& call, const std::string& usual) {
     if (from.find_first_of("0123456789") != 0) return Start{from, ""};
     return bad_input("from: " + parsed.error().detail() +
                      (from.find(' ') == from.npos ? "" : ". In a URL, write + as %2B"));
+}
+
+// The memory for an event and its text. JSON spells a control character in six bytes, and base64 adds a third.
+std::size_t bytes_to_show(const StoredEvent& event) {
+    if (event.data.size() <= kShownInlineBytes) return kReservedPerByte * event.data.size();
+    std::size_t escapes = 0;
+    for (const char byte : as_text(event.data)) {
+        const bool is_short = byte == '"' || byte == '\\' || byte == '\n';
+        escapes += is_short ? 1 : static_cast<unsigned char>(byte) < 0x20 ? 5 : 0;
+    }
+    return 2 * event.data.size() + std::max(escapes, event.data.size() / 3);
+}
+
+// The text of one event can have 48 MiB, so this avoids a second copy of it.
+void append_text(std::string& to, std::string text) {
+    if (text.size() <= std::max(to.size(), kUnreservedBytes)) {
+        to.append(text);
+        return;
+    }
+    text.insert(0, to);
+    to = std::move(text);
 }
 
 Task<Result<std::string>> shown(Call& call, const EventView& view, const StoredEvent& event) {
@@ -200,9 +223,9 @@ private:
             }
             cursor_.take(event);
             event.data = {};
-            if (!line.empty() && batches_) batch_.append(batch_.empty() ? "[" : ",").append(line);
-            if (!line.empty() && !batches_) MR_CO_TRY_VOID(add_message("", line));
-            std::string{}.swap(line);
+            if (!line.empty() && batches_)
+                append_text(batch_.append(batch_.empty() ? "[" : ","), std::exchange(line, {}));
+            if (!line.empty()) MR_CO_TRY_VOID(add_message("", std::move(line)));
             if (place_.has_reserved() || out_.size() + batch_.size() >= kFollowRoundBytes) {
                 MR_CO_TRY_VOID(co_await flush());
                 co_await yield();
@@ -215,10 +238,11 @@ private:
     Result<void> add_truncation() { return cursor_.take_truncated() ? add_message("truncated", "{}") : ok(); }
 
     // Each message has the whole position, because a connection can break after any of them.
-    Result<void> add_message(std::string_view type, std::string_view data) {
+    Result<void> add_message(std::string_view type, std::string data) {
         MR_TRY(const std::string id, events::position_text(cursor_.position()));
         if (!type.empty()) out_.append("event: ").append(type).append("\n");
-        out_.append("id: ").append(id).append("\ndata: ").append(data).append("\n\n");
+        append_text(out_.append("id: ").append(id).append("\ndata: "), std::move(data));
+        out_.append("\n\n");
         return ok();
     }
 
@@ -302,24 +326,60 @@ private:
 
     Task<Result<void>> add_round(std::vector<StoredEvent>& round) {
         for (StoredEvent& event : round) {
-            if (const std::size_t needed = view_.bytes_needed(event); needed > event.data.size()) {
-                if (!co_await await_rate(needed)) {
-                    wanted_ = 0;
-                    break;
-                }
-                MR_CO_TRY(const bool is_there, co_await cursor_.fill(event, needed));
+            const std::size_t needed = view_.bytes_needed(event);
+            // Most events need no reservation, and no further call.
+            if (needed > event.data.size() || body_.size() + kReservedPerByte * needed > reserved_) {
+                MR_CO_TRY(const bool is_there, co_await load(event, needed));
                 if (!is_there) break;
             }
-            MR_CO_TRY(const std::string line, co_await shown(call_, view_, event));
+            MR_CO_TRY(std::string line, co_await shown(call_, view_, event));
             cursor_.take(event);
             ++scanned_;
             scanned_bytes_ += std::exchange(event.data, {}).size();
             if (!line.empty()) {
-                body_.append(body_.ends_with('[') ? "" : ",").append(line);
+                append_text(body_.append(body_.ends_with('[') ? "" : ","), std::move(line));
                 --wanted_;
             }
             if (is_enough()) break;
         }
+        co_return ok();
+    }
+
+    // Reserves memory for the event, and reads its missing bytes. Returns false if the round ends before it.
+    Task<Result<bool>> load(StoredEvent& event, std::size_t needed) {
+        if (needed <= event.data.size()) co_return co_await reserve(bytes_to_show(event), scanned_ == 0);
+        if (!co_await await_rate(needed)) {
+            wanted_ = 0;
+            co_return false;
+        }
+        // Only the bytes tell how long their text is. This guess suits all but control characters.
+        for (std::size_t cost = 3 * needed; co_await reserve(cost, scanned_ == 0);) {
+            MR_CO_TRY(const bool is_there, co_await cursor_.fill(event, needed));
+            if (!is_there) co_return false;
+            cost = bytes_to_show(event);
+            if (co_await try_reserve(cost, std::nullopt)) co_return true;
+            // A page must not hold the event while it waits.
+            event.data = {};
+        }
+        co_return false;
+    }
+
+    // Returns false if the page ends here. Only an empty page may wait, because a shorter one serves as well.
+    Task<bool> reserve(std::size_t bytes, bool may_wait) {
+        const MonotonicTime until = ends_at_ - call_.transfer->time / 4;
+        const Result<void> held = co_await try_reserve(bytes, may_wait ? std::optional{until} : std::nullopt);
+        if (held) co_return true;
+        wanted_ = 0;
+        if (may_wait) refusal_ = error_reply(429, held.error().detail());
+        co_return false;
+    }
+
+    Task<Result<void>> try_reserve(std::size_t bytes, std::optional<MonotonicTime> wait_until) {
+        if (body_.size() + bytes <= reserved_) co_return ok();
+        // The margin spares the next small events a call.
+        const std::size_t total = body_.size() + bytes + kUnreservedBytes;
+        MR_CO_TRY_VOID(co_await call_.transfer->ticket->hold_reply(total, wait_until));
+        reserved_ = total;
         co_return ok();
     }
 
@@ -350,6 +410,7 @@ private:
     events::Cursor cursor_{call_.client, call_.transfer->lease.session.tails, call_.stream()};
     MonotonicTime enough_at_;
     std::string body_ = "{\"events\":[";
+    std::size_t reserved_ = kUnreservedPageBytes;
     std::size_t scanned_ = 0;
     std::size_t scanned_bytes_ = 0;
     std::optional<HttpResponse> refusal_;
