@@ -16,6 +16,7 @@
 #   zones       nine real nodes lose a zone; a simulated cluster of 100 nodes
 #   failover    three machines with a ZooKeeper server each: ten kills and ten silent machines of each kind (needs root)
 #   calm        saturated cores, slow disks and pauses for 30 minutes: no container may move
+#   memory      a server and three nodes in control groups of 512 MiB, under heavy and slow clients (needs root)
 #   soak        a cluster under mild faults for 30 minutes, and a simulated year: nothing may grow
 #   large       events of 1 GiB and long atomic writes (needs 6 GB of memory)
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
@@ -38,7 +39,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions remedies zones failover calm soak large java java_client flink s3 erasure epochs security console http schemas upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions remedies zones failover calm memory soak large java java_client flink s3 erasure epochs security console http schemas upgrade compose kubernetes machines)
 resumes=false
 [[ ${1:-} != --resume ]] || { resumes=true && shift; }
 parts=("$@")
@@ -149,6 +150,10 @@ night_failover() {
 night_calm() {
     scripts/build.sh release millrace millrace_check_history millrace_slow_disk
     python3 -B "$system/cluster/cluster_calm.py"
+}
+night_memory() {
+    scripts/build.sh release millrace
+    TEST_TIER=night may_skip python3 -uB "$system/server/memory_test.py" -v
 }
 night_soak() {
     scripts/build.sh release millrace millrace_check_history

@@ -16,10 +16,11 @@ namespace {
 constexpr std::size_t kKeyMapBytesMin = 1024 * 1024;
 constexpr std::size_t kKeyMapBytesMax = 128 * 1024 * 1024;
 
-BufferPoolOptions pool_options(std::size_t loops) {
+BufferPoolOptions pool_options(std::size_t loops, std::size_t received_bytes_max) {
     constexpr std::size_t kLeastIdleBytes = 4 * 1024 * 1024;
     BufferPoolOptions options;
-    options.idle_bytes_max = std::max(kLeastIdleBytes, options.idle_bytes_max / loops);
+    options.idle_bytes_max =
+        std::max(kLeastIdleBytes, std::min(options.idle_bytes_max, received_bytes_max / 16) / loops);
     return options;
 }
 
@@ -39,7 +40,7 @@ Shard::Shard(Runtime runtime, ShardCommons& commons, std::size_t loop)
     : runtime_{runtime},
       commons_{commons},
       connections_{.received = commons.received,
-                   .pool = BufferPool{pool_options(commons.loops)},
+                   .pool = BufferPool{pool_options(commons.loops, commons.options.received_bytes_max)},
                    .counters = {},
                    .queued_bytes_max = unsent_share(commons, loop),
                    .reserved_bytes = 0,

@@ -88,7 +88,7 @@ std::optional<MemoryLimit> memory_limit(const std::string& root) {
     const std::string meminfo = cgroups::contents_of(root + "/proc/meminfo");
     if (const std::size_t at = meminfo.find("MemTotal:"); at != std::string::npos) {
         const auto kib = cgroups::number_in(std::string_view{meminfo}.substr(at + 9));
-        if (kib) take(*kib * 1024, "/proc/meminfo");
+        if (kib) take(*kib * 1024, kMachineMemory);
     }
     for (const cgroups::Group& group : cgroups::of_this_process("memory", root)) {
         const std::string file = group.directory + (group.unified ? "/memory.max" : "/memory.limit_in_bytes");

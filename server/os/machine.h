@@ -20,6 +20,9 @@ std::vector<std::pair<std::string, std::string>> environment_variables();
 // Reads this process's statistics from `proc`. Blocks, so do not call it on a shard.
 telemetry::ProcessSample sample_process(const std::string& proc = "/proc");
 
+// MemoryLimit::set_by if no control group has a lower limit than the machine.
+inline constexpr const char* kMachineMemory = "/proc/meminfo";
+
 struct MemoryLimit {
     std::uint64_t bytes = 0;
     std::string set_by;  // the file that states the limit

@@ -59,6 +59,20 @@ void return_memory_in_background() {
     (void)mallctl("background_thread", nullptr, nullptr, &is_on, sizeof is_on);
 }
 
+// jemalloc keeps free pages for ten seconds, so the bursts of different pools would add up beyond a budget.
+void return_memory_soon() {
+    if (mallctl == nullptr) return;
+    std::ptrdiff_t milliseconds = 1000;
+    // The first name applies to the arenas of later threads.
+    for (const char* name : {"arenas.dirty_decay_ms", "arena.0.dirty_decay_ms"})
+        (void)mallctl(name, nullptr, nullptr, &milliseconds, sizeof milliseconds);
+}
+
+std::size_t followers_max(const ServerSettings& settings) {
+    return std::min<std::size_t>(settings.memory_shares().followers / MemoryShares::kFollowerBytes,
+                                 descriptor_limit() / 2);
+}
+
 bool wants_second_http_port(const ServerSettings& settings) {
     // The HTTP ports open first, and must not take a port that the user has chosen for another part.
     const auto claims_it = [](const config::SettingBase* setting) {
@@ -95,7 +109,8 @@ int ServerProcess::run(const ServerSettings& settings, const std::optional<std::
     // Logging has its own thread, so that a slow stderr blocks nothing else.
     ThreadPool log_thread{"log", 1};
     log_line::write_in_background(log_thread);
-    check_memory_settings(settings, memory_limit());
+    report_memory(settings, memory_limit());
+    if (settings.memory_shares().budget) return_memory_soon();
     int code = kFailed;
     {
         AsioRuntimeOptions options;
@@ -208,8 +223,8 @@ Task<Result<void>> ServerProcess::start_pages() {
                             .inside = [this](const Endpoint& store) { return assembly_->address_inside(store); },
                             .requests_max = std::max<std::size_t>(1, options.connections_max * 3 / 8),
                             .admitted_max = std::min<std::size_t>(2048, descriptor_limit() / 4),
-                            .memory_bytes = settings_.http_memory->bytes,
-                            .followers_max = std::min<std::size_t>(*settings_.http_followers, descriptor_limit() / 2),
+                            .memory_bytes = settings_.memory_shares().http,
+                            .followers_max = followers_max(settings_),
                             .origins = settings_.origins()});
     }
     if (security_.auth() != nullptr) {

@@ -81,6 +81,11 @@ Result<void> ServerSettings::validate() const {
     if (*journal_batch > ByteSize{journal_file->bytes / 2}) {
         return conflict(journal_batch, journal_file, "a journal batch should fill at most half of a file");
     }
+    if (const std::uint64_t least = least_memory(*this); memory_bytes->bytes != 0 && memory_bytes->bytes < least) {
+        return Error{ErrorCode::kInvalidArgument, memory_bytes.culprit() + ": this server needs at least " +
+                                                      std::to_string(least >> 20) + "MiB" +
+                                                      (http_api->word == "on" ? ", or less with --http-api off" : "")};
+    }
     return ok();
 }
 
@@ -105,7 +110,7 @@ segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
     options.data_directory = data_dir->text;
     options.ports = {segmentstore::data_port({.host = *bind, .port = static_cast<std::uint16_t>(*segmentstore_port)})};
     options.containers = static_cast<std::uint32_t>(*containers);
-    options.cache_bytes = cache->bytes;
+    options.cache_bytes = memory_shares().cache;
     options.journal.file_bytes = journal_file->bytes;
     options.journal.total_bytes_max = journal_total->bytes;
     options.storage_directory = storage_root();
@@ -118,14 +123,14 @@ segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
     options.journal.sync_interval = *journal_sync_interval;
     options.journal.keep_free_bytes = journal_keep_free->bytes;
     options.connections_max = *connections_max;
-    options.admitted_bytes_max = admitted->bytes;
-    options.received_bytes_max = received->bytes;
-    options.unsent_bytes_max = unsent->bytes;
+    options.admitted_bytes_max = memory_shares().admitted;
+    options.received_bytes_max = memory_shares().received;
+    options.unsent_bytes_max = memory_shares().unsent;
     options.send_queue_bytes = send_queue->bytes;
     options.first_frame_limit = *first_frame;
     options.incomplete_limit = *incomplete;
     options.stall_limit = *stall;
-    const std::size_t quarter = table_memory->bytes / 4;
+    const std::size_t quarter = memory_shares().tables / 4;
     options.table_hot_bytes = quarter;
     options.table_engine = keyvalue::make_rocksdb_engine({.cache_bytes = quarter, .write_buffers_bytes = 2 * quarter});
     return options;
@@ -139,8 +144,8 @@ controller::scaling::Options ServerSettings::scaling_options() const {
 
 keyvalue::EngineOptions ServerSettings::engine() const {
     keyvalue::EngineOptions options;
-    options.cache_bytes = keyvalue_cache->bytes;
-    options.write_buffers_bytes = keyvalue_buffers->bytes;
+    options.cache_bytes = memory_shares().keyvalue_cache;
+    options.write_buffers_bytes = memory_shares().keyvalue_buffers;
     return options;
 }
 
@@ -169,18 +174,9 @@ std::vector<std::string> ServerSettings::hosts() const {
     return all;
 }
 
-void check_memory_settings(const ServerSettings& settings, const std::optional<MemoryLimit>& limit) {
-    std::uint64_t sum = 0;
-    std::string names;
-    for (const ServerSettings::Bytes* bound : settings.memory_bounds()) {
-        sum += (*bound)->bytes;
-        names += (names.empty() ? "" : ", ") + bound->name() + " = " + bound->text();
-    }
-    if (!limit || sum <= limit->bytes) return;
-    constexpr std::uint64_t kMiB = 1 << 20;
-    MR_LOG_WARN("the settings allow more memory than is available; under load the kernel may kill the server",
-                {"allowed_mib", sum / kMiB}, {"there_is_mib", limit->bytes / kMiB}, {"says", limit->set_by},
-                {"settings", names});
+const MemoryShares& ServerSettings::memory_shares() const {
+    if (!memory_shares_) memory_shares_ = divide_memory(*this, memory_limit());
+    return *memory_shares_;
 }
 
 }  // namespace millrace::server

@@ -14,6 +14,7 @@
 #include "controller/server/controller.h"
 #include "segmentstore/store/segment_store.h"
 #include "server/os/machine.h"
+#include "server/settings/memory_shares.h"
 #include "server/settings/security_settings.h"
 
 namespace millrace::server {
@@ -195,6 +196,12 @@ struct ServerSettings : config::SettingsSet {
                      "Longest lease that a client may ask for: how long a transaction lives without a ping");
 
     config::Section memory{*this, "Memory"};
+    Bytes memory_bytes{*this,
+                       "memory-bytes",
+                       {0},
+                       "Memory for the whole server, which it divides among the pools that have no setting of their "
+                       "own; with 0, they keep their defaults as far as the Linux container's limit allows",
+                       {.max = ByteSize{1ull << 40}}};
     Bytes cache = bytes_setting("cache-bytes", Store::kCacheBytes, "Size of the in-memory cache of events for readers");
     Bytes admitted =
         bytes_setting("admitted-bytes-max", Store::kAdmittedBytesMax,
@@ -287,13 +294,8 @@ struct ServerSettings : config::SettingsSet {
     segmentstore::SegmentStoreOptions segment_store() const;
     controller::scaling::Options scaling_options() const;
     keyvalue::EngineOptions engine() const;
-    // The settings that limit memory use under load. All other memory use is small.
-    std::vector<const Bytes*> memory_bounds() const {
-        std::vector<const Bytes*> bounds{&cache, &admitted, &received, &unsent, &keyvalue_cache, &keyvalue_buffers};
-        if (http_api->word == "on") bounds.push_back(&http_memory);
-        std::erase_if(bounds, [this](const Bytes* bound) { return find(bound->name()) == nullptr; });
-        return bounds;
-    }
+    // The size of each pool. The first call reads the limit of the control group. REQUIRES: loaded.
+    const MemoryShares& memory_shares() const;
     telemetry::HttpServerOptions http() const;
     // As browsers spell them.
     std::vector<std::string> origins() const;
@@ -308,9 +310,9 @@ protected:
     Number number_setting(std::string name, const TunableNumber& tunable, std::string about);
     Bytes bytes_setting(std::string name, const TunableNumber& tunable, std::string about);
     Time time_setting(std::string name, const TunableTime& tunable, std::string about);
-};
 
-// Warns if the settings allow more memory than the limit, because the kernel would kill the process without a message.
-void check_memory_settings(const ServerSettings& settings, const std::optional<MemoryLimit>& limit);
+private:
+    mutable std::optional<MemoryShares> memory_shares_;
+};
 
 }  // namespace millrace::server

@@ -4,5 +4,5 @@
 millrace_library(standalone
   SOURCES standalone_server.cc
   USES base cluster controller http keyvalue keyvalue_rocksdb metadata_embedded node os process rpc runtime security
-    settings storage_history store telemetry
+    settings storage_history storage_open store telemetry
   UNOPTIMIZED .)

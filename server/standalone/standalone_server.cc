@@ -11,6 +11,7 @@
 #include "controller/server/controller.h"
 #include "segmentstore/storage/history/history_file.h"
 #include "segmentstore/storage/history/storage_history.h"
+#include "segmentstore/storage/open/open_storage.h"
 #include "segmentstore/store/guarded_start.h"
 #include "segmentstore/store/load_reporter.h"
 #include "segmentstore/store/segment_store.h"
@@ -127,6 +128,7 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> StandaloneServer::guard(
     std::unique_ptr<storage::LongTermStorage> opened) {
     const std::string& data = settings_.data_dir->text;
     const std::string& place = opened->place();
+    storage::limit_uploads(*opened, settings_.memory_shares().uploads);
     // A setting that names the directory leads a copy of the server to it too.
     const bool is_inside = settings_.storage_root().empty() &&
                            co_await run_blocking(runtime_.blocking, [&] { return lies_inside(place, data); });

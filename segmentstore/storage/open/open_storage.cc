@@ -43,4 +43,8 @@ Task<Result<std::unique_ptr<LongTermStorage>>> open_storage(Runtime runtime, std
     co_return std::unique_ptr<LongTermStorage>{std::move(*storage)};
 }
 
+void limit_uploads(LongTermStorage& storage, std::uint64_t bytes) {
+    if (auto* const bucket = dynamic_cast<s3::S3Storage*>(&storage)) bucket->limit_uploads(bytes);
+}
+
 }  // namespace millrace::storage

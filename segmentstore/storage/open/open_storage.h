@@ -25,4 +25,8 @@ enum class IfMissing : std::uint8_t { kFail, kFormat };
 Task<Result<std::unique_ptr<LongTermStorage>>> open_storage(Runtime runtime, std::string place,
                                                             IfMissing if_missing = IfMissing::kFail);
 
+// Limits the memory for uploads to S3, and has no effect on a directory. REQUIRES: open_storage() has returned
+// `storage`, and no object has been written yet.
+void limit_uploads(LongTermStorage& storage, std::uint64_t bytes);
+
 }  // namespace millrace::storage

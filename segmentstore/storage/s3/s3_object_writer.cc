@@ -32,7 +32,7 @@ Task<Result<void>> S3ObjectWriter::append(std::vector<Bytes> pieces) {
                                                   std::to_string(ObjectStorage::kMaxObjectBytes) + " bytes"};
     }
     if (!permit_ && size_ + added > kSmallBytes) {
-        permit_.emplace(co_await storage_.large_writers_.take());
+        permit_.emplace(co_await storage_.large_writers_->take());
         parts_.back().reserve(part_bytes);
     }
     for (const Bytes& piece : pieces) {

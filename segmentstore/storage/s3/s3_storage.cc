@@ -27,6 +27,13 @@ S3Storage::~S3Storage() {
     give_up_after(std::chrono::seconds{0});
 }
 
+void S3Storage::limit_uploads(std::uint64_t bytes) {
+    const std::size_t parts = std::max<std::size_t>(2, bytes / bucket_.client().options().part_bytes);
+    const std::size_t writers = std::min(parts, kLargeWriters);
+    large_writers_.emplace(writers);
+    spare_parts_ = std::min(parts - writers, kSpareParts);
+}
+
 Task<Result<std::unique_ptr<S3Storage>>> S3Storage::open(Runtime runtime, Place place, bool format, Options options) {
     const std::uint64_t seed = runtime.random.next();
     auto client =

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "common/runtime/asio/thread_pool.h"
@@ -25,6 +26,9 @@ public:
                                                          Options options = {});
     // Gives the aborts of abandoned uploads a moment to finish.
     ~S3Storage() override;
+
+    // Lowers the memory for the parts of uploads. REQUIRES: no writer exists.
+    void limit_uploads(std::uint64_t bytes);
 
     const StorageId& id() const override { return id_; }
     const std::string& place() const override { return place_; }
@@ -87,7 +91,7 @@ private:
     const std::string place_;
     StorageId id_{};
     std::unique_ptr<ServerClaim> claim_;  // set before the first write of a standalone server
-    Permits large_writers_{kLargeWriters};
+    std::optional<Permits> large_writers_{std::in_place, kLargeWriters};
     std::size_t spare_parts_ = kSpareParts;
     MonotonicTime short_until_;
     // Separate threads keep slow uploads from delaying readers, and both from delaying the checks of the mark.

@@ -13,6 +13,7 @@
 #include "common/telemetry/log.h"
 #include "controller/cluster/cluster_changes.h"
 #include "segmentstore/storage/history/storage_history.h"
+#include "segmentstore/storage/open/open_storage.h"
 #include "server/frontend/version.h"
 #include "server/migrate/copy_keeper.h"
 #include "server/node/cluster_node.h"
@@ -56,6 +57,7 @@ NodeBookieOptions bookie_options(const NodeSettings& settings, const records::Cl
     options.store.quota_bytes = settings.journal_total->bytes;
     options.store.keep_free_bytes = settings.journal_keep_free->bytes;
     options.store.gather_max = *settings.bookie_gather;
+    options.store.memory_bytes = settings.memory_shares().bookie;
     options.listen = {*settings.bind, port_of(settings.ledger_port)};
     options.log = cluster::to_log_kind(shared.log());
     if (settings.log.given() && settings.log->word != to_string(options.log)) {
@@ -158,6 +160,7 @@ Task<Result<void>> NodeServer::start() {
     co_await agreement_.start(id);
     MR_LOG_INFO("joined the cluster", {"zookeeper", *settings_.zookeeper}, {"node", id});
     if (joined.storage) {
+        storage::limit_uploads(*joined.storage, settings_.memory_shares().uploads);
         co_await joined.storage->keep_space(kStorageReserve, kStorageKeepFree);
         MR_CO_TRY_VOID(co_await guard_storage(joined, id));
     }

@@ -1,0 +1,224 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Servers with default settings survive heavy and slow clients in a control group of 512 MiB.
+
+The test makes its groups below its own, and skips where it may not. TEST_TIER=night adds each load alone and all
+together, on a standalone server and on three nodes. It prints the highest resident memory of each case.
+"""
+
+import contextlib
+import http.client
+import json
+import os
+import re
+import select
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from lib import tiers
+from lib.harness import PATIENCE_S, Server, SystemTest, connect, succeed, wait_for
+from lib.nodes import ClusterCase
+from lib.raw_frames import Connection
+
+MIB = 1 << 20
+LIMIT = 512 * MIB
+EVENT = 8_000_000
+SEGMENTS = 16
+# How long slow clients read nothing, if no other load runs.
+STALL_S = 10
+
+
+class Group:
+    """A control group with a limit on memory, and without swap."""
+
+    def __init__(self, name):
+        own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
+        if "memory" in own:
+            self.path = Path(f"/sys/fs/cgroup/memory{own['memory']}", name)
+            limit, swap = "memory.limit_in_bytes", ("memory.swappiness", "0")
+        else:
+            self.path = Path(f"/sys/fs/cgroup{own.get('', '/')}", name)
+            limit, swap = "memory.max", ("memory.swap.max", "0")
+        try:
+            self.path.mkdir()
+        except OSError as error:
+            raise unittest.SkipTest(f"cannot make a control group: {error}") from error
+        if not (self.path / limit).exists():
+            self.close()
+            raise unittest.SkipTest(f"{self.path.parent} does not pass the memory controller on")
+        (self.path / limit).write_text(str(LIMIT))
+        if (self.path / swap[0]).exists():
+            (self.path / swap[0]).write_text(swap[1])
+        self.prefix = ("sh", "-ec", 'echo $$ >"$0"; exec "$@"', str(self.path / "cgroup.procs"))
+
+    def close(self):
+        self.path.rmdir()
+
+
+class Loads:
+    """The cases. A subclass starts `servers`, of which the first gets all HTTP requests, and sets `controller`."""
+
+    def group(self, number):
+        group = Group(f"{os.path.basename(self.directory)}-{number}")
+        self.addCleanup(group.close)
+        return group
+
+    def command(self, *words):
+        return succeed(*map(str, words), controller=self.controller)
+
+    def prepare(self):
+        self.command("scope", "create", "m")
+        self.command("stream", "create", "m/wide", "--segments", SEGMENTS)
+        self.command("stream", "create", "m/zeros")
+        # JSON spells each of these bytes in six.
+        self.append("zeros", bytes(EVENT))
+        self.clients = self.enterContext(contextlib.ExitStack())
+
+    def ask(self, method, target, body=None):
+        """Returns the body of the first answer that is no refusal of a busy server."""
+
+        def attempt():
+            with contextlib.closing(http.client.HTTPConnection(self.servers[0].http, timeout=PATIENCE_S)) as client:
+                try:
+                    client.request(method, f"/api/v1/streams/m/{target}", body)
+                    reply = client.getresponse()
+                    answer = reply.read()
+                except ConnectionError:  # a refusal can arrive before the body has left
+                    self.check_alive()
+                    return None
+            self.assertIn(reply.status, (200, 429, 503, 504), answer[:200])
+            return reply.status == 200 and answer
+
+        return wait_for(attempt, f"an answer to {method} {target}", pause_s=0.2)
+
+    def append(self, stream, body):
+        self.ask("POST", f"{stream}/events", body)
+
+    def stall(self, target):
+        """Sends a request, and never reads the reply."""
+        client = self.clients.enter_context(connect(self.servers[0].http))
+        client.sendall(f"GET /api/v1/streams/m/{target} HTTP/1.1\r\nHost: {self.servers[0].http}\r\n\r\n".encode())
+        return client
+
+    def bulk_write(self, events=1_000_000):
+        self.command("bench", "write", "m/wide", "--events", events, "--size", 1000, "--writers", 4)
+
+    def large_events(self):
+        self.command("bench", "write", "m/wide", "--events", 96, "--size", EVENT, "--writers", 16)
+
+    def http_appends(self):
+        with ThreadPoolExecutor(16) as pool:
+            list(pool.map(self.append, ["wide"] * 48, [os.urandom(EVENT)] * 48))
+
+    def slow_readers(self):
+        self.bulk_write(100_000)
+        for server in self.servers:
+            for _ in range(100):
+                reader = self.clients.enter_context(contextlib.closing(Connection(server.segmentstore)))
+                for number in range(4 * SEGMENTS):
+                    reader.ask_read(f"m/wide/{number % SEGMENTS}.#epoch.0", 0, 2 * MIB)
+
+    def slow_followers(self):
+        for number in range(100):
+            self.stall(f"{'wide' if number % 2 else 'zeros'}/follow?from=head")
+
+    def slow_pages(self):
+        return [self.stall("zeros/page") for _ in range(24)]
+
+    def check_alive(self):
+        for server in self.servers:
+            self.assertIsNone(server.process.poll(), f"{server.directory} has ended: {server.log_tail()}")
+
+    def check_survival(self):
+        self.check_alive()
+        self.clients.close()
+        self.assertEqual(json.loads(self.ask("GET", "zeros/page"))["events"][0]["text"], "\0" * EVENT)
+        self.append("wide", b"the server still works")
+        self.check_alive()
+        peaks = []
+        for server in self.servers:
+            self.assertIn("budget_mib=512", server.logged("the pools follow a memory budget.*")[0])
+            status = Path(f"/proc/{server.process.pid}/status").read_text()
+            peaks.append(int(re.search(r"VmHWM:\s+(\d+) kB", status)[1]) // 1024)
+        print(f"{self.id()}: at most {peaks} MiB resident", flush=True)
+
+    def check_slow_pages(self):
+        waiting = self.slow_pages()
+        wait_for(lambda: len(select.select(waiting, [], [], 0)[0]) == len(waiting), "all answers", pause_s=0.2)
+        self.check_alive()
+        statuses = {client.recv(12) for client in waiting}
+        self.assertIn(b"HTTP/1.1 200", statuses)
+        self.assertLessEqual(statuses, {b"HTTP/1.1 200", b"HTTP/1.1 429"})
+        self.check_survival()
+
+    @tiers.night
+    def test_bulk_write(self):
+        self.bulk_write()
+        self.check_survival()
+
+    @tiers.night
+    def test_large_events(self):
+        self.large_events()
+        self.check_survival()
+
+    @tiers.night
+    def test_http_appends(self):
+        self.http_appends()
+        self.check_survival()
+
+    @tiers.night
+    def test_slow_readers(self):
+        self.slow_readers()
+        time.sleep(STALL_S)
+        self.check_survival()
+
+    @tiers.night
+    def test_slow_followers(self):
+        self.slow_followers()
+        self.bulk_write(100_000)
+        time.sleep(STALL_S)
+        self.check_survival()
+
+    @tiers.night
+    def test_all_together(self):
+        self.slow_readers()
+        self.slow_followers()
+        self.slow_pages()
+        with ThreadPoolExecutor(3) as pool:
+            for load in [pool.submit(load) for load in (self.bulk_write, self.large_events, self.http_appends)]:
+                load.result()
+        self.check_survival()
+
+
+class StandaloneTest(Loads, SystemTest):
+    def setUp(self):
+        super().setUp()
+        server = Server(self.path("data"))
+        server.prefix = self.group(0).prefix
+        self.addCleanup(server.close)
+        self.servers, self.controller = [server.start()], server.controller
+        self.prepare()
+
+    def test_slow_pages(self):
+        self.check_slow_pages()
+
+
+@tiers.night
+class NodesTest(Loads, ClusterCase):
+    def setUp(self):
+        super().setUp()
+        groups = [self.group(number) for number in range(3)]
+        nodes = self.cluster(session_s=10)
+        self.servers, self.controller = list(nodes.nodes.values()), nodes.controllers
+        for node, group in zip(self.servers, groups, strict=True):
+            node.prefix = group.prefix
+        nodes.start()
+        self.prepare()
+
+    def test_slow_pages(self):
+        self.check_slow_pages()
+
+
+if __name__ == "__main__":
+    unittest.main()
