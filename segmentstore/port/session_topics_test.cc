@@ -70,6 +70,40 @@ TEST_F(SessionTopicsTest, CreatesAndConfiguresAPartitionFromLevel4On) {
     EXPECT_THAT(take_one<wire::ErrorMessage>(client_).message, HasSubstr("no partition"));
 }
 
+// The token "user" may change any segment, and only "node" covers everything.
+struct TwoTokens final : TokenVerifier {
+    struct Holder final : Principal {
+        bool may(Permission, std::string_view segment) const override { return node || !segment.empty(); }
+        WallTime expires() const override { return WallTime{1'000'000h}; }
+        bool is_node() const override { return node; }
+        std::string_view user() const override { return "somebody"; }
+        bool node = false;
+    };
+    Result<std::shared_ptr<const Principal>> verify(std::string_view token) const override {
+        const auto holder = std::make_shared<Holder>();
+        holder->node = token == "node";
+        return std::shared_ptr<const Principal>{holder};
+    }
+};
+
+TEST_F(SessionTopicsTest, AUserWhoMayWriteCannotCreateOrConfigureAPartition) {
+    end_connections();
+    const TwoTokens tokens;
+    options_.tokens = &tokens;
+    Connected& client = connect();
+    wire::CreatePartitionSegment create = creation();
+    create.delegation_token = "user";
+    send(client, create);
+    (void)take_one<wire::AuthTokenCheckFailed>(client);
+    create.delegation_token = "node";
+    send(client, create);
+    (void)take_one<wire::SegmentCreated>(client);
+    send(client, wire::UpdatePartition{kRequest, kSegment, "user", {.version = 1, .compacts = true}});
+    (void)take_one<wire::AuthTokenCheckFailed>(client);
+    EXPECT_FALSE(container_->partitions().find(kSegment)->spec.settings.compacts);
+    end_connections();
+}
+
 TEST_F(SessionTopicsTest, AppendsAndReadsUseEventPositions) {
     create_topic();
     produce(records_);
@@ -123,6 +157,21 @@ TEST_F(SessionTopicsTest, TruncatesInsideABatchAndNeverInsideARecord) {
     log_.hold(false);
     (void)take_one<wire::SegmentTruncated>(client_);
     EXPECT_EQ(container_->partitions().find(kSegment)->start.number(), 4);
+}
+
+TEST_F(SessionTopicsTest, ATruncationAtADamagedBatchStopsAtTheMarkBefore) {
+    create_topic();
+    produce(records_);
+    world_.run_for(2h);
+    container::CheckedBatch batch = topics::as_batch(records_, kafka::Compression::kGzip);
+    std::string damaged{as_text(batch.bytes.view())};
+    damaged[kafka::kBatchHeaderBytes] ^= 1;
+    batch.bytes = Bytes::copy_of(damaged);
+    (void)container_->produce(kSegment, batch);
+    send(client_, truncation(std::ssize(events_) + 1));
+    (void)take_one<wire::SegmentTruncated>(client_);
+    EXPECT_EQ(info().start_offset, std::ssize(events_));
+    EXPECT_THAT(bad_reads_, ::testing::ElementsAre(HasSubstr("stops at an earlier record")));
 }
 
 TEST_F(SessionTopicsTest, CommitsTransactionsAndLargeEvents) {

@@ -91,14 +91,17 @@ Task<void> TopicRequests::truncate(ContainerHandle container, topics::SegmentHan
                                    std::int64_t position) {
     const Permits::Permit permit = co_await lookups_.take();
     if (replies_.stopped()) co_return;
-    const Result<topics::TopicCut> cut =
-        co_await topics::find_cut(*container, segment, topics::EventPosition{position});
+    Result<topics::TopicCut> cut = co_await topics::find_cut(*container, segment, topics::EventPosition{position});
     if (replies_.stopped()) co_return;
     const Asked asked{request, segment->name, position};
     if (container->stopped() || shared_.containers.is_paused(container->id()))
         co_return replies_.send(wrong_host(asked));
+    // The controller would repeat the request for ever, and meanwhile nobody could delete the damaged stream.
+    if (!cut && cut.error().is(ErrorCode::kCorrupt)) {
+        shared_.pressure.report_bad_read(Error{cut.error()}.while_doing("a truncation stops at an earlier record"));
+        cut = topics::known_cut_before(*segment, topics::EventPosition{position});
+    }
     if (!cut) {
-        if (cut.error().is(ErrorCode::kCorrupt)) shared_.pressure.report_bad_read(cut.error());
         co_return replies_.send(error_message(
             request, segment->name, "cannot find the place to truncate: " + cut.error().detail(), kUnspecifiedError));
     }

@@ -3,6 +3,7 @@
 
 #include "common/limits/tenants.h"
 #include "segmentstore/tables/tables.h"
+#include "segmentstore/topics/stored_frames.h"
 
 namespace millrace::segmentstore {
 
@@ -24,6 +25,8 @@ std::int64_t add_segments(const container::Container& container, const tables::T
         if (!is_limited(scope)) continue;
         std::optional<std::int64_t> bytes = segment->admitted.length - segment->admitted.start_offset;
         if (segment->policy.is_table() && tables != nullptr) bytes = tables->bytes_of(*segment);
+        if (const auto front = segment->topic ? topics::front_of(container, *segment) : nullptr)
+            bytes = bytes.value_or(0) + front->live_bytes();
         complete = complete && bytes.has_value();
         if (bytes.value_or(0) <= 0) continue;
         usage.scopes[std::string{scope}].add(static_cast<std::uint64_t>(*bytes), limits::holds_state(segment->name));

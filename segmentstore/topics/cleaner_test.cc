@@ -143,6 +143,31 @@ TEST_F(CleanerTest, AnErasureCoversRecordsThatCameDuringACleaning) {
     EXPECT_EQ(records_left(), 2u);
 }
 
+TEST_F(CleanerTest, FindsTheReplacedRecordsInTheRestOfACutBatch) {
+    start({.compacts = true});
+    const auto records_left = [this] {
+        const std::int64_t position = frames().end.event.number();
+        produce({{"cut", "1"}, {"key", "2"}, {"key", "3"}});
+        truncate_at(position + 1);
+        clean();
+        return offsets().size();
+    };
+    EXPECT_EQ(records_left(), 1u);
+    const sim::ScopedMutant mutant{"topics.cut_batch_counts_as_clean"};
+    EXPECT_EQ(records_left(), 2u);
+}
+
+TEST_F(CleanerTest, AFullMapOfKeysOnlyCostsMoreCleanings) {
+    cleaning.key_map_bytes = 10 * 32;
+    start({.compacts = true});
+    for (int i = 0; i < 60; ++i) produce({{std::to_string(i % 30), "value"}});
+    const std::uint64_t before = cleanings();
+    clean();
+    EXPECT_GE(cleanings() - before, 6u);
+    EXPECT_EQ(offsets().size(), 30u);
+    EXPECT_EQ(offsets().front(), 30);
+}
+
 TEST_F(CleanerTest, DropsNothingOnceCompactionIsTurnedOff) {
     start({.compacts = true});
     produce({{"key", "1"}, {"key", "2"}});

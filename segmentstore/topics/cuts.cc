@@ -77,4 +77,11 @@ Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle s
     return cut_at(container, std::move(segment), offset);
 }
 
+TopicCut known_cut_before(const container::Segment& segment, EventPosition position) {
+    const container::SegmentFrames& frames = frames_of(segment);
+    const container::MarkSearch search = frames.search(position);
+    return search.done() || search.from().stored == frames.start.frame.stored ? frames.start
+                                                                              : TopicCut::at(search.from());
+}
+
 }  // namespace millrace::topics

@@ -14,5 +14,7 @@ namespace millrace::topics {
 Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle segment, EventPosition position);
 // Finds the cut before the first record at or above the offset.
 Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle segment, RecordOffset offset);
+// The latest cut at or before the position that needs no read. Use it if the frames or the index there are lost.
+TopicCut known_cut_before(const container::Segment& segment, EventPosition position);
 
 }  // namespace millrace::topics

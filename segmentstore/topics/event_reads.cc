@@ -21,6 +21,8 @@ using container::ReadStatus;
 // A read that has this much is answered, instead of waiting for another load.
 constexpr std::size_t kEventsEnough = 256 * 1024;
 constexpr std::size_t kEventsAheadMin = 64 * 1024;
+// Kafka's default limit on a batch is a little above 1 MiB.
+constexpr std::size_t kLargeLoadBytes = 1100 * 1024;
 // A read starts again this often when a cleaner or a truncation overtakes it. Then the client asks again.
 constexpr int kEventReadAttempts = 4;
 
@@ -249,7 +251,12 @@ Task<ReadOutcome> EventReads::read_back(ContainerHandle container, SegmentHandle
             spot = Spot{found ? *found : TopicPlace{}};
         }
         Conversion conversion{*this, container->id(), frames, *spot, position, length};
-        while (loaded && !conversion.run() && conversion.size() < kEventsEnough) loaded = co_await frames.load();
+        std::optional<Permits::Permit> large_load;
+        while (loaded && !conversion.run() && conversion.size() < kEventsEnough) {
+            if (!large_load && frames.lacking_bytes() > std::max(length, kLargeLoadBytes))
+                large_load.emplace(co_await large_loads_->take());
+            loaded = co_await frames.load();
+        }
         // A truncation may have committed during a load.
         if (auto outcome = without_frames(*container, segment, position)) co_return std::move(*outcome);
         // If there is an error, the next read reports it.

@@ -7,7 +7,9 @@
 
 #include <cstddef>
 #include <list>
+#include <memory>
 
+#include "common/runtime/permits.h"
 #include "segmentstore/topics/places.h"
 #include "segmentstore/topics/stored_frames.h"
 
@@ -45,6 +47,8 @@ private:
 
     Places places_;
     kafka::Decompressor decompressor_;
+    // A read's caller reserves only its length, so few reads at a time may load a batch that is larger.
+    std::unique_ptr<Permits> large_loads_ = std::make_unique<Permits>(2);
     std::list<LargeBatch> large_;  // the one that was used last comes first
 };
 

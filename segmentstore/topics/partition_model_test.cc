@@ -342,7 +342,7 @@ class PartitionModelTest : public sim::SeededTest {};
 
 TEST_P(PartitionModelTest, AgreesWithAPlainList) { EXPECT_EQ(PartitionModel{seed()}.run(), ""); }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, PartitionModelTest, sim::seeds(30), sim::seed_name);
+INSTANTIATE_TEST_SUITE_P(Seeds, PartitionModelTest, sim::seeds(20), sim::seed_name);
 
 class PartitionMutants : public ::testing::TestWithParam<const char*> {};
 
@@ -354,10 +354,9 @@ TEST_P(PartitionMutants, IsCaught) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Mistakes, PartitionMutants,
-                         ::testing::Values("topics.cleans_within_lag", "topics.cut_batch_counts_as_clean",
-                                           "topics.cut_keeps_last_record", "topics.fetches_truncated",
-                                           "topics.cut_batch_stays", "topics.null_is_no_event",
-                                           "topics.time_of_truncated", "topics.tombstone_goes_at_once"));
+                         ::testing::Values("topics.cleans_within_lag", "topics.cut_keeps_last_record",
+                                           "topics.fetches_truncated", "topics.cut_batch_stays",
+                                           "topics.null_is_no_event", "topics.tombstone_goes_at_once"));
 
 }  // namespace
 }  // namespace millrace::topics

@@ -119,6 +119,31 @@ TEST_F(TopicReadsTest, ALookupInALongHistoryReadsFewObjects) {
     }
 }
 
+TEST_F(TopicReadsTest, TheGreatestTimestampIsNotThatOfATruncatedRecord) {
+    start();
+    produce({{"a", "1", 900}, {"b", "2", 100}, {"c", "3", 300}, {"d", "4", 300}});
+    truncate_at(1);
+    const auto latest = [this] { return world.run([this] { return Partitions::find_latest_time(container, kName); }); };
+    EXPECT_EQ(latest().offset, 2);
+    const sim::ScopedMutant mutant{"topics.time_of_truncated"};
+    EXPECT_NE(latest().offset, 2);
+}
+
+TEST_F(TopicReadsTest, ManyColdReadersOfALargeBatchLoadItInTurns) {
+    start();
+    produce({{"key", std::string(3 << 20, 'v')}});
+    make_cold();
+    int left = 6;
+    for (int reader = 0; reader < 6; ++reader) {
+        world.spawn([&, reader]() -> Task<void> {
+            const container::ReadOutcome outcome = co_await reading(reader * 100 + 8, 4);
+            EXPECT_EQ(bytes_of(outcome), "vvvv");
+            --left;
+        });
+    }
+    EXPECT_TRUE(world.run_until([&] { return left == 0; }, 1min));
+}
+
 TEST_F(TopicReadsTest, WakesAWaitingConsumerForRecordsAndAtTheEnd) {
     start();
     for (int round = 0; round < 3; ++round) {

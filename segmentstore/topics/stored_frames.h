@@ -62,6 +62,7 @@ public:
 
     // Keeps loads from reading ahead beyond this position. In a quiet topic, each few frames cost one object.
     void read_ahead_until(std::optional<StoredPosition> end) { ahead_until_ = end; }
+    std::size_t lacking_bytes() const { return lacking_bytes_; }
     // Errors: kNotFound (the bytes were truncated or replaced: look again); kClosed; kCancelled (the log does not
     // answer); kCorrupt; those of long-term storage.
     Task<Result<void>> load();
