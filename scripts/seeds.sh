@@ -16,6 +16,7 @@
 #   groups          reader groups under scales, joins, and crashes of readers and servers
 #   merges          merges of segments among truncations, tiering and crashes
 #   tables          table segments through crashes and takeovers, checked for linearizability
+#   topics          a partition among truncations, cleanings and crashes, compared with a plain list
 #   transactions    all or none, once and in order, on one server and in a cluster
 #   history         streams that drop old epochs, with crashes and a feature level that rises
 #   tls             damaged TLS handshakes at a listener
@@ -40,6 +41,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [groups]=tests/endtoend/groups/millrace_sim_groups_test
     [merges]=segmentstore/container/millrace_container_merges_test
     [tables]=segmentstore/tables/millrace_table_segments_test
+    [topics]=segmentstore/topics/millrace_topics_test
     [transactions]=tests/endtoend/sim/millrace_sim_transactions_test
     [history]=controller/millrace_controller_workflow_test
     [timelines]=tests/endtoend/sim/millrace_sim_timelines_test
@@ -48,7 +50,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [endtoend]=tests/endtoend/sim/millrace_sim_endtoend_test [ledger]=tests/model/ledger/millrace_ledger_model)
 # Earlier versions had a workload of this name for every fault of the simulator. The cluster meets them now.
 wanted=("${@/#echo/cluster}")
-((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster timelines losses old-logs past groups merges tables transactions history tls ledger)
+((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster timelines losses old-logs past groups merges tables topics transactions history tls ledger)
 programs=()
 for name in "${wanted[@]}"; do
     [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is not a workload. Choose from: ${!known[*]}."

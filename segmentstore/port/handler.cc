@@ -119,7 +119,8 @@ void Handler::take(PartitionRequest request) {
         if (refuse(held.asked(), held.permit, held.place, message_for(why))) return;
         std::visit([this](const auto& message) { topics_.on(message); }, held.message);
     };
-    if (!held_.has_to_wait(PartitionRequest::kKind, place)) return answer(Hindrance::kNone);
+    if (!held_.has_to_wait(PartitionRequest::kKind, place) && !held_.must_recall(place, subject.segment, {}))
+        return answer(Hindrance::kNone);
     held_.hold(PartitionRequest::kKind, place, bytes, std::move(answer), std::move(subject));
 }
 
