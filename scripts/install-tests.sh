@@ -47,6 +47,8 @@ install_jars "Java's formatter and linter" client/java/lint/pom.xml java-lint
 install_jars "Apache Avro for Java" tests/system/schemas/avro_java/pom.xml avro-java
 install_jars "Kafka's Java client 4" tests/system/kafka/java/pom.xml kafka-java
 install_jars "Kafka's Java client 3" tests/system/kafka/java3/pom.xml kafka-java3
+install_jars "Kafka's tools 4" tests/system/kafka/tools/pom.xml kafka-tools
+install_jars "Kafka's tools 3" tests/system/kafka/tools3/pom.xml kafka-tools3
 
 # Debian has no library for server-sent events.
 http_clients=(requests==2.32.5 sseclient-py==1.9.0)

@@ -83,7 +83,7 @@ class Server:
 
     COMMAND = ("standalone",)
 
-    READY = re.compile(r"^ready controller=(\S+) segmentstore=(\S+) http=(\S+)\n$")
+    READY = re.compile(r"^ready controller=(\S+) segmentstore=(\S+) http=(\S+)(?: kafka=\S+)?\n$")
 
     def __init__(self, directory, *options, ports=(0, 0, 0)):
         self.directory = directory
@@ -217,7 +217,7 @@ class Node(Server):
     """A node of a cluster."""
 
     COMMAND = ("node",)
-    READY = re.compile(r"^ready controller=(\S+) segmentstore=(\S+) http=(\S+)(?: bookie=\S+)?\n$")
+    READY = re.compile(r"^ready controller=(\S+) segmentstore=(\S+) http=(\S+)(?: bookie=\S+)?(?: kafka=\S+)?\n$")
 
     def health(self):
         if self.secrets:
