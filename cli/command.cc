@@ -10,6 +10,7 @@
 #include "cli/settings_options.h"
 #include "common/base/error_reasons.h"
 #include "common/base/text.h"
+#include "common/model/topic.h"
 #include "common/runtime/network.h"
 #include "common/telemetry/log_format.h"
 #include "server/os/files.h"
@@ -114,6 +115,8 @@ int fail(const CommandLine& line, const Error& error) {
 }
 
 int fail_usage(const CommandLine& line, const Error& error) {
+    // The lookup of a topic's name needs the server.
+    if (error.is(ErrorReason::kControllerAway)) return fail(line, error);
     std::cerr << "millrace " << line.command << ": " << error.detail() << "\nSee 'millrace " << line.command
               << " --help'." << std::endl;
     return kUsage;
@@ -124,6 +127,23 @@ void remark(const CommandLine& line, const std::string& sentence) {
 }
 
 Result<std::unique_ptr<Client>> connect(const CommandLine& line) { return Client::create(line.client.options); }
+
+Result<StreamName> parse_stream_name(const CommandLine& line, const std::string& text) {
+    Result<StreamName> name = StreamName::parse(text);
+    const std::size_t slash = text.find('/');
+    // A leading '_' marks the system's own streams.
+    if (name || slash == std::string::npos || text[slash + 1] == '_') return name;
+    const std::string topic = text.substr(slash + 1);
+    Result<StreamName> stream = StreamName::parse(text.substr(0, slash + 1) + stream_of_topic(topic));
+    if (!stream) return name;
+    MR_TRY(const auto client, connect(line));
+    // Without this check, a typing error could delete the stream that has '.' in those places.
+    const Result<StreamConfig> config = client->streams().configuration(*stream);
+    if (!config && !config.error().is(ErrorCode::kNotFound)) return config.error();
+    if (config && config->topic == topic) return stream;
+    return Error{name.error().code(),
+                 name.error().detail() + ". Only a topic's name may have _, and no topic has this name"};
+}
 
 bool print_line(const CommandLine& line, std::string_view text) {
     auto written = write_all(kStandardOutput, std::string{text} + "\n");

@@ -63,10 +63,12 @@ int fail_usage(const CommandLine& line, const Error& error);
 void remark(const CommandLine& line, const std::string& sentence);
 
 Result<std::unique_ptr<Client>> connect(const CommandLine& line);
+// Parses SCOPE/STREAM. Also accepts the exact name of a topic, and asks the server if that has a '_'.
+Result<StreamName> parse_stream_name(const CommandLine& line, const std::string& text);
 // Parses a stream's name, connects, and calls `act` with a manager. Most stream commands use this.
 template <class Act>
 int with_stream(const CommandLine& line, const std::string& text, Act act) {
-    const auto name = StreamName::parse(text);
+    const auto name = parse_stream_name(line, text);
     if (!name) return fail_usage(line, name.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());

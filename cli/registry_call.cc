@@ -2,6 +2,7 @@
 #include "cli/registry_call.h"
 
 #include "cli/controller_call.h"
+#include "client/streams/topic_calls.h"
 #include "common/base/error_reasons.h"
 #include "common/schema/registry_terms.h"
 
@@ -33,10 +34,22 @@ Result<std::int32_t> parse_schema_version(const std::string& text) {
     return schema::invalid(schema::shown(text) + " is no version: use a number from 1, or latest");
 }
 
+Result<std::string> subject_of(const CommandLine& line, const StreamName& stream) {
+    Result<std::string> name = stream.stream;
+    // Only such a stream can be a topic of another name, so the others need no connection.
+    if (stream.stream.find('.') != std::string::npos) {
+        MR_TRY_VOID(with_controllers(line, [&](Runtime, client::ControllerClient& controllers) -> Task<void> {
+            name = co_await client::schema_name_of(controllers, stream);
+        }));
+    }
+    MR_TRY_VOID(name);
+    return schema::subject_of_stream(*name);
+}
+
 Result<StreamSchema> fetch_stream_schema(const CommandLine& line, const StreamName& stream, std::int32_t version) {
     records::SchemaRequest request;
     request.set_scope(stream.scope);
-    request.set_subject(schema::subject_of_stream(stream.stream));
+    MR_TRY(*request.mutable_subject(), subject_of(line, stream));
     request.set_action(records::SchemaRequest::GET_VERSION);
     request.set_number(version);
     const Result<records::SchemaReply> reply = call_registry(line, request);

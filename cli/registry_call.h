@@ -22,6 +22,9 @@ Result<records::SchemaReply> call_registry(const CommandLine& line, const record
 // Takes a number or "latest".
 Result<std::int32_t> parse_schema_version(const std::string& text);
 
+// A topic's subject has its exact name, as Kafka's serializers expect.
+Result<std::string> subject_of(const CommandLine& line, const StreamName& stream);
+
 struct StreamSchema {
     schema::SchemaId id = 0;
     std::shared_ptr<const schema::Schema> parsed;

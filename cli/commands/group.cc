@@ -127,7 +127,7 @@ struct GroupCommand {
 
 private:
     Result<StreamName> parse_stream(const std::string& text) const {
-        return StreamName::parse(text.find('/') == std::string::npos ? name.scope + "/" + text : text);
+        return parse_stream_name(line, text.find('/') == std::string::npos ? name.scope + "/" + text : text);
     }
 
     // Starts each stream at its stored position and a recreated one at its head, and leaves out deleted ones.

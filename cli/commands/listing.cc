@@ -29,6 +29,7 @@ struct Listing {
     std::vector<std::string> header;
     std::function<Result<std::vector<std::string>>(Client&, const std::string& scope)> names;
     std::function<Result<ListedDetails>(Client&, const std::string& scope, const std::string& name)> details;
+    std::vector<std::string> rare_header{};  // further columns, which appear only if an item has cells for them
 };
 
 struct ListedItem {
@@ -99,6 +100,10 @@ int print_listing(const CommandLine& line, const ListWords& words, const Listing
         if (!failed) failed = Error{item.details.error()}.while_doing(rows.back().front());
         rows.back().resize(listing.header.size(), "?");
     }
+    if (std::ranges::any_of(rows, [&](const auto& row) { return row.size() > listing.header.size(); })) {
+        rows.front().insert(rows.front().end(), listing.rare_header.begin(), listing.rare_header.end());
+        for (auto& row : rows) row.resize(rows.front().size(), "-");
+    }
     if (!print_line(line, line.json() ? server::json_text({{listing.noun + "s", json}}) : format_table(rows)))
         return kFailed;
     return failed ? fail(line, *failed) : kDone;
@@ -115,6 +120,18 @@ Result<ListedDetails> stream_details(Client& client, const std::string& scope, c
         details.fields["stored_bytes"] = storage->live_bytes;
         details.cells.back() = rounded_size(static_cast<double>(storage->live_bytes));
     }
+    if (!stream.topic) return details;
+    std::uint64_t offsets = 0;
+    bool is_known = true;
+    for (const PartitionDescription& one : stream.topic->partitions) {
+        is_known = is_known && one.start_offset && one.end_offset;
+        if (is_known) offsets += static_cast<std::uint64_t>(*one.end_offset - *one.start_offset);
+    }
+    const std::size_t partitions = stream.topic->partitions.size();
+    details.fields.update({{"topic", stream.topic->name}, {"partitions", partitions}, {"offsets", nullptr}});
+    if (is_known) details.fields["offsets"] = offsets;
+    details.cells.insert(details.cells.end(),
+                         {stream.topic->name, with_commas(partitions), is_known ? with_commas(offsets) : "?"});
     return details;
 }
 
@@ -154,7 +171,9 @@ void add_long_flag(CLI::App& command, ListWords& words) {
 
 int list_streams_in_detail(const CommandLine& line, const ListWords& words) {
     const auto names = [](Client& client, const std::string& scope) { return client.streams().list_streams(scope); };
-    return print_listing(line, words, {"stream", {"STREAM", "STATE", "SEGMENTS", "SIZE"}, names, stream_details});
+    return print_listing(
+        line, words,
+        {"stream", {"STREAM", "STATE", "SEGMENTS", "SIZE"}, names, stream_details, {"TOPIC", "PARTITIONS", "OFFSETS"}});
 }
 
 int list_groups_in_detail(const CommandLine& line, const ListWords& words) {

@@ -82,13 +82,13 @@ Result<void> add_schema_reference(std::string_view text, records::SchemaRecord& 
     return ok();
 }
 
-Result<SchemaRequest> schema_request(const SchemaArguments& arguments, bool needs_subject) {
+Result<SchemaRequest> schema_request(const CommandLine& line, const SchemaArguments& arguments, bool needs_subject) {
     SchemaRequest request;
     if (arguments.target.find('/') != std::string::npos) {
-        MR_TRY(const StreamName stream, StreamName::parse(arguments.target));
+        MR_TRY(const StreamName stream, parse_stream_name(line, arguments.target));
         if (arguments.subject) return schema::invalid("--subject goes with a scope, not with a stream");
         request.set_scope(stream.scope);
-        request.set_subject(schema::subject_of_stream(stream.stream));
+        MR_TRY(*request.mutable_subject(), subject_of(line, stream));
     } else {
         MR_TRY_VOID(check_user_name("scope", arguments.target));
         if (needs_subject && !arguments.subject)
@@ -233,8 +233,10 @@ void add_schema_commands(CLI::App& root, CommandLine& line) {
         command->footer(footer);
         command->callback([&line, arguments, action, needs_subject] {
             line.action = [&line, arguments, action, needs_subject]() -> int {
-                Result<SchemaRequest> request = schema_request(*arguments, needs_subject);
-                if (!request) return fail_usage(line, request.error());
+                Result<SchemaRequest> request = schema_request(line, *arguments, needs_subject);
+                if (!request && request.error().is(ErrorCode::kInvalidArgument))
+                    return fail_usage(line, request.error());
+                if (!request) return fail(line, request.error());
                 const Result<std::string> text = action(line, *arguments, std::move(*request));
                 if (!text) return fail(line, text.error());
                 return print_line(line, *text) ? kDone : kFailed;

@@ -12,6 +12,7 @@
 #include "cli/commands/listing.h"
 #include "cli/commands/stream_policy.h"
 #include "cli/commands/stream_scale.h"
+#include "cli/commands/stream_topic.h"
 #include "cli/input/arguments.h"
 #include "cli/input/stream_place.h"
 #include "cli/render/text_table.h"
@@ -43,6 +44,7 @@ struct StreamArguments {
     ScaleWords scale;
     std::string at;
     PolicyWords policy;
+    TopicWords topic;
     bool if_not_exists = false;
     bool seals_first = false;
     bool with_storage = false;
@@ -58,6 +60,9 @@ int create_stream(const CommandLine& line, const StreamArguments& arguments) {
     const auto config = apply(arguments.policy, {.min_segments = arguments.segments});
     if (!config) return fail_usage(line, config.error());
     for (const std::string& doubt : doubtful_amounts(arguments.policy, config->retention)) remark(line, doubt);
+    if (arguments.topic.partitions != 0)
+        return create_topic(line, arguments.stream, arguments.topic, *config, arguments.if_not_exists);
+    if (const auto legal = StreamName::parse(arguments.stream); !legal) return fail_usage(line, legal.error());
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
         const auto created = streams.create_stream(name, *config);
         if (!created) return fail(line, created.error());
@@ -128,6 +133,7 @@ int print_description(const CommandLine& line, const StreamName& name, const Str
                 std::to_string(storage->container_dead_bytes) + " dead bytes of long-term storage";
     }
     if (!stream.segments.empty()) text += "\n" + segment_table(stream.segments, for_person);
+    if (stream.topic) text += "\n" + spelled(*stream.topic);
     return print_line(line, text) ? kDone : kFailed;
 }
 
@@ -187,7 +193,13 @@ int scale_stream(const CommandLine& line, const StreamArguments& arguments) {
 }
 
 int update_stream(const CommandLine& line, const StreamArguments& arguments) {
-    if (arguments.policy.empty()) {
+    const auto settings = parse_settings(arguments.topic);
+    if (!settings) return fail_usage(line, settings.error());
+    if (!arguments.policy.empty() && !settings->empty()) {
+        return fail_usage(line,
+                          {ErrorCode::kInvalidArgument, "--set and --unset go with no other change; run two commands"});
+    }
+    if (arguments.policy.empty() && settings->empty()) {
         return fail_usage(line, {ErrorCode::kInvalidArgument, "nothing to change; give at least one option"});
     }
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
@@ -196,8 +208,9 @@ int update_stream(const CommandLine& line, const StreamArguments& arguments) {
         const auto config = apply(arguments.policy, *before);
         if (!config) return fail_usage(line, config.error());
         for (const std::string& doubt : doubtful_amounts(arguments.policy, config->retention)) remark(line, doubt);
-        if (const auto updated = streams.update_configuration(name, *config); !updated)
-            return fail(line, updated.error());
+        const auto updated = settings->empty() ? streams.update_configuration(name, *config)
+                                               : streams.change_topic_settings(name, *settings);
+        if (!updated) return fail(line, updated.error());
         if (standard_output_closed()) return kDone;
         const auto description = streams.describe(name);
         if (!description) return fail(line, description.error());
@@ -298,7 +311,8 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
 
     CLI::App* create = add("create", "Create a stream in an existing scope",
                            "Examples:\n  millrace stream create logs/dpkg --segments 4\n"
-                           "  millrace stream create logs/web --target-rate 1000events/s --retention 7d",
+                           "  millrace stream create logs/web --target-rate 1000events/s --retention 7d\n"
+                           "  millrace stream create kafka/orders --partitions 4",
                            create_stream);
     create
         ->add_option("--segments", arguments->segments,
@@ -309,6 +323,7 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
                      "Succeed if the stream already exists, and leave it unchanged");
 
     add_policy_options(*create, arguments->policy);
+    add_topic_creation_options(*create, arguments->topic);
 
     CLI::App* list = add("list", "List streams with their segments and sizes",
                          "Examples:\n  millrace stream list\n  millrace stream list logs --output json", list_streams);
@@ -350,6 +365,7 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
         ->check(CLI::Range(1, kStreamSegmentsMax))
         ->type_name("N");
     add_policy_options(*update, arguments->policy);
+    add_topic_update_options(*update, arguments->topic);
 
     CLI::App* truncate =
         add("truncate", "Permanently delete the events before a position",

@@ -30,7 +30,7 @@ nlohmann::ordered_json transaction_json(TransactionId id, TransactionStatus stat
 
 int list_transactions(const CommandLine& line, const TransactionArguments& arguments) {
     namespace api = io::pravega::controller::stream::api::grpc::v1;
-    const auto name = StreamName::parse(arguments.stream);
+    const auto name = parse_stream_name(line, arguments.stream);
     if (!name) return fail_usage(line, name.error());
     api::ListCompletedTxnRequest request;
     request.mutable_streaminfo()->set_scope(name->scope);
@@ -57,7 +57,7 @@ int list_transactions(const CommandLine& line, const TransactionArguments& argum
 
 int with_transaction(const CommandLine& line, const TransactionArguments& arguments,
                      const std::function<int(TransactionalWriter&, TransactionId)>& act) {
-    const auto name = StreamName::parse(arguments.stream);
+    const auto name = parse_stream_name(line, arguments.stream);
     if (!name) return fail_usage(line, name.error());
     const auto id = TransactionId::parse(arguments.id);
     if (!id) return fail_usage(line, id.error());

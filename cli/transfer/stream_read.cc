@@ -142,7 +142,7 @@ int read_alone(const CommandLine& line, const ReadArguments& arguments, const Re
 
 Result<ReadSpan> parse_span(const CommandLine& line, const ReadArguments& arguments) {
     ReadSpan span;
-    MR_TRY(span.stream, StreamName::parse(arguments.stream));
+    MR_TRY(span.stream, parse_stream_name(line, arguments.stream));
     MR_TRY(span.from, parse_place(line, "--from", arguments.from.value_or("head"), span.stream));
     if (arguments.since) {
         MR_TRY(span.from.time, parse_time_option(line, "--since", *arguments.since));

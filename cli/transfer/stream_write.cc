@@ -100,7 +100,7 @@ WriteReport write_atomically(const CommandLine& line, const StreamName& stream, 
 }  // namespace
 
 int write_command(const CommandLine& line, const WriteArguments& arguments) {
-    const auto name = StreamName::parse(arguments.stream);
+    const auto name = parse_stream_name(line, arguments.stream);
     if (!name) return fail_usage(line, name.error());
     const auto rule = make_rule(arguments);
     if (!rule) return fail_usage(line, rule.error());

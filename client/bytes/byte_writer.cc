@@ -57,6 +57,11 @@ public:
 
     Result<void> open() {
         MR_TRY(const StreamConfig config, make_stream_manager(client_)->configuration(stream_));
+        if (!config.topic.empty()) {
+            return Error{
+                ErrorCode::kFailedPrecondition,
+                "stream " + stream_.to_string() + " is a topic, which takes only events. Use another stream for bytes"};
+        }
         if (config.scaling.by != ScalingPolicy::By::kHand) {
             return Error{
                 ErrorCode::kFailedPrecondition,

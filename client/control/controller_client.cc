@@ -90,6 +90,7 @@ StreamConfig config_of(const pb::StreamConfig& from) {
         config.retention.most = retention.retentionmax();
     }
     if (from.timestampaggregationtimeout() != 0) config.writer_timeout.emplace(from.timestampaggregationtimeout());
+    config.topic = proto::topic_name(from);
     return config;
 }
 
@@ -147,6 +148,12 @@ Task<Result<bool>> made_stream(ControllerClient& controller, const pb::StreamCon
     const StreamConfig wanted = config_of(request);
     co_return found->min_segments == wanted.min_segments && found->scaling == wanted.scaling &&
         found->retention == wanted.retention;
+}
+
+std::string serialized_config(const StreamConfig& config) {
+    pb::StreamConfig message;
+    put_config(config, message);
+    return message.SerializeAsString();
 }
 
 ControllerClient::ControllerClient(Runtime runtime, std::unique_ptr<rpc::Channel> channel, Endpoint address,

@@ -37,6 +37,9 @@ struct Successor {
     bool operator==(const Successor&) const = default;
 };
 
+// The protocol's StreamConfig, without the name of a stream.
+std::string serialized_config(const StreamConfig& config);
+
 class ControllerClient {
 public:
     // `rpc` outlives this object. REQUIRES: at least one address.

@@ -11,6 +11,7 @@
 #include "client/streams/saved_position.h"
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_cut.h"
+#include "client/streams/topic_calls.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/backoff.h"
 
@@ -31,6 +32,13 @@ std::vector<std::string> users_own(std::vector<std::string> names) {
     std::sort(names.begin(), names.end());
     return names;
 }
+
+Result<void> check_stream(const StreamName& stream) {
+    MR_TRY_VOID(check_internal_name("scope", stream.scope));
+    return check_internal_name("stream", stream.stream);
+}
+
+}  // namespace
 
 Result<void> check_config(const StreamConfig& config) {
     const auto wrong = [](std::string what) {
@@ -62,13 +70,6 @@ Result<void> check_config(const StreamConfig& config) {
     }
     return ok();
 }
-
-Result<void> check_stream(const StreamName& stream) {
-    MR_TRY_VOID(check_internal_name("scope", stream.scope));
-    return check_internal_name("stream", stream.stream);
-}
-
-}  // namespace
 
 Result<std::vector<KeyRange>> merged_ranges(std::vector<KeyRange> ranges) {
     std::sort(ranges.begin(), ranges.end());
@@ -221,6 +222,9 @@ Task<Result<StreamDescription>> StreamAdmin::describe(StreamName stream) {
     std::vector<SegmentId> ids;
     for (const SegmentRange& segment : current) ids.push_back(segment.id);
     description.sealed = current.empty();
+    if (!description.config.topic.empty()) {
+        MR_CO_TRY(description.topic, co_await describe_topic(client_, stream));
+    }
     if (description.sealed) {
         MR_CO_TRY(ids, co_await last_segments(stream));
         for (const SegmentId id : ids) description.epoch = std::max(description.epoch, id.epoch());

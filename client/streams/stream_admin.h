@@ -64,6 +64,9 @@ private:
 // Creates the public, blocking stream manager.
 std::unique_ptr<StreamManager> make_stream_manager(ClientCore& client);
 
+// kInvalidArgument names the field that is out of range.
+Result<void> check_config(const StreamConfig& config);
+
 // Joins adjacent ranges, so that callers can compare the keys that two sets cover. Adjacent bounds must be
 // bit-identical.
 Result<std::vector<KeyRange>> merged_ranges(std::vector<KeyRange> ranges);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/streams/stream_admin.h"
+#include "client/streams/topic_calls.h"
 #include "client/table/calls.h"
 
 namespace millrace::client {
@@ -28,6 +29,14 @@ public:
     }
     Result<bool> create_stream(const StreamName& stream, const StreamConfig& config) override {
         return block_on<bool>(client_.home, [this, stream, config] { return admin_.create_stream(stream, config); });
+    }
+    Result<bool> create_topic(const std::string& scope, const std::string& topic, const TopicConfig& config) override {
+        return block_on<bool>(
+            client_.home, [this, scope, topic, config] { return client::create_topic(client_, scope, topic, config); });
+    }
+    Result<void> change_topic_settings(const StreamName& stream, const TopicSettingChanges& changes) override {
+        return block_on<void>(
+            client_.home, [this, stream, changes] { return client::change_topic_settings(client_, stream, changes); });
     }
     Result<std::vector<std::string>> list_streams(const std::string& scope) override {
         return block_on<std::vector<std::string>>(client_.home, [this, scope] { return admin_.list_streams(scope); });

@@ -8,6 +8,23 @@
 #include "server/frontend/json_text.h"
 
 namespace millrace::server {
+namespace {
+
+nlohmann::ordered_json topic_json(const TopicDescription& topic) {
+    using Json = nlohmann::ordered_json;
+    auto partitions = Json::array();
+    for (const PartitionDescription& one : topic.partitions) {
+        partitions.push_back({{"partition", partitions.size()},
+                              {"first_segment", one.first_segment.value},
+                              {"min_key", one.range.low},
+                              {"max_key", one.range.high},
+                              {"start_offset", one.start_offset ? Json(*one.start_offset) : Json{}},
+                              {"end_offset", one.end_offset ? Json(*one.end_offset) : Json{}}});
+    }
+    return {{"name", topic.name}, {"settings", topic.settings}, {"partitions", std::move(partitions)}};
+}
+
+}  // namespace
 
 nlohmann::ordered_json to_json(const ScalingPolicy& policy) {
     if (policy.by == ScalingPolicy::By::kHand) return {{"type", "fixed"}};
@@ -53,6 +70,7 @@ std::string description_json(const StreamName& name, const StreamDescription& st
                                 {"retention", to_json(config.retention)},
                                 {"writer_timeout_ms", config.writer_timeout ? config.writer_timeout->count() : 0},
                                 {"segments", std::move(segments)}};
+    if (stream.topic) json["topic"] = topic_json(*stream.topic);
     if (storage) json["storage"] = to_json(*storage);
     return json_text(json, 2);
 }

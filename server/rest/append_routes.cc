@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The routes that append events.
+#include "client/streams/topic_calls.h"
 #include "common/base/crc32c.h"
 #include "common/base/text.h"
 #include "common/model/routing_hash.h"
@@ -25,7 +26,8 @@ std::string user_of(const Call& call) { return call.caller ? std::string{call.ca
 Task<Result<records::SchemaReply>> schema_of_stream(Call& call) {
     records::SchemaRequest request;
     request.set_action(records::SchemaRequest::GET_VERSION);
-    request.set_subject(schema::subject_of_stream(call.stream().stream));
+    MR_CO_TRY(const std::string name, co_await client::schema_name_of(call.client.controller, call.stream()));
+    request.set_subject(schema::subject_of_stream(name));
     request.set_number(schema::kNewestVersion);
     if (call.text("schema") != "latest") {
         const Result<std::int64_t> number = call.number("schema", 1, INT32_MAX, std::nullopt);

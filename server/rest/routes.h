@@ -78,6 +78,10 @@ Answer get_group_lag(Call& call);
 Answer describe_table(Call& call);
 Answer list_table_entries(Call& call);
 
+// topic_routes.cc
+Answer create_topic(Call& call);
+Answer change_topic_settings(Call& call);
+
 // older_events.cc
 Answer get_older_events(Call& call);
 Answer get_newest_events(Call& call);

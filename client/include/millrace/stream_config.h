@@ -5,7 +5,9 @@
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <string>
 
 namespace millrace {
 
@@ -42,7 +44,21 @@ struct StreamConfig {
     // timestampAggregationTimeout). If unset, a new stream waits three watermark periods, and an update keeps the
     // stream's value.
     std::optional<std::chrono::milliseconds> writer_timeout{};
+    // The server fills this in, and ignores it in requests: the exact name of a topic, or empty for another stream.
+    std::string topic{};
     bool operator==(const StreamConfig&) const = default;
 };
+
+// A topic is a stream whose keys are divided into fixed partitions, so that Kafka's clients can use it too.
+struct TopicConfig {
+    std::int32_t partitions = 1;  // 1 .. 4,096
+    // By Kafka's names, such as "cleanup.policy".
+    std::map<std::string, std::string> settings{};
+    // Each partition has one segment, so this cannot scale. A retention policy replaces the settings for retention.
+    StreamConfig stream{};
+};
+
+// A setting without a value returns to its default.
+using TopicSettingChanges = std::map<std::string, std::optional<std::string>>;
 
 }  // namespace millrace

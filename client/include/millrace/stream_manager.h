@@ -10,6 +10,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <limits>
+#include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -28,11 +30,26 @@ struct SegmentDescription {
     std::int64_t length = 0;  // the end offset: appended bytes, framing included
 };
 
+struct PartitionDescription {
+    SegmentId first_segment;
+    KeyRange range;
+    // Kafka's offsets of the first readable record, and of the next one. Empty if the partition's store did not answer.
+    std::optional<std::int64_t> start_offset{};
+    std::optional<std::int64_t> end_offset{};
+};
+
+struct TopicDescription {
+    std::string name;                                // the stream's name has '.' for each '_' of this one
+    std::vector<PartitionDescription> partitions{};  // by their numbers
+    std::map<std::string, std::string> settings{};   // those that were given
+};
+
 struct StreamDescription {
     std::vector<SegmentDescription> segments;  // current segments, sorted by range; empty when sealed
     StreamEpoch epoch;                         // the newest epoch of any current segment
     bool sealed = false;
     StreamConfig config;
+    std::optional<TopicDescription> topic{};
 };
 
 struct StreamStorage {
@@ -117,6 +134,19 @@ public:
     // deletion has begun, the server finishes it, even if this call times out.
     virtual Result<void> delete_scope_recursive(const std::string& /*scope*/) {
         return Error{ErrorCode::kUnsupported, "this StreamManager does not implement delete_scope_recursive()"};
+    }
+
+    // Returns true if this call created the topic, false if it already existed. Its name may have '_'; all other calls
+    // take its stream's name, which has '.' instead. Errors: kNotFound (no such scope); kFailedPrecondition (another
+    // stream or topic has that stream's name, or the cluster's upgrade is not finished); kUnsupported (an older
+    // server).
+    virtual Result<bool> create_topic(const std::string& /*scope*/, const std::string& /*topic*/,
+                                      const TopicConfig& /*config*/) {
+        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement create_topic()"};
+    }
+    // Changes all of these settings, or none. kFailedPrecondition: the stream is sealed, or no topic.
+    virtual Result<void> change_topic_settings(const StreamName& /*stream*/, const TopicSettingChanges& /*changes*/) {
+        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement change_topic_settings()"};
     }
 };
 

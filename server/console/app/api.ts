@@ -115,6 +115,14 @@ export interface Stream extends StreamName {
     keep_at_most_bytes?: number | null;
   };
   segments: Segment[];
+  topic?: { name: string; settings: Record<string, string>; partitions: Partition[] };
+}
+
+export interface Partition {
+  partition: number;
+  first_segment: number;
+  start_offset: number | null;
+  end_offset: number | null;
 }
 
 export interface PastSegment extends Keys {
@@ -263,6 +271,11 @@ const ofTable = (name: TableName) => `api/v1/tables/${inPath(name.scope)}/${inPa
 const pravega = (name: StreamName) => `v1/scopes/${inPath(name.scope)}/streams/${inPath(name.stream)}`;
 const ofGroup = (name: GroupName) => `api/v1/groups/${inPath(name.scope)}/${inPath(name.group)}`;
 const subject = (name: SubjectName, kind: string) => `registry/${inPath(name.scope)}/${kind}/${inPath(name.subject)}`;
+/** A topic's subject has its exact name, which may have "_" where its stream's has ".". */
+async function subjectOf(name: StreamName): Promise<string> {
+  const topic = name.stream.includes(".") ? (await get<Stream>(own(name))).topic : undefined;
+  return `${topic?.name ?? name.stream}-value`;
+}
 
 export const api = {
   session: () => get<Session>("api/v1/whoami"),
@@ -302,7 +315,7 @@ export const api = {
   entries: (name: TableName, query: Query) =>
     get<{ entries: TableEntry[]; next: string | null }>(`${ofTable(name)}/entries`, query),
   async hasSchema(name: StreamName) {
-    const wanted = `${name.stream}-value`;
+    const wanted = await subjectOf(name);
     return (await get<string[]>(`registry/${inPath(name.scope)}/subjects`, { subjectPrefix: wanted })).includes(wanted);
   },
   schemaVersions: (name: SubjectName) => get<number[]>(`${subject(name, "subjects")}/versions`),

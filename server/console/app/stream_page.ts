@@ -7,6 +7,7 @@ import {
   api,
   fullName,
   type GroupList,
+  type Partition,
   type Rates,
   type Segment,
   type Storage,
@@ -36,11 +37,20 @@ const SEGMENT_COLUMNS: Column<Segment>[] = [
   { title: "Size", cell: (one) => bytes(one.length - one.start_offset), class: "number" },
 ];
 
+const offsetText = (offset: number | null) => (offset === null ? "–" : count(offset));
+const PARTITION_COLUMNS: Column<Partition>[] = [
+  { title: "Partition", cell: (one) => String(one.partition) },
+  { title: "Segment", cell: (one) => segmentName(one.first_segment) },
+  { title: "First record", cell: (one) => offsetText(one.start_offset), class: "number" },
+  { title: "Next record", cell: (one) => offsetText(one.end_offset), class: "number" },
+];
+
 const changeButton = (stream: Stream, label: string, change: (stream: Stream) => void) =>
   stream.state === "active" && button(label, () => change(stream));
 
 function scalingTile(stream: Stream): HTMLElement {
-  const { scaling } = stream;
+  const { scaling, topic } = stream;
+  if (topic) return tile("Partitions", count(topic.partitions.length), `topic ${topic.name}`);
   const change = changeButton(stream, "Change scaling", changeScaling);
   if (scaling.type === "fixed") return tile("Scaling", "Manual", "", change);
   const rate = scaling.target_rate ?? 0;
@@ -107,6 +117,9 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
   const tiles = h("dl", { class: "tiles" });
   const [trouble, mapTrouble, segments] = [loading(), h("div"), h("div")];
   const showSegments = pagedTable(segments, "Current segments", SEGMENT_COLUMNS, (one) => String(one.id));
+  const partitions = h("div");
+  const showPartitions = pagedTable(partitions, "Partitions", PARTITION_COLUMNS, (one) => String(one.partition));
+  const partitionCard = h("div", { hidden: true }, card("Partitions", "", partitions));
   let stream: Stream | undefined;
   let rates: Rates | undefined;
   let groups: GroupList | undefined;
@@ -154,7 +167,12 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     },
   });
   const segmentChoice = new SegmentChoice();
-  const subject = { scope: name.scope, subject: `${name.stream}-value` };
+  const subject = {
+    scope: name.scope,
+    get subject() {
+      return `${stream?.topic?.name ?? name.stream}-value`;
+    },
+  };
   const schemaAdvice = () => ["Add one with ", h("code", {}, `millrace schema register ${title} FILE`), "."];
   const charts = h(
     "div",
@@ -170,7 +188,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     tabs(signal, [
       ["load", "Load", () => h("div", { class: "page" }, map.element, charts)],
       ["events", "Events", (shown) => framed(eventsPanel(shown, name, segmentChoice))],
-      ["segments", "Segments", () => framed(segments)],
+      ["segments", "Segments", () => h("div", { class: "page" }, partitionCard, framed(segments))],
       ["groups", "Reader groups", () => framed(groupList)],
       ["schema", "Schema", (shown) => framed(schemaPanel(shown, subject, schemaAdvice()))],
     ]),
@@ -200,12 +218,15 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       render(state, stateBadge(reply.state));
       render(
         actions,
-        isActive && button("Scale", () => scaleStream(reply)),
+        isActive && !reply.topic && button("Scale", () => scaleStream(reply)),
         button("Truncate", () => truncateStream(name)),
         isActive && button("Seal", () => sealStream(name)),
         button("Delete", () => deleteStream(reply)),
       );
       showTiles();
+      partitionCard.hidden = !reply.topic;
+      if (reply.topic) showPartitions(reply.topic.partitions);
+      else render(partitions);
       if (isActive) showSegments(reply.segments);
       else render(segments, empty("A sealed stream has no current segments", "Its events stay readable."));
     },

@@ -178,6 +178,8 @@ class RoutesTest(AccessCase):
         bodies = {
             "createScope": {"scopeName": "empty"},
             "createStream": {"streamName": "new", "scalingPolicy": fixed},
+            "createTopic": {"name": "orders", "partitions": 1},
+            "changeTopicSettings": {"settings": {}},
             "updateStream": {"scalingPolicy": fixed},
             "updateStreamState": {"streamState": "SEALED"},
             "scaleStream": {"seal": [0], "ranges": [[0, 0.5], [0.5, 1]]},
@@ -252,7 +254,10 @@ class RoutesTest(AccessCase):
             self.assertNotRegex(str(self.ask(self.rest(secrets.basic("lister")), name).body), "orders|printers|prices")
         self.assertEqual(self.rest(secrets.basic("stranger"))("listScopes"), {"scopes": []})
 
-        for name in sorted(rows, key=lambda name: (name.startswith("delete"), name == "updateStreamState")):
+        # The topic takes the name of the deleted stream.
+        for name in sorted(
+            rows, key=lambda name: ("Topic" in name, name.startswith("delete"), name == "updateStreamState")
+        ):
             reply = self.ask(self.rest(secrets.basic(rightful[name])), name)
             self.assertLess(reply.status, 300, (name, reply.body))
         self.assert_no_leak()

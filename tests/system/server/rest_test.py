@@ -79,6 +79,7 @@ class OperationsTest(RestCase):
         self.check_load()
         self.check_groups()
         self.check_tables()
+        self.check_topics()
         use_every_route(self.rest, "shop")
         self.check_the_end()
         self.assertEqual(self.rest.succeeded, set(OPERATIONS))
@@ -94,6 +95,25 @@ class OperationsTest(RestCase):
             self.rest(described["GET", page])
         self.assertLessEqual({"user": None, "security": False}.items(), self.rest("whoAmI").items())
         self.assertEqual(self.rest("getCluster"), self.json("cluster", "status"))
+
+    def check_topics(self):
+        self.rest("createScope", {"scopeName": "k"}, 201)
+        body = {"name": "a_b", "partitions": 2, "settings": {"retention.ms": 5000000, "segment.ms": "7"}}
+        topic = self.rest("createTopic", body, 201, scope="k")
+        self.assertEqual(topic, {"scope": "k", "stream": "a.b"})
+        self.refusal(409, "createTopic", body, scope="k")
+        self.assertIn("differs only", self.refusal(412, "createTopic", body | {"name": "a.b"}, scope="k"))
+        self.assertIn("colour", self.refusal(400, "changeTopicSettings", {"settings": {"colour": 1}}, **topic))
+        self.assertIn("no topic", self.refusal(412, "changeTopicSettings", {"settings": {}}, **ORDERS))
+        self.assertIn("does not scale", self.refusal(400, "updateStream", {"scalingPolicy": FIXED}, **topic))
+        self.rest("changeTopicSettings", {"settings": {"segment.ms": None}}, 204, **topic)
+        self.rest("registerSchema", {"schema": '"long"'}, scope="k", subject="a_b-value")
+        self.rest("appendEvents", b"7", schema="latest", format="lines", **topic)
+        described = self.rest("describeStream", **topic)
+        self.assertEqual(described, self.json("stream", "describe", "k/a_b"))
+        self.assertEqual(described["topic"]["settings"], {"retention.ms": "5000000"})
+        self.assertCountEqual([one["end_offset"] for one in described["topic"]["partitions"]], [0, 1])
+        self.cli("scope", "delete", "k", "--recursive")
 
     def check_configurations(self):
         rest = self.rest

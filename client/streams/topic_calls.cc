@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/streams/topic_calls.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "client/streams/stream_admin.h"
+#include "common/base/error_reasons.h"
+#include "common/model/topic_settings.h"
+#include "proto/controller/topic_calls.h"
+#include "proto/records/topic_calls.pb.h"
+
+namespace millrace::client {
+
+namespace {
+
+Result<records::TopicRequest> topic_request(const std::string& scope, const std::string& topic) {
+    MR_TRY_VOID(check_user_name("scope", scope));
+    MR_TRY_VOID(check_topic_name(topic));
+    records::TopicRequest request;
+    request.set_scope(scope);
+    request.set_topic(topic);
+    request.set_by_stream(true);
+    return request;
+}
+
+// The check also keeps text that is not UTF-8 out of the request.
+Result<void> add_setting(records::TopicRequest& request, const std::string& name,
+                         const std::optional<std::string>& value) {
+    if (value || find_topic_setting(name) == nullptr) MR_TRY_VOID(checked_topic_setting(name, value.value_or("")));
+    records::TopicRequest::Change& change = *request.add_settings();
+    change.set_name(name);
+    change.set_value(value.value_or(""));
+    if (!value) change.set_operation(records::TopicRequest::Change::REMOVE);
+    return ok();
+}
+
+Task<Result<records::Topic>> call_for_topic(ClientCore& client, std::string_view method, records::TopicRequest request,
+                                            CallTimeouts timeouts) {
+    const auto answer =
+        co_await client.controller.controllers().call(std::string{method}, request.SerializeAsString(), timeouts);
+    if (answer) {
+        records::Topic topic;
+        if (topic.ParseFromString(answer->body)) co_return topic;
+        co_return Error{ErrorCode::kBadRequest, "the controller's description of a topic is malformed", Fate::kUnknown};
+    }
+    const Error& error = answer.error();
+    // Only a call within the server keeps this code.
+    if (error.is(ErrorCode::kInUse)) co_return Error{ErrorCode::kFailedPrecondition, error.detail()};
+    if (error.is(ErrorCode::kUnsupported))
+        co_return Error{error.code(), "the controller has no topics: it is an older Millrace, or another program"};
+    if (!error.is(ErrorCode::kNotFound)) co_return error;
+    if (method == proto::kCreateTopicMethod) co_return does_not_exist(Missing::Kind::kScope, request.scope());
+    co_return does_not_exist(Missing::Kind::kStream, request.scope() + "/" + request.topic());
+}
+
+}  // namespace
+
+Task<Result<bool>> create_topic(ClientCore& client, std::string scope, std::string topic, TopicConfig config) {
+    MR_CO_TRY(records::TopicRequest request, topic_request(scope, topic));
+    MR_CO_TRY_VOID(check_partition_count(config.partitions));
+    config.stream.min_segments = std::max(config.stream.min_segments, config.partitions);
+    MR_CO_TRY_VOID(check_config(config.stream));
+    for (const auto& [name, value] : config.settings) MR_CO_TRY_VOID(add_setting(request, name, value));
+    request.set_partitions(config.partitions);
+    request.set_config(serialized_config(config.stream));
+    request.set_request(client.runtime.random.next());
+    const auto created = co_await call_for_topic(client, proto::kCreateTopicMethod, std::move(request),
+                                                 client.controller.for_workflow());
+    if (created || created.error().is(ErrorCode::kAlreadyExists)) co_return created.ok();
+    co_return created.error();
+}
+
+Task<Result<TopicDescription>> describe_topic(ClientCore& client, StreamName stream) {
+    MR_CO_TRY(records::TopicRequest request, topic_request(stream.scope, stream.stream));
+    request.set_with_offsets(true);
+    // The controller waits up to ten seconds for the stores.
+    CallTimeouts timeouts = client.controller.normally();
+    timeouts.reply = std::chrono::seconds{11};
+    MR_CO_TRY(const records::Topic topic,
+              co_await call_for_topic(client, proto::kDescribeTopicMethod, std::move(request), timeouts));
+    TopicDescription description{.name = topic.name()};
+    const auto known = [](std::int64_t offset) { return offset < 0 ? std::nullopt : std::optional{offset}; };
+    for (const records::Topic::Partition& one : topic.partitions()) {
+        description.partitions.push_back({SegmentId{one.first_segment()}, KeyRange{one.low(), one.high()},
+                                          known(one.start_offset()), known(one.end_offset())});
+    }
+    for (const records::Topic::Setting& one : topic.settings()) description.settings.emplace(one.name(), one.value());
+    co_return description;
+}
+
+Task<Result<void>> change_topic_settings(ClientCore& client, StreamName stream, TopicSettingChanges changes) {
+    MR_CO_TRY(records::TopicRequest request, topic_request(stream.scope, stream.stream));
+    for (const auto& [name, value] : changes) MR_CO_TRY_VOID(add_setting(request, name, value));
+    MR_CO_TRY_VOID(co_await call_for_topic(client, proto::kChangeTopicMethod, std::move(request),
+                                           client.controller.for_workflow()));
+    co_return ok();
+}
+
+Task<Result<std::string>> schema_name_of(ControllerClient& controller, StreamName stream) {
+    if (stream.stream.find('.') == std::string::npos) co_return stream.stream;
+    const Result<StreamConfig> config = co_await controller.configuration(stream);
+    // A schema may come before its stream.
+    if (!config && !config.error().is(ErrorCode::kNotFound)) co_return config.error();
+    co_return config && !config->topic.empty() ? config->topic : stream.stream;
+}
+
+}  // namespace millrace::client

@@ -1,0 +1,121 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Creates and changes topics from the command line, and uses them as streams."""
+
+import json
+import unittest
+from pathlib import Path
+
+from lib.harness import SystemTest, run, wait_for
+
+TOPIC = "s/my_topic"
+
+
+def lines(begin, end):
+    return b"".join(b"%d %s\n" % (number, b"x" * 90) for number in range(begin, end))
+
+
+class TopicTest(SystemTest):
+    def setUp(self):
+        super().setUp()
+        self.running = self.server("--retention-period-seconds", "1")
+        self.out("scope", "create", "s")
+        self.assertEqual(self.out("stream", "create", TOPIC, "--partitions", "3"), b"topic s/my_topic created\n")
+
+    def cli(self, *arguments, stdin=b""):
+        return run(*arguments, controller=self.running.controller, stdin=stdin)
+
+    def out(self, *arguments, stdin=b""):
+        return self.done(self.cli(*arguments, stdin=stdin)).out
+
+    def json(self, *arguments):
+        return json.loads(self.out(*arguments, "--output", "json"))
+
+    def offsets(self):
+        """The sums of the partitions' start and end offsets."""
+        partitions = self.json("stream", "describe", TOPIC)["topic"]["partitions"]
+        return tuple(sum(one[name] for one in partitions) for name in ("start_offset", "end_offset"))
+
+    def assert_reads(self, wanted, *options):
+        self.assertCountEqual(self.out("read", *options).splitlines(), wanted.splitlines())
+
+    def test_a_topic_works_as_a_stream(self):
+        self.out("write", TOPIC, "--key-field", "1", stdin=lines(0, 100))
+        self.out("write", TOPIC, "--key-field", "1", "--atomic", stdin=lines(100, 150))
+        self.assert_reads(lines(0, 150), "s/my.topic", "--save-position", self.path("position"))
+        self.out("write", TOPIC, "--key-field", "1", stdin=lines(150, 160))
+        self.out("stream", "truncate", TOPIC, "--at", "@" + self.path("position"))
+        self.running.kill()
+        self.running = self.server()
+        self.assert_reads(lines(150, 160), TOPIC)
+        self.assertEqual(self.offsets(), (150, 160))
+        self.out("group", "create", "s/g", "my_topic")
+
+        self.out("stream", "create", "s/plain")
+        listed = {one["stream"]: one for one in self.json("stream", "list")["streams"]}
+        self.assertLessEqual({"topic": "my_topic", "partitions": 3, "offsets": 10}.items(), listed["my.topic"].items())
+        self.assertNotIn("topic", listed["plain"])
+        self.assertRegex(self.out("stream", "list"), rb"TOPIC +PARTITIONS +OFFSETS\n.* my_topic +3 +10\n.* - +- +-\n")
+        self.out("stream", "seal", TOPIC)
+        self.assertRegex(self.out("stream", "describe", TOPIC), rb"topic my_topic: 3 partitions\nPARTITION +SEGMENT")
+        self.assertEqual(self.offsets(), (150, 160))
+        self.out("stream", "delete", TOPIC)
+        self.assertNotIn(b"TOPIC", self.out("stream", "list"))
+        self.out("stream", "create", TOPIC, "--partitions", "1")
+        self.assertEqual(self.offsets(), (0, 0))
+        self.out("scope", "delete", "s", "--recursive")
+
+    def test_settings_take_effect(self):
+        changed = self.json(
+            "stream", "update", TOPIC, "--set", "retention.ms=86400000", "--set", "retention.bytes=1000"
+        )
+        self.assertEqual(changed["retention"]["keep_at_least_ms"], 86400000)
+        self.out("write", TOPIC, "--key-field", "1", stdin=lines(100, 400))
+        wait_for(lambda: self.offsets()[0] >= 265, "retention by size", pause_s=0.3)
+        self.assertGreaterEqual(len(self.out("read", TOPIC).splitlines()), 30)
+
+        changed = self.json("stream", "update", TOPIC, "--retention", "7d")
+        self.assertEqual(changed["topic"]["settings"], {"retention.ms": "604800000"})
+        changed = self.json("stream", "update", TOPIC, "--set", "cleanup.policy=compact")
+        self.assertEqual(changed["retention"], {"type": "none"})
+        self.refused(self.cli("stream", "truncate", TOPIC, "--at", "tail"), 1, "cleanup.policy")
+        self.refused(self.cli("write", TOPIC, stdin=b"no key\n"), 1, "key")
+        changed = self.json("stream", "update", TOPIC, "--unset", "cleanup.policy")
+        self.assertEqual(changed["retention"]["keep_at_least_ms"], 604800000)
+        self.out("write", TOPIC, stdin=b"no key\n")
+
+    def test_refusals_name_their_cause(self):
+        self.out("stream", "create", "s/a.b")
+        create, update = ("stream", "create"), ("stream", "update")
+        for code, words, *command in (
+            (1, "exists already", *create, TOPIC, "--partitions", "3"),
+            (1, "differs only in _ and .", *create, "s/my.topic", "--partitions", "3", "--if-not-exists"),
+            (1, "is no topic", *create, "s/a_b", "--partitions", "1"),
+            (1, "scope create", *create, "other/t", "--partitions", "1"),
+            (1, "does not scale", *create, "s/t", "--partitions", "1", "--target-rate", "5events/s"),
+            (2, "no topic name", *create, "s/__", "--partitions", "1"),
+            (2, "SCOPE/STREAM", *create, "t", "--partitions", "1"),
+            (2, "no setting 'colour'", *create, "s/t", "--partitions", "1", "--set", "colour=red"),
+            (2, "--partitions", *create, "s/t", "--set", "retention.ms=5"),
+            (2, "a whole number from -1", *update, TOPIC, "--set", "retention.ms=7d"),
+            (1, "is no topic", *update, "s/a.b", "--set", "retention.ms=5"),
+            (1, "does not scale", *update, TOPIC, "--target-rate", "5events/s"),
+            (1, "does not scale", "stream", "scale", TOPIC, "--segments", "4"),
+            (2, "no topic has this name", "stream", "delete", "s/a_b", "--seal"),
+        ):
+            with self.subTest(command):
+                self.refused(self.cli(*command), code, words)
+        first = self.json("stream", "describe", TOPIC)["segments"][0]["id"]
+        self.refused(self.cli("stream", "scale", TOPIC, "--split", str(first)), 1, "is a topic")
+        self.assertFalse(self.json(*create, TOPIC, "--partitions", "1", "--if-not-exists")["created"])
+        self.assertEqual(self.out("stream", "list", "s"), b"a.b\nmy.topic\n")
+
+    def test_the_subject_has_the_exact_name(self):
+        Path(self.path("long.avsc")).write_text('"long"')
+        self.out("schema", "register", "s/my.topic", self.path("long.avsc"))
+        self.assertIn(b"my_topic-value", self.out("schema", "list", "s"))
+        self.out("write", TOPIC, "--schema", stdin=b"7\n")
+        self.assertEqual(self.out("read", TOPIC, "--decode"), b'{"value":7}\n')
+
+
+if __name__ == "__main__":
+    unittest.main()
