@@ -88,5 +88,10 @@ TEST_F(ByteStreams, LeaveARecreatedStreamAlone) {
     EXPECT_TRUE(fails(client_->create_byte_writer(stream_), ErrorCode::kFailedPrecondition));
 }
 
+TEST_F(ByteStreams, RefuseATopic) {
+    ASSERT_TRUE(client_->streams().create_topic(stream_.scope, "a_b", {}).value());
+    EXPECT_TRUE(fails(client_->create_byte_writer({stream_.scope, "a.b"}), ErrorCode::kFailedPrecondition));
+}
+
 }  // namespace
 }  // namespace millrace
