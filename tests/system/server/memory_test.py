@@ -135,6 +135,9 @@ class Loads:
         self.clients.close()
         self.assertEqual(json.loads(self.ask("GET", "zeros/page"))["events"][0]["text"], "\0" * EVENT)
         self.append("wide", b"the server still works")
+
+    def tearDown(self):
+        """Also runs after a load has failed, which a killed server would explain."""
         self.check_alive()
         peaks = []
         for server in self.servers:
