@@ -68,6 +68,9 @@ public:
     // Call one or both, the store first: a client that keeps using its old address should get an answer there early.
     // kInUse: the port is taken. kClosed: end() was called.
     Task<Result<void>> start_store(segmentstore::ClusterStoreOptions options, NodeBookieOptions bookie);
+    // REQUIRES for both: start_store() has succeeded, and run() has not begun.
+    const segmentstore::SegmentStore& store() const { return store_->store(); }
+    void set_kafka_address(std::optional<Endpoint> address) { registration_.kafka = std::move(address); }
     // Follows start_store(). See NodeBookie::start().
     Task<Result<void>> start_bookie() { return bookie_->start(); }
     // Waits while ZooKeeper is unreachable.
@@ -88,6 +91,7 @@ public:
     // Null for a node without a segment store.
     const NodeBookie* bookie() const { return bookie_ ? &*bookie_ : nullptr; }
     bool disk_failed() const { return bookie_ && bookie_->failure(); }
+    cluster::NodeId id() const { return options_.id; }
     const cluster::View& view() const { return view_; }
     void report(telemetry::Health& health) const;
 

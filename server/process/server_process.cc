@@ -272,7 +272,40 @@ Result<segmentstore::SegmentStoreOptions> ServerProcess::complete(segmentstore::
     options = security_.protect(std::move(options));
     measure(options.table_engine);
     MR_TRY(options.loops, loops_.start(runtime_.executor, settings_));
+    if (const auto port = settings_.kafka.listening_port())
+        options.ports.push_back(kafka_.emplace(runtime_, kafka_options()).port({*settings_.bind, *port}));
     return options;
+}
+
+kafka::port::Options ServerProcess::kafka_options() {
+    const KafkaSettings& settings = settings_.kafka;
+    auth::AuthService* const auth = security_.auth();
+    // These calls stay in the process, so the name stands for the certificate that a node would show.
+    const auto node_credentials = [auth, names = split_names(*settings_.security.tls_node_names)] {
+        return auth::Credentials{auth->tokens().node_authorization(), names.empty() ? "" : names.front(),
+                                 "127.0.0.1:0"};
+    };
+    return {.scope = *settings.scope,
+            .creates_topics = settings.create_topics->word == "on",
+            .partitions = static_cast<std::int32_t>(*settings.partitions),
+            .memory_bytes = settings_.memory_shares().kafka,
+            .controller = [this](rpc::Request request) { return local_calls_.call(std::move(request)); },
+            .cluster = [this] { return assembly_->kafka_cluster(); },
+            .authenticator = auth != nullptr ? &auth->authenticator() : nullptr,
+            .node_credentials = node_credentials,
+            .login_life = *settings_.security.token_life};
+}
+
+Error ServerProcess::store_error(Error error) const {
+    if (!kafka_ || !error.is(ErrorCode::kInUse))
+        return port_error("segment store", settings_.segmentstore_port, std::move(error));
+    return {error.code(), error.detail() + "; " + settings_.segmentstore_port.flag() + " or " +
+                              settings_.kafka.port.flag() + " chooses another (0: any free one)"};
+}
+
+std::optional<Endpoint> ServerProcess::announce_kafka(const segmentstore::SegmentStore& store) {
+    if (kafka_) kafka_address_ = settings_.kafka.advertised({security_.host_for_clients(), store.local_of(1).port});
+    return kafka_address_;
 }
 
 controller::ControllerOptions ServerProcess::controller_options() const {
@@ -304,6 +337,7 @@ void ServerProcess::print_ready_line(const std::optional<Endpoint>& controller, 
     if (store) line += " segmentstore=" + store->to_string();
     line += " http=" + Endpoint{settings_.advertised(), http_->local().port}.to_string();
     if (bookie) line += " bookie=" + bookie->to_string();
+    if (kafka_address_) line += " kafka=" + kafka_address_->to_string();
     // Keep serving even if stdout is a broken pipe or a full disk.
     if (auto told = write_all(kStandardOutput, line + "\n"); !told) {
         MR_LOG_INFO("ready line not printed", {"line", line}, {"reason", told.error()});
@@ -331,6 +365,7 @@ Task<void> ServerProcess::stop() {
     if (sampler_) sampler_->stop();
     co_await assembly_->close();
     if (sampler_) co_await sampler_->close();
+    if (kafka_) co_await kafka_->close();
     if (second_http_) co_await second_http_->close();
     if (http_) co_await http_->close();
     co_await security_.close();

@@ -18,6 +18,7 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "common/telemetry/process_metrics.h"
+#include "server/kafka/broker.h"
 #include "server/process/engine_metrics.h"
 #include "server/process/event_loops.h"
 #include "server/rest/sampler.h"
@@ -51,6 +52,8 @@ public:
     virtual std::size_t controllers() const { return 1; }
     // See rest::SamplerOptions.
     virtual Task<bool> groups_may_have_changed() { co_return true; }
+    // The Kafka port calls this, perhaps before the parts have started.
+    virtual kafka::port::ClusterMap kafka_cluster() const = 0;
 };
 
 class ServerProcess {
@@ -71,15 +74,21 @@ public:
     // Starts security, and serves health, metrics, the REST API and the console. Call it before any slow step, so that
     // health checks get an answer meanwhile.
     Task<Result<void>> open_http();
-    // Starts the other event loops, and adds them and the protection to the options. Call it at most once.
+    // Starts the other event loops, and adds them, the protection and the Kafka port to the options. Call it at most
+    // once.
     Result<segmentstore::SegmentStoreOptions> complete(segmentstore::SegmentStoreOptions options);
+    // Describes a failed start of the segment store, and names the settings if one of its ports is in use.
+    Error store_error(Error error) const;
+    // Call this once the store listens. Returns the address for Kafka's clients, or nothing if that port is off.
+    std::optional<Endpoint> announce_kafka(const segmentstore::SegmentStore& store);
     // Leaves the addresses of the segment store, and the containers, to the caller.
     controller::ControllerOptions controller_options() const;
     void warn_of_advertised_ipv6() const;
     // Tells systemd that the start has succeeded.
     void started();
     // Prints "ready controller=HOST:PORT segmentstore=HOST:PORT http=HOST:PORT bookie=HOST:PORT", without the ports
-    // that are absent. Logs the console's address: scripts match the whole ready line, so it takes no new word.
+    // that are absent, and then "kafka=HOST:PORT" if that port is on. Logs the console's address: scripts match the
+    // whole ready line, so it takes no new word by default.
     void print_ready_line(const std::optional<Endpoint>& controller, const std::optional<Endpoint>& store,
                           const std::optional<Endpoint>& bookie = std::nullopt) const;
 
@@ -108,6 +117,7 @@ private:
     Task<void> end_on_signal();
     void start_sampler();
     Task<Result<void>> start_pages();
+    kafka::port::Options kafka_options();
     void log_browser_address(bool has_controller) const;
     Task<void> stop();
 
@@ -127,6 +137,8 @@ private:
     std::unique_ptr<DirectoryLock> lock_;
     std::unique_ptr<telemetry::HttpServer> http_;
     std::unique_ptr<telemetry::HttpServer> second_http_;  // the same pages on a port that browsers allow; may be null
+    std::optional<kafka::port::Broker> kafka_;
+    std::optional<Endpoint> kafka_address_;
     std::unique_ptr<Assembly> assembly_;
     Signal stopping_;
     Gate gate_;

@@ -63,8 +63,8 @@ std::vector<Pool> pools_of(const ServerSettings& s) {
          .usual = mebibytes(64), .least = mebibytes(16)},
         {.name = "uploads", .share = &Shares::uploads, .is_used = has_store && s.storage_root().starts_with("s3://"),
          .usual = mebibytes(128), .least = mebibytes(24)},
-        {.name = "kafka", .share = &Shares::kafka, .is_used = false, .setting = nullptr,
-         .usual = mebibytes(256), .least = mebibytes(32), .weight = 3},
+        {.name = "kafka", .share = &Shares::kafka, .is_used = s.kafka.listening_port().has_value(),
+         .setting = &s.kafka.memory, .least = mebibytes(32), .weight = 3},
     };
     // clang-format on
     std::erase_if(pools, [](const Pool& pool) { return !pool.is_used; });

@@ -41,6 +41,7 @@ Result<void> ServerSettings::validate() const {
                      bind.culprit() + " needs --advertise HOST, the name or address that clients connect to"};
     }
     MR_TRY_VOID(security.validate());
+    MR_TRY_VOID(kafka.validate());
     for (const std::string& origin : origins()) {
         const std::size_t host = origin.starts_with("https://") ? 8 : origin.starts_with("http://") ? 7 : origin.size();
         if (host == origin.size() || origin.find_first_of("/*?#@", host) != origin.npos) {
@@ -56,6 +57,8 @@ Result<void> ServerSettings::validate() const {
     std::vector<const Number*> ports{&controller_port, &segmentstore_port, &http_port};
     std::erase_if(ports, [this](const Number* port) { return find(port->name()) == nullptr; });
     for (std::size_t i = 0; i < ports.size(); ++i) {
+        if (**ports[i] != 0 && **ports[i] == kafka.listening_port())
+            return conflict(*ports[i], kafka.port, "the ports should differ");
         for (std::size_t j = 0; j < i; ++j) {
             if (**ports[i] != 0 && **ports[i] == **ports[j]) {
                 return conflict(*ports[j], *ports[i], "the ports should differ");

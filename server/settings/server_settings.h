@@ -14,6 +14,7 @@
 #include "controller/server/controller.h"
 #include "segmentstore/store/segment_store.h"
 #include "server/os/machine.h"
+#include "server/settings/kafka_settings.h"
 #include "server/settings/memory_shares.h"
 #include "server/settings/security_settings.h"
 
@@ -119,6 +120,7 @@ struct ServerSettings : config::SettingsSet {
                                  {.max = 1'000'000}};
 
     SecuritySettings security{*this};
+    KafkaSettings kafka{*this};
 
     config::Section storage{*this, "Storage"};
     Number containers =

@@ -40,12 +40,14 @@ public:
     Endpoint address_inside(const Endpoint& store) const override {
         return {settings_.binds_all_addresses() ? "127.0.0.1" : *settings_.bind, store.port};
     }
+    kafka::port::ClusterMap kafka_cluster() const override { return kafka_cluster_; }
 
 private:
     Task<Result<void>> start();
     Task<Result<void>> claim_storage();
     Task<Result<std::unique_ptr<storage::LongTermStorage>>> guard(std::unique_ptr<storage::LongTermStorage> opened);
     Task<Result<void>> start_controller();
+    Task<Result<void>> announce_kafka();
 
     ServerProcess& process_;
     const ServerSettings& settings_;
@@ -60,6 +62,7 @@ private:
     cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return store_->begin_chore(chore); }};
     std::unique_ptr<controller::Controller> controller_;
     std::optional<segmentstore::LoadReporter> load_reporter_;
+    kafka::port::ClusterMap kafka_cluster_;
     OneShot<Result<void>> ended_;
 };
 
@@ -85,6 +88,11 @@ Task<Result<void>> StandaloneServer::serve() {
 
 Task<Result<void>> StandaloneServer::start() {
     const std::string& directory = settings_.data_dir->text;
+    if (parts_ != ServerParts::kAll && settings_.kafka.listening_port()) {
+        co_return Error{
+            ErrorCode::kInvalidArgument,
+            settings_.kafka.port.culprit() + ": the Kafka port needs a controller; run 'millrace standalone'"};
+    }
     process_.measure(engine_);
     MR_CO_TRY_VOID(co_await process_.lock_data_directory());
     MR_CO_TRY_VOID(co_await refuse_nodes_directory(runtime_.disk, directory));
@@ -106,11 +114,25 @@ Task<Result<void>> StandaloneServer::start() {
     if (parts_ == ServerParts::kAll) store_options.ask_coordinator = controller::ask_through(controller_);
     auto store = co_await segmentstore::start_guarded(security_.data_runtime(), std::move(store_options),
                                                       std::bind_front(&StandaloneServer::guard, this));
-    if (!store) co_return port_error("segment store", settings_.segmentstore_port, std::move(store).error());
+    if (!store) co_return process_.store_error(std::move(store).error());
     store_ = std::move(store).value();
     MR_CO_TRY_VOID(co_await claim_storage());  // a new storage directory exists only now
     if (parts_ == ServerParts::kAll) MR_CO_TRY_VOID(co_await start_controller());
+    MR_CO_TRY_VOID(co_await announce_kafka());
     health_.serving();
+    co_return ok();
+}
+
+// Kafka's clients see a cluster of one node, which takes its id from the journal.
+Task<Result<void>> StandaloneServer::announce_kafka() {
+    constexpr std::int32_t kNode = 1;
+    const std::optional<Endpoint> address = process_.announce_kafka(*store_);
+    if (!address) co_return ok();
+    MR_CO_TRY(const auto format, co_await segmentstore::read_store_format(runtime_, settings_.data_dir->text));
+    kafka_cluster_ = {.id = to_hex(format.journal.value()),
+                      .self = kNode,
+                      .nodes = {{kNode, *address}},
+                      .servers = std::vector(format.containers, kNode)};
     co_return ok();
 }
 

@@ -80,6 +80,7 @@ public:
     std::size_t controllers() const override;
     Task<bool> groups_may_have_changed() override;
     Endpoint address_inside(const Endpoint& store) const override;
+    kafka::port::ClusterMap kafka_cluster() const override;
 
 private:
     // Joins or creates the cluster and opens the ports. Waits for ZooKeeper.
@@ -302,7 +303,8 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         segmentstore::ClusterStoreOptions store = store_options(settings_, std::move(joined), id);
         MR_CO_TRY(store.store, process_.complete(std::move(store.store)));
         Result<void> started = co_await node_->start_store(std::move(store), std::move(bookie));
-        if (!started) co_return port_error("segment store", settings_.segmentstore_port, started.error());
+        if (!started) co_return process_.store_error(started.error());
+        node_->set_kafka_address(process_.announce_kafka(node_->store()));
         started = co_await node_->start_bookie();
         if (!started && started.error().is(ErrorCode::kCorrupt)) co_return damaged_journal(started.error(), id);
         if (!started) co_return port_error("built-in bookie", settings_.ledger_port, started.error());
@@ -323,6 +325,21 @@ Endpoint NodeServer::address_inside(const Endpoint& store) const {
         if (member.data == store) return member.data_inside;
     }
     return store;
+}
+
+kafka::port::ClusterMap NodeServer::kafka_cluster() const {
+    const cluster::ClusterState& state = node_->view().state();
+    kafka::port::ClusterMap map{.id = cluster_, .self = static_cast<std::int32_t>(node_->id())};
+    for (const auto& [id, member] : state.members) {
+        if (member.kafka) map.nodes.push_back({static_cast<std::int32_t>(id), *member.kafka, member.report.zone});
+    }
+    for (std::uint32_t container = 0; container < state.containers(); ++container) {
+        // An assignee holds requests while the container opens, which is faster than a client's next try.
+        const cluster::Member* server = state.server(ContainerId{container});
+        if (server == nullptr) server = state.assignee(ContainerId{container});
+        map.servers.push_back(server != nullptr ? static_cast<std::int32_t>(server->id) : kafka::port::kNoBroker);
+    }
+    return map;
 }
 
 // Names something that only one living process can hold: a locked directory, or a port.

@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Logins, permissions and the limits of scopes.
+#include "server/kafka/login.h"
+#include "server/kafka/testing/port_fixture.h"
+
+namespace millrace::kafka::testing {
+namespace {
+
+using namespace std::string_literals;
+
+class KafkaAccess : public PortTest {
+protected:
+    static constexpr const char* kAdmin = "admin:prn::*,READ_UPDATE";
+    static constexpr const char* kReader = "ann:prn::/scope:kafka/stream:a.b,READ";
+
+    void start_secure() {
+        set_users({kAdmin, kReader});
+        options_.login_life = 30s;
+        start();
+    }
+    Client& connect_as(const std::string& user) {
+        Client& client = connect();
+        EXPECT_EQ(log_in(client, user), Code::kNone);
+        return client;
+    }
+};
+
+TEST(KafkaSasl, ParsesTokens) {
+    EXPECT_EQ(port::parse_sasl_token("PLAIN", "\0ann\0a:b"s)->authorization, "Basic YW5uOmE6Yg==");
+    EXPECT_EQ(port::parse_sasl_token("PLAIN", "shop:ann\0shop:ann\0pw"s)->scope, "shop");
+    const auto bearer = port::parse_sasl_token("OAUTHBEARER", "n,a=ann,\1auth=Bearer x.y\1scope=shop\1\1");
+    EXPECT_EQ(bearer->authorization, "Bearer x.y");
+    EXPECT_EQ(bearer->scope, "shop");
+    for (const std::string& bad :
+         {""s, "ann\0pw"s, "bob\0ann\0pw"s, "\0a:b:c\0pw"s, "\0:ann\0pw"s, "\0_system:ann\0pw"s, "\0a/b:ann\0pw"s})
+        EXPECT_FALSE(port::parse_sasl_token("PLAIN", bad)) << bad;
+    for (const char* bad : {"", "n,,\1\1", "n,,\1auth=Node x\1\1", "n,,\1auth=Bearer x\1scope=*\1\1"})
+        EXPECT_FALSE(port::parse_sasl_token("OAUTHBEARER", bad)) << bad;
+}
+
+TEST(KafkaSasl, TakesOnlyAUsersCredentialsFromAnyToken) {
+    SeededRandom random{1};
+    const Values words{"\0"s, "\1", ":", "n,", "auth=", "scope=", "Bearer ", "Node ", "ann", "_", "/", "\xff"};
+    std::size_t accepted = 0;
+    for (int round = 0; round < 20'000; ++round) {
+        std::string token = random.one_in(2) ? "n,\1auth=" : "";
+        while (!random.one_in(6)) token += words[random.next() % words.size()];
+        for (const std::string_view mechanism : port::kMechanisms) {
+            const auto parsed = port::parse_sasl_token(mechanism, token);
+            if (!parsed) continue;
+            ++accepted;
+            EXPECT_TRUE(parsed->authorization.starts_with(mechanism == "PLAIN" ? "Basic " : "Bearer "));
+            EXPECT_EQ(parsed->scope.find_first_of("/:_"), std::string::npos);
+        }
+    }
+    EXPECT_GT(accepted, 100u);
+}
+
+TEST_P(KafkaAccess, ServesNothingBeforeALogin) {
+    start_secure();
+    Client& stranger = connect();
+    EXPECT_EQ(call<ApiVersionsResponse>(stranger, ApiVersionsRequest{}).error_code, Code::kNone);
+    stranger.send(MetadataRequest{});
+    EXPECT_TRUE(ends(stranger));
+
+    Client& wrong = connect();
+    EXPECT_EQ(log_in(wrong, "ann", "guess"), Code::kSaslAuthenticationFailed);
+    EXPECT_TRUE(ends(wrong));
+    const auto scram = call<SaslHandshakeResponse>(connect(), SaslHandshakeRequest{"SCRAM-SHA-256"});
+    EXPECT_EQ(scram.error_code, Code::kUnsupportedSaslMechanism);
+    EXPECT_EQ(scram.mechanisms, (Values{"PLAIN", "OAUTHBEARER"}));
+    EXPECT_EQ(call<SaslAuthenticateResponse>(connect(), SaslAuthenticateRequest{}).error_code, Code::kIllegalSaslState);
+
+    const MonotonicTime began = world_.now();
+    Client& large = connect();
+    large.send(ApiVersionsRequest{std::string(20'000, 'x'), "1"});
+    EXPECT_TRUE(ends(large));
+    EXPECT_LT(world_.now() - began, 5s);
+    EXPECT_TRUE(ends(connect()));
+    EXPECT_LT(world_.now() - began, 30s);
+}
+
+TEST_P(KafkaAccess, TakesABareTokenAfterTheOldestHandshake) {
+    start_secure();
+    for (const std::string password : {"secret", "guess"}) {
+        Client& client = connect();
+        ASSERT_EQ(call<SaslHandshakeResponse>(client, SaslHandshakeRequest{"PLAIN"}, 0).error_code, Code::kNone);
+        client.send_frame(as_bytes("\0admin\0"s + password));
+        ASSERT_EQ(ends(client), password == "guess");
+        if (password == "secret") EXPECT_EQ(create(client, "t").error_code, Code::kNone);
+    }
+}
+
+TEST_P(KafkaAccess, GivesAStrangersPlaceToANewConnection) {
+    store_options_.connections_max = 2;
+    start_secure();
+    Client& user = connect_as("admin");
+    Client& stranger = connect();
+    world_.run_for(1s);
+    const MonotonicTime began = world_.now();
+    connect_as("ann");
+    EXPECT_TRUE(ends(stranger));
+    EXPECT_LT(world_.now() - began, 5s);
+    EXPECT_EQ(look_up(user, "t").error_code, Code::kUnknownTopicOrPartition);
+}
+
+TEST_P(KafkaAccess, FollowsTheRulesOfTheStream) {
+    start_secure();
+    Client& admin = connect_as("admin");
+    for (const char* topic : {"a_b", "hidden"}) ASSERT_EQ(create(admin, topic).error_code, Code::kNone);
+    ASSERT_EQ(produce(admin, "a_b", batch_of({std::string(50'000, 'v')})).error_code, Code::kNone);
+    Client& ann = connect_as("ann");
+    constexpr Code kDenied = Code::kTopicAuthorizationFailed;
+    EXPECT_EQ(call<MetadataResponse>(ann, MetadataRequest{}).topics.size(), 1u);
+    EXPECT_EQ(call<DescribeLogDirsResponse>(ann, DescribeLogDirsRequest{}).results.at(0).topics.size(), 1u);
+    for (const char* topic : {"hidden", "missing"}) {
+        EXPECT_EQ(look_up(ann, topic, true).error_code, kDenied);
+        EXPECT_EQ(fetch(ann, fetch_request(topic, 0, 0)).error_code, kDenied);
+        EXPECT_EQ(list_offset(ann, topic, kLatestOffset).error_code, kDenied);
+        EXPECT_EQ(create(ann, topic).error_code, kDenied);
+        const DescribeConfigsRequest describe{{{ResourceType::kTopic, topic}}};
+        EXPECT_EQ(call<DescribeConfigsResponse>(ann, describe).results.at(0).error_code, kDenied);
+    }
+    EXPECT_EQ(produce(ann, "a_b", batch_of({"v"})).error_code, kDenied);
+    EXPECT_EQ(call<DeleteTopicsResponse>(ann, DeleteTopicsRequest{{"a_b"}}).responses.at(0).error_code, kDenied);
+    const DeleteRecordsRequest cut{{{"a_b", {{0, 1}}}}};
+    EXPECT_EQ(call<DeleteRecordsResponse>(ann, cut).topics.at(0).partitions.at(0).error_code, kDenied);
+    const AlterConfigsRequest alter{{{ResourceType::kTopic, "a_b"}}};
+    EXPECT_EQ(call<AlterConfigsResponse>(ann, alter).responses.at(0).error_code, kDenied);
+    EXPECT_EQ(read_all(ann, "a_b").size(), 1u);
+
+    EXPECT_EQ(look_up(connect_as("shop:ann"), "a_b").error_code, kDenied);
+    Client& elsewhere = connect_as("shop:admin");
+    EXPECT_EQ(look_up(elsewhere, "a_b").error_code, Code::kUnknownTopicOrPartition);
+    EXPECT_THAT(*create(elsewhere, "t").error_message, ::testing::HasSubstr("millrace scope create shop"));
+    EXPECT_EQ(log_in(ann, "ann"), Code::kNone);
+    EXPECT_EQ(log_in(ann, "admin"), Code::kSaslAuthenticationFailed);
+}
+
+TEST_P(KafkaAccess, ChecksALoginAgain) {
+    start_secure();
+    ASSERT_EQ(create(connect_as("admin"), "a_b").error_code, Code::kNone);
+    Client& ann = connect_as("ann");
+    set_users({kAdmin, "ann:prn::/scope:kafka/*,READ_UPDATE"});
+    world_.run_for(31s);
+    EXPECT_EQ(produce(ann, "a_b", batch_of({"v"})).error_code, Code::kNone);
+    set_users({kAdmin});
+    const MonotonicTime removed = world_.now();
+    ann.send(fetch_request("a_b", 0, 1, 60'000));
+    EXPECT_TRUE(ends(ann) || ends(ann));  // the waiting Fetch may get an empty reply first
+    EXPECT_LT(world_.now() - removed, 31s);
+}
+
+TEST_P(KafkaAccess, DelaysAScopeThatExceedsItsRatesAndReportsTheDelay) {
+    limits_ = "kafka write=100KB/s read=100KB/s\n";
+    start();
+    Client& client = connect();
+    ASSERT_EQ(create(client, "t").error_code, Code::kNone);
+    MonotonicTime began = world_.now();
+    for (int i = 0; i < 12; ++i) client.send(produce_request("t", 0, batch_of({std::string(50'000, 'v')})));
+    std::int32_t throttled_ms = 0;
+    for (int i = 0; i < 12; ++i) {
+        const auto response = receive<ProduceResponse>(client);
+        EXPECT_EQ(response.responses.at(0).partition_responses.at(0).base_offset, i);
+        throttled_ms += response.throttle_time_ms;
+    }
+    EXPECT_THAT(world_.now() - began, ::testing::AllOf(::testing::Gt(4s), ::testing::Lt(7s)));
+    EXPECT_GT(throttled_ms, 3000);
+    began = world_.now();
+    EXPECT_EQ(read_all(client, "t").size(), 12u);
+    EXPECT_THAT(world_.now() - began, ::testing::AllOf(::testing::Gt(4s), ::testing::Lt(7s)));
+
+    // The debt of the first batch outlasts the timeout of the second.
+    ProduceRequest request = produce_request("t", 0, batch_of({std::string(1'000'000, 'v')}));
+    request.timeout_ms = 3000;
+    for (const Code code : {Code::kNone, Code::kRequestTimedOut}) {
+        client.send(request);
+        EXPECT_EQ(acknowledgement(client).error_code, code);
+    }
+    world_.run_for(20s);
+    EXPECT_EQ(list_offset(client, "t", kLatestOffset).offset, 13);
+}
+
+TEST_P(KafkaAccess, RefusesAScopeThatIsFullOrHasTooManyConnections) {
+    limits_ = "kafka stored=100KB connections=1\n";
+    start();
+    Client& client = connect();
+    ASSERT_EQ(create(client, "t").error_code, Code::kNone);
+    EXPECT_EQ(produce(client, "t", batch_of({std::string(200'000, 'v')})).error_code, Code::kNone);
+    const auto refusal = produce(client, "t", batch_of({"v"}));
+    EXPECT_EQ(refusal.error_code, Code::kPolicyViolation);
+    EXPECT_THAT(refusal.error_message.value_or(""), ::testing::HasSubstr("may store"));
+    EXPECT_EQ(read_all(client, "t").size(), 1u);
+    Client& second = connect();
+    second.send(fetch_request("t", 0, 0));
+    EXPECT_TRUE(ends(second));
+}
+
+INSTANTIATE_TEST_SUITE_P(Loops, KafkaAccess, ::testing::Values(3));
+
+}  // namespace
+}  // namespace millrace::kafka::testing

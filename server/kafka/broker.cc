@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/kafka/broker.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/kafka/session.h"
+#include "server/kafka/shared.h"
+
+namespace millrace::kafka::port {
+
+Shared::Shared(Runtime main_runtime, Options its_options)
+    : main{std::move(main_runtime)},
+      options{std::move(its_options)},
+      request_memory{options.memory_bytes / 4},
+      cached_memory{options.memory_bytes / 4},
+      read_back_memory{options.memory_bytes / 4},
+      expansion_memory{std::min(options.memory_bytes / 4, kExpansionsMax * kExpansionBytes)} {}
+
+Task<MemoryBudget::Grant> take_memory(MemoryBudget& budget, std::size_t bytes, Clock& clock, Deadline deadline) {
+    MemoryBudget::Wait wait;
+    auto grant = co_await budget.take(std::min(bytes, budget.bytes_max()), clock, deadline, wait);
+    co_return grant ? std::move(grant).value() : MemoryBudget::Grant{};
+}
+
+std::unique_ptr<segmentstore::ShardSession> Loop::make_session(std::unique_ptr<ByteStream> stream) {
+    return std::make_unique<Session>(*this, std::move(stream));
+}
+
+bool Loop::evict_one() {
+    const auto oldest = std::ranges::find_if(strangers, [](const transport::Connection* one) { return !one->over(); });
+    if (oldest == strangers.end()) return false;
+    (*oldest)->shut(
+        {ErrorCode::kUnauthenticated, "the server has reached connections-max, and this connection has no login"});
+    return true;
+}
+
+Broker::Broker(Runtime runtime, Options options)
+    : shared_{std::make_unique<Shared>(std::move(runtime), std::move(options))} {}
+
+Broker::~Broker() = default;
+
+segmentstore::Port Broker::port(Endpoint listen) {
+    return {std::move(listen), [&shared = *shared_](std::deque<segmentstore::Shard>& shards) {
+                MR_CHECK(shared.loops.empty());
+                shared.topics.start(shards.front().containers().size());
+                std::vector<std::unique_ptr<segmentstore::SessionFactory>> factories;
+                for (segmentstore::Shard& shard : shards) {
+                    auto loop = std::make_unique<Loop>(shared, shard);
+                    shared.loops.push_back(loop.get());
+                    factories.push_back(std::move(loop));
+                }
+                return factories;
+            }};
+}
+
+Task<void> Broker::close() {
+    co_await shared_->topics.close();
+    co_await shared_->control.close();
+}
+
+void describe_metrics() {
+    const PortMetrics metrics;
+    PortMetrics::count_error(Call::kProduce, Code::kUnknownServerError);
+}
+
+}  // namespace millrace::kafka::port

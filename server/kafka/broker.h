@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The Kafka port of one process (docs/internals/decisions/kafka-port.md).
+// Thread rule: the main loop. Lifetime: outlives the store that has its port; close() must have completed before
+// destruction.
+#pragma once
+
+#include <memory>
+
+#include "segmentstore/store/session_factory.h"
+#include "server/kafka/options.h"
+
+namespace millrace::kafka::port {
+
+struct Shared;
+
+class Broker {
+public:
+    Broker(Runtime runtime, Options options);
+    ~Broker();
+
+    // Returns an entry for SegmentStoreOptions::ports. Only one store may get it.
+    segmentstore::Port port(Endpoint listen);
+    // REQUIRES: the store and the controller have closed.
+    Task<void> close();
+
+private:
+    const std::unique_ptr<Shared> shared_;
+};
+
+// Registers this room's metrics before their first use.
+void describe_metrics();
+
+}  // namespace millrace::kafka::port

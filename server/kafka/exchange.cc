@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/kafka/exchange.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/runtime/crossing.h"
+#include "common/telemetry/audit.h"
+#include "common/telemetry/log.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+// Correct clients meet these while topics and leaders come and go.
+bool is_routine(Code code) {
+    return code == Code::kNotLeaderOrFollower || code == Code::kLeaderNotAvailable ||
+           code == Code::kUnknownTopicOrPartition || code == Code::kTopicAlreadyExists ||
+           code == Code::kOffsetOutOfRange || code == Code::kOutOfOrderSequenceNumber;
+}
+
+}  // namespace
+
+Deadline Exchange::deadline_of(std::int32_t timeout_ms) const {
+    using namespace std::chrono_literals;
+    if (timeout_ms <= 0) return Deadline::after(clock(), 30s);
+    return Deadline::after(clock(), std::clamp<std::chrono::milliseconds>(timeout_ms * 1ms, 2s, 2min));
+}
+
+Code Exchange::note(const Failure& failure) const {
+    if (!failure) return Code::kNone;
+    PortMetrics::count_error(header_.call, failure.code);
+    if (failure.message.empty() || is_routine(failure.code)) return failure.code;
+    if (const auto dropped = loop().refusals.line(clock().now())) {
+        MR_LOG_WARN("the Kafka port refuses a request", {"call", to_string(header_.call)},
+                    {"code", to_string(failure.code)}, {"reason", failure.message},
+                    {"peer", caller_ ? caller_->credentials.peer : ""}, {"lines_dropped", *dropped});
+    }
+    return failure.code;
+}
+
+Failure Exchange::need(Permission permission, const std::string& resource, Code code) const {
+    if (caller_->may(permission, resource)) return {};
+    const std::string user{caller_->name()};
+    std::string why = "user '" + user + "' needs " + std::string{auth::permission_name(permission)} + " on " + resource;
+    audit::refused({.user = user,
+                    .peer = caller_->credentials.peer,
+                    .action = std::string{to_string(header_.call)},
+                    .object = resource},
+                   why);
+    return {code, std::move(why)};
+}
+
+Task<FoundTopic> Exchange::find_topic(std::string name, Permission permission) const {
+    if (const Result<void> named = check_topic_name(name); !named)
+        co_return FoundTopic{.failure = {Code::kInvalidTopicException, named.error().detail()}};
+    if (caller_->identity) {
+        const std::string resource = auth::stream_resource(caller_->scope, stream_of_topic(name));
+        if (Failure denied = need(permission, resource, Code::kTopicAuthorizationFailed))
+            co_return FoundTopic{.failure = std::move(denied)};
+    }
+    Result<TopicHandle> found = co_await shared().topics.find(caller_->scope, std::move(name));
+    if (found) co_return FoundTopic{std::move(found).value()};
+    const Error& error = found.error();
+    const bool is_final = error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kInUse);
+    co_return FoundTopic{.failure = is_final ? failure_of(error) : Failure{Code::kRequestTimedOut, error.detail()}};
+}
+
+Task<std::optional<segmentstore::Permit>> Exchange::pay(RequestKind kind, limits::Cost cost, std::size_t bytes,
+                                                        Deadline deadline) {
+    segmentstore::Permit permit;
+    if (loop().shard.pressure().tenants == nullptr) co_return permit;
+    const MonotonicTime began = clock().now();
+    auto tenant = home_.limits.join(caller_->scope + "/", MonotonicTime::max());
+    if (!tenant) {
+        // The protocol has no code for too many connections, so Kafka closes them too. The pause slows the retries.
+        omit_reply();
+        close_afterwards();
+        const MonotonicTime until = began + std::chrono::seconds{1};
+        while (!is_cancelled_ && clock().now() < until) co_await home_.changed.wait_until(clock(), until);
+        co_return std::nullopt;
+    }
+    permit.tenant = std::move(tenant).value();
+    if (home_.limits.try_take(kind, permit, cost)) co_return permit;
+    if (is_cancelled_) co_return std::nullopt;
+    permit.until = deadline.when();
+    const auto is_paid = std::make_shared<std::optional<bool>>();
+    home_.limits.delay(kind, permit, cost, bytes, [is_paid, permit, home = home_] {
+        *is_paid = !permit.has_expired(home.loop.runtime.clock);
+        home.changed.notify_all();
+    });
+    while (!is_paid->has_value() && !is_cancelled_) co_await home_.changed.wait();
+    throttle_time_ms_ =
+        static_cast<std::int32_t>(std::chrono::ceil<std::chrono::milliseconds>(clock().now() - began).count());
+    if (!is_paid->value_or(false)) co_return std::nullopt;
+    co_return permit;
+}
+
+Task<bool> Exchange::reserve(std::size_t bytes) {
+    // The limit on connections bounds the sum of small requests.
+    constexpr std::size_t kFreeBytes = 128 * 1024;
+    if (bytes <= kFreeBytes) co_return true;
+    MemoryBudget::Grant grant = co_await take_memory(shared().request_memory, bytes, clock(),
+                                                     Deadline::after(clock(), std::chrono::seconds{10}));
+    if (grant) {
+        keep(std::move(grant));
+        co_return true;
+    }
+    note({Code::kRequestTimedOut, "the port has no memory for another large request; raise kafka-memory-bytes"});
+    omit_reply();
+    close_afterwards();
+    co_return false;
+}
+
+Task<void> Exchange::visit(Loop& place, Work work) {
+    const auto listed = visits_.insert(visits_.end(), std::make_shared<Visit>(place));
+    Visit& stay = **listed;
+    if (is_cancelled_) stay.cancel();
+    const auto run = [&]() -> Task<bool> {
+        co_await work(stay);
+        co_await stay.close();
+        co_return true;
+    };
+    (void)co_await (&place == &loop() ? run() : on(place.runtime.executor, run));
+    visits_.erase(listed);
+}
+
+void Exchange::cancel() {
+    if (std::exchange(is_cancelled_, true)) return;
+    for (const std::shared_ptr<Visit>& stay : visits_) post(stay->loop().runtime.executor, [stay] { stay->cancel(); });
+}
+
+void Exchange::let_next_begin() {
+    has_turn_ = false;
+    home_.changed.notify_all();
+}
+
+}  // namespace millrace::kafka::port

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// One request and its reply, as its handler sees them. A handler may take as long as it needs: the connection's next
+// request waits, as it does in Kafka, while the session watches for the end of the connection.
+// Thread rule: the session's loop. The work of a visit may read caller(), header() and shared().
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <list>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/kafka/messages/codec.h"
+#include "segmentstore/store/connection_limits.h"
+#include "server/kafka/login.h"
+#include "server/kafka/visit.h"
+
+namespace millrace::kafka::port {
+
+struct FoundTopic {
+    TopicHandle topic{};  // null after a failure
+    Failure failure{};
+};
+
+class Exchange {
+public:
+    // The parts of the session. They outlive its exchanges.
+    struct Home {
+        Loop& loop;
+        Login& login;
+        segmentstore::ConnectionLimits& limits;
+        Signal& changed;
+    };
+    using Work = std::function<Task<void>(Visit&)>;
+
+    Exchange(Home home, RequestHeader header, std::shared_ptr<const Caller> caller)
+        : home_{home}, header_{std::move(header)}, caller_{std::move(caller)} {}
+
+    const RequestHeader& header() const { return header_; }
+    Version version() const { return header_.version; }
+    // REQUIRES: the call needs a login.
+    const Caller& caller() const { return *caller_; }
+    Login& login() const { return home_.login; }
+    Loop& loop() const { return home_.loop; }
+    Shared& shared() const { return home_.loop.shared; }
+    Clock& clock() const { return home_.loop.runtime.clock; }
+    // Turns a request's timeout into a deadline. Some clients send 0, and still expect the work to be done.
+    Deadline deadline_of(std::int32_t timeout_ms) const;
+
+    // Counts the failure, logs it unless it is routine, and returns its code. Call it for each code in a reply.
+    Code note(const Failure& failure) const;
+    // Fails with `code` unless the caller has the permission, and writes the refusal to the audit log.
+    Failure need(Permission permission, const std::string& resource, Code code) const;
+    // Checks the name and the permission first, so that a refusal does not show whether the topic exists.
+    Task<FoundTopic> find_topic(std::string name, Permission permission) const;
+
+    // Counts the connection for its scope, and waits until the scope's rates allow the request. Returns nothing if
+    // they do not by the deadline. `bytes` is the memory that the request holds meanwhile.
+    Task<std::optional<segmentstore::Permit>> pay(RequestKind kind, limits::Cost cost, std::size_t bytes,
+                                                  Deadline deadline);
+    // How long pay() has waited.
+    std::int32_t throttle_time_ms() const { return throttle_time_ms_; }
+    // Takes memory for a large request until its reply is queued. If none comes, ends the connection and returns false.
+    Task<bool> reserve(std::size_t bytes);
+    void keep(MemoryBudget::Grant grant) { grants_.push_back(std::move(grant)); }
+
+    // Runs `work` on that loop, such as loop().home_of(container). It may use the waiting handler's variables.
+    Task<void> visit(Loop& place, Work work);
+    // Cancels the visits that run now, and all later ones. The session calls this when the connection ends.
+    void cancel();
+
+    // Lets the next Produce begin. Its reply still follows this one.
+    void let_next_begin();
+    void omit_reply() { has_reply_ = false; }
+    // Ends the connection after this reply.
+    void close_afterwards() { closes_ = true; }
+
+private:
+    friend class Session;
+
+    const Home home_;
+    const RequestHeader header_;
+    const std::shared_ptr<const Caller> caller_;
+    std::list<std::shared_ptr<Visit>> visits_;
+    std::vector<MemoryBudget::Grant> grants_;
+    std::int32_t throttle_time_ms_ = 0;
+    bool is_cancelled_ = false;
+    bool has_turn_ = true;
+    bool has_reply_ = true;
+    bool closes_ = false;
+    std::optional<Frame> reply_;  // set when the handler has ended
+};
+
+}  // namespace millrace::kafka::port

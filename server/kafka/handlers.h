@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The handlers of the calls that the port serves. Each takes the decoded request, and runs on the session's loop.
+// A call also needs a row in dispatch.cc.
+#pragma once
+
+#include <vector>
+
+#include "common/kafka/messages/messages.h"
+#include "server/kafka/exchange.h"
+
+namespace millrace::kafka::port {
+
+// dispatch.cc
+Task<ApiVersionsResponse> serve(Exchange& exchange, ApiVersionsRequest request);
+
+// login.cc
+Task<SaslHandshakeResponse> serve(Exchange& exchange, SaslHandshakeRequest request);
+Task<SaslAuthenticateResponse> serve(Exchange& exchange, SaslAuthenticateRequest request);
+
+// metadata.cc
+Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request);
+Task<DescribeClusterResponse> serve(Exchange& exchange, DescribeClusterRequest request);
+Task<FindCoordinatorResponse> serve(Exchange& exchange, FindCoordinatorRequest request);
+
+// produce.cc
+Task<ProduceResponse> serve(Exchange& exchange, ProduceRequest request);
+Task<InitProducerIdResponse> serve(Exchange& exchange, InitProducerIdRequest request);
+
+// fetch.cc
+Task<FetchResponse> serve(Exchange& exchange, FetchRequest request);
+
+// offsets.cc
+Task<ListOffsetsResponse> serve(Exchange& exchange, ListOffsetsRequest request);
+Task<DeleteRecordsResponse> serve(Exchange& exchange, DeleteRecordsRequest request);
+Task<DescribeLogDirsResponse> serve(Exchange& exchange, DescribeLogDirsRequest request);
+
+// topic_changes.cc
+Task<CreateTopicsResponse> serve(Exchange& exchange, CreateTopicsRequest request);
+Task<DeleteTopicsResponse> serve(Exchange& exchange, DeleteTopicsRequest request);
+Task<AlterConfigsResponse> serve(Exchange& exchange, AlterConfigsRequest request);
+Task<IncrementalAlterConfigsResponse> serve(Exchange& exchange, IncrementalAlterConfigsRequest request);
+// Creates a topic with the port's defaults, as the caller.
+Task<FoundTopic> create_on_first_use(Exchange& exchange, std::string name, Deadline deadline);
+
+// configs.cc
+Task<DescribeConfigsResponse> serve(Exchange& exchange, DescribeConfigsRequest request);
+
+}  // namespace millrace::kafka::port

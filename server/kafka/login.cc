@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/kafka/login.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/base64.h"
+#include "common/base/text.h"
+#include "common/telemetry/audit.h"
+#include "common/tls/network.h"
+#include "server/kafka/handlers.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+Error bad_login(std::string why) { return {ErrorCode::kUnauthenticated, std::move(why)}; }
+
+// RFC 4616: an identity to act for, the login name and the password, with a zero byte between them.
+Result<SaslToken> parse_plain(std::string_view token) {
+    if (std::ranges::count(token, '\0') != 2) return bad_login("a PLAIN token must have three parts");
+    const std::string_view acts_for = take_until(token, '\0');
+    std::string_view user = take_until(token, '\0');
+    if (!acts_for.empty() && acts_for != user) return bad_login("a user cannot log in for another user");
+    const auto colons = std::ranges::count(user, ':');
+    if (colons > 1 || user.starts_with(':')) return bad_login("a login name must be USER or SCOPE:USER");
+    const std::string_view scope = colons == 1 ? take_until(user, ':') : "";
+    return SaslToken{"Basic " + to_base64(std::string{user} + ":" + std::string{token}), std::string{scope}};
+}
+
+// RFC 7628: a header, and then pairs of the form key=value. The byte 1 ends each of them.
+Result<SaslToken> parse_bearer(std::string_view token) {
+    if (!take_until(token, '\1').starts_with("n,")) return bad_login("an OAUTHBEARER token must begin with 'n,'");
+    SaslToken parsed;
+    for (std::string_view pair : split(token, "\1")) {
+        const std::string_view key = take_until(pair, '=');
+        if (key == "auth") parsed.authorization = pair;
+        if (key == "scope") parsed.scope = pair;
+    }
+    // The authenticator would also take a password or a node's token here.
+    if (!lower_case(parsed.authorization).starts_with("bearer "))
+        return bad_login("an OAUTHBEARER token must hold 'auth=Bearer TOKEN'");
+    return parsed;
+}
+
+}  // namespace
+
+Result<SaslToken> parse_sasl_token(std::string_view mechanism, std::string_view token) {
+    MR_TRY(SaslToken parsed, mechanism == "PLAIN" ? parse_plain(token) : parse_bearer(token));
+    // The message does not show the scope, which may be a password in the wrong field.
+    if (!parsed.scope.empty() && !check_user_name("scope", parsed.scope))
+        return bad_login("the scope in a login may have only letters, digits, '.' and '-'");
+    return parsed;
+}
+
+Login::Login(Loop& loop, transport::Connection& connection) : loop_{loop}, connection_{connection} {
+    if (options_.authenticator == nullptr) return;
+    among_strangers_ = loop_.strangers.insert(loop_.strangers.end(), &connection_);
+    connection_.distrust([&connection](const transport::FrameView&) {
+        connection.shut({ErrorCode::kTooLarge, connection.peer() + " sent a large request before its login"});
+        return false;
+    });
+}
+
+Login::~Login() {
+    if (among_strangers_) loop_.strangers.erase(*among_strangers_);
+}
+
+Task<Result<std::shared_ptr<const Caller>>> Login::caller() {
+    if (awaits_token()) co_return refused(bad_login("the client has not finished its SASL login"));
+    if (!caller_)
+        MR_CO_TRY_VOID(
+            co_await log_in({options_.scope, {"", tls::peer_name(connection_.stream()), connection_.peer()}}));
+    co_return caller_;
+}
+
+Code Login::begin_sasl(const std::string& mechanism, Version version) {
+    if (awaits_token()) return Code::kIllegalSaslState;
+    if (std::ranges::count(kMechanisms, mechanism) == 0) return Code::kUnsupportedSaslMechanism;
+    mechanism_ = mechanism;
+    is_bare_ = version == 0;
+    return Code::kNone;
+}
+
+Task<Result<void>> Login::finish_sasl(Bytes token) {
+    Result<SaslToken> parsed = parse_sasl_token(std::exchange(mechanism_, {}), as_text(token));
+    if (!parsed) co_return refused(std::move(parsed).error());
+    co_return co_await log_in({parsed->scope.empty() ? options_.scope : parsed->scope,
+                               {std::move(parsed->authorization), "", connection_.peer()}});
+}
+
+Task<Result<void>> Login::log_in(Caller next) {
+    if (options_.authenticator != nullptr) {
+        MR_CO_TRY(next.identity, co_await options_.authenticator->authenticate(next.credentials));
+    }
+    // The connection counts against the limits of its first scope.
+    if (caller_ && (caller_->scope != next.scope || caller_->name() != next.name()))
+        co_return refused(bad_login("a connection cannot change its user or its scope"));
+    accept(std::move(next));
+    if (among_strangers_) loop_.strangers.erase(*std::exchange(among_strangers_, std::nullopt));
+    connection_.trust();
+    co_return ok();
+}
+
+void Login::accept(Caller next) {
+    caller_ = std::make_shared<const Caller>(std::move(next));
+    std::chrono::nanoseconds life = options_.login_life;
+    if (const auto left = lifetime(); left.count() > 0 && left < std::chrono::ceil<std::chrono::milliseconds>(life))
+        life = std::max<std::chrono::nanoseconds>(left, std::chrono::seconds{1});
+    check_at_ = clock_.now() + life;
+    changed_.notify_all();
+}
+
+std::chrono::milliseconds Login::lifetime() const {
+    using std::chrono::milliseconds;
+    if (!caller_ || !caller_->identity || !caller_->identity->expires) return milliseconds{0};
+    // Clients turn this into nanoseconds, so it must stay far from their limit.
+    return std::clamp<milliseconds>(std::chrono::ceil<milliseconds>(*caller_->identity->expires - clock_.wall_now()),
+                                    milliseconds{1}, std::chrono::days{30});
+}
+
+Task<Result<void>> Login::watch() {
+    while (!is_stopped_) {
+        if (clock_.now() < check_at_) {
+            co_await changed_.wait_until(clock_, check_at_);
+            continue;
+        }
+        if (!caller_)
+            co_return bad_login("the client has not logged in within " + counted(kStrangerLife.count(), "second"));
+        const std::shared_ptr<const Caller> checked = caller_;
+        Result<auth::Identity> identity = co_await options_.authenticator->authenticate(checked->credentials);
+        if (caller_ != checked) continue;  // the client has logged in again meanwhile
+        if (!identity) co_return std::move(identity).error();
+        accept({checked->scope, checked->credentials, std::move(identity).value()});
+    }
+    co_return ok();
+}
+
+void Login::stop() {
+    is_stopped_ = true;
+    changed_.notify_all();
+}
+
+Error Login::refused(Error error) const {
+    audit::refused({.user = "", .peer = connection_.peer(), .action = "SaslAuthenticate", .object = ""},
+                   error.detail());
+    return error;
+}
+
+Task<SaslHandshakeResponse> serve(Exchange& exchange, SaslHandshakeRequest request) {
+    SaslHandshakeResponse response{.mechanisms = {kMechanisms.begin(), kMechanisms.end()}};
+    if (const Code code = exchange.login().begin_sasl(request.mechanism, exchange.version()); code != Code::kNone) {
+        response.error_code = exchange.note({code, "the server takes one SASL handshake, for PLAIN or OAUTHBEARER"});
+        exchange.close_afterwards();
+    }
+    co_return response;
+}
+
+Task<SaslAuthenticateResponse> serve(Exchange& exchange, SaslAuthenticateRequest request) {
+    Login& login = exchange.login();
+    Failure failure{Code::kIllegalSaslState, "a SASL token must follow a handshake"};
+    if (login.awaits_token()) {
+        const Result<void> done = co_await login.finish_sasl(std::move(request.auth_bytes));
+        if (done) co_return SaslAuthenticateResponse{.session_lifetime_ms = login.lifetime().count()};
+        failure = {Code::kSaslAuthenticationFailed, done.error().detail()};
+        // Clients give up after any error code here, but try again after a closed connection.
+        if (!done.error().is(ErrorCode::kUnauthenticated)) exchange.omit_reply();
+    }
+    exchange.close_afterwards();
+    co_return SaslAuthenticateResponse{exchange.note(failure), failure.message};
+}
+
+}  // namespace millrace::kafka::port

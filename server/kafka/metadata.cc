@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The calls that show the cluster and its topics: Metadata, DescribeCluster and FindCoordinator.
+#include <algorithm>
+#include <initializer_list>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "server/kafka/handlers.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+// A client asks again for a topic whose creation takes longer.
+constexpr std::chrono::seconds kFirstUseLimit{10};
+
+// The numbers of the operations in Kafka's access rules.
+enum class Operation : std::uint8_t {
+    kRead = 3,
+    kWrite = 4,
+    kCreate = 5,
+    kDelete = 6,
+    kAlter = 7,
+    kDescribe = 8,
+    kDescribeConfigs = 10,
+    kAlterConfigs = 11,
+    kIdempotentWrite = 12,
+};
+
+constexpr std::int32_t bits_of(std::initializer_list<Operation> operations) {
+    std::int32_t bits = 0;
+    for (const Operation operation : operations) bits |= 1 << static_cast<int>(operation);
+    return bits;
+}
+
+std::int32_t cluster_operations(const Caller& caller) {
+    using enum Operation;
+    return bits_of({kDescribe, kDescribeConfigs, kIdempotentWrite}) |
+           (caller.may(Permission::kReadUpdate, auth::scope_resource(caller.scope)) ? bits_of({kCreate}) : 0);
+}
+
+bool may_use(const Caller& caller, Permission permission, const Topic& topic) {
+    return caller.may(permission, auth::stream_resource(caller.scope, stream_of_topic(topic.name)));
+}
+
+std::int32_t topic_operations(const Caller& caller, const Topic& topic) {
+    using enum Operation;
+    return bits_of({kRead, kDescribe, kDescribeConfigs}) |
+           (may_use(caller, Permission::kReadUpdate, topic) ? bits_of({kWrite, kDelete, kAlter, kAlterConfigs}) : 0);
+}
+
+// The constant first half keeps an id apart from those that Kafka reserves.
+TopicId id_of(const Topic& topic) {
+    TopicId id{};
+    std::ranges::copy(as_bytes("millrace"), id.begin());
+    for (std::size_t i = 0; i < 8; ++i) id[8 + i] = static_cast<std::byte>(topic.id >> (56 - 8 * i));
+    return id;
+}
+
+NullableString rack_of(const ClusterMap::Node& node) { return node.zone.empty() ? NullableString{} : node.zone; }
+
+// Every node serves the calls that Kafka's clients send to the controller.
+std::int32_t controller_of(const ClusterMap& cluster) {
+    if (std::ranges::count(cluster.nodes, cluster.self, &ClusterMap::Node::id) > 0) return cluster.self;
+    return cluster.nodes.empty() ? kNoBroker : cluster.nodes.front().id;
+}
+
+MetadataResponse::Topic describe(const Topic& topic, const std::vector<std::int32_t>& leaders) {
+    MetadataResponse::Topic described{.name = topic.name, .topic_id = id_of(topic)};
+    for (const Topic::Partition& partition : topic.partitions) {
+        const auto index = static_cast<std::int32_t>(described.partitions.size());
+        auto& one = described.partitions.emplace_back();
+        one.partition_index = index;
+        one.leader_id = leaders[partition.container.number()];
+        if (one.leader_id == kNoBroker)
+            one.error_code = Code::kLeaderNotAvailable;
+        else
+            one.replica_nodes = one.isr_nodes = {one.leader_id};
+    }
+    return described;
+}
+
+Task<Result<std::vector<TopicHandle>>> readable_topics(Exchange& exchange) {
+    MR_CO_TRY(std::vector<TopicHandle> all, co_await exchange.shared().topics.list(exchange.caller().scope));
+    std::erase_if(all, [&](const TopicHandle& one) { return !may_use(exchange.caller(), Permission::kRead, *one); });
+    co_return all;
+}
+
+}  // namespace
+
+Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
+    Shared& shared = exchange.shared();
+    co_await shared.topics.refresh();
+    MetadataResponse response;
+    std::vector<TopicHandle> found;
+    std::vector<TopicHandle> readable;
+    const bool asks_for_all = request.asks_for_all(exchange.version());
+    // Java's client sends an empty name beside an id.
+    const auto is_by_id = [](const MetadataRequest::Topic& one) {
+        return !one.name || (one.name->empty() && one.topic_id != TopicId{});
+    };
+    if (asks_for_all || std::ranges::any_of(*request.topics, is_by_id)) {
+        auto listed = co_await readable_topics(exchange);
+        if (!listed) {
+            // The reply has no code for this, and an empty list would say that the topics are gone.
+            exchange.note({Code::kRequestTimedOut, listed.error().detail()});
+            exchange.omit_reply();
+            exchange.close_afterwards();
+            co_return response;
+        }
+        readable = std::move(listed).value();
+    }
+    if (asks_for_all) {
+        found = readable;
+        request.topics.emplace();
+    }
+
+    const Deadline deadline = Deadline::after(exchange.clock(), kFirstUseLimit);
+    std::map<TopicId, TopicHandle> by_id;
+    if (!asks_for_all) {
+        for (const TopicHandle& one : readable) by_id[id_of(*one)] = one;
+    }
+    std::set<std::pair<std::string, TopicId>> seen;
+    for (const auto& asked : *request.topics) {
+        const bool has_name = !is_by_id(asked);
+        if (!seen.emplace(asked.name.value_or(""), has_name ? TopicId{} : asked.topic_id).second) continue;
+        FoundTopic one{.failure = {Code::kUnknownTopicId}};
+        if (has_name) {
+            one = co_await exchange.find_topic(*asked.name, Permission::kRead);
+            if (one.failure.code == Code::kUnknownTopicOrPartition && request.allow_auto_topic_creation &&
+                shared.options.creates_topics)
+                one = co_await create_on_first_use(exchange, *asked.name, deadline);
+        } else if (const auto known = by_id.find(asked.topic_id); known != by_id.end()) {
+            one = {known->second};
+        }
+        if (one.failure.code == Code::kRequestTimedOut) one.failure.code = Code::kLeaderNotAvailable;
+        if (one.topic)
+            found.push_back(std::move(one.topic));
+        else
+            response.topics.push_back(
+                {exchange.note(one.failure), has_name ? asked.name : std::nullopt, asked.topic_id});
+    }
+
+    const ClusterMap cluster = co_await shared.control.cluster();
+    response.cluster_id = cluster.id;
+    response.controller_id = controller_of(cluster);
+    for (const auto& node : cluster.nodes)
+        response.brokers.push_back({node.id, node.address.host, node.address.port, rack_of(node)});
+    std::vector<std::int32_t> leaders(exchange.loop().shard.containers().size(), kNoBroker);
+    for (std::uint32_t container = 0; container < leaders.size(); ++container) {
+        if (const ClusterMap::Node* const node = cluster.server_of(container)) leaders[container] = node->id;
+    }
+    for (const TopicHandle& topic : found) {
+        response.topics.push_back(describe(*topic, leaders));
+        if (request.include_topic_authorized_operations)
+            response.topics.back().topic_authorized_operations = topic_operations(exchange.caller(), *topic);
+    }
+    if (request.include_cluster_authorized_operations)
+        response.cluster_authorized_operations = cluster_operations(exchange.caller());
+    co_return response;
+}
+
+Task<DescribeClusterResponse> serve(Exchange& exchange, DescribeClusterRequest request) {
+    DescribeClusterResponse response;
+    if (request.endpoint_type != response.endpoint_type) {
+        response.error_message = "the port is a broker's; use it as a bootstrap server";
+        response.error_code = exchange.note(
+            {request.endpoint_type == 2 ? Code::kMismatchedEndpointType : Code::kUnsupportedEndpointType});
+        co_return response;
+    }
+    const ClusterMap cluster = co_await exchange.shared().control.cluster();
+    response.cluster_id = cluster.id;
+    response.controller_id = controller_of(cluster);
+    for (const auto& node : cluster.nodes)
+        response.brokers.push_back({node.id, node.address.host, node.address.port, rack_of(node)});
+    if (request.include_cluster_authorized_operations)
+        response.cluster_authorized_operations = cluster_operations(exchange.caller());
+    co_return response;
+}
+
+// librdkafka compresses with lz4 only if a server advertises this call.
+Task<FindCoordinatorResponse> serve(Exchange& exchange, FindCoordinatorRequest request) {
+    const Failure failure{Code::kInvalidRequest, request.key_type == KeyType::kGroup
+                                                     ? "the server has no consumer groups; assign the partitions"
+                                                     : "the server has no Kafka transactions"};
+    co_return FindCoordinatorResponse{.error_code = exchange.note(failure), .error_message = failure.message};
+}
+
+}  // namespace millrace::kafka::port

@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The calls that put a question to each partition: ListOffsets, DeleteRecords and DescribeLogDirs.
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "common/telemetry/audit.h"
+#include "proto/controller/topic_calls.h"
+#include "proto/records/topic_calls.pb.h"
+#include "server/kafka/handlers.h"
+#include "server/kafka/targets.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+using topics::Partitions;
+
+constexpr Version kFirstWithMaxTimestamp = 7;
+
+Task<topics::Found> find_offset(ContainerHandle container, std::string partition, std::int64_t timestamp) {
+    if (timestamp >= 0) co_return co_await Partitions::find_time(container, std::move(partition), timestamp);
+    if (timestamp == kOffsetOfMaxTimestamp)
+        co_return co_await Partitions::find_latest_time(container, std::move(partition));
+    topics::Found found{Partitions::describe(*container, partition)};
+    found.offset = timestamp == kLatestOffset ? found.end_offset : found.start_offset;
+    co_return found;
+}
+
+void fail_remaining(std::span<Target> targets, const Failure& failure) {
+    for (Target& target : targets) {
+        if (!target.failure) target.failure = failure;
+    }
+}
+
+// The controller truncates the stream first, so that it and the stream's readers know the new head. Only the store can
+// then cut the cleaned part of a compacted topic, which stream clients do not see.
+Task<DeleteRecordsResponse::Topic> delete_records(Exchange& exchange, DeleteRecordsRequest::Topic asked,
+                                                  Deadline deadline) {
+    const Caller& caller = exchange.caller();
+    const FoundTopic found = co_await exchange.find_topic(asked.name, Permission::kReadUpdate);
+    std::vector<Target> targets;
+    for (const auto& partition : asked.partitions) {
+        Target& target = targets.emplace_back(found, partition.partition_index);
+        if (!target.failure && partition.offset < kLatestOffset) target.failure = {Code::kOffsetOutOfRange};
+    }
+    if (found.topic && !found.topic->applied.deletes)
+        fail_remaining(targets, {Code::kPolicyViolation, "the topic's cleanup.policy does not have 'delete'"});
+
+    std::vector<std::optional<std::int64_t>> positions(targets.size());
+    const auto locate = [&](std::size_t place, ContainerHandle container) -> Task<topics::Answer> {
+        const std::string& name = targets[place].partition().name;
+        std::int64_t& offset = asked.partitions[place].offset;
+        if (offset == kLatestOffset) offset = Partitions::describe(*container, name).end_offset;
+        const topics::Position position = co_await Partitions::position_of(container, name, offset);
+        positions[place] = position.event_position;
+        co_return position;
+    };
+    co_await ask_partitions(exchange, targets, deadline, locate);
+
+    std::map<std::int32_t, std::int64_t> cut;
+    for (std::size_t place = 0; place < targets.size(); ++place) {
+        if (targets[place].failure || !positions[place]) continue;
+        cut[targets[place].index] = std::max(cut[targets[place].index], *positions[place]);
+    }
+    if (!cut.empty()) {
+        records::TopicRequest request;
+        request.set_scope(caller.scope);
+        request.set_topic(asked.name);
+        request.set_id(found.topic->id);
+        for (const auto& [index, position] : cut) {
+            auto& one = *request.add_positions();
+            one.set_partition(index);
+            one.set_position(position);
+        }
+        const auto done = co_await exchange.shared().control.call<records::Topic>(
+            proto::kTruncateTopicMethod, request.SerializeAsString(), deadline, caller.credentials);
+        if (!done) fail_remaining(targets, failure_of(done.error(), Code::kOffsetOutOfRange));
+    }
+
+    std::vector<std::int64_t> starts(targets.size());
+    const auto truncate = [&](std::size_t place, ContainerHandle container) -> Task<topics::Answer> {
+        const topics::Answer answer =
+            co_await Partitions::truncate(container, targets[place].partition().name, asked.partitions[place].offset);
+        starts[place] = answer.start_offset;
+        co_return answer;
+    };
+    const auto truncate_all = [&]() -> Task<Result<void>> {
+        co_await ask_partitions(exchange, targets, deadline, truncate);
+        co_return ok();
+    };
+    if (!group_by_loop(exchange, targets).empty()) {
+        const std::string user{caller.name()};
+        const std::string object = caller.scope + "/" + asked.name;
+        const Result<void> logged = co_await audit::change(
+            {.user = user, .peer = caller.credentials.peer, .action = "DeleteRecords", .object = object},
+            truncate_all());
+        if (!logged) fail_remaining(targets, failure_of(logged.error()));
+    }
+
+    DeleteRecordsResponse::Topic answer{std::move(asked.name)};
+    for (std::size_t place = 0; place < targets.size(); ++place) {
+        const Target& target = targets[place];
+        answer.partitions.push_back({target.index, target.failure ? -1 : starts[place], exchange.note(target.failure)});
+    }
+    co_return answer;
+}
+
+}  // namespace
+
+Task<ListOffsetsResponse> serve(Exchange& exchange, ListOffsetsRequest request) {
+    const std::int64_t lowest = exchange.version() >= kFirstWithMaxTimestamp ? kOffsetOfMaxTimestamp : kEarliestOffset;
+    std::vector<Target> targets;
+    std::vector<std::int64_t> timestamps;
+    std::map<std::pair<std::string_view, std::int32_t>, std::size_t> places;
+    for (const auto& topic : request.topics) {
+        const FoundTopic found = co_await exchange.find_topic(topic.name, Permission::kRead);
+        for (const auto& partition : topic.partitions) {
+            const auto [first, is_new] = places.try_emplace({topic.name, partition.partition_index}, targets.size());
+            Failure& failure = targets.emplace_back(found, partition.partition_index).failure;
+            timestamps.push_back(partition.timestamp);
+            if (!failure && partition.timestamp < lowest)
+                failure = {Code::kUnsupportedVersion, "this version of ListOffsets has no such special timestamp"};
+            if (!is_new)
+                targets[first->second].failure = failure = {Code::kInvalidRequest, "the request repeats a partition"};
+        }
+    }
+    std::vector<topics::Found> answers(targets.size());
+    const auto find = [&](std::size_t place, ContainerHandle container) -> Task<topics::Answer> {
+        answers[place] = co_await find_offset(container, targets[place].partition().name, timestamps[place]);
+        co_return answers[place];
+    };
+    co_await ask_partitions(exchange, targets, Deadline::after(exchange.clock(), kProofLimit), find);
+
+    ListOffsetsResponse response;
+    std::size_t place = 0;
+    for (const auto& topic : request.topics) {
+        response.topics.push_back({topic.name});
+        for (const auto& partition : topic.partitions) {
+            const Failure& failure = targets[place].failure;
+            const topics::Found found = failure ? topics::Found{} : answers[place];
+            response.topics.back().partitions.push_back(
+                {partition.partition_index, exchange.note(failure), found.timestamp_ms, found.offset});
+            ++place;
+        }
+    }
+    co_return response;
+}
+
+Task<DeleteRecordsResponse> serve(Exchange& exchange, DeleteRecordsRequest request) {
+    const Deadline deadline = exchange.deadline_of(request.timeout_ms);
+    co_await exchange.shared().topics.refresh();
+    DeleteRecordsResponse response;
+    for (auto& topic : request.topics)
+        response.topics.push_back(co_await delete_records(exchange, std::move(topic), deadline));
+    co_return response;
+}
+
+// Lists the readable partitions that this node serves, as if they lay in one directory.
+Task<DescribeLogDirsResponse> serve(Exchange& exchange, DescribeLogDirsRequest request) {
+    const Caller& caller = exchange.caller();
+    co_await exchange.shared().topics.refresh();
+    DescribeLogDirsResponse response{.results = {{.log_dir = "/" + caller.scope}}};
+    auto& directory = response.results.front();
+    const auto all = co_await exchange.shared().topics.list(caller.scope);
+    if (!all) {
+        directory.error_code = exchange.note({Code::kKafkaStorageError, all.error().detail()});
+        co_return response;
+    }
+    std::map<std::string_view, std::set<std::int32_t>> wanted;
+    if (request.topics) {
+        for (const auto& topic : *request.topics)
+            wanted[topic.topic].insert(topic.partitions.begin(), topic.partitions.end());
+    }
+    std::vector<Target> targets;
+    for (const TopicHandle& topic : *all) {
+        if (!caller.may(Permission::kRead, auth::stream_resource(caller.scope, stream_of_topic(topic->name)))) continue;
+        for (std::int32_t index = 0; std::cmp_less(index, topic->partitions.size()); ++index) {
+            if (!request.topics || wanted[topic->name].contains(index)) targets.emplace_back(FoundTopic{topic}, index);
+        }
+    }
+    std::vector<std::int64_t> sizes(targets.size());
+    const auto measure = [&](std::size_t place, ContainerHandle container) -> Task<topics::Answer> {
+        const topics::Description description = Partitions::describe(*container, targets[place].partition().name);
+        sizes[place] = description.stored_bytes;
+        co_return description;
+    };
+    co_await ask_partitions(exchange, targets, Deadline::after(exchange.clock(), kProofLimit), measure);
+    for (std::size_t place = 0; place < targets.size(); ++place) {
+        const Target& target = targets[place];
+        if (target.failure) continue;
+        if (directory.topics.empty() || directory.topics.back().name != target.topic->name)
+            directory.topics.push_back({target.topic->name});
+        directory.topics.back().partitions.push_back({target.index, sizes[place]});
+    }
+    co_return response;
+}
+
+}  // namespace millrace::kafka::port

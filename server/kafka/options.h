@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What the Kafka port needs from its process. The port calls the functions on the main loop.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "common/auth/authenticator.h"
+#include "common/rpc/rpc.h"
+#include "common/runtime/network.h"
+
+namespace millrace::kafka::port {
+
+inline constexpr std::int32_t kNoBroker = -1;
+
+// The cluster as Kafka's clients see it. It may be stale, because the containers refuse what they do not own.
+struct ClusterMap {
+    struct Node {
+        std::int32_t id = kNoBroker;
+        Endpoint address;
+        std::string zone{};  // empty: none
+    };
+
+    // Null unless the node has a Kafka port and serves the container.
+    const Node* server_of(std::uint32_t container) const {
+        for (const Node& node : nodes) {
+            if (container < servers.size() && node.id == servers[container]) return &node;
+        }
+        return nullptr;
+    }
+
+    std::string id;
+    std::int32_t self = kNoBroker;
+    std::vector<Node> nodes{};            // those with a Kafka port
+    std::vector<std::int32_t> servers{};  // the node of each container
+};
+
+struct Options {
+    std::string scope = "kafka";  // for a client whose login names none
+    bool creates_topics = true;   // on first use
+    std::int32_t partitions = 1;  // of a topic whose creator names no number
+    // For fetched records, expanded batches and large requests. Frames count against the store's budgets.
+    std::size_t memory_bytes = std::size_t{256} << 20;
+
+    // Reaches the controller of this process, through its guard.
+    rpc::Handler controller{};
+    std::function<ClusterMap()> cluster{};
+
+    // Null if security is off. It must outlive the port.
+    auth::Authenticator* authenticator = nullptr;
+    // With these the port calls the controller on its own behalf. REQUIRES: an authenticator.
+    std::function<auth::Credentials()> node_credentials{};
+    // A connection's credentials are checked again after this time.
+    std::chrono::nanoseconds login_life = auth::kDefaultTokenLife;
+};
+
+}  // namespace millrace::kafka::port

@@ -1,0 +1,296 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Produce and InitProducerId. A Produce keeps the connection's turn until its containers have admitted or refused all
+// its batches. So no wait, for a topic, a rate, the pool or another loop, can let a later batch overtake them.
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "common/kafka/batch.h"
+#include "common/limits/limits.h"
+#include "segmentstore/container/topic_outcomes.h"
+#include "server/kafka/handlers.h"
+#include "server/kafka/targets.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+// The event loop expands this much of a batch itself, in about a millisecond, and then lets other work run.
+constexpr std::size_t kLoopExpansionBytes = 1 << 20;
+// A producer without acknowledgements cannot repeat a batch, so the batch waits this long for a rate or for room.
+constexpr std::chrono::minutes kUnacknowledgedLimit{10};
+constexpr Version kFirstWithStorageError = 4;
+constexpr Version kFirstWithZstd = 7;
+
+class Production {
+public:
+    Production(Exchange& exchange, const ProduceRequest& request)
+        : exchange_{exchange},
+          acks_{request.acks},
+          deadline_{acks_ == 0 ? Deadline::after(exchange.clock(), kUnacknowledgedLimit)
+                               : exchange.deadline_of(request.timeout_ms)} {}
+
+    Task<ProduceResponse> run(ProduceRequest request);
+
+private:
+    struct Batch {
+        container::CheckedBatch checked;
+        std::int32_t records = 0;
+        std::int64_t log_append_time = -1;
+        container::ProduceOutcome outcome{};
+        ContainerHandle container{};  // set between admit() and settle(), which both run on its loop
+    };
+
+    Task<void> check_all();
+    Task<Failure> check(const PartitionSettings& settings, Batch& batch);
+    Task<Result<BatchSummary>> summarize(const Bytes& bytes);
+    Task<void> admit(Visit& visit, std::span<const std::size_t> places);
+    Failure append(const ContainerHandle& container, const Target& target, Batch& batch);
+    Task<void> settle(Visit& visit, std::span<const std::size_t> places);
+    Failure full_disk() const;
+    void fail_all(const Failure& failure);
+    void fill(ProduceResponse& response);
+
+    Exchange& exchange_;
+    const std::int16_t acks_;
+    const Deadline deadline_;
+    segmentstore::Permit permit_;
+    std::vector<Target> targets_;
+    std::vector<Batch> batches_;  // one for each target
+    std::size_t expanded_bytes_ = 0;
+};
+
+Task<ProduceResponse> Production::run(ProduceRequest request) {
+    ProduceResponse response;
+    if (acks_ == 0) exchange_.omit_reply();
+    std::size_t count = request.topic_data.size();
+    for (const auto& topic : request.topic_data) count += topic.partition_data.size();
+    if (!co_await exchange_.reserve(count * 2 * (sizeof(Target) + sizeof(Batch)))) co_return response;
+
+    std::size_t bytes = 0;
+    for (auto& topic : request.topic_data) {
+        const FoundTopic found = co_await exchange_.find_topic(topic.name, Permission::kReadUpdate);
+        response.responses.push_back({std::move(topic.name)});
+        for (auto& partition : topic.partition_data) {
+            response.responses.back().partition_responses.push_back({partition.index});
+            if (!targets_.emplace_back(found, partition.index).failure) bytes += partition.records.bytes.size();
+            batches_.push_back({{std::exchange(partition.records.bytes, {})}});
+        }
+    }
+    if (acks_ < -1 || acks_ > 1) fail_all({Code::kInvalidRequiredAcks, "acks must be -1, 0 or 1"});
+    if (request.transactional_id) fail_all({Code::kInvalidTxnState, "the server has no Kafka transactions"});
+    // A caller without permission must not use up the rates of the scope.
+    if (bytes > 0) {
+        const auto paid = co_await exchange_.pay(RequestKind::kAdds, {.written = bytes}, bytes, deadline_);
+        if (paid)
+            permit_ = *paid;
+        else
+            fail_all({Code::kRequestTimedOut, "the scope is over its limits, and nothing was stored; send less"});
+    }
+    response.throttle_time_ms = exchange_.throttle_time_ms();
+    co_await check_all();
+
+    const std::vector<Group> groups = group_by_loop(exchange_, targets_);
+    co_await visit_groups(exchange_, groups, std::bind_front(&Production::admit, this));
+    for (Batch& batch : batches_) batch.checked = {};
+    if (acks_ != 0) {
+        exchange_.let_next_begin();
+        co_await visit_groups(exchange_, groups, std::bind_front(&Production::settle, this));
+    }
+    fill(response);
+    co_return response;
+}
+
+Failure Production::full_disk() const {
+    return {exchange_.version() < kFirstWithStorageError ? Code::kNotLeaderOrFollower : Code::kKafkaStorageError,
+            "the disk is full, and the batch was not stored; try again when it has space"};
+}
+
+void Production::fail_all(const Failure& failure) {
+    for (Target& target : targets_) {
+        if (!target.failure) target.failure = failure;
+    }
+}
+
+Task<void> Production::check_all() {
+    const Deadline until = exchange_.deadline_of(0);
+    for (std::size_t place = 0; place < targets_.size(); ++place) {
+        Target& target = targets_[place];
+        if (target.failure) continue;
+        target.failure = co_await check(target.topic->applied, batches_[place]);
+        if (expanded_bytes_ < kLoopExpansionBytes) continue;
+        expanded_bytes_ = 0;
+        co_await yield();
+        if (until.passed(exchange_.clock()))
+            fail_all({Code::kRequestTimedOut, "the batches take too long to expand; send fewer in one request"});
+    }
+}
+
+Task<Failure> Production::check(const PartitionSettings& settings, Batch& batch) {
+    Bytes& bytes = batch.checked.bytes;
+    if (bytes.empty()) co_return Failure{Code::kInvalidRecord, "the request has no batch for the partition"};
+    if (std::cmp_greater(bytes.size(), settings.max_batch_bytes)) {
+        co_return Failure{Code::kMessageTooLarge, "the batch has " + std::to_string(bytes.size()) +
+                                                      " bytes, but the topic's max.message.bytes is " +
+                                                      std::to_string(settings.max_batch_bytes)};
+    }
+    const Result<BatchSummary> summary = co_await summarize(bytes);
+    if (!summary) {
+        const Error& error = summary.error();
+        co_return Failure{error.is(ErrorCode::kTimedOut) ? Code::kRequestTimedOut : code_of_batch_error(error),
+                          error.detail()};
+    }
+    const BatchHeader& header = summary->header;
+    if (header.transactional) co_return Failure{Code::kInvalidTxnState, "the server has no Kafka transactions"};
+    if (header.compression == Compression::kZstd && exchange_.version() < kFirstWithZstd)
+        co_return Failure{Code::kUnsupportedCompressionType, "zstd needs version 7 of Produce"};
+    if (summary->record_bytes_max > topics::Partitions::kRecordBytesMax)
+        co_return Failure{Code::kMessageTooLarge, "a record may have at most 8 MiB"};
+    if (settings.compacts && summary->lacks_key)
+        co_return Failure{Code::kInvalidRecord, "a compacted topic takes only records with a key"};
+
+    batch.records = header.count;
+    batch.checked.event_bytes = std::int64_t{header.count} * 8 + static_cast<std::int64_t>(summary->value_bytes);
+    if (!settings.log_append_time && header.max_timestamp == summary->max_timestamp) co_return Failure{};
+    ByteBuffer copy;
+    copy.append(bytes);
+    if (settings.log_append_time) {
+        batch.log_append_time =
+            std::chrono::floor<std::chrono::milliseconds>(exchange_.clock().wall_now().time_since_epoch()).count();
+        set_log_append_time(copy.mutable_view(), batch.log_append_time);
+    } else {
+        set_max_timestamp(copy.mutable_view(), summary->max_timestamp);
+    }
+    bytes = Bytes{std::move(copy)};
+    co_return Failure{};
+}
+
+Task<Result<BatchSummary>> Production::summarize(const Bytes& bytes) {
+    Loop& loop = exchange_.loop();
+    Result<BatchSummary> summary = check_batch(bytes, loop.decompressor, {.expanded_bytes_max = kLoopExpansionBytes});
+    loop.decompressor.trim(2 * kLoopExpansionBytes);
+    expanded_bytes_ += summary ? summary->expanded_bytes : kLoopExpansionBytes;
+    if (summary || !summary.error().is(ErrorCode::kTooLarge)) co_return summary;
+    const MemoryBudget::Grant grant = co_await take_memory(loop.shared.expansion_memory, Shared::kExpansionBytes,
+                                                           exchange_.clock(), exchange_.deadline_of(0));
+    if (!grant) co_return Error{ErrorCode::kTimedOut, "too many large batches wait to be expanded; try again"};
+    co_return co_await run_blocking(loop.runtime.blocking, [bytes] {
+        Decompressor decompressor;
+        return check_batch(bytes, decompressor);
+    });
+}
+
+Task<void> Production::admit(Visit& visit, std::span<const std::size_t> places) {
+    for (const std::size_t place : places) {
+        Target& target = targets_[place];
+        Batch& batch = batches_[place];
+        target.failure.code = Code::kRequestTimedOut;  // unless the container gets room in time
+        visit.when_ready(RequestKind::kAdds, target.partition().container, batch.checked.bytes.size(),
+                         [this, &target, &batch](const ContainerHandle& container) {
+                             target.failure = append(container, target, batch);
+                         });
+    }
+    co_await visit.finish_held(deadline_);
+    for (const std::size_t place : places) {
+        Failure& failure = targets_[place].failure;
+        if (failure.code != Code::kRequestTimedOut) continue;
+        const ContainerId id = targets_[place].partition().container;
+        if (visit.is_cancelled() || !visit.find(id) || visit.loop().shard.containers().moves_away(id))
+            failure = not_leader();
+        else if (visit.loop().shard.credits().log_short())
+            failure = full_disk();
+        else
+            failure.message = "the server has had no room for the batch, and has not stored it; try again";
+    }
+}
+
+Failure Production::append(const ContainerHandle& container, const Target& target, Batch& batch) {
+    if (!container) return not_leader();
+    if (permit_.is_full()) {
+        limits::Tenants& tenants = exchange_.loop().shard.commons().options.limits->tenants();
+        return {Code::kPolicyViolation, tenants.note_refusal(*permit_.tenant, limits::Limit::kStored)};
+    }
+    batch.outcome = container->produce(target.partition().name, batch.checked);
+    const container::ProduceOutcome& outcome = batch.outcome;
+    if (acks_ != 0) batch.container = container;
+    const PortMetrics& metrics = exchange_.shared().metrics;
+    switch (outcome.status) {
+        case container::Status::kOk:
+            if (outcome.sequence == container::SequenceCheck::kDuplicate) {
+                metrics.duplicates.add();
+                batch.log_append_time = -1;  // the original has an earlier one
+                return {};
+            }
+            if (permit_.tenant) permit_.tenant->add_stored(batch.checked.bytes.size(), false);
+            metrics.produced_records.add(static_cast<std::uint64_t>(batch.records));
+            metrics.produced_bytes.add(batch.checked.bytes.size());
+            return {};
+        case container::Status::kConditionFailed:
+            if (outcome.sequence == container::SequenceCheck::kOldEpoch)
+                return {Code::kInvalidProducerEpoch, "the producer has written with a newer epoch"};
+            // This includes an unknown producer, whose first batch was refused. UNKNOWN_PRODUCER_ID would make it
+            // number its batches anew instead of repeating that one.
+            return {Code::kOutOfOrderSequenceNumber, "the batch does not follow the producer's last one"};
+        case container::Status::kNoSuchSegment:
+            return no_partition();
+        case container::Status::kSealed:
+            return {Code::kPolicyViolation,
+                    "the topic " + target.topic->name + " is sealed, and takes no more records"};
+        case container::Status::kInvalidArgument:
+            return {Code::kInvalidRecord, outcome.problem};
+        case container::Status::kFull:
+            return full_disk();
+        default:
+            return not_leader();
+    }
+}
+
+Task<void> Production::settle(Visit& visit, std::span<const std::size_t> places) {
+    const Deadline until{std::max(deadline_.when(), visit.clock().now() + kProofLimit)};
+    for (const std::size_t place : places) {
+        Batch& batch = batches_[place];
+        if (!batch.container) continue;
+        Failure unsettled = co_await visit.settle(std::exchange(batch.container, {}), batch.outcome.depends_on, until);
+        // A refusal without proof may come from an owner that has been replaced.
+        if (unsettled) targets_[place].failure = targets_[place].failure ? not_leader() : std::move(unsettled);
+    }
+}
+
+void Production::fill(ProduceResponse& response) {
+    std::size_t place = 0;
+    for (auto& topic : response.responses) {
+        for (auto& partition : topic.partition_responses) {
+            const Batch& batch = batches_[place];
+            Failure& failure = targets_[place++].failure;
+            partition.error_code = exchange_.note(failure);
+            if (failure) {
+                partition.error_message = std::move(failure.message);
+                if (acks_ == 0) exchange_.close_afterwards();
+                continue;
+            }
+            partition.base_offset = batch.outcome.first.number();
+            partition.log_start_offset = batch.outcome.start.number();
+            partition.log_append_time_ms = batch.log_append_time;
+        }
+    }
+}
+
+}  // namespace
+
+Task<ProduceResponse> serve(Exchange& exchange, ProduceRequest request) {
+    Production production{exchange, request};
+    co_return co_await production.run(std::move(request));
+}
+
+Task<InitProducerIdResponse> serve(Exchange& exchange, InitProducerIdRequest request) {
+    if (request.transactional_id) {
+        co_return InitProducerIdResponse{
+            .error_code = exchange.note({Code::kInvalidRequest, "the server has no Kafka transactions"})};
+    }
+    const Result<std::int64_t> id = co_await exchange.shared().control.take_producer_id();
+    if (id) co_return InitProducerIdResponse{.producer_id = *id, .producer_epoch = 0};
+    co_return InitProducerIdResponse{.error_code =
+                                         exchange.note({Code::kCoordinatorLoadInProgress, id.error().detail()})};
+}
+
+}  // namespace millrace::kafka::port

@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/kafka/session.h"
+
+#include <string>
+#include <utility>
+
+#include "common/runtime/mutant.h"
+#include "segmentstore/store/outlet.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+// A decoded request and its reply take about this multiple of the frame.
+constexpr std::size_t kMemoryPerRequestByte = 8;
+
+transport::ConnectionOptions connection_options(Loop& loop) {
+    const segmentstore::SegmentStoreOptions& store = loop.shard.commons().options;
+    transport::ConnectionOptions options;
+    options.framing = transport::Framing::kLengthOnly;
+    // A reply is queued in parts, and the session itself waits for room before each request.
+    options.send_queue_bytes = std::size_t{1} << 30;
+    options.first_frame_limit = store.first_frame_limit;
+    options.frame_limit = store.incomplete_limit;
+    options.write_limit = store.stall_limit;
+    options.resources = &loop.shard.connections();
+    return options;
+}
+
+Error unserved(const RequestHeader& header) {
+    return {ErrorCode::kBadRequest, "the Kafka port does not serve version " + std::to_string(header.version) +
+                                        " of call " + std::to_string(static_cast<int>(header.call)) + " (" +
+                                        std::string{to_string(header.call)} + "); ApiVersions lists what it serves"};
+}
+
+}  // namespace
+
+Session::Session(Loop& loop, std::unique_ptr<ByteStream> stream)
+    : loop_{loop}, connection_{loop.runtime, std::move(stream), connection_options(loop)} {
+    loop_.shared.metrics.connections.add(1);
+    connection_.on_end([this] { stop_intake(); });
+}
+
+Session::~Session() { loop_.shared.metrics.connections.add(-1); }
+
+Task<void> Session::run() {
+    if (loop_.shared.options.authenticator != nullptr) {
+        gate_.spawn(loop_.runtime.executor, [this]() -> Task<void> {
+            if (const Result<void> valid = co_await login_.watch(); !valid) report(valid.error());
+            if (!is_stopped_) end_after_drain();
+        });
+    }
+    if (const Result<void> served = co_await serve_frames(); !served) report(served.error());
+    end_after_drain();
+    co_await gate_.close();
+    co_await connection_.close();
+}
+
+void Session::report(const Error& error) {
+    if (error.is(ErrorCode::kClosed) || error.is(ErrorCode::kUnavailable)) return;
+    loop_.shard.report_bad_peer(connection_.peer(), Error{error}.while_doing("Kafka port"));
+}
+
+Task<Result<void>> Session::serve_frames() {
+    while (!is_stopped_) {
+        if (limits_.must_pause()) co_await limits_.pause();
+        MR_CO_TRY(const transport::FrameRun frames, co_await connection_.receive_run());
+        for (const transport::FrameView frame : frames) {
+            if (!is_stopped_) MR_CO_TRY_VOID(co_await begin(frames.share(frame.payload)));
+        }
+    }
+    co_return ok();
+}
+
+Task<Result<void>> Session::begin(Bytes frame) {
+    Result<Request> request = split_request(frame);
+    const Service* const service = request ? find_service(request->header) : nullptr;
+    const bool is_pipelined = service != nullptr && service->manner == Manner::kPipelined;
+    // A bad frame waits too, so the requests before it get their replies.
+    while (!is_stopped_ && !exchanges_.empty() &&
+           (!is_pipelined || exchanges_.back().has_turn_ || exchanges_.size() == kInFlightMax))
+        co_await changed_.wait();
+    if (!replies_have_room()) MR_CO_TRY_VOID(co_await room_for_replies());
+    if (is_stopped_) co_return ok();
+
+    if (login_.awaits_bare_token()) {
+        MR_CO_TRY_VOID(co_await login_.finish_sasl(std::move(frame)));
+        connection_.send(ByteBuffer(sizeof(std::int32_t), std::byte{0}));  // an empty frame
+        co_return ok();
+    }
+    if (!request) co_return std::move(request).error();
+    if (service == nullptr) co_return unserved(request->header);
+    std::shared_ptr<const Caller> caller;
+    if (service->manner != Manner::kBeforeLogin) {
+        MR_CO_TRY(caller, co_await login_.caller());
+        if (is_stopped_) co_return ok();
+    }
+    Exchange& exchange = exchanges_.emplace_back(Exchange::Home{loop_, login_, limits_, changed_},
+                                                 std::move(request->header), std::move(caller));
+    if (MR_MUTANT("kafka.produce_out_of_turn")) exchange.has_turn_ = false;
+    gate_.spawn(loop_.runtime.executor, [this, &exchange, service, body = std::move(request->body)]() mutable {
+        return answer(exchange, *service, std::move(body));
+    });
+    // The session reads nothing more until the batches are admitted. That bounds its memory, and a producer that closes
+    // the connection without waiting for a reply loses nothing.
+    while (is_pipelined && !is_stopped_ && !exchanges_.empty() && exchanges_.back().has_turn_) co_await changed_.wait();
+    co_return ok();
+}
+
+Task<void> Session::answer(Exchange& exchange, const Service& service, Bytes body) {
+    const MonotonicTime began = loop_.runtime.clock.now();
+    Result<Frame> reply = Frame{};
+    if (service.manner == Manner::kPipelined || co_await exchange.reserve(body.size() * kMemoryPerRequestByte))
+        reply = co_await service.run(exchange, std::move(body));
+    if (!reply) {
+        report(reply.error());
+        exchange.close_afterwards();
+    }
+    if (exchange.closes_) stop_intake();
+    // The reply keeps its own memory while the connections of this loop have too many unsent bytes.
+    if (!exchange.grants_.empty() && !replies_have_room()) (void)co_await room_for_replies();
+    exchange.reply_ = reply && exchange.has_reply_ ? std::move(reply).value() : Frame{};
+    exchange.let_next_begin();
+    loop_.shared.metrics.durations.at(service.call)
+        ->observe(std::chrono::duration<double>(loop_.runtime.clock.now() - began).count());
+    send_ready_replies();
+}
+
+void Session::send_ready_replies() {
+    segmentstore::DirectOutlet outlet{connection_, false};
+    while (!exchanges_.empty() && exchanges_.front().reply_) {
+        Exchange& oldest = exchanges_.front();
+        if (!is_mute_) outlet.send(segmentstore::ReplyParts{{}, std::move(oldest.reply_->parts), {}});
+        is_mute_ = is_mute_ || oldest.closes_;
+        exchanges_.pop_front();
+    }
+    if (is_mute_) end_after_drain();
+}
+
+void Session::stop_intake() {
+    if (std::exchange(is_stopped_, true)) return;
+    limits_.stop();
+    login_.stop();
+    for (Exchange& exchange : exchanges_) exchange.cancel();
+    changed_.notify_all();
+}
+
+void Session::end_after_drain() {
+    stop_intake();
+    if (std::exchange(is_ending_, true)) return;
+    gate_.spawn(loop_.runtime.executor, [this]() -> Task<void> {
+        Clock& clock = loop_.runtime.clock;
+        const MonotonicTime until = clock.now() + kDrainLimit;
+        while (!exchanges_.empty() && clock.now() < until) co_await changed_.wait_until(clock, until);
+        co_await connection_.close_after_drain(Deadline::after(clock, kDrainLimit));
+    });
+}
+
+}  // namespace millrace::kafka::port

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The state that the sessions of the Kafka port share: in the whole process, and on each event loop.
+#pragma once
+
+#include <cstddef>
+#include <list>
+#include <vector>
+
+#include "common/kafka/compression.h"
+#include "common/runtime/memory_budget.h"
+#include "common/transport/connection.h"
+#include "segmentstore/store/shard.h"
+#include "segmentstore/topics/partitions.h"
+#include "server/kafka/control.h"
+#include "server/kafka/port_metrics.h"
+#include "server/kafka/topic_cache.h"
+
+namespace millrace::kafka::port {
+
+struct Loop;
+
+// Any thread.
+struct Shared {
+    // The most that a Decompressor holds.
+    static constexpr std::size_t kExpansionBytes = kExpandedBytesMax + (std::size_t{9} << 20);
+    // Tables and metadata need the other threads of the blocking pool.
+    static constexpr std::size_t kExpansionsMax = 3;
+
+    Shared(Runtime main_runtime, Options its_options);
+
+    const Runtime main;
+    const Options options;
+    const PortMetrics metrics;
+    Control control{main, options};
+    TopicCache topics{main, control};
+    // Each use has its own budget, so that a storage that hangs delays no reader at the tail and no producer.
+    MemoryBudget request_memory;
+    MemoryBudget cached_memory;
+    MemoryBudget read_back_memory;
+    MemoryBudget expansion_memory;
+    std::vector<Loop*> loops;  // the store owns them; fixed before the first session
+};
+
+// A request for more than the whole budget gets all of it. The grant is empty if the deadline passes first.
+Task<MemoryBudget::Grant> take_memory(MemoryBudget& budget, std::size_t bytes, Clock& clock, Deadline deadline);
+
+// Thread rule: its event loop. `shared` and `runtime` are constant.
+struct Loop final : segmentstore::SessionFactory {
+    Loop(Shared& its_shared, segmentstore::Shard& its_shard) : shared{its_shared}, shard{its_shard} {}
+
+    // The loop that runs this container.
+    Loop& home_of(ContainerId container) const { return *shared.loops[shard.commons().loop_of[container.number()]]; }
+
+    std::unique_ptr<segmentstore::ShardSession> make_session(std::unique_ptr<ByteStream> stream) override;
+    bool evict_one() override;
+    // No handle outlasts a request, and Kafka's clients learn of a move from their next answer.
+    void forget(const container::Container&) override {}
+    void redirect_writers(ContainerId) override {}
+
+    Shared& shared;
+    segmentstore::Shard& shard;
+    const Runtime& runtime = shard.runtime();
+    topics::Partitions partitions;
+    Decompressor decompressor;                    // use its result before you suspend
+    std::list<transport::Connection*> strangers;  // the connections without a login, oldest first
+    RateLimit refusals = kPeerLogLimit;
+};
+
+}  // namespace millrace::kafka::port

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/kafka/targets.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/runtime/at_once.h"
+
+namespace millrace::kafka::port {
+
+Target::Target(const FoundTopic& found, std::int32_t its_index)
+    : topic{found.topic}, index{its_index}, failure{found.failure} {
+    // Java's consumer throws on the codes that a broker never puts into a Fetch.
+    if (failure.code == Code::kInvalidTopicException) failure.code = Code::kUnknownTopicOrPartition;
+    if (failure.code == Code::kRequestTimedOut) failure.code = Code::kNotLeaderOrFollower;
+    if (!failure && (index < 0 || std::cmp_greater_equal(index, topic->partitions.size())))
+        failure = {Code::kUnknownTopicOrPartition, "the topic has no partition " + std::to_string(index)};
+}
+
+Failure failure_of(const topics::Answer& answer, Loop& loop) {
+    const std::string detail = answer.error ? answer.error->detail() : "";
+    switch (answer.status) {
+        case topics::Status::kOk:
+        case topics::Status::kNotCached:
+            return {};
+        case topics::Status::kNoSuchPartition:
+            return no_partition();
+        case topics::Status::kOutOfRange:
+            return {Code::kOffsetOutOfRange};
+        case topics::Status::kUnavailable:
+            return {Code::kKafkaStorageError, detail};
+        case topics::Status::kFailed:
+            if (answer.error) loop.shard.pressure().report_bad_read(*answer.error);
+            return {Code::kCorruptMessage, detail};
+        case topics::Status::kStopped:
+            break;
+    }
+    return not_leader();
+}
+
+std::vector<Group> group_by_loop(const Exchange& exchange, std::span<const Target> targets) {
+    std::vector<Group> groups;
+    for (std::size_t place = 0; place < targets.size(); ++place) {
+        if (targets[place].failure) continue;
+        Loop* const home = &exchange.loop().home_of(targets[place].partition().container);
+        auto group = std::ranges::find(groups, home, &Group::loop);
+        if (group == groups.end()) group = groups.insert(group, {home, {}});
+        group->places.push_back(place);
+    }
+    return groups;
+}
+
+Task<void> visit_groups(Exchange& exchange, const std::vector<Group>& groups, GroupWork work) {
+    const auto visit_one = [&](std::size_t index) -> Task<Result<void>> {
+        const Group& group = groups[index];
+        co_await exchange.visit(*group.loop, [&](Visit& visit) { return work(visit, group.places); });
+        co_return ok();
+    };
+    (void)co_await (groups.size() == 1
+                        ? visit_one(0)
+                        : for_each_at_once(exchange.loop().runtime.executor, groups.size(), visit_one, groups.size()));
+}
+
+Task<void> ask_partitions(Exchange& exchange, std::span<Target> targets, Deadline deadline, Question question) {
+    const auto ask = [&](Visit& visit, std::span<const std::size_t> places) -> Task<void> {
+        struct Asked {
+            Target& target;
+            ContainerHandle container;
+            container::Dependency depends_on;
+        };
+        std::vector<Asked> all;
+        for (const std::size_t place : places) {
+            Target& target = targets[place];
+            ContainerHandle container = co_await visit.enter(target.partition().container, deadline);
+            if (!container || visit.is_cancelled()) {
+                target.failure = not_leader();
+            } else if (deadline.passed(visit.clock())) {
+                target.failure = {Code::kRequestTimedOut, "the request's earlier partitions have used up its time"};
+            } else {
+                const topics::Answer answer = co_await question(place, container);
+                target.failure = failure_of(answer, visit.loop());
+                all.push_back({target, std::move(container), answer.depends_on});
+            }
+        }
+        // The answers of one container share a proof.
+        const Deadline proof_by = Deadline::after(visit.clock(), kProofLimit);
+        for (Asked& one : all) {
+            if (co_await visit.settle(one.container, one.depends_on, proof_by)) one.target.failure = not_leader();
+        }
+    };
+    co_await visit_groups(exchange, group_by_loop(exchange, targets), ask);
+}
+
+}  // namespace millrace::kafka::port

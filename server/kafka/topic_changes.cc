@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The calls that create, change and delete topics. They reach the controller with the caller's own credentials, so its
+// guard checks the permissions and the limits, and writes the audit log.
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "proto/controller/controller.pb.h"
+#include "proto/controller/methods.h"
+#include "proto/controller/topic_calls.h"
+#include "proto/records/topic_calls.pb.h"
+#include "server/kafka/handlers.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+namespace pravega = io::pravega::controller::stream::api::grpc::v1;
+using Change = records::TopicRequest::Change;
+
+records::TopicRequest request_for(const Exchange& exchange, const std::string& topic, bool validate_only = false) {
+    records::TopicRequest request;
+    request.set_scope(exchange.caller().scope);
+    request.set_topic(topic);
+    request.set_validate_only(validate_only);
+    return request;
+}
+
+Task<Result<records::Topic>> call_as_user(Exchange& exchange, std::string_view method,
+                                          const records::TopicRequest& request, Deadline deadline) {
+    return exchange.shared().control.call<records::Topic>(method, request.SerializeAsString(), deadline,
+                                                          exchange.caller().credentials);
+}
+
+Failure check_name(const std::string& topic) {
+    const Result<void> named = check_topic_name(topic);
+    return named ? Failure{} : Failure{Code::kInvalidTopicException, named.error().detail()};
+}
+
+// The check comes first because protobuf takes only UTF-8.
+Failure add_change(records::TopicRequest& request, const std::string& name, const NullableString& value,
+                   ConfigOperation operation = ConfigOperation::kSet) {
+    if (!Change::Operation_IsValid(static_cast<int>(operation)))
+        return {Code::kInvalidRequest, "the operation on a setting is unknown"};
+    const TopicSetting* const setting = find_topic_setting(name);
+    const bool needs_value = operation != ConfigOperation::kDelete;
+    if (setting != nullptr && needs_value && !value) return {Code::kInvalidConfig, name + " needs a value"};
+    const Result<std::string> checked = checked_topic_setting(name, setting == nullptr ? ""
+                                                                    : needs_value      ? std::string_view{*value}
+                                                                                       : setting->initial);
+    if (!checked) return {Code::kInvalidConfig, checked.error().detail()};
+    if (std::ranges::count(request.settings(), name, &Change::name) > 0)
+        return {Code::kInvalidRequest, "the request names the setting " + name + " twice"};
+    Change& change = *request.add_settings();
+    change.set_name(name);
+    change.set_operation(static_cast<Change::Operation>(operation));
+    if (needs_value) change.set_value(*checked);
+    return {};
+}
+
+Task<FoundTopic> create_topic(Exchange& exchange, records::TopicRequest request, Deadline deadline) {
+    Shared& shared = exchange.shared();
+    request.set_request(exchange.loop().runtime.random.next() | 1);
+    auto made = co_await call_as_user(exchange, proto::kCreateTopicMethod, request, deadline);
+    // The guard has let the caller pass, so only the scope is missing. Other scopes are an operator's to create.
+    if (!made && made.error().is(ErrorCode::kNotFound) && request.scope() == shared.options.scope) {
+        pravega::ScopeInfo scope;
+        scope.set_scope(request.scope());
+        const std::string method = proto::controller_method("createScope");
+        const auto status =
+            co_await shared.control.call<pravega::CreateScopeStatus>(method, scope.SerializeAsString(), deadline);
+        if (!status) co_return FoundTopic{.failure = failure_of(status.error())};
+        made = co_await call_as_user(exchange, proto::kCreateTopicMethod, request, deadline);
+    }
+    if (made) co_return FoundTopic{shared.topics.to_topic(request.scope(), *made)};
+    if (!made.error().is(ErrorCode::kNotFound))
+        co_return FoundTopic{.failure = failure_of(made.error(), Code::kInvalidConfig)};
+    co_return FoundTopic{.failure = {Code::kPolicyViolation, "the scope " + request.scope() +
+                                                                 " does not exist. Run 'millrace scope create " +
+                                                                 request.scope() + "'"}};
+}
+
+// The cluster decides where partitions lie and how many copies they have, so assignments only give their number.
+Failure translate(const CreateTopicsRequest::Topic& topic, const Options& options, records::TopicRequest& request) {
+    if (Failure failure = check_name(topic.name)) return failure;
+    std::int64_t partitions = topic.num_partitions == -1 ? options.partitions : topic.num_partitions;
+    if (!topic.assignments.empty()) {
+        if (topic.num_partitions != -1 || topic.replication_factor != -1)
+            return {Code::kInvalidRequest, "give either assignments, or the numbers of partitions and replicas"};
+        std::set<std::int32_t> indexes;
+        for (const auto& assignment : topic.assignments) indexes.insert(assignment.partition_index);
+        partitions = std::ssize(topic.assignments);
+        if (std::ssize(indexes) != partitions || *indexes.begin() != 0 || *indexes.rbegin() != partitions - 1)
+            return {Code::kInvalidReplicaAssignment, "the assignments must name each partition from 0 on once"};
+    }
+    if (const Result<void> fits = check_partition_count(partitions); !fits)
+        return {Code::kInvalidPartitions, fits.error().detail()};
+    if (topic.replication_factor < 1 && topic.replication_factor != -1)
+        return {Code::kInvalidReplicationFactor, "the replication factor must be at least 1, or -1 for the default"};
+    request.set_partitions(static_cast<std::int32_t>(partitions));
+    for (const ConfigValue& config : topic.configs) {
+        if (Failure failure = add_change(request, config.name, config.value)) return failure;
+    }
+    return {};
+}
+
+// Counts how often a request names each topic. Kafka answers once, and refuses a repeated one.
+template <class Items, class Name>
+std::map<std::string, std::size_t> count_names(const Items& items, Name name) {
+    std::map<std::string, std::size_t> counts;
+    for (const auto& item : items) ++counts[std::invoke(name, item)];
+    return counts;
+}
+
+Failure repeated_topic() { return {Code::kInvalidRequest, "the request names the topic more than once"}; }
+
+ConfigOperation operation_of(const ConfigValue&) { return ConfigOperation::kSet; }
+ConfigOperation operation_of(const IncrementalAlterConfigsRequest::Config& config) { return config.config_operation; }
+
+template <class Alteration>
+Task<std::vector<ResourceOutcome>> alter_configs(Exchange& exchange, Alteration alteration) {
+    const Deadline deadline = exchange.deadline_of(0);
+    const auto counts = count_names(alteration.resources, &Alteration::Resource::resource_name);
+    std::vector<ResourceOutcome> outcomes;
+    for (const auto& resource : alteration.resources) {
+        Failure failure = check_name(resource.resource_name);
+        if (resource.resource_type != ResourceType::kTopic)
+            failure = {Code::kInvalidRequest,
+                       "only a topic's settings can change; a server reads its own at its start"};
+        if (!failure && counts.at(resource.resource_name) > 1) failure = repeated_topic();
+        records::TopicRequest request = request_for(exchange, resource.resource_name, alteration.validate_only);
+        request.set_replace_settings(Alteration::kCall == Call::kAlterConfigs);
+        for (const auto& config : resource.configs) {
+            if (!failure) failure = add_change(request, config.name, config.value, operation_of(config));
+        }
+        if (!failure) {
+            const auto changed = co_await call_as_user(exchange, proto::kChangeTopicMethod, request, deadline);
+            if (!changed) failure = failure_of(changed.error(), Code::kInvalidConfig);
+        }
+        outcomes.push_back({exchange.note(failure), failure ? failure.message : NullableString{},
+                            resource.resource_type, resource.resource_name});
+    }
+    co_await exchange.shared().topics.refresh();
+    co_return outcomes;
+}
+
+}  // namespace
+
+Task<FoundTopic> create_on_first_use(Exchange& exchange, std::string name, Deadline deadline) {
+    records::TopicRequest request = request_for(exchange, name);
+    request.set_partitions(exchange.shared().options.partitions);
+    FoundTopic made = co_await create_topic(exchange, std::move(request), deadline);
+    // Another client has been faster, or an earlier topic of this name is being deleted.
+    if (made.failure.code == Code::kTopicAlreadyExists) made.failure.code = Code::kLeaderNotAvailable;
+    // A consumer that may only read waits for the topic, as it does if nothing creates topics.
+    if (made.failure.code == Code::kTopicAuthorizationFailed) made.failure.code = Code::kUnknownTopicOrPartition;
+    if (made.topic) co_await exchange.shared().topics.refresh();
+    co_return made;
+}
+
+Task<CreateTopicsResponse> serve(Exchange& exchange, CreateTopicsRequest request) {
+    const Deadline deadline = exchange.deadline_of(request.timeout_ms);
+    auto counts = count_names(request.topics, &CreateTopicsRequest::Topic::name);
+    CreateTopicsResponse response;
+    for (const auto& topic : request.topics) {
+        const std::size_t count = std::exchange(counts[topic.name], 0);
+        if (count == 0) continue;
+        records::TopicRequest creation = request_for(exchange, topic.name, request.validate_only);
+        FoundTopic made{.failure =
+                            count > 1 ? repeated_topic() : translate(topic, exchange.shared().options, creation)};
+        if (!made.failure) made = co_await create_topic(exchange, creation, deadline);
+        response.topics.push_back({topic.name, exchange.note(made.failure)});
+        auto& answer = response.topics.back();
+        if (made.failure) {
+            answer.error_message = std::move(made.failure.message);
+            continue;
+        }
+        answer.num_partitions = creation.partitions();
+        answer.replication_factor = 1;
+        answer.configs.emplace();
+        for (const TopicSetting& setting : topic_settings()) {
+            const TopicSettings& given = made.topic->settings;
+            answer.configs->push_back({std::string{setting.name}, std::string{value_of(given, setting.name)}, false,
+                                       given.contains(setting.name) ? ConfigSource::kTopic : ConfigSource::kDefault});
+        }
+    }
+    co_await exchange.shared().topics.refresh();
+    co_return response;
+}
+
+Task<DeleteTopicsResponse> serve(Exchange& exchange, DeleteTopicsRequest request) {
+    const Deadline deadline = exchange.deadline_of(request.timeout_ms);
+    DeleteTopicsResponse response;
+    for (const auto& [name, count] : count_names(request.topic_names, std::identity{})) {
+        Failure failure = count > 1 ? repeated_topic() : Failure{};
+        if (!failure && check_name(name)) failure = {Code::kUnknownTopicOrPartition};
+        if (!failure) {
+            const auto deleted =
+                co_await call_as_user(exchange, proto::kDeleteTopicMethod, request_for(exchange, name), deadline);
+            if (!deleted) failure = failure_of(deleted.error());
+        }
+        response.responses.push_back({name, exchange.note(failure)});
+    }
+    co_await exchange.shared().topics.refresh();
+    co_return response;
+}
+
+Task<AlterConfigsResponse> serve(Exchange& exchange, AlterConfigsRequest request) {
+    co_return AlterConfigsResponse{.responses = co_await alter_configs(exchange, std::move(request))};
+}
+
+Task<IncrementalAlterConfigsResponse> serve(Exchange& exchange, IncrementalAlterConfigsRequest request) {
+    co_return IncrementalAlterConfigsResponse{.responses = co_await alter_configs(exchange, std::move(request))};
+}
+
+}  // namespace millrace::kafka::port

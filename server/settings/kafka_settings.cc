@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/settings/kafka_settings.h"
+
+#include <utility>
+
+#include "common/base/text.h"
+#include "server/os/machine.h"
+
+namespace millrace::server {
+namespace {
+
+// A part that the text leaves out is empty, or 0.
+Result<Endpoint> parse_partial_address(const std::string& text) {
+    if (text.empty()) return Endpoint{};
+    const bool lacks_host = text.starts_with(':');
+    const bool lacks_port = text.find(':') == std::string::npos || text.ends_with(']');
+    MR_TRY(Endpoint address, Endpoint::parse((lacks_host ? "host" : "") + text + (lacks_port ? ":1" : "")));
+    if (lacks_host) address.host.clear();
+    if (lacks_port) address.port = 0;
+    return address;
+}
+
+}  // namespace
+
+Result<void> KafkaSettings::validate() const {
+    const auto wrong = [](const config::SettingBase& setting, const std::string& why) {
+        return Error{ErrorCode::kInvalidArgument, setting.culprit() + ": " + why};
+    };
+    if (*port != "off" && !listening_port()) return wrong(port, "give a port from 0 to 65535, or off");
+    const Result<Endpoint> address = parse_partial_address(*advertise);
+    if (!address || advertise->find_first_of("/,") != std::string::npos)
+        return wrong(advertise, "write HOST, HOST:PORT or :PORT, and an IPv6 address in brackets");
+    if (!address->host.empty() && is_wildcard_address(address->host))
+        return wrong(advertise, "give a name or an address that clients can connect to");
+    if (const Result<void> named = check_user_name("scope", *scope); !named)
+        return wrong(scope, named.error().detail());
+    return ok();
+}
+
+std::optional<std::uint16_t> KafkaSettings::listening_port() const { return parse_number<std::uint16_t>(*port); }
+
+Endpoint KafkaSettings::advertised(Endpoint usual) const {
+    Endpoint given = parse_partial_address(*advertise).value();
+    if (!given.host.empty()) usual.host = std::move(given.host);
+    if (given.port != 0) usual.port = given.port;
+    // Kafka's clients take an IPv6 address without brackets.
+    usual.host = std::string{trimmed(usual.host, "[]")};
+    return usual;
+}
+
+}  // namespace millrace::server

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The section "Kafka" of a server's settings.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "common/config/settings_set.h"
+#include "common/model/topic.h"
+
+namespace millrace::server {
+
+struct KafkaSettings {
+    using Text = config::Setting<std::string>;
+
+    explicit KafkaSettings(config::SettingsSet& set) : owner{set} {}
+
+    config::SettingsSet& owner;
+    config::Section section{owner, "Kafka"};
+    Text port{owner,
+              "kafka-port",
+              "off",
+              "Port for Kafka's clients, usually 9092; 0 picks a free port",
+              {.placeholder = "PORT|off", .allow_empty = false}};
+    Text advertise{
+        owner,
+        "kafka-advertise",
+        "",
+        "HOST, HOST:PORT or :PORT at which Kafka's clients reach this server, such as behind a port mapping; "
+        "defaults to advertise and kafka-port",
+        {.placeholder = "ADDRESS"}};
+    Text scope{owner,
+               "kafka-scope",
+               "kafka",
+               "Scope of the topics, unless a login name such as shop:ann selects another",
+               {.placeholder = "NAME", .allow_empty = false}};
+    config::Setting<config::Choice> create_topics{owner,
+                                                  "kafka-create-topics",
+                                                  config::Choice{"on"},
+                                                  "Whether a client may create a topic by using it",
+                                                  {.words = {"on", "off"}}};
+    config::Setting<std::uint64_t> partitions{owner,
+                                              "kafka-partitions",
+                                              1,
+                                              "Number of partitions of a topic whose creator names none",
+                                              {.min = 1, .max = kMaxPartitions}};
+    config::Setting<config::ByteSize> memory{owner,
+                                             "kafka-memory-bytes",
+                                             {256 << 20},
+                                             "Memory for fetched records, expanded batches and large requests",
+                                             {.min = config::ByteSize{32 << 20}, .max = config::ByteSize{64ull << 30}}};
+
+    // REQUIRES for all of these: loaded.
+    Result<void> validate() const;
+    // Empty while the port is off.
+    std::optional<std::uint16_t> listening_port() const;
+    // Replaces the parts of `usual` that kafka-advertise gives.
+    Endpoint advertised(Endpoint usual) const;
+};
+
+}  // namespace millrace::server
