@@ -18,6 +18,8 @@ Runs ZooKeeper and three nodes on 127.0.0.1. DIR holds their data and logs.
                          the same, but a new cluster uses three of Apache's bookies instead of the nodes' own
   start DIR --security on [OPTION...]
                          the same, but clients need TLS and a user; DIR/secrets/admin.profile is the administrator's
+  start DIR --kafka [OPTION...]
+                         the same, but from now on each node has a Kafka port, and the last line ends in 'kafka=HOST:PORT,...'
   status DIR             list the processes, and the containers of each node
   kill DIR N             end node N (1, 2 or 3) and its bookie with kill -9
   restart DIR N          start node N and its bookie again

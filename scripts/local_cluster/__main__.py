@@ -18,6 +18,7 @@ from .ports import HOST, free_block
 from .state import FILE, State
 
 BOOKKEEPER = "--bookkeeper"
+KAFKA = "--kafka"
 SECURITY = "--security"
 EXIT_NOT_RUNNING = 3
 EXIT_INTERRUPTED = 130
@@ -56,7 +57,7 @@ def take_security(options: list[str]) -> bool | None:
 
 def start(directory: Path, arguments: list[str]) -> None:
     executable = os.environ["MILLRACE"]
-    options = [argument for argument in arguments if argument != BOOKKEEPER]
+    options = [argument for argument in arguments if argument not in (BOOKKEEPER, KAFKA)]
     secure = take_security(options)
     directory.mkdir(parents=True, exist_ok=True)
     with locked(directory):
@@ -72,8 +73,10 @@ def start(directory: Path, arguments: list[str]) -> None:
         state = dataclasses.replace(before, executable=executable, node_options=options or before.node_options)
         if secure is not None:
             state.secure = secure
+        if KAFKA in arguments and not state.first_kafka_port:
+            state.first_kafka_port = free_block(taken=state.first_port)
         cluster = Cluster(directory, state)
-        is_changed = (state.node_options, state.secure) != (before.node_options, before.secure)
+        is_changed = dataclasses.replace(state, executable=before.executable) != before
         if is_changed and any(node.runs() for node in cluster.nodes.values()):
             raise ClusterError(f"the nodes in {directory} run with other options. Stop the cluster first.")
         cluster.start()
@@ -82,15 +85,17 @@ def start(directory: Path, arguments: list[str]) -> None:
     say(f"the console is at {cluster.console}")
     if state.secure:
         say(f"to act as the administrator: export MILLRACE_PROFILE={shlex.quote(str(cluster.admin_profile))}")
-    print(f"ready controllers={cluster.controllers}")
+    print(f"ready controllers={cluster.controllers}" + (f" kafka={cluster.kafka}" if cluster.kafka else ""))
 
 
 def status(cluster: Cluster) -> int:
     print(f"{'PROCESS':<11}{'STATE':<9}{'PID':<9}ADDRESSES")
     for daemon in cluster.daemons:
         pid = daemon.pid()
-        labels = ["controller=", "segmentstore=", "ledger=", "http="] if daemon in cluster.nodes.values() else [""]
-        addresses = " ".join(f"{label}{HOST}:{port}" for label, port in zip(labels, daemon.ports, strict=True))
+        labels = (
+            ["controller=", "segmentstore=", "ledger=", "http=", "kafka="] if daemon in cluster.nodes.values() else [""]
+        )
+        addresses = " ".join(f"{label}{HOST}:{port}" for label, port in zip(labels, daemon.ports, strict=False))
         print(f"{daemon.name:<11}{'running' if pid else 'down':<9}{pid or '-':<9}{addresses}")
     print(f"\ncontrollers={cluster.controllers}\n", flush=True)
     if not any(node.runs() for node in cluster.nodes.values()):

@@ -42,6 +42,14 @@ class Cluster:
         self.zookeeper = Daemon(directory, "zookeeper", [first])
         # A node's ports are those of the controller, the segment store, the built-in bookie and HTTP.
         self.nodes = {n: Daemon(directory, f"node{n}", [first + step + n for step in (0, 3, 12, 6)]) for n in NUMBERS}
+        if state.first_kafka_port:
+            self.nodes = {
+                n: Daemon(directory, node.name, [*node.ports, state.first_kafka_port + n - 1])
+                for n, node in self.nodes.items()
+            }
+        self.kafka = ",".join(
+            f"{SECURE_HOST if state.secure else HOST}:{port}" for n in NUMBERS for port in self.nodes[n].ports[4:]
+        )
         self.bookies = {n: Daemon(directory, f"bookie{n}", [first + 9 + n]) for n in NUMBERS if state.bookkeeper}
         self.daemons = [self.zookeeper, *self.bookies.values(), *self.nodes.values()]
         self.controllers = ",".join(node.address for node in self.nodes.values())
@@ -173,7 +181,7 @@ class Cluster:
             raise ClusterError(f"BookKeeper cannot create its root:\n{(created.stdout + created.stderr)[-2000:]}")
 
     def _node_command(self, number: int) -> list[str]:
-        controller, segmentstore, ledger, http = self.nodes[number].ports
+        controller, segmentstore, ledger, http, *kafka = self.nodes[number].ports
         settings = {
             "--node-id": number,
             "--data-dir": self._directory / f"node{number}",
@@ -186,6 +194,8 @@ class Cluster:
             "--http-port": http,
             "--log": "bookkeeper" if self.bookies else "built-in",
         }
+        if kafka:
+            settings["--kafka-port"] = kafka[0]
         if self._state.secure:
             settings |= {"--security": "on", "--secrets-dir": self.admin_profile.parent, "--advertise": SECURE_HOST}
         for option in self._state.node_options:

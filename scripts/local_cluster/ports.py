@@ -25,8 +25,8 @@ def is_free(port: int) -> bool:
     return True
 
 
-def free_block() -> int:
-    """Returns the first of BLOCK free ports in a row."""
+def free_block(taken: int = 0) -> int:
+    """Returns the first of BLOCK free ports in a row, but never the block that begins at `taken`."""
     low, high = map(int, Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
     blocks = list(range(LOWEST, HIGHEST - BLOCK, BLOCK))
     # The ports of a stopped cluster look free. A random order makes it unlikely that we take them.
@@ -34,6 +34,6 @@ def free_block() -> int:
     # The kernel gives ephemeral ports to outgoing connections, so try that range last.
     blocks.sort(key=lambda first: low - BLOCK < first <= high)
     for first in blocks:
-        if all(is_free(port) for port in range(first, first + BLOCK)):
+        if first != taken and all(is_free(port) for port in range(first, first + BLOCK)):
             return first
     raise ClusterError(f"{HOST} has no {BLOCK} free ports in a row. Check that the loopback interface is up.")

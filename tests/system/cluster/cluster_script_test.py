@@ -103,6 +103,26 @@ class ClusterScriptTest(SystemTest):
         self.assertFalse(Path(self.directory, "downloads").exists())
 
     @tiers.night
+    def test_kafka_ports_stay_and_a_topic_survives_a_kill(self) -> None:
+        ready = self.done(self.cluster("start", "--kafka", *SHORT_WAITS)).out
+        ((controllers, brokers),) = re.findall(r"\Aready controllers=(\S+) kafka=(\S+)\n\Z", ready)
+        self.assertEqual(re.findall(r"kafka=(\S+)", self.cluster("status").out), brokers.split(","))
+        for broker in brokers.split(","):
+            socket.create_connection(("127.0.0.1", int(broker.partition(":")[2]))).close()
+        self.assertEqual(self.done(self.cluster("start")).out, ready)
+
+        def cli(*arguments: str, stdin: bytes = b"") -> bytes:
+            out: bytes = self.done(run(*arguments, "--timeout", "100", stdin=stdin, controller=controllers)).out
+            return out
+
+        cli("scope", "create", "a")
+        cli("stream", "create", "a/b_c", "--partitions", "16")
+        cli("write", "a/b_c", "--key-field", "1", stdin=b"".join(b"%d\n" % number for number in range(100)))
+        self.done(self.cluster("kill", "1"))
+        cli("stream", "update", "a/b_c", "--set", "max.message.bytes=5000")
+        self.assertRegex(cli("stream", "list", "a", "--long"), rb" b_c +16 +100\n")
+
+    @tiers.night
     def test_security_stays_on_with_other_options(self) -> None:
         started = self.done(self.cluster("start", "--security", "on", *SHORT_WAITS))
         controllers = started.out.strip().partition("=")[2]

@@ -173,6 +173,23 @@ class LocalComposeTest(SystemTest):
             self.assertEqual(node["environment"]["MILLRACE_HTTP_PORT"], given)
             self.assertIn(f"127.0.0.1:10090:{inside}", node["ports"])
 
+    def test_the_kafka_ports_are_free_on_the_host(self):
+        def published(file):
+            return [port.split(":")[1:] for one in self.load([file], {}).values() for port in one.get("ports", ())]
+
+        taken = {outside for outside, _ in published("compose.yml")}
+        services = self.load(["compose.kafka.yml"], {})
+        ports = [str(services[name]["environment"]["MILLRACE_KAFKA_PORT"]) for name in NODES]
+        self.assertEqual(published("compose.kafka.yml"), [[port, port] for port in ports])
+        self.assertEqual(len(set(ports) - taken), 3)
+
+    @tiers.night
+    def test_kafka(self):
+        ports = {f"{name.upper()}_KAFKA_PORT": str(reserve_port()) for name in NODES}
+        self.up("compose.kafka.yml", **ports)
+        for name, port in zip(NODES, ports.values(), strict=True):
+            self.assertRegex(Path(self.path(f"{name}.log")).read_text(), rf"ready .* kafka=\S+:{port}\b")
+
     def test_tls_and_users_are_on(self):
         self.up()
         (inside,) = re.findall(r"docker compose exec (node1 .*)", (ROOT / "docs/operate/docker.md").read_text())

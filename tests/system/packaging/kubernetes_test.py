@@ -18,6 +18,7 @@ from lib.manifests import (
     ON_S3,
     ON_VOLUME,
     ONE_MACHINE,
+    PAGE,
     environment_of,
     needs_kustomize,
     objects_in,
@@ -30,6 +31,7 @@ VALIDATE = ROOT / "build/kubernetes-validate/bin/kubernetes-validate"
 needs_validate = unittest.skipUnless(VALIDATE.exists(), "needs kubernetes-validate; see scripts/install-tests.sh")
 # The oldest version that the page promises, and the newest that kubernetes-validate knows.
 OLDEST, NEWEST = "1.31", "1.34"
+WITH_KAFKA = "components: [../millrace/docker/kubernetes/kafka]\n"
 
 
 class ManifestsTest(SystemTest):
@@ -97,6 +99,20 @@ class ManifestsTest(SystemTest):
             name = "millrace-2.millrace-nodes.millrace.svc"
             for setting, value in {"security": "on", "node-id": "2", "advertise": name, "storage": storage}.items():
                 self.assertRegex(settings, rf"(?m)^{setting}\W+{re.escape(value)}\s")
+
+    @needs_kustomize
+    def test_a_component_offers_the_kafka_port_to_pods(self):
+        self.assertIn(f"`{WITH_KAFKA.strip()}`", PAGE)
+        self.assertNotIn("9092", render(MANIFESTS / "base"))
+        objects = objects_in(render_overlay(self.directory, ON_S3 + WITH_KAFKA))
+        environment = environment_of(objects, "millrace", 2)
+        self.assertRegex(
+            self.done(run("node", "--print-settings", environment=environment)).out, rb"(?m)^kafka-port\W+9092\s"
+        )
+        for name in ("millrace", "millrace-nodes"):
+            self.assertIn({"name": "kafka", "port": 9092}, objects["Service", name]["spec"]["ports"])
+        clients = objects["NetworkPolicy", "millrace"]["spec"]["ingress"][0]["ports"]
+        self.assertLessEqual({9090, 9092}, {each["port"] for each in clients})
 
     @needs_kustomize
     def test_a_pod_passes_its_zone_on(self):
