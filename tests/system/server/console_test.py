@@ -108,6 +108,18 @@ class ConsoleTest(InBrowser, ShellTest):
         shown = "return Array.from(document.querySelectorAll('.events .line'), (line) => line.textContent)"
         browser.wait(lambda: browser.script(shown) == wanted, f"the lines {wanted}")
 
+    @tiers.night
+    def test_a_topic_shows_its_partitions_and_its_schema(self):
+        self.lines("stream", "create", "s/a_b", "--partitions", "2")
+        self.lines("write", "s/a_b", "--key", "k", stdin=b"event\n" * 77)
+        self.visit("console/#/streams/s/a.b?tab=segments")
+        browser.see("Partitions\n2\ntopic a_b", ".tiles")
+        browser.see("0\t77", "[role=tabpanel]")
+        self.check_accessibility()
+        self.lines("schema", "register", "s/a_b", "-", "--type", "avro", stdin=b'"long"')
+        browser.click("Schema")
+        browser.see("long", ".schema")
+
     @tiers.second
     def test_events_page_from_either_end_or_a_time_and_follow(self):
         lines = [f"event {number}" for number in range(120)]
