@@ -144,6 +144,23 @@ TEST_F(TopicReadsTest, ManyColdReadersOfALargeBatchLoadItInTurns) {
     EXPECT_TRUE(world.run_until([&] { return left == 0; }, 1min));
 }
 
+TEST_F(TopicReadsTest, APartitionGoesOnInItsNextSegment) {
+    start();
+    produce({{"a", "1", 100}, {"b", "2", 200}});
+    commit(container->create_in_partition("shop/orders/0.#epoch.1", {}, test_partition()));
+    commit(container->seal(kName));
+    WokenReader reader;
+    Partitions::wait(*container, kName, reader);
+    produce({{"c", "3", 300}, {"d", "4", 400}});
+    EXPECT_TRUE(reader.woken);
+    EXPECT_EQ(consume(fetch(0).pieces)->next_offset, 2);
+    EXPECT_EQ(consume(fetch(2).pieces)->records.at(0).value, "3");
+    EXPECT_EQ(world.run([this] { return Partitions::find_time(container, kName, 250); }).offset, 2);
+    EXPECT_EQ(world.run([this] { return Partitions::truncate(container, kName, 3); }).start_offset, 3);
+    EXPECT_EQ(fetch(1).status, Status::kOutOfRange);
+    EXPECT_EQ(consume(fetch(3).pieces)->records.at(0).value, "4");
+}
+
 TEST_F(TopicReadsTest, WakesAWaitingConsumerForRecordsAndAtTheEnd) {
     start();
     for (int round = 0; round < 3; ++round) {

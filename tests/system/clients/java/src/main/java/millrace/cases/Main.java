@@ -35,6 +35,7 @@ public final class Main {
             Map.entry("recursive_deletion", new RecursiveDeletion()),
             Map.entry("administration", new Administration()),
             Map.entry("survivors", new Survivors()),
+            Map.entry("topics", new Topics()),
             Map.entry("tenants", new Tenants()),
             Map.entry("moves", new Moves()),
             Map.entry("inherits", new Heirs.Inherits()),

@@ -1,0 +1,82 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Topics in the real executable: truncated and replaced records leave every file, and Pravega's client copes."""
+
+import shutil
+import subprocess
+import unittest
+
+from lib import tiers
+from lib.erasure import files_with
+from lib.harness import run, wait_for
+from lib.java_cases import JavaCases
+from lib.kafka import KafkaCase, kcat
+
+SMALL = ("--containers", "3", "--journal-file-bytes", "8MiB")
+SECRETS = [b"secret-truncated", b"secret-replaced", b"secret-deleted"]
+
+
+class ErasureTest(KafkaCase):
+    def produce(self, topic, lines):
+        """The lines become one batch, and an empty value a tombstone."""
+        kcat(self.brokers, "-P", "-t", topic, "-K:", "-Z", "-X", "linger.ms=500", stdin=lines)
+
+    def consume(self, topic):
+        return kcat(self.brokers, "-C", "-t", topic, "-e", "-Z", "-f", r"%o %k %s\n")
+
+    def traces(self):
+        return files_with(SECRETS, self.running.directory)
+
+    def delete(self):
+        self.running = self.kafka_server(*SMALL)
+        self.create_topic("cut", 1)
+        self.create_topic("keyed", 1, "--set", "cleanup.policy=compact")
+        self.produce("cut", b"a:secret-truncated\nb:kept\n")
+        self.produce("keyed", b"ann:secret-replaced\nbob:secret-deleted\neve:kept\n")
+        self.cli("storage", "flush")
+        for secret in SECRETS:
+            self.assertTrue(files_with([secret], self.running.directory), "the search would not find this secret")
+        self.cli("read", "kafka/cut", "--count", "1", "--save-position", self.path("position"))
+        self.cli("stream", "truncate", "kafka/cut", "--at", "@" + self.path("position"))
+        self.produce("keyed", b"ann:new\nbob:\n")
+        self.assertEqual(self.consume("cut"), b"1 b kept\n")
+
+    def check_kept(self):
+        self.assertEqual(self.consume("cut"), b"1 b kept\n")
+        self.assertEqual(self.cli("read", "kafka/cut"), b"kept\n")
+        self.assertEqual(self.consume("keyed"), b"2 eve kept\n3 ann new\n4 bob NULL\n")
+
+    def test_the_command_cleans_and_erases(self):
+        self.delete()
+        self.assertIn(b"erased", self.cli("storage", "erase"))
+        self.assertEqual(self.traces(), set())
+        self.running.kill()
+        self.done(run("admin", "verify", self.running.directory))
+        self.running.start()
+        self.check_kept()
+        self.produce("keyed", b"eve:in the tail\n")
+        self.assertEqual(self.cli("read", "kafka/keyed"), b"in the tail\n")
+
+    @tiers.second
+    def test_records_go_by_themselves_even_across_a_restart(self):
+        self.delete()
+        self.running.kill()
+        self.running.options += ("--erase-after-seconds", "4")
+        self.running.start()
+        wait_for(lambda: not self.traces(), "the files to be erased", pause_s=0.5)
+        self.check_kept()
+
+
+@tiers.second
+@unittest.skipUnless(shutil.which("mvn") and shutil.which("java"), "needs Java and Maven")
+class PravegaTest(JavaCases, KafkaCase):
+    def controller_uri(self):
+        return f"tcp://{self.controller}"
+
+    def test_reads_writes_and_fails_a_refused_event(self):
+        self.kafka_server("--kafka-scope", "java-topics")
+        self.variables = {"KAFKA": self.brokers}
+        self.assert_done(self.launch("topics", events=1000, stdin=subprocess.DEVNULL), "topics")
+
+
+if __name__ == "__main__":
+    unittest.main()
