@@ -106,6 +106,35 @@ class RecoveryTest(RemedyCase, ClusterCase):
             got = self.cli("read", STREAM, "--group", group)
             self.expect(b"\n".join(got.splitlines()[-len(new) :]), new)
 
+    def lose_a_topic(self):
+        """Leaves 200 events in the storage, and 200 more in the logs. Returns the former."""
+        self.controller = self.start().controllers
+        self.cli("scope", "create", "s")
+        self.cli("stream", "create", STREAM, "--partitions", "2")
+        tiered = self.write()
+        self.cli("storage", "flush")
+        self.write()
+        self.stop()
+        return tiered
+
+    def end_offsets(self):
+        return sum(one["end_offset"] for one in self.json("stream", "describe", STREAM)["topic"]["partitions"])
+
+    def test_a_topic_skips_the_offsets_of_lost_records(self):
+        self.acknowledged[STREAM] = self.lose_a_topic()
+        self.assertIn("4294967296 higher", self.recover())
+        self.write()
+        self.count()
+        self.assertEqual(self.end_offsets(), 2 * 2**32 + 400)
+
+    @tiers.night
+    def test_a_topic_keeps_its_offsets_with_the_old_disks(self):
+        self.lose_a_topic()
+        self.recover(recover_options=" ".join(f"--node-dir {node.directory}" for node in self.lost.nodes.values()))
+        self.write()
+        self.count()
+        self.assertEqual(self.end_offsets(), 600)
+
     def note_time(self, stream):
         connection = Http2(self.controller.split(",")[0])
         self.addCleanup(connection.close)
