@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/telemetry/log_format.h"
+#include "segmentstore/groups/group_log.h"
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/state/frame_walks.h"
 #include "segmentstore/store/store_format.h"
@@ -96,8 +97,12 @@ private:
         }
         co_await check_objects(view.storage(), id, known, references);
         // A walk would only report the same damage again.
-        if (container != nullptr && report_.damage.size() + report_.unchecked.size() == problems)
+        if (container != nullptr && report_.damage.size() + report_.unchecked.size() == problems) {
             co_await check_topics(*container);
+            const Result<void> read =
+                co_await kafka::groups::read_changes(*container, [](const kafka::groups::Change&) {});
+            if (!read) report_.add(read.error(), "Kafka's groups in container " + to_string(id) + ": ");
+        }
     }
 
     Task<void> check_topics(Container& container) {

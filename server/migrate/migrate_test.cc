@@ -8,6 +8,7 @@
 #include "controller/store/change_log.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/testing/fake_log.h"
+#include "segmentstore/groups/group_log.h"
 #include "segmentstore/state/time_marks.h"
 #include "segmentstore/tables/changelog_names.h"
 #include "segmentstore/tiering/object_writer.h"
@@ -88,6 +89,15 @@ TEST(Salvage, AMissingObjectLeavesTheLongestRunAndDeletesNothingElse) {
     EXPECT_EQ(result.image.segments.at(0).extents.size(), 2u);
     EXPECT_FALSE(result.image.garbage.contains(object(1)));
     EXPECT_EQ(result.complete_ms, 0);
+}
+
+TEST(Salvage, KafkaGroupsKeepTheirTieredChanges) {
+    SalvagedContainer result = cut({segment_of(kafka::groups::kGroupSegment, 4, 10)});
+    EXPECT_THAT(result.findings, has_finding("their consumers will repeat records"));
+    apply_states(result.states, 0, result.image);
+    EXPECT_EQ(result.image.segments.at(0).length, 400);
+    EXPECT_THAT(cut({segment_of(kafka::groups::kGroupSegment, 4, 0)}, {object(2)}).findings,
+                has_finding("may have old offsets or none"));
 }
 
 TEST(Salvage, TablesNeedATieredCheckpointOrTheirWholeChangelog) {

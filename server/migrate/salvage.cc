@@ -9,6 +9,7 @@
 #include "common/model/void_number.h"
 #include "common/runtime/mutant.h"
 #include "segmentstore/container/transient.h"
+#include "segmentstore/groups/group_log.h"
 #include "segmentstore/inspect/object_check.h"
 #include "segmentstore/state/time_marks.h"
 #include "segmentstore/tables/changelog_names.h"
@@ -204,6 +205,12 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
             into.findings.push_back(
                 {"container " + to_string(id),
                  "objects are missing or damaged, so a topic has lost records that its cleaner had kept"});
+        } else if (lost > 0 && segment.name == kafka::groups::kGroupSegment) {
+            into.findings.push_back(
+                {"container " + to_string(id), damaged ? "objects are missing or damaged, so Kafka's groups may have "
+                                                         "old offsets or none; check them before their consumers start"
+                                                       : "the newest commits of Kafka's groups were never tiered, so "
+                                                         "their consumers will repeat records"});
         } else if (lost > 0 && !is_internal) {
             into.findings.push_back(
                 {"segment " + segment.name, range_text(kept_length, length) + " were never tiered"});

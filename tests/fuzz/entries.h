@@ -34,6 +34,8 @@ void kafka_messages(ByteView input);
 void kafka_batch(ByteView input);
 // Expands the input with each of the decompressors, under two limits.
 void kafka_compressions(ByteView input);
+// The stored changes of a Kafka group, with their checksums repaired. A group then resumes from them.
+void kafka_group_changes(ByteView input);
 
 // A request to the controller: which call, and its message.
 void controller_requests(ByteView input);

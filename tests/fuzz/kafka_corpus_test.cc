@@ -112,6 +112,10 @@ TEST(KafkaFuzz, SurvivesBatchesAndTheirMutations) {
     }
 }
 
+TEST(KafkaFuzz, SurvivesTheChangesOfGroups) {
+    run_corpus({{"kafka_group_changes", kafka_group_changes}}, 1000 * kafka_rounds());
+}
+
 TEST(KafkaFuzz, SurvivesTheCorpusAndRandomBytes) {
     const Entries entries{
         {"kafka_batch", kafka_batch}, {"kafka_compressions", kafka_compressions}, {"kafka_messages", kafka_messages}};

@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/kafka/groups/group.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/runtime/mutant.h"
+
+namespace millrace::kafka::groups {
+namespace {
+
+// Idle consumers repeat their commits every few seconds. A group stores a repetition only after this time, and keeps
+// each offset that much longer instead.
+Time repeat_after(const Rules& rules) { return rules.offset_retention / 168; }
+
+}  // namespace
+
+const Offset* Group::find(PartitionKey partition) const {
+    const auto topic = offsets_.find(partition.topic_id);
+    if (topic == offsets_.end()) return nullptr;
+    const auto found = topic->second.partitions.find(partition.index);
+    return found == topic->second.partitions.end() ? nullptr : &found->second;
+}
+
+void Group::put(std::uint64_t topic_id, const std::string& topic, std::int32_t index, Offset offset) {
+    const auto [place, is_new_topic] = offsets_.try_emplace(topic_id, TopicOffsets{topic});
+    if (is_new_topic) offsets_weight_ += weight_of_topic(topic);
+    const auto [slot, is_new] = place->second.partitions.try_emplace(index);
+    offsets_weight_ += weight_of(offset) - (is_new ? 0 : weight_of(slot->second));
+    slot->second = std::move(offset);
+}
+
+void Group::erase(PartitionKey partition) {
+    const Offset* const offset = find(partition);
+    if (offset == nullptr) return;
+    offsets_weight_ -= weight_of(*offset);
+    change_.removed_offsets.push_back(partition);
+    TopicOffsets& topic = offsets_.at(partition.topic_id);
+    topic.partitions.erase(partition.index);
+    if (!topic.partitions.empty()) return;
+    offsets_weight_ -= weight_of_topic(topic.name);
+    offsets_.erase(partition.topic_id);
+}
+
+Code Group::commit(const Claim& claim, std::span<OffsetEdit> edits, const Context& context) {
+    if (!exists() && claim.generation >= 0) return Code::kIllegalGeneration;
+    if (const Code code = members_.allow_commit(claim, context.now); code != Code::kNone) return code;
+    const std::size_t before = offsets_weight_;
+    for (OffsetEdit& edit : edits) {
+        if (edit.code == Code::kNone && edit.value.metadata.size() > kMetadataBytesMax)
+            edit.code = Code::kOffsetMetadataTooLarge;
+        if (edit.code != Code::kNone) continue;
+        const Offset* const old = find(edit.partition);
+        if (old != nullptr && context.now < old->committed_at + repeat_after(context.rules)) {
+            edit.value.committed_at = old->committed_at;
+            if (edit.value == *old) continue;
+        }
+        const std::size_t freed = old != nullptr ? weight_of(*old) : 0;
+        const std::size_t added =
+            weight_of(edit.value) + (offsets_.contains(edit.partition.topic_id) ? 0 : weight_of_topic(edit.topic));
+        const std::size_t after = offsets_weight_ + added - freed;
+        if (added > freed && after > before && after - before > (old != nullptr ? context.reserve : context.room)) {
+            edit.code = Code::kInvalidCommitOffsetSize;
+            continue;
+        }
+        edit.value.committed_at = context.now;
+        put(edit.partition.topic_id, edit.topic, edit.partition.index, edit.value);
+        if (old != nullptr && MR_MUTANT("groups.commit_not_stored")) continue;
+        TopicOffsets& changed = change_.offsets[edit.partition.topic_id];
+        changed.name = edit.topic;
+        changed.partitions[edit.partition.index] = edit.value;
+    }
+    return Code::kNone;
+}
+
+Code Group::remove_offsets(std::span<OffsetEdit> edits) {
+    if (!exists()) return Code::kGroupIdNotFound;
+    if (members_.size() > 0 && members_.head().protocol_type != kConsumerType) return Code::kNonEmptyGroup;
+    const auto read = members_.subscriptions();
+    for (OffsetEdit& edit : edits) {
+        if (edit.code == Code::kNone && (!read || read->contains(edit.topic)))
+            edit.code = Code::kGroupSubscribedToTopic;
+        if (edit.code == Code::kNone) erase(edit.partition);
+    }
+    return Code::kNone;
+}
+
+Code Group::remove() {
+    if (!exists()) return Code::kGroupIdNotFound;
+    if (members_.head().phase != Phase::kEmpty) return Code::kNonEmptyGroup;
+    const bool was_stored = is_stored_;
+    *this = {};
+    is_removed_ = was_stored;
+    return Code::kNone;
+}
+
+void Group::forget_topic(std::uint64_t topic_id) {
+    if (!offsets_.contains(topic_id)) return;
+    while (offsets_.contains(topic_id)) erase({topic_id, offsets_.at(topic_id).partitions.begin()->first});
+    if (offsets_.empty() && members_.is_vacant()) (void)remove();
+}
+
+void Group::tick(const Context& context) {
+    members_.tick(context);
+    if (context.now < check_at_) return;
+    check_at_ = context.now + kExpiryCheckEvery;
+    expire_offsets(context);
+    const bool has_rested = context.now >= members_.head().empty_since + kExpiryCheckEvery;
+    if (offsets_.empty() && members_.is_vacant() && has_rested) (void)remove();
+}
+
+void Group::expire_offsets(const Context& context) {
+    const Head& head = members_.head();
+    const bool is_empty = head.phase == Phase::kEmpty;
+    if (!is_empty && head.phase != Phase::kStable) return;
+    const Time limit = context.now - context.rules.offset_retention - repeat_after(context.rules);
+    if (is_empty && head.empty_since > limit && !MR_MUTANT("groups.expire_by_commit_alone")) return;
+    std::vector<PartitionKey> old;
+    for (const auto& [topic_id, topic] : offsets_) {
+        for (const auto& [index, offset] : topic.partitions) {
+            if (offset.committed_at <= limit) old.push_back({topic_id, index});
+        }
+    }
+    const auto read = old.empty() ? std::nullopt : members_.subscriptions();
+    if (!read) return;
+    for (const PartitionKey& partition : old) {
+        if (!read->contains(offsets_.at(partition.topic_id).name)) erase(partition);
+    }
+}
+
+Change Group::take_change() {
+    Change change = std::exchange(change_, {});
+    members_.take_change(change);
+    if (std::exchange(is_removed_, false)) return {.replaces = true};
+    if (change.is_empty() || std::exchange(is_stored_, true)) return change;
+    return whole();
+}
+
+Change Group::whole() const {
+    if (!is_stored_) return {};
+    Change change{.replaces = true, .offsets = offsets_};
+    members_.save(change);
+    return change;
+}
+
+void Group::apply(Change change) {
+    if (change.replaces) *this = {};
+    is_stored_ = true;
+    members_.apply(change);
+    for (const PartitionKey& partition : change.removed_offsets) erase(partition);
+    for (auto& [topic_id, topic] : change.offsets) {
+        for (auto& [index, offset] : topic.partitions) put(topic_id, topic.name, index, std::move(offset));
+    }
+    change_ = {};
+}
+
+}  // namespace millrace::kafka::groups

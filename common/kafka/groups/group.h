@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// One of Kafka's groups: its members, and apart from them its committed offsets. A new object stands for a group that
+// does not exist. Pure; the caller must store take_change() after each step, before a client sees any answer.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "common/kafka/groups/change.h"
+#include "common/kafka/groups/membership.h"
+
+namespace millrace::kafka::groups {
+
+inline constexpr std::size_t kGroupIdBytesMax = 1024;
+inline constexpr std::size_t kMetadataBytesMax = 4096;  // of one offset, as in Kafka
+// The whole group must fit into one change.
+inline constexpr std::size_t kGroupWeightMax = std::size_t{12} << 20;
+static_assert(kGroupWeightMax < kChangeBytesMax);
+// A group looks this often for expired offsets. One without members and offsets ends after the same time.
+inline constexpr Time kExpiryCheckEvery = std::chrono::minutes{10};
+
+// One partition of a request. A step leaves alone those that already have an error.
+struct OffsetEdit {
+    std::string topic;
+    PartitionKey partition{};
+    Offset value{};  // for a commit; the group sets the time
+    Code code = Code::kNone;
+};
+
+class Group {
+public:
+    Membership& members() { return members_; }
+    const Membership& members() const { return members_; }
+    const Offsets& offsets() const { return offsets_; }
+    const Offset* find(PartitionKey partition) const;
+    bool exists() const { return is_stored_ || !members_.is_vacant(); }
+    std::size_t weight() const { return exists() ? kGroupWeight + members_.weight() + offsets_weight_ : 0; }
+
+    // These return the error of the whole request, which then has changed nothing.
+    Code commit(const Claim& claim, std::span<OffsetEdit> edits, const Context& context);
+    Code remove_offsets(std::span<OffsetEdit> edits);
+    Code remove();
+    // Drops the offsets of a deleted topic, and the group too if it has nothing else.
+    void forget_topic(std::uint64_t topic_id);
+
+    // Nothing expires before due(). Call tick() then.
+    Time due() const { return std::min(members_.due(), check_at_); }
+    void tick(const Context& context);
+
+    // Neither sets the change's key or time. The first change of a group replaces all earlier state.
+    Change take_change();
+    Change whole() const;
+    // See Membership::apply(). REQUIRES: the change does not delete the group.
+    void apply(Change change);
+    void resume(const Context& context) { members_.resume(context); }
+
+private:
+    void put(std::uint64_t topic_id, const std::string& topic, std::int32_t index, Offset offset);
+    void erase(PartitionKey partition);
+    void expire_offsets(const Context& context);
+
+    Membership members_;
+    Offsets offsets_;
+    std::size_t offsets_weight_ = 0;
+    Time check_at_{0};
+    bool is_stored_ = false;
+    bool is_removed_ = false;
+    Change change_;  // the offsets that have changed since take_change()
+};
+
+}  // namespace millrace::kafka::groups

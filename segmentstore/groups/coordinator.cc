@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/groups/coordinator.h"
+
+#include <algorithm>
+
+#include "common/base/transient.h"
+#include "common/runtime/backoff.h"
+#include "common/runtime/mutant.h"
+#include "common/telemetry/log.h"
+
+namespace millrace::kafka::groups {
+namespace {
+
+// These bound the work of one turn of the event loop.
+constexpr int kTicksAtOnce = 256;
+constexpr std::int64_t kRewrittenAtOnce = 256 * 1024;
+constexpr Time kRewritePause{10};
+constexpr Time kLogCheckPause{1000};
+// The next owner reads the whole log, so beyond this size the coordinator does not wait for the next window.
+constexpr std::int64_t kUrgentLogBytes = 16 * 1024 * 1024;
+
+}  // namespace
+
+Coordinator::Coordinator(const Runtime& runtime, std::shared_ptr<container::Container> container,
+                         container::AdmissionCredits& credits, Budget& budget, Rules rules)
+    : runtime_{runtime},
+      container_{std::move(container)},
+      credits_{credits},
+      budget_{budget},
+      rules_{rules},
+      is_loaded_{!log_.exists()},
+      loaded_at_{runtime.clock.now()} {}
+
+std::shared_ptr<Coordinator> Coordinator::start(const Runtime& runtime, std::shared_ptr<container::Container> container,
+                                                container::AdmissionCredits& credits, Budget& budget, Rules rules) {
+    auto self = std::make_shared<Coordinator>(runtime, std::move(container), credits, budget, rules);
+    // The task needs no gate: it owns all that it uses after stop(), and the container's end ends its reads.
+    if (!self->is_loaded_) spawn(runtime.executor, [self] { return self->load(); });
+    return self;
+}
+
+void Coordinator::stop() {
+    if (std::exchange(is_stopped_, true)) return;
+    if (timer_) runtime_.clock.cancel(*timer_);
+    for (const auto& [key, entry] : std::exchange(entries_, {})) budget_.change(key.scope, entry.weight, 0);
+    due_.clear();
+    for (auto& [ticket, listener] : std::exchange(listeners_, {})) listener(std::nullopt, {});
+    changed_.notify_all();
+}
+
+Time Coordinator::now() const { return time_at_load_ + std::chrono::floor<Time>(runtime_.clock.now() - loaded_at_); }
+
+Task<void> Coordinator::wait_until_loaded(MonotonicTime until) {
+    while (!is_loaded_ && !trouble_ && !is_stopped() && runtime_.clock.now() < until)
+        co_await changed_.wait_until(runtime_.clock, until);
+}
+
+Task<void> Coordinator::load() {
+    Entries loaded;
+    bool has_deletions = false;
+    const auto replay = [&](Change change) {
+        time_at_load_ = std::max(time_at_load_, change.time);
+        has_deletions = has_deletions || change.deletes() || !change.removed_offsets.empty();
+        if (change.deletes()) loaded.erase(change.key);
+        if (change.deletes() || change.is_empty()) return;
+        Group& group = loaded[change.key].group;
+        group.apply(std::move(change));
+    };
+    for (Backoff backoff{std::chrono::milliseconds{200}, std::chrono::seconds{30}}; !is_stopped(); loaded.clear()) {
+        Result<void> read = co_await read_changes(*container_, replay);
+        // A new owner may have removed the objects that this one looks for.
+        if (!read && !is_stopped()) (void)co_await container_->wait_settled(container_->fact({}));
+        if (read || is_stopped()) break;
+        const bool is_news = !trouble_ || trouble_->code() != read.error().code();
+        trouble_ = std::move(read).error();
+        changed_.notify_all();
+        if (is_news && is_transient(*trouble_)) {
+            MR_LOG_WARN("Kafka's groups wait for their stored state", {"container", container_->id().number()},
+                        {"reason", *trouble_});
+        } else if (is_news) {
+            MR_LOG_ERROR("Kafka's groups do not load; restore long-term storage from a backup",
+                         {"container", container_->id().number()}, {"error", *trouble_});
+        }
+        co_await changed_.wait_until(runtime_.clock, runtime_.clock.now() + backoff.next());
+    }
+    if (is_stopped()) co_return;
+    entries_ = std::move(loaded);
+    loaded_at_ = runtime_.clock.now();
+    last_append_ = now();
+    // The earlier owners may each have run for less than the usual wait.
+    if (has_deletions) erase_at_ = now();
+    for (auto next = entries_.begin(); next != entries_.end();) {
+        next->second.group.resume({rules_, runtime_.random, now()});
+        account(next++);
+    }
+    wake_at(now());
+    is_loaded_ = true;
+    trouble_.reset();
+    changed_.notify_all();
+}
+
+container::Dependency Coordinator::run(const GroupKey& key, bool sees_offsets, const Step& step) {
+    MR_CHECK(is_loaded_ && !is_stopped());
+    const auto [place, is_new] = entries_.try_emplace(key);
+    Entry& entry = place->second;
+    // The group's deletion may be uncommitted.
+    if (is_new) entry.members_lsn = last_lsn_;
+    const Budget::Room room = budget_.room_for(key.scope, entry.weight);
+    step(entry.group, {rules_, runtime_.random, now(), room.room, room.reserve});
+
+    container::Dependency depends_on;
+    if (Change change = container_->refusal() ? Change{} : entry.group.take_change(); !change.is_empty()) {
+        const bool touches_members = change.touches_members();
+        if (change.deletes() || !change.removed_offsets.empty()) erase_at_ = std::min(erase_at_, now() + kUpkeepEvery);
+        depends_on = append(key, std::move(change));
+        if (touches_members) entry.members_lsn = depends_on.lsn;
+        wake_at(now() + kLogCheckPause);  // to look at the log's size
+    } else if (!MR_MUTANT("groups.answer_without_proof")) {
+        depends_on = container_->fact(sees_offsets ? last_lsn_ : entry.members_lsn);
+    }
+    for (Reply& reply : entry.group.members().take_replies()) {
+        if (auto waiting = listeners_.extract(reply.ticket)) waiting.mapped()(std::move(reply), depends_on);
+    }
+    account(place);
+    return depends_on;
+}
+
+container::Dependency Coordinator::visit(const std::string& scope,
+                                         const std::function<void(const GroupKey&, const Group&)>& visitor) const {
+    for (auto one = entries_.lower_bound({scope, ""}); one != entries_.end(); ++one) {
+        if (!scope.empty() && one->first.scope != scope) break;
+        visitor(one->first, one->second.group);
+    }
+    return container_->fact(last_lsn_);
+}
+
+Ticket Coordinator::expect(Listener listener) {
+    listeners_.emplace(++last_ticket_, std::move(listener));
+    return last_ticket_;
+}
+
+container::Lsn Coordinator::append(const GroupKey& key, Change change) {
+    change.key = key;
+    change.time = last_append_ = now();
+    return last_lsn_ = log_.append(change);
+}
+
+void Coordinator::account(Entries::iterator place) {
+    auto& [key, entry] = *place;
+    const std::size_t weight = entry.group.weight();
+    budget_.change(key.scope, entry.weight, weight);
+    weight_ += weight - std::exchange(entry.weight, weight);
+    const Time due = entry.group.exists() ? entry.group.due() : Time::max();
+    if (due != entry.due) {
+        due_.erase({entry.due, key});
+        if (due != Time::max()) due_.emplace(due, key);
+        wake_at(entry.due = due);
+    }
+    if (!entry.group.exists()) entries_.erase(place);
+}
+
+void Coordinator::wake_at(Time when) {
+    if (when >= timer_at_) return;
+    if (timer_) runtime_.clock.cancel(*timer_);
+    timer_at_ = when;
+    const Time wait = std::clamp(when - now(), Time{0}, kUpkeepEvery);
+    timer_ = runtime_.clock.schedule(runtime_.clock.now() + wait, runtime_.executor, [this] { on_timer(); });
+}
+
+void Coordinator::on_timer() {
+    timer_.reset();
+    timer_at_ = Time::max();
+    if (is_stopped()) return;
+    // Nothing expires while the disk is full, because the members could not join again.
+    if (container_->refusal()) return wake_at(now() + kLogCheckPause);
+    for (int left = kTicksAtOnce; left > 0 && !due_.empty() && due_.begin()->first <= now(); --left) {
+        const GroupKey key = due_.begin()->second;
+        (void)run(key, false, [](Group& group, const Context& context) { group.tick(context); });
+    }
+    wake_at(std::min(tend_log(), due_.empty() ? Time::max() : due_.begin()->first));
+}
+
+Time Coordinator::tend_log() {
+    if (!log_.exists()) return Time::max();
+    if (entries_.empty()) {
+        if (now() < erase_at_ && erase_at_ != Time::max()) return erase_at_;
+        log_.remove();
+        rewrite_.reset();
+        return erase_at_ = Time::max();
+    }
+    if (now() >= last_append_ + kUpkeepEvery) append({}, {});
+    const std::int64_t excess = log_.end() - log_.begin() - 2 * static_cast<std::int64_t>(weight_);
+    if (!rewrite_) {
+        if (excess <= kRewriteBytes && now() < erase_at_) return std::min(erase_at_, last_append_ + kUpkeepEvery);
+        rewrite_ = {log_.end()};
+        erase_at_ = Time::max();
+    }
+    if (!rewrite_->end) {
+        if (credits_.log_short()) return now() + kLogCheckPause;
+        if (!container_->committed(rewrite_->lsn)) return now() + kRewritePause;
+        auto next = entries_.lower_bound(rewrite_->next);
+        for (const std::int64_t limit = log_.end() + kRewrittenAtOnce; next != entries_.end() && log_.end() < limit;
+             ++next) {
+            if (Change whole = next->second.group.whole(); !whole.is_empty())
+                rewrite_->lsn = append(next->first, std::move(whole));
+        }
+        if (next != entries_.end()) {
+            rewrite_->next = next->first;
+            return now() + kRewritePause;
+        }
+        rewrite_->end = log_.end();
+    }
+    // Otherwise a backup could hold the truncation, and neither copy of a group.
+    if (log_.tiered_end() < *rewrite_->end && !MR_MUTANT("groups.truncate_before_tiering")) {
+        if (excess > kUrgentLogBytes) container_->tier_now();
+        return now() + kLogCheckPause;
+    }
+    log_.truncate(rewrite_->begin);
+    rewrite_.reset();
+    return now() + kLogCheckPause;
+}
+
+}  // namespace millrace::kafka::groups

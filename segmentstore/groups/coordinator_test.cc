@@ -1,0 +1,270 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/groups/coordinator.h"
+
+#include "segmentstore/container/testing/container_fixture.h"
+#include "segmentstore/container/testing/fake_storage.h"
+#include "tests/sim/probes.h"
+#include "tests/sim/scoped_mutant.h"
+
+namespace millrace::kafka::groups {
+namespace {
+
+using namespace std::chrono_literals;
+
+class CoordinatorTest : public container::ContainerTest {
+protected:
+    void SetUp() override {
+        options.storage = &storage;
+        ContainerTest::SetUp();
+        start();
+    }
+    void TearDown() override {
+        stop();
+        EXPECT_EQ(budget.used(), 0u);
+        ContainerTest::TearDown();
+    }
+    void start() {
+        coordinator = Coordinator::start(runtime, {std::shared_ptr<void>{}, container.get()}, credits, budget, {0s});
+        world.run_until([this] { return coordinator->is_loaded() || coordinator->trouble(); }, 10s);
+    }
+    void stop() {
+        coordinator->stop();
+        settle();
+    }
+    void fail_over(std::size_t survivors = 0) {
+        coordinator->stop();
+        ASSERT_TRUE(crash(survivors).ok());
+        start();
+    }
+    void flush() {
+        const auto ticket = container->flush();
+        ASSERT_TRUE(world.run_until([&] { return container->missing(ticket).empty(); }, 1min));
+    }
+
+    container::Dependency begin_commit(const GroupKey& key, std::int64_t offset, std::size_t metadata_bytes = 0) {
+        OffsetEdit edit{"t", {1, 0}, {offset, -1, std::string(metadata_bytes, 'm')}};
+        const auto on = coordinator->run(key, true, [&](Group& group, const Context& context) {
+            EXPECT_EQ(group.commit({}, {&edit, 1}, context), Code::kNone);
+        });
+        last_code = edit.code;
+        return on;
+    }
+    void commit(const std::string& id, std::int64_t offset, std::size_t metadata_bytes = 0) {
+        ASSERT_TRUE(commits(begin_commit({"s", id}, offset, metadata_bytes)));
+    }
+    std::int64_t offset_of(const std::string& id) {
+        std::int64_t offset = -1;
+        fetched = coordinator->run({"s", id}, true, [&](Group& group, const Context&) {
+            if (const Offset* found = group.find({1, 0})) offset = found->offset;
+        });
+        return offset;
+    }
+    void remove(const std::string& id) {
+        ASSERT_TRUE(
+            commits(coordinator->run({"s", id}, true, [](Group& group, const Context&) { (void)group.remove(); })));
+    }
+    Claim become_member() {
+        Claim claim;
+        const Ticket ticket = coordinator->expect([&](std::optional<Reply> reply, container::Dependency) {
+            const auto& joined = std::get<JoinGroupResponse>(reply->message);
+            claim = {joined.member_id, {}, joined.generation_id};
+        });
+        EXPECT_TRUE(commits(coordinator->run({"s", "live"}, false, [&](Group& group, const Context& context) {
+            group.members().join({"live", 10'000, 10'000, "", {}, "p", {{"x", {}}}}, {ticket}, context);
+        })));
+        EXPECT_TRUE(commits(coordinator->run({"s", "live"}, false, [&](Group& group, const Context& context) {
+            group.members().sync({"live", claim.generation, claim.member}, ticket, context);
+        })));
+        return claim;
+    }
+    std::pair<Code, container::Dependency> beat(const Claim& claim) {
+        Code code{};
+        const auto on = coordinator->run({"s", "live"}, false, [&](Group& group, const Context& context) {
+            code = group.members().heartbeat(claim, context.now);
+        });
+        return {code, on};
+    }
+    GroupLog group_log() { return GroupLog{*container}; }
+
+    // Returns whether the log was truncated while long-term storage was away.
+    bool truncates_untiered_groups() {
+        commit("old", 7);
+        flush();
+        storage.away(true);
+        for (int i = 0; i < 300; ++i) commit("busy", i, 4000);
+        world.run_for(10s);
+        const bool is_truncated = group_log().begin() > 0;
+        storage.away(false);
+        return is_truncated;
+    }
+
+    storage::FakeStorage storage;
+    const Runtime runtime = world.add_node("a").runtime();
+    Budget budget{64 << 20};
+    std::shared_ptr<Coordinator> coordinator;
+    Code last_code{};
+    container::Dependency fetched;
+};
+
+TEST_F(CoordinatorTest, AContainerWithoutGroupsStoresNothing) {
+    EXPECT_EQ(offset_of("g"), -1);
+    EXPECT_EQ(beat({"m"}).first, Code::kUnknownMemberId);
+    world.run_for(2h);
+    EXPECT_EQ(container->admitted(), container::Lsn{});
+    commit("g", 1);
+    remove("g");
+    world.run_for(61min);
+    EXPECT_TRUE(container->segments().empty());
+    commit("g", 2);
+    fail_over();
+    EXPECT_EQ(offset_of("g"), 2);
+}
+
+TEST_F(CoordinatorTest, ShowsNoOffsetThatACrashCanTakeBack) {
+    const Claim member = become_member();
+    commit("g", 1);
+    log->hold(true);
+    const auto second = begin_commit({"s", "g"}, 2);
+    EXPECT_EQ(offset_of("g"), 2);
+    EXPECT_TRUE(container->settled(beat(member).second));
+    EXPECT_FALSE(commits(second) || container->settled(fetched) || container->settled(begin_commit({"s", "g"}, 2)));
+    fail_over();
+    EXPECT_EQ(offset_of("g"), 1);
+}
+
+TEST_F(CoordinatorTest, AReplacedOwnerAnswersNothing) {
+    disk.exclusive = false;
+    commit("g", 1);
+    fail_over();
+    log->set_fenced(true);
+    {
+        const sim::ScopedMutant mutant{"groups.answer_without_proof"};
+        EXPECT_EQ(offset_of("g"), 1);
+        EXPECT_TRUE(container->settled(fetched));
+    }
+    EXPECT_EQ(offset_of("g"), 1);
+    EXPECT_FALSE(commits(fetched));
+    EXPECT_TRUE(coordinator->is_stopped());
+}
+
+TEST_F(CoordinatorTest, AMemberOutlastsAnOutageButNotItsSession) {
+    const Claim member = become_member();
+    stop();
+    world.run_for(1h);
+    fail_over();
+    world.run_for(9s);
+    EXPECT_EQ(beat(member).first, Code::kNone);
+    world.run_for(10'001ms);
+    EXPECT_EQ(beat(member).first, Code::kUnknownMemberId);
+}
+
+TEST_F(CoordinatorTest, NobodyExpiresWhileTheDiskIsFull) {
+    const Claim member = become_member();
+    log->set_full(true);
+    const auto waiting = begin_commit({"s", "g"}, 1);
+    world.run_for(1min);
+    ASSERT_TRUE(container->full());
+    const auto [code, on] = beat(member);
+    EXPECT_TRUE(code == Code::kNone && container->settled(on));
+    log->set_full(false);
+    EXPECT_TRUE(commits(waiting));
+}
+
+TEST_F(CoordinatorTest, OnlyRunningTimeCountsTowardsExpiry) {
+    commit("g", 1);
+    stop();
+    world.run_for(24h * 30);
+    for (int day = 0; day < 7; ++day) {
+        fail_over();
+        world.run_for(24h + 1s);
+        ASSERT_EQ(offset_of("g"), 1) << day;
+    }
+    world.run_for(71min);
+    EXPECT_EQ(offset_of("g"), -1);
+}
+
+TEST_F(CoordinatorTest, TruncatesOnlyBehindATieredRewrite) {
+    EXPECT_FALSE(truncates_untiered_groups());
+    flush();
+    world.run_for(2s);
+    EXPECT_LT(group_log().end() - group_log().begin(), 10'000);
+    fail_over();
+    EXPECT_EQ(offset_of("old"), 7);
+    EXPECT_EQ(offset_of("busy"), 299);
+}
+
+TEST_F(CoordinatorTest, TheTestOfTruncationNoticesAPlantedMistake) {
+    const sim::ScopedMutant mutant{"groups.truncate_before_tiering"};
+    EXPECT_TRUE(truncates_untiered_groups());
+}
+
+// A rewrite of these groups takes several turns, and the owner dies at any moment of it.
+TEST_F(CoordinatorTest, KeepsEveryCommitThroughRewritesAndCrashes) {
+    std::map<std::string, std::int64_t> expected;
+    for (int i = 0; i < 200; ++i) commit(std::to_string(i), expected[std::to_string(i)] = 0, 4000);
+    std::int64_t longest = 0;
+    for (std::int64_t step = 1; step <= 2002; ++step) {
+        const std::string id = std::to_string(world.random().between(0, 200));
+        if (world.random().one_in(20)) {
+            remove(id);
+            expected[id] = -1;
+        } else {
+            commit(id, expected[id] = step, 4000);
+        }
+        world.run_for(5ms);
+        if (step % 100 == 0) container->tier_now();
+        longest = std::max(longest, group_log().end() - group_log().begin());
+        if (step % 500 > 2) continue;
+        fail_over();
+        for (const auto& [name, offset] : expected) ASSERT_EQ(offset_of(name), offset) << name << " at " << step;
+    }
+    EXPECT_GT(group_log().begin(), 0);
+    EXPECT_LT(longest, 6 << 20);
+}
+
+TEST_F(CoordinatorTest, DropsTheBytesOfADeletedGroup) {
+    commit("kept", 1);
+    commit("deleted", 1);
+    remove("deleted");
+    world.run_for(61min);
+    flush();
+    world.run_for(2s);
+    std::set<std::string> ids;
+    ASSERT_TRUE(
+        world.run([&] { return read_changes(*container, [&](const Change& one) { ids.insert(one.key.id); }); }).ok());
+    EXPECT_TRUE(ids.contains("kept") && !ids.contains("deleted"));
+}
+
+TEST_F(CoordinatorTest, OneScopeCannotTakeAllMemory) {
+    int groups = 0;
+    while (last_code == Code::kNone) {
+        const auto on = begin_commit({"greedy", std::to_string(groups++)}, 1, 4000);
+        if (groups % 100 == 0) ASSERT_TRUE(commits(on));
+    }
+    EXPECT_EQ(last_code, Code::kInvalidCommitOffsetSize);
+    EXPECT_NEAR(static_cast<double>(budget.used()), 24 << 20, 10'000);
+    (void)begin_commit({"greedy", "0"}, 2, 4001);
+    EXPECT_EQ(last_code, Code::kNone);
+    commit("g", 1, 4000);
+    EXPECT_EQ(offset_of("g"), 1);
+}
+
+TEST_F(CoordinatorTest, RefusesToServeWithoutItsStateAndLoadsOnceItIsBack) {
+    commit("g", 1);
+    flush();
+    coordinator->stop();
+    ASSERT_TRUE(crash().ok());
+    const auto objects = storage.objects();
+    for (const auto& [name, bytes] : objects) storage.put(name, Bytes::copy_of(std::string(bytes.size(), 'x')));
+    start();
+    ASSERT_TRUE(coordinator->trouble() && !coordinator->is_loaded());
+    EXPECT_FALSE(sim::take_error_lines().empty());
+    for (const auto& [name, bytes] : objects) storage.put(name, bytes);
+    ASSERT_TRUE(world.run_until([this] { return coordinator->is_loaded(); }, 1min));
+    EXPECT_EQ(offset_of("g"), 1);
+}
+
+TEST(GroupPlacement, NeverChanges) { EXPECT_EQ(container_of_group({"kafka", "orders"}, 1024).number(), 608u); }
+
+}  // namespace
+}  // namespace millrace::kafka::groups

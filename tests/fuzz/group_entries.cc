@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Fuzzes the decoder of a Kafka group's changes, and the group that a coordinator builds from them.
+#include "common/base/binary.h"
+#include "common/base/crc32c.h"
+#include "common/kafka/groups/group.h"
+#include "tests/fuzz/entries.h"
+#include "tests/fuzz/input.h"
+
+namespace millrace::fuzz {
+
+void kafka_group_changes(ByteView input) {
+    using namespace kafka::groups;
+    ByteBuffer own = own_buffer(input);
+    Group group;
+    Change change;
+    Time now{0};
+    for (std::size_t at = 0; own.size() - at >= 12;) {
+        const std::uint64_t length = BigEndianReader{own.view().subspan(at)}.u64();
+        (void)decode_change(own.view().subspan(at), change);
+        if (length >= 4 && length <= own.size() - at - 8)
+            BigEndianWriter{own}.patch_u32(at + 8, crc32c(own.view().subspan(at + 12, length - 4)));
+        const Result<std::size_t> size = decode_change(own.view().subspan(at), change);
+        MR_CHECK(size || size.error().is(ErrorCode::kCorrupt) || size.error().is(ErrorCode::kUnsupported));
+        if (!size || *size == 0) break;
+        at += *size;
+        ByteBuffer again;
+        Change same;
+        encode_change(change, again);
+        MR_CHECK(decode_change(again, same).value() == again.size() && same == change);
+        now = std::max(now, change.time);
+        if (!change.deletes()) group.apply(change);
+    }
+    const Rules rules;
+    SeededRandom random{1};
+    group.resume({rules, random, now});
+    for (const auto& member : group.members().describe().members) {
+        const kafka::JoinGroupRequest join{"g",        10'000,     10'000, member.member_id, member.group_instance_id,
+                                           "consumer", {{"range"}}};
+        group.members().join(join, {1}, {rules, random, now});
+    }
+    for (int step = 0; step < 4; ++step) group.tick({rules, random, now += std::chrono::days{4}});
+    ByteBuffer whole;
+    encode_change(group.whole(), whole);
+}
+
+}  // namespace millrace::fuzz
