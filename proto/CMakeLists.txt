@@ -11,7 +11,7 @@ protobuf_generate(
          ${CMAKE_CURRENT_SOURCE_DIR}/records/tables.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/transaction_calls.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/transactions.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/disk.proto
          ${CMAKE_CURRENT_SOURCE_DIR}/records/overview.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/schemas.proto
-         ${CMAKE_CURRENT_SOURCE_DIR}/records/topic_calls.proto)
+         ${CMAKE_CURRENT_SOURCE_DIR}/records/topic_calls.proto ${CMAKE_CURRENT_SOURCE_DIR}/records/kafka_groups.proto)
 # Generated code: not held to our warnings, and not warned about where it is included.
 target_include_directories(millrace_proto SYSTEM PUBLIC ${PROJECT_BINARY_DIR}/generated)
 target_include_directories(millrace_proto PUBLIC ${PROJECT_SOURCE_DIR})
@@ -34,7 +34,7 @@ millrace_test(proto
   USES proto model base)
 set(sources controller/controller.proto records/cluster.proto records/controller.proto records/log.proto
   records/tables.proto records/transactions.proto records/disk.proto records/overview.proto records/schemas.proto
-  records/topic_calls.proto records/transaction_calls.proto testing/uncommented.proto)
+  records/kafka_groups.proto records/topic_calls.proto records/transaction_calls.proto testing/uncommented.proto)
 list(TRANSFORM sources PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
 set(described ${CMAKE_CURRENT_BINARY_DIR}/sources.desc)
 add_custom_command(OUTPUT ${described}

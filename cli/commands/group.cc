@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands.h"
+#include "cli/commands/kafka_group.h"
 #include "cli/commands/listing.h"
 #include "cli/input/stream_place.h"
 #include "cli/render/group_description.h"
@@ -32,6 +33,7 @@ struct GroupArguments {
     std::optional<std::string> checkpoint_file;
     std::string name;  // the name of a reader or a checkpoint
     bool subscriber = false;
+    bool is_kafka = false;
     bool if_not_exists = false;
 };
 
@@ -64,7 +66,7 @@ struct GroupCommand {
 
     int describe() const {
         const auto group = client.groups().describe(name);
-        if (!group) return fail(line, group.error());
+        if (!group) return fail_or_try_kafka(records::KafkaGroupsRequest::DESCRIBE, group.error());
         return print_line(line, line.json() ? server::group_as_json(name, *group) : group_as_tables(name, *group))
                    ? kDone
                    : kFailed;
@@ -90,7 +92,7 @@ struct GroupCommand {
         }
         GroupManager& groups = client.groups();
         auto config = groups.configuration(name);
-        if (!config) return fail(line, config.error());
+        if (!config) return fail_or_try_kafka(records::KafkaGroupsRequest::RESET, config.error());
         const auto done = [&, before = config->streams](const Result<void>& result) {
             const auto after = groups.configuration(name);
             for (const GroupStream& one : before) {
@@ -123,9 +125,18 @@ struct GroupCommand {
                       {{"removed_reader", arguments.name}});
     }
 
-    int remove() const { return report(client.groups().remove(name), "deleted", {{"deleted", true}}); }
+    int remove() const {
+        const Result<void> removed = client.groups().remove(name);
+        if (!removed) return fail_or_try_kafka(records::KafkaGroupsRequest::DELETE, removed.error());
+        return report(removed, "deleted", {{"deleted", true}});
+    }
 
 private:
+    int fail_or_try_kafka(records::KafkaGroupsRequest::Action action, const Error& error) const {
+        if (!error.is(ErrorCode::kNotFound) || error.fate() != Fate::kNotApplied) return fail(line, error);
+        return run_kafka_group(line, {action, arguments.group, arguments.reset_to, arguments.streams}, error);
+    }
+
     Result<StreamName> parse_stream(const std::string& text) const {
         return parse_stream_name(line, text.find('/') == std::string::npos ? name.scope + "/" + text : text);
     }
@@ -201,6 +212,13 @@ private:
 
 using GroupAction = int (GroupCommand::*)() const;
 
+std::optional<records::KafkaGroupsRequest::Action> kafka_action_of(GroupAction action) {
+    if (action == &GroupCommand::describe) return records::KafkaGroupsRequest::DESCRIBE;
+    if (action == &GroupCommand::reset) return records::KafkaGroupsRequest::RESET;
+    if (action == &GroupCommand::remove) return records::KafkaGroupsRequest::DELETE;
+    return std::nullopt;
+}
+
 int list_groups(const CommandLine& line, const std::string& scope, GroupManager& groups) {
     if (const auto legal = check_internal_name("scope", scope); !legal) return fail_usage(line, legal.error());
     const auto names = groups.list(scope);
@@ -212,11 +230,18 @@ int list_groups(const CommandLine& line, const std::string& scope, GroupManager&
 
 // Without an action, lists the groups of a scope.
 int run_group_command(const CommandLine& line, const GroupArguments& arguments, GroupAction action) {
+    const std::optional<records::KafkaGroupsRequest::Action> kafka_action = kafka_action_of(action);
+    if (arguments.is_kafka && !kafka_action)
+        return print_kafka_groups(line, arguments.list.scope.value_or(""), arguments.list.wants_details(line));
+    if (arguments.is_kafka)
+        return run_kafka_group(line, {*kafka_action, arguments.group, arguments.reset_to, arguments.streams});
     if (action == nullptr && arguments.list.wants_details(line)) return list_groups_in_detail(line, arguments.list);
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());
     if (action == nullptr) return list_groups(line, *arguments.list.scope, (*client)->groups());
     const auto name = parse_group_name(arguments.group);
+    if (!name && kafka_action && arguments.group.find('/') != std::string::npos)
+        return fail_usage(line, {name.error().code(), name.error().detail() + "; for a Kafka group, add --kafka"});
     if (!name) return fail_usage(line, name.error());
     return (GroupCommand{line, arguments, *name, **client}.*action)();
 }
@@ -230,6 +255,11 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
     const auto add = [&](const char* name, GroupAction action, const char* about, const char* footer) {
         CLI::App* command = group->add_subcommand(name, about)->footer(footer);
         if (action != nullptr) command->add_option("SCOPE/GROUP", arguments->group, "The group")->required();
+        if (action == nullptr || kafka_action_of(action)) {
+            command->add_flag("--kafka", arguments->is_kafka,
+                              action == nullptr ? "List only Kafka's groups, which a list of mere names otherwise omits"
+                                                : "Use the Kafka group even if a reader group has that name");
+        }
         add_client_options(*command, line);
         return command->callback([&line, arguments, action] {
             line.action = [&line, arguments, action] { return run_group_command(line, *arguments, action); };
@@ -274,14 +304,16 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
                     "Save the checkpoint in the Java client's format")
         ->type_name("FILE");
 
-    CLI::App* reset = add("reset", &GroupCommand::reset, "Move a group to another position",
-                          "Running readers continue at the new position. 'millrace read --help' explains times.\n"
-                          "A reset takes deleted streams out of the group.\n"
-                          "Examples:\n"
-                          "  millrace group reset logs/indexer --to head\n"
-                          "  millrace group reset logs/indexer --to 2026-12-18T10:00Z\n"
-                          "  millrace group reset logs/indexer --to current --stream web --stream mail\n"
-                          "  millrace group reset logs/indexer --checkpoint before-upgrade");
+    CLI::App* reset = add(
+        "reset", &GroupCommand::reset, "Move a group to another position",
+        "Running readers continue at the new position. 'millrace read --help' explains times.\n"
+        "A reset takes deleted streams out of the group.\n"
+        "A Kafka group must have no members. It takes head, tail or a time, and --stream names the topics to move.\n"
+        "Examples:\n"
+        "  millrace group reset logs/indexer --to head\n"
+        "  millrace group reset logs/indexer --to 2026-12-18T10:00Z\n"
+        "  millrace group reset logs/indexer --to current --stream web --stream mail\n"
+        "  millrace group reset logs/indexer --checkpoint before-upgrade");
     CLI::Option* to = reset
                           ->add_option("--to", arguments->reset_to,
                                        "Where to continue. 'checkpoint' means the newest checkpoint, manual or "

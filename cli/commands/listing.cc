@@ -8,11 +8,13 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/commands/kafka_group.h"
 #include "cli/render/text_table.h"
 #include "cli/terminal.h"
 #include "common/base/text.h"
 #include "common/runtime/asio/thread_pool.h"
 #include "server/frontend/json_text.h"
+#include "server/frontend/kafka_groups.h"
 #include "server/os/files.h"
 
 namespace millrace::cli {
@@ -30,6 +32,7 @@ struct Listing {
     std::function<Result<std::vector<std::string>>(Client&, const std::string& scope)> names;
     std::function<Result<ListedDetails>(Client&, const std::string& scope, const std::string& name)> details;
     std::vector<std::string> rare_header{};  // further columns, which appear only if an item has cells for them
+    bool adds_kafka_groups = false;
 };
 
 struct ListedItem {
@@ -75,6 +78,18 @@ void add_details(const Listing& listing, Client& client, std::vector<ListedItem>
     threads.close();
 }
 
+// Scripts that list reader groups must not fail because of Kafka's.
+void add_kafka_groups(const CommandLine& line, const ListWords& words, nlohmann::ordered_json& json,
+                      std::string& text) {
+    const auto list = list_kafka_groups(line, words.scope.value_or(""));
+    if (!list || !list->troubles().empty())
+        remark(line, "Kafka's groups may be missing: " + (list ? list->troubles(0) : list.error().detail()));
+    if (!list || list->groups().empty()) return;
+    for (const records::KafkaGroup& group : list->groups())
+        json["kafka_groups"].push_back(server::kafka_group_as_json(group, false));
+    text += "\n\n" + kafka_groups_as_table(*list);
+}
+
 int print_listing(const CommandLine& line, const ListWords& words, const Listing& listing) {
     if (const auto legal = words.scope ? check_internal_name("scope", *words.scope) : ok(); !legal)
         return fail_usage(line, legal.error());
@@ -104,8 +119,10 @@ int print_listing(const CommandLine& line, const ListWords& words, const Listing
         rows.front().insert(rows.front().end(), listing.rare_header.begin(), listing.rare_header.end());
         for (auto& row : rows) row.resize(rows.front().size(), "-");
     }
-    if (!print_line(line, line.json() ? server::json_text({{listing.noun + "s", json}}) : format_table(rows)))
-        return kFailed;
+    nlohmann::ordered_json reply{{listing.noun + "s", json}};
+    std::string text = format_table(rows);
+    if (listing.adds_kafka_groups) add_kafka_groups(line, words, reply, text);
+    if (!print_line(line, line.json() ? server::json_text(reply) : text)) return kFailed;
     return failed ? fail(line, *failed) : kDone;
 }
 
@@ -178,7 +195,8 @@ int list_streams_in_detail(const CommandLine& line, const ListWords& words) {
 
 int list_groups_in_detail(const CommandLine& line, const ListWords& words) {
     const auto names = [](Client& client, const std::string& scope) { return client.groups().list(scope); };
-    return print_listing(line, words, {"group", {"GROUP", "READERS", "LAG", "STREAMS"}, names, group_details});
+    return print_listing(line, words,
+                         {"group", {"GROUP", "READERS", "LAG", "STREAMS"}, names, group_details, {}, true});
 }
 
 int list_tables_in_detail(const CommandLine& line, const ListWords& words) {

@@ -11,6 +11,7 @@
 #include "cli/terminal.h"
 #include "client/control/controller_client.h"
 #include "common/runtime/gate.h"
+#include "server/frontend/kafka_groups.h"
 #include "server/os/clocks.h"
 #include "server/os/files.h"
 #include "server/os/output.h"
@@ -116,12 +117,20 @@ private:
             } else {
                 view_.groups_error = names.error();
             }
+            if (names) co_await ask_kafka_groups();
             view_.groups_complete = true;
             groups_asked_.notify_all();
             // With many groups, rest as long as the questions took, so that watching does not load the server.
             const auto took = runtime_.clock.now() - began;
             co_await sleep_for(runtime_.clock, std::max<std::chrono::nanoseconds>(interval_ - took, took));
         }
+    }
+
+    Task<void> ask_kafka_groups() {
+        const Result<records::KafkaGroups> list = co_await server::ask_kafka_groups(controllers_, {});
+        view_.kafka_groups = list ? *list : records::KafkaGroups{};
+        if (!list) view_.kafka_groups.add_troubles(list.error().detail());
+        server::sort_by_lag(view_.kafka_groups);
     }
 
     // Returns the first error. A group that fails leaves the picture, because its old lag would look current.

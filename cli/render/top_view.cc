@@ -16,6 +16,7 @@
 #include "cli/render/text_table.h"
 #include "common/base/text.h"
 #include "server/frontend/json_text.h"
+#include "server/frontend/kafka_groups.h"
 #include "server/frontend/status_json.h"
 
 namespace millrace::cli {
@@ -95,6 +96,20 @@ TopSection group_section(const TopView& view, const TopFrame& frame) {
     return section;
 }
 
+TopSection kafka_section(const records::KafkaGroups& list, const TopFrame& frame) {
+    TopSection section{{{"KAFKA GROUP", "UNREAD RECORDS", "MEMBERS"}}, {}};
+    for (const records::KafkaGroup& group : list.groups()) {
+        if (section.rows() == frame.rows) break;
+        // terminal_line() escapes the other control characters.
+        std::string name = group.scope() + "/" + group.id();
+        std::ranges::replace(name, '\n', ' ');
+        section.table.push_back({name, group.lag_unknown() ? "unknown" : short_number(static_cast<double>(group.lag())),
+                                 std::to_string(group.member_count())});
+    }
+    if (!list.troubles().empty()) section.note = "Kafka's groups: " + list.troubles(0);
+    return section;
+}
+
 std::string top_title(const TopView& view, const TopFrame& frame) {
     std::string title = "millrace top  " + format_local(view.time, "%H:%M:%S");
     if (view.status) title += "  " + counted_with_commas(view.status->nodes.size(), "node");
@@ -125,7 +140,13 @@ std::string terminal_line(std::string_view text, std::size_t columns) {
 
 std::string draw_top(const TopView& view, const TopFrame& frame) {
     std::vector<TopSection> sections{node_section(view), stream_section(view, frame), group_section(view, frame)};
-    const auto height = [&] { return 1 + sections[0].lines() + sections[1].lines() + sections[2].lines(); };
+    if (TopSection kafka = kafka_section(view.kafka_groups, frame); kafka.lines() > 1)
+        sections.push_back(std::move(kafka));
+    const auto height = [&] {
+        std::size_t lines = 1;
+        for (const TopSection& section : sections) lines += section.lines();
+        return lines;
+    };
     while (height() > frame.lines) {
         TopSection& longest = *std::ranges::max_element(sections, {}, &TopSection::rows);
         if (longest.rows() == 0) break;
@@ -170,6 +191,12 @@ std::string top_as_json(const TopView& view, std::size_t rows) {
                                   {"unread_bytes", lag.unread_bytes},
                                   {"lag_unknown", lag.is_unknown},
                                   {"readers", lag.readers}});
+    }
+    for (int i = 0; i < view.kafka_groups.groups_size() && static_cast<std::size_t>(i) < rows; ++i)
+        json["kafka_groups"].push_back(server::kafka_group_as_json(view.kafka_groups.groups(i), false));
+    if (!view.kafka_groups.troubles().empty()) {
+        json["errors"]["kafka_groups"] = view.kafka_groups.troubles(0);
+        json["complete"] = false;
     }
     return server::json_text(json);
 }

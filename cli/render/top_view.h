@@ -14,6 +14,7 @@
 #include "common/cluster/status.h"
 #include "common/load/rates.h"
 #include "millrace/reader_group.h"
+#include "proto/records/kafka_groups.pb.h"
 #include "server/os/wall_time.h"
 
 namespace millrace::cli {
@@ -32,6 +33,7 @@ struct TopView {
     std::map<GroupName, GroupLag> groups{};
     bool groups_complete = false;  // whether every group has been asked at least once
     std::optional<Error> groups_error{};
+    records::KafkaGroups kafka_groups{};  // sorted by lag
 };
 
 struct TopFrame {

@@ -29,6 +29,7 @@ public:
 
     Task<Result<std::unique_ptr<rpc::Server>>> serve(Endpoint listen, std::map<std::string, rpc::Handler> handlers,
                                                      rpc::Handler otherwise) override {
+        handlers.insert(calls_.added_.begin(), calls_.added_.end());
         MR_CO_TRY(auto server, co_await inner_->serve(std::move(listen), handlers, std::move(otherwise)));
         auto served = std::make_shared<Served>();
         served->handlers = std::move(handlers);

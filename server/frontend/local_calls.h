@@ -19,6 +19,9 @@ public:
     // Returns `inner`, changed so that its server also answers call(). Closing that server waits for such calls.
     std::unique_ptr<rpc::Rpc> attach(std::unique_ptr<rpc::Rpc> inner);
 
+    // Adds a call to the servers that start later. The guard does not see it, so the handler must check its caller.
+    void add(std::string method, rpc::Handler handler) { added_[std::move(method)] = std::move(handler); }
+
     // kClosed while no controller runs in this process.
     Task<Result<std::string>> call(rpc::Request request);
 
@@ -32,6 +35,7 @@ private:
 
     // A node replaces its controller when its session with ZooKeeper ends.
     std::weak_ptr<Served> served_;
+    std::map<std::string, rpc::Handler> added_;
 };
 
 }  // namespace millrace::server::rest

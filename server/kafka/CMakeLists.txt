@@ -2,10 +2,11 @@
 #
 # kafka: the Kafka port. It serves topics from the store's containers, and asks the controller for their metadata.
 millrace_library(kafka_port
-  SOURCES broker.cc configs.cc control.cc dispatch.cc exchange.cc fetch.cc login.cc metadata.cc offsets.cc produce.cc
+  SOURCES broker.cc configs.cc control.cc coordinators.cc dispatch.cc exchange.cc fetch.cc group_admin.cc group_members.cc
+    group_offsets.cc local_groups.cc login.cc metadata.cc offsets.cc produce.cc
     session.cc targets.cc topic_cache.cc topic_changes.cc visit.cc
-  USES auth base container kafka kafka_batch limits model proto rpc runtime store telemetry tls topics transport
-  UNOPTIMIZED configs metadata offsets topic_changes)
+  USES auth base container coordinator kafka kafka_batch kafka_groups limits model proto rpc runtime store telemetry tls topics transport
+  UNOPTIMIZED configs group_admin metadata offsets topic_changes)
 add_subdirectory(testing)
-millrace_test(kafka_port SOURCES access_test.cc admin_test.cc records_test.cc session_test.cc
+millrace_test(kafka_port SOURCES access_test.cc admin_test.cc groups_test.cc records_test.cc session_test.cc
   USES kafka_port_testing LABELS sim)

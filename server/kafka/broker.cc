@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/kafka/group_admin.h"
 #include "server/kafka/session.h"
 #include "server/kafka/shared.h"
 
@@ -36,12 +37,14 @@ bool Loop::evict_one() {
 }
 
 Broker::Broker(Runtime runtime, Options options)
-    : shared_{std::make_unique<Shared>(std::move(runtime), std::move(options))} {}
+    : shared_{std::make_unique<Shared>(std::move(runtime), std::move(options))},
+      local_groups_{std::make_unique<LocalGroups>(*shared_)},
+      group_admin_{std::make_unique<GroupAdmin>(*shared_, *local_groups_)} {}
 
 Broker::~Broker() = default;
 
 segmentstore::Port Broker::port(Endpoint listen) {
-    return {std::move(listen), [&shared = *shared_](std::deque<segmentstore::Shard>& shards) {
+    return {std::move(listen), [this, &shared = *shared_](std::deque<segmentstore::Shard>& shards) {
                 MR_CHECK(shared.loops.empty());
                 shared.topics.start(shards.front().containers().size());
                 std::vector<std::unique_ptr<segmentstore::SessionFactory>> factories;
@@ -50,11 +53,17 @@ segmentstore::Port Broker::port(Endpoint listen) {
                     shared.loops.push_back(loop.get());
                     factories.push_back(std::move(loop));
                 }
+                local_groups_->start();
                 return factories;
             }};
 }
 
+rpc::Handler Broker::group_calls() {
+    return [this](rpc::Request request) { return group_admin_->handle(std::move(request)); };
+}
+
 Task<void> Broker::close() {
+    co_await local_groups_->close();
     co_await shared_->topics.close();
     co_await shared_->control.close();
 }
@@ -62,6 +71,7 @@ Task<void> Broker::close() {
 void describe_metrics() {
     const PortMetrics metrics;
     PortMetrics::count_error(Call::kProduce, Code::kUnknownServerError);
+    LocalGroups::describe_metrics();
 }
 
 }  // namespace millrace::kafka::port

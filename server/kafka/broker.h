@@ -12,6 +12,8 @@
 
 namespace millrace::kafka::port {
 
+class GroupAdmin;
+class LocalGroups;
 struct Shared;
 
 class Broker {
@@ -21,11 +23,15 @@ public:
 
     // Returns an entry for SegmentStoreOptions::ports. Only one store may get it.
     segmentstore::Port port(Endpoint listen);
+    // Serves proto::kKafkaGroupsMethod, and checks its caller itself.
+    rpc::Handler group_calls();
     // REQUIRES: the store and the controller have closed.
     Task<void> close();
 
 private:
     const std::unique_ptr<Shared> shared_;
+    const std::unique_ptr<LocalGroups> local_groups_;
+    const std::unique_ptr<GroupAdmin> group_admin_;
 };
 
 // Registers this room's metrics before their first use.

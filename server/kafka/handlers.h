@@ -21,7 +21,6 @@ Task<SaslAuthenticateResponse> serve(Exchange& exchange, SaslAuthenticateRequest
 // metadata.cc
 Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request);
 Task<DescribeClusterResponse> serve(Exchange& exchange, DescribeClusterRequest request);
-Task<FindCoordinatorResponse> serve(Exchange& exchange, FindCoordinatorRequest request);
 
 // produce.cc
 Task<ProduceResponse> serve(Exchange& exchange, ProduceRequest request);
@@ -42,6 +41,21 @@ Task<AlterConfigsResponse> serve(Exchange& exchange, AlterConfigsRequest request
 Task<IncrementalAlterConfigsResponse> serve(Exchange& exchange, IncrementalAlterConfigsRequest request);
 // Creates a topic with the port's defaults, as the caller.
 Task<FoundTopic> create_on_first_use(Exchange& exchange, std::string name, Deadline deadline);
+
+// group_members.cc
+Task<FindCoordinatorResponse> serve(Exchange& exchange, FindCoordinatorRequest request);
+Task<JoinGroupResponse> serve(Exchange& exchange, JoinGroupRequest request);
+Task<SyncGroupResponse> serve(Exchange& exchange, SyncGroupRequest request);
+Task<HeartbeatResponse> serve(Exchange& exchange, HeartbeatRequest request);
+Task<LeaveGroupResponse> serve(Exchange& exchange, LeaveGroupRequest request);
+Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest request);
+Task<ListGroupsResponse> serve(Exchange& exchange, ListGroupsRequest request);
+Task<DeleteGroupsResponse> serve(Exchange& exchange, DeleteGroupsRequest request);
+
+// group_offsets.cc
+Task<OffsetCommitResponse> serve(Exchange& exchange, OffsetCommitRequest request);
+Task<OffsetFetchResponse> serve(Exchange& exchange, OffsetFetchRequest request);
+Task<OffsetDeleteResponse> serve(Exchange& exchange, OffsetDeleteRequest request);
 
 // configs.cc
 Task<DescribeConfigsResponse> serve(Exchange& exchange, DescribeConfigsRequest request);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The calls that show the cluster and its topics: Metadata, DescribeCluster and FindCoordinator.
+// The calls that show the cluster and its topics: Metadata and DescribeCluster.
 #include <algorithm>
 #include <initializer_list>
 #include <map>
@@ -177,14 +177,6 @@ Task<DescribeClusterResponse> serve(Exchange& exchange, DescribeClusterRequest r
     if (request.include_cluster_authorized_operations)
         response.cluster_authorized_operations = cluster_operations(exchange.caller());
     co_return response;
-}
-
-// librdkafka compresses with lz4 only if a server advertises this call.
-Task<FindCoordinatorResponse> serve(Exchange& exchange, FindCoordinatorRequest request) {
-    const Failure failure{Code::kInvalidRequest, request.key_type == KeyType::kGroup
-                                                     ? "the server has no consumer groups; assign the partitions"
-                                                     : "the server has no Kafka transactions"};
-    co_return FindCoordinatorResponse{.error_code = exchange.note(failure), .error_message = failure.message};
 }
 
 }  // namespace millrace::kafka::port

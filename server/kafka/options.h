@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -23,7 +24,8 @@ struct ClusterMap {
     struct Node {
         std::int32_t id = kNoBroker;
         Endpoint address;
-        std::string zone{};  // empty: none
+        std::string zone{};     // empty: none
+        Endpoint controller{};  // as other nodes reach it
     };
 
     // Null unless the node has a Kafka port and serves the container.
@@ -46,10 +48,15 @@ struct Options {
     std::int32_t partitions = 1;  // of a topic whose creator names no number
     // For fetched records, expanded batches and large requests. Frames count against the store's budgets.
     std::size_t memory_bytes = std::size_t{256} << 20;
+    // See groups::Rules.
+    std::chrono::milliseconds group_delay = std::chrono::seconds{3};
+    std::chrono::milliseconds offset_retention = std::chrono::days{7};
 
     // Reaches the controller of this process, through its guard.
     rpc::Handler controller{};
     std::function<ClusterMap()> cluster{};
+    // Connects to another node's controller, as this node.
+    std::function<std::unique_ptr<rpc::Channel>(Endpoint)> channel{};
 
     // Null if security is off. It must outlive the port.
     auth::Authenticator* authenticator = nullptr;
@@ -57,6 +64,8 @@ struct Options {
     std::function<auth::Credentials()> node_credentials{};
     // A connection's credentials are checked again after this time.
     std::chrono::nanoseconds login_life = auth::kDefaultTokenLife;
+    // The permission on a group that lets a user join it, commit for it and delete it.
+    Permission to_use_groups = Permission::kRead;
 };
 
 }  // namespace millrace::kafka::port

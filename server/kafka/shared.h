@@ -5,16 +5,23 @@
 
 #include <cstddef>
 #include <list>
+#include <map>
+#include <memory>
 #include <vector>
 
 #include "common/kafka/compression.h"
 #include "common/runtime/memory_budget.h"
 #include "common/transport/connection.h"
+#include "segmentstore/groups/budget.h"
 #include "segmentstore/store/shard.h"
 #include "segmentstore/topics/partitions.h"
 #include "server/kafka/control.h"
 #include "server/kafka/port_metrics.h"
 #include "server/kafka/topic_cache.h"
+
+namespace millrace::kafka::groups {
+class Coordinator;
+}  // namespace millrace::kafka::groups
 
 namespace millrace::kafka::port {
 
@@ -39,6 +46,7 @@ struct Shared {
     MemoryBudget cached_memory;
     MemoryBudget read_back_memory;
     MemoryBudget expansion_memory;
+    groups::Budget group_budget{options.memory_bytes / 2};
     std::vector<Loop*> loops;  // the store owns them; fixed before the first session
 };
 
@@ -54,15 +62,16 @@ struct Loop final : segmentstore::SessionFactory {
 
     std::unique_ptr<segmentstore::ShardSession> make_session(std::unique_ptr<ByteStream> stream) override;
     bool evict_one() override;
-    // No handle outlasts a request, and Kafka's clients learn of a move from their next answer.
-    void forget(const container::Container&) override {}
+    void forget(const container::Container& closed) override;
+    // Kafka's clients learn of a move from their next answer.
     void redirect_writers(ContainerId) override {}
 
     Shared& shared;
     segmentstore::Shard& shard;
     const Runtime& runtime = shard.runtime();
     topics::Partitions partitions;
-    Decompressor decompressor;                    // use its result before you suspend
+    std::map<ContainerId, std::shared_ptr<groups::Coordinator>> coordinators;  // made on first use
+    Decompressor decompressor;                                                 // use its result before you suspend
     std::list<transport::Connection*> strangers;  // the connections without a login, oldest first
     RateLimit refusals = kPeerLogLimit;
 };

@@ -14,6 +14,7 @@
 #include "common/telemetry/log_writer.h"
 #include "common/telemetry/metrics.h"
 #include "controller/server/controller.h"
+#include "proto/controller/kafka_groups.h"
 #include "server/os/exit_codes.h"
 #include "server/os/files.h"
 #include "server/os/machine.h"
@@ -272,8 +273,10 @@ Result<segmentstore::SegmentStoreOptions> ServerProcess::complete(segmentstore::
     options = security_.protect(std::move(options));
     measure(options.table_engine);
     MR_TRY(options.loops, loops_.start(runtime_.executor, settings_));
-    if (const auto port = settings_.kafka.listening_port())
+    if (const auto port = settings_.kafka.listening_port()) {
         options.ports.push_back(kafka_.emplace(runtime_, kafka_options()).port({*settings_.bind, *port}));
+        local_calls_.add(std::string{proto::kKafkaGroupsMethod}, kafka_->group_calls());
+    }
     return options;
 }
 
@@ -289,11 +292,16 @@ kafka::port::Options ServerProcess::kafka_options() {
             .creates_topics = settings.create_topics->word == "on",
             .partitions = static_cast<std::int32_t>(*settings.partitions),
             .memory_bytes = settings_.memory_shares().kafka,
+            .group_delay = std::chrono::ceil<std::chrono::milliseconds>(*settings.group_delay),
+            .offset_retention = std::chrono::ceil<std::chrono::milliseconds>(*settings.offset_retention),
             .controller = [this](rpc::Request request) { return local_calls_.call(std::move(request)); },
             .cluster = [this] { return assembly_->kafka_cluster(); },
+            .channel = [this](Endpoint node) { return rpc().channel(std::move(node)); },
             .authenticator = auth != nullptr ? &auth->authenticator() : nullptr,
             .node_credentials = node_credentials,
-            .login_life = *settings_.security.token_life};
+            .login_life = *settings_.security.token_life,
+            .to_use_groups =
+                settings_.security.group_permission->word == "update" ? Permission::kReadUpdate : Permission::kRead};
 }
 
 Error ServerProcess::store_error(Error error) const {

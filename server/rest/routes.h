@@ -61,6 +61,12 @@ Answer search_streams(Call& call);
 Answer search_groups(Call& call);
 Answer search_tables(Call& call);
 
+// kafka_routes.cc
+Answer search_kafka_groups(Call& call);
+Answer get_kafka_group(Call& call);
+Answer delete_kafka_group(Call& call);
+Answer reset_kafka_group(Call& call);
+
 // subject_search.cc
 Answer search_subjects(Call& call);
 

@@ -46,11 +46,24 @@ struct KafkaSettings {
                                               1,
                                               "Number of partitions of a topic whose creator names none",
                                               {.min = 1, .max = kMaxPartitions}};
-    config::Setting<config::ByteSize> memory{owner,
-                                             "kafka-memory-bytes",
-                                             {256 << 20},
-                                             "Memory for fetched records, expanded batches and large requests",
-                                             {.min = config::ByteSize{32 << 20}, .max = config::ByteSize{64ull << 30}}};
+    config::Setting<config::Duration> group_delay{
+        owner,
+        "kafka-group-delay-seconds",
+        std::chrono::seconds{3},
+        "How long an empty Kafka group waits for more members before it assigns partitions",
+        {.min = std::chrono::seconds{0}, .max = std::chrono::minutes{5}}};
+    config::Setting<config::Duration> offset_retention{
+        owner,
+        "kafka-offset-retention-seconds",
+        std::chrono::days{7},
+        "How long a Kafka group keeps the offsets that none of its members uses",
+        {.min = std::chrono::minutes{1}, .max = std::chrono::days{3650}}};
+    config::Setting<config::ByteSize> memory{
+        owner,
+        "kafka-memory-bytes",
+        {256 << 20},
+        "Memory for fetched records, expanded batches and large requests; groups may take half as much again",
+        {.min = config::ByteSize{32 << 20}, .max = config::ByteSize{64ull << 30}}};
 
     // REQUIRES for all of these: loaded.
     Result<void> validate() const;

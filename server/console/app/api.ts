@@ -202,6 +202,28 @@ export interface Group extends GroupName {
   unassigned: GroupSegment[];
 }
 
+export interface KafkaGroup extends GroupName {
+  state: string;
+  protocol_type: string | null;
+  protocol: string | null;
+  member_count: number;
+  lag_records: number;
+  lag_unknown: boolean;
+  topics: string[];
+}
+
+export interface KafkaGroupDetails extends KafkaGroup {
+  members: { id: string; instance: string | null; client_id: string; host: string }[];
+  partitions: {
+    topic: string;
+    partition: number;
+    offset: number | null;
+    end_offset: number | null;
+    lag_records: number | null;
+    member: string | null;
+  }[];
+}
+
 export interface GroupSegment {
   stream: string;
   id: number;
@@ -270,6 +292,8 @@ const own = (name: StreamName) => `api/v1/streams/${inPath(name.scope)}/${inPath
 const ofTable = (name: TableName) => `api/v1/tables/${inPath(name.scope)}/${inPath(name.table)}`;
 const pravega = (name: StreamName) => `v1/scopes/${inPath(name.scope)}/streams/${inPath(name.stream)}`;
 const ofGroup = (name: GroupName) => `api/v1/groups/${inPath(name.scope)}/${inPath(name.group)}`;
+const ofKafkaGroup = (name: GroupName, action = "") =>
+  `api/v1/kafka-groups/${inPath(name.scope)}${action}?group=${encodeURIComponent(name.group)}`;
 const subject = (name: SubjectName, kind: string) => `registry/${inPath(name.scope)}/${kind}/${inPath(name.subject)}`;
 /** A topic's subject has its exact name, which may have "_" where its stream's has ".". */
 async function subjectOf(name: StreamName): Promise<string> {
@@ -286,6 +310,9 @@ export const api = {
   scopes: async () => (await get<{ scopes: { scopeName: string }[] }>("v1/scopes")).scopes.map((one) => one.scopeName),
   streams: (query: Query) => get<StreamList>("api/v1/streams", query),
   groups: (query: Query) => get<GroupList>("api/v1/groups", query),
+  kafkaGroups: (query: Query) =>
+    get<{ total: number; groups: KafkaGroup[]; troubles: string[] }>("api/v1/kafka-groups", query),
+  kafkaGroup: (name: GroupName) => call<KafkaGroupDetails>("GET", ofKafkaGroup(name)),
   stream: (name: StreamName) => get<Stream>(own(name)),
   storage: (name: StreamName) => get<Storage>(`${own(name)}/storage`),
   history: (name: StreamName, epochs: number) => get<History>(`${own(name)}/history`, { epochs }),
@@ -337,6 +364,8 @@ export const api = {
   updatePolicies: (name: StreamName, policies: object) => call("POST", `${own(name)}/policies`, policies),
   resetGroup: (name: GroupName, to: string) =>
     call<{ dropped_streams: string[] }>("POST", `${ofGroup(name)}/reset`, { to }),
+  resetKafkaGroup: (name: GroupName, to: string) => call("POST", ofKafkaGroup(name, "/reset"), { to }),
+  deleteKafkaGroup: (name: GroupName) => call("DELETE", ofKafkaGroup(name)),
   deleteGroup: (name: GroupName) =>
     call("DELETE", `v1/scopes/${inPath(name.scope)}/readergroups/${inPath(name.group)}`),
 };

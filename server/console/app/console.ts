@@ -7,11 +7,12 @@ import { noteServerTime } from "./chart";
 import { h, render } from "./dom";
 import { groupPage, groupsPage } from "./group_page";
 import { forgetCredentials } from "./http";
+import { kafkaGroupPage } from "./kafka_groups";
 import { loginPage } from "./login_page";
 import { overviewPage } from "./overview_page";
 import { noteUser } from "./permissions";
 import { connection, isOffline, isPaused, poll, setPaused } from "./poll";
-import { currentRoute, type Page } from "./route";
+import { currentRoute, type Page, remembered } from "./route";
 import { streamPage } from "./stream_page";
 import { streamsPage } from "./streams_page";
 import { subjectPage, subjectsPage } from "./subject_page";
@@ -53,7 +54,7 @@ function logOut(): void {
 }
 
 function showFrame(): void {
-  const section = currentRoute().parts[0] ?? "";
+  const section = currentRoute().parts[0]?.replace("kafka-", "") ?? "";
   const link = (name: string, label: string) =>
     h("a", { href: `#/${name}`, "aria-current": name === section && "page" }, label);
   render(
@@ -103,6 +104,8 @@ function pageAtAddress(signal: AbortSignal): Page {
     if (section === "streams")
       return isOne ? streamPage(signal, { scope, stream: name }) : streamsPage(signal, scope ?? "");
     if (section === "groups") return isOne ? groupPage(signal, { scope, group: name }) : groupsPage(signal);
+    if (section === "kafka-groups" && scope && !name)
+      return kafkaGroupPage(signal, { scope, group: remembered("group") });
     if (section === "schemas") return isOne ? subjectPage(signal, scope, name) : subjectsPage(signal);
     if (section === "tables") return isOne ? tablePage(signal, { scope, table: name }) : tablesPage(signal);
   }

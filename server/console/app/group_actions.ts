@@ -9,7 +9,8 @@ import { counted, dateTime } from "./format";
 
 const nameOf = (group: Group) => `${group.scope}/${group.group}`;
 
-export function resetGroup(group: Group): void {
+/** The fields that choose where a group continues. */
+export function placeChoice(aboutTime: string): { fields: Node[]; chosen(): string } {
   const to = select("to", {
     head: "The head: read all events again",
     tail: "The tail: skip all unread events",
@@ -17,21 +18,26 @@ export function resetGroup(group: Group): void {
   });
   const time = textInput("time", { type: "datetime-local", step: 1 });
   time.value = dateTime(Date.now() - 3_600_000).replace(" ", "T");
+  const fields = [field("Continue at", to), field("Time", time, aboutTime)];
+  to.onchange = () => showField(time, to.value === "time");
+  showField(time, false);
+  return { fields, chosen: () => (time.disabled ? to.value : new Date(time.value).toISOString()) };
+}
+
+export function resetGroup(group: Group): void {
+  const place = placeChoice("In this browser's zone. The group continues with the events stored from then on.");
   const content = [
     h("p", {}, "The group forgets its position and its checkpoints, in all its streams."),
     group.readers.length > 0 && h("p", {}, `It has ${counted(group.readers.length, "reader")}, which must join again.`),
-    field("Continue at", to),
-    field("Time", time, "In this browser's zone. The group continues with the events stored from then on."),
+    place.fields,
   ];
-  to.onchange = () => showField(time, to.value === "time");
-  showField(time, false);
   confirmChange({
     title: `Reset ${nameOf(group)}?`,
     content,
     verb: "Reset group",
     typeToConfirm: nameOf(group),
     async apply() {
-      const reply = await api.resetGroup(group, time.disabled ? to.value : new Date(time.value).toISOString());
+      const reply = await api.resetGroup(group, place.chosen());
       const dropped = reply.dropped_streams.join(", ");
       return `Reset the group ${nameOf(group)}.${dropped && ` It no longer reads ${dropped}.`}`;
     },

@@ -7,6 +7,7 @@ import { h, render } from "./dom";
 import { bytes, count, counted, dateTime, duration } from "./format";
 import { deleteGroup, resetGroup } from "./group_actions";
 import { statusOf } from "./http";
+import { kafkaGroupsCard } from "./kafka_groups";
 import { groupsPanel, lagChart, lagSamples } from "./panels";
 import { poll } from "./poll";
 import { type Page, remember, remembered } from "./route";
@@ -18,7 +19,7 @@ export function groupsPage(signal: AbortSignal): Page {
   search.value = remembered("search");
   search.addEventListener("input", () => remember("search", search.value));
   const list = h("section", { class: "card" }, h("div", { class: "bar" }, search), groupsPanel(signal, "", { search }));
-  return { title, element: h("div", { class: "page" }, h("h1", {}, title), list) };
+  return { title, element: h("div", { class: "page" }, h("h1", {}, title), list, kafkaGroupsCard(signal, "", search)) };
 }
 
 interface LagRow extends SegmentLag {

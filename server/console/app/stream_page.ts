@@ -20,6 +20,7 @@ import { eventsPanel } from "./events_panel";
 import { byteRate, bytes, count, counted, duration, keyRange, short } from "./format";
 import { heatLoader, totalOf } from "./heat";
 import { statusOf } from "./http";
+import { kafkaGroupsCard } from "./kafka_groups";
 import { groupsPanel, lagChart, lagOf, lagSamples, stateBadge, throughputChart } from "./panels";
 import { changeRetention, changeScaling } from "./policy_actions";
 import { poll } from "./poll";
@@ -189,7 +190,11 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       ["load", "Load", () => h("div", { class: "page" }, map.element, charts)],
       ["events", "Events", (shown) => framed(eventsPanel(shown, name, segmentChoice))],
       ["segments", "Segments", () => h("div", { class: "page" }, partitionCard, framed(segments))],
-      ["groups", "Reader groups", () => framed(groupList)],
+      [
+        "groups",
+        "Reader groups",
+        (shown) => h("div", { class: "page" }, framed(groupList), kafkaGroupsCard(shown, title)),
+      ],
       ["schema", "Schema", (shown) => framed(schemaPanel(shown, subject, schemaAdvice()))],
     ]),
   );

@@ -8,6 +8,7 @@
 #include "common/runtime/crossing.h"
 #include "controller/access/guard.h"
 #include "controller/server/controller.h"
+#include "proto/controller/kafka_groups.h"
 #include "segmentstore/port/data_port.h"
 #include "segmentstore/port/signed_tokens.h"
 #include "server/frontend/local_calls.h"
@@ -81,6 +82,7 @@ Task<Result<void>> PortTest::start_process() {
         process.rpc = controller::access::guard_calls(std::move(process.rpc), process.authenticator, process.tokens);
     }
     process.broker.emplace(process.runtime, std::move(options));
+    process.local_calls.add(std::string{proto::kKafkaGroupsMethod}, process.broker->group_calls());
     store.ports = {segmentstore::data_port({"0.0.0.0", 12345}), process.broker->port({"0.0.0.0", kKafkaPort})};
     store.loops = &process.loops.loops();
     store.limits = process.limits.get();
@@ -112,6 +114,11 @@ void PortTest::set_users(const std::vector<std::string>& lines) {
 }
 
 segmentstore::SegmentStore& PortTest::store() { return *process_->store; }
+
+Result<std::string> PortTest::call_controller(rpc::Request request) {
+    return world_.run(
+        [&] { return on(process_->runtime.executor, [&] { return process_->local_calls.call(request); }); });
+}
 
 void PortTest::serve_containers(bool here) {
     for (std::uint32_t number = 0; number < kContainers; ++number) store().serve(ContainerId{number}, here);

@@ -41,6 +41,7 @@ protected:
     // Turns security on, or replaces the users. Each line is "NAME:RULES", and each password is "secret".
     void set_users(const std::vector<std::string>& lines);
     segmentstore::SegmentStore& store();
+    Result<std::string> call_controller(rpc::Request request);
     void serve_containers(bool here);
     void pause_containers(bool paused);
 

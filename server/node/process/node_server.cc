@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/cluster/records.h"
+#include "common/load/load_report.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/telemetry/log.h"
 #include "controller/cluster/cluster_changes.h"
@@ -331,7 +332,9 @@ kafka::port::ClusterMap NodeServer::kafka_cluster() const {
     const cluster::ClusterState& state = node_->view().state();
     kafka::port::ClusterMap map{.id = cluster_, .self = static_cast<std::int32_t>(node_->id())};
     for (const auto& [id, member] : state.members) {
-        if (member.kafka) map.nodes.push_back({static_cast<std::int32_t>(id), *member.kafka, member.report.zone});
+        if (member.kafka)
+            map.nodes.push_back(
+                {static_cast<std::int32_t>(id), *member.kafka, member.report.zone, cluster::controller_inside(member)});
     }
     for (std::uint32_t container = 0; container < state.containers(); ++container) {
         // An assignee holds requests while the container opens, which is faster than a client's next try.

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The part of `millrace group` that concerns Kafka's groups.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cli/command.h"
+#include "proto/records/kafka_groups.pb.h"
+
+namespace millrace::cli {
+
+struct KafkaGroupWords {
+    records::KafkaGroupsRequest::Action action{};
+    std::string group;                  // SCOPE/ID
+    std::string to{};                   // for a reset
+    std::vector<std::string> topics{};  // likewise; empty means all of the group
+};
+
+// Returns the exit code. With `if_missing`, the user may have meant a reader group, and gets that error unless the
+// Kafka group exists.
+int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::optional<Error> if_missing = {});
+
+// An empty scope means all.
+Result<records::KafkaGroups> list_kafka_groups(const CommandLine& line, const std::string& scope);
+std::string kafka_groups_as_table(const records::KafkaGroups& list);
+int print_kafka_groups(const CommandLine& line, const std::string& scope, bool in_detail);
+
+}  // namespace millrace::cli

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The path of the call that a node with a Kafka port adds to its controller's port (docs/formats/kafka-groups.md).
+// It has no row in methods.h, because its handler checks the permissions itself. Constants; any thread.
+#pragma once
+
+#include <string_view>
+
+namespace millrace::proto {
+
+inline constexpr std::string_view kKafkaGroupsMethod = "/millrace.Cluster/kafkaGroups";
+
+}  // namespace millrace::proto

@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Kafka's groups: their list, and one group with its members and its lag in each partition.
+
+import { api, type GroupName, type KafkaGroup, type KafkaGroupDetails } from "./api";
+import { confirmChange } from "./dialog";
+import { h, render } from "./dom";
+import { count, counted } from "./format";
+import { placeChoice } from "./group_actions";
+import { statusOf } from "./http";
+import { poll } from "./poll";
+import type { Page } from "./route";
+import {
+  badge,
+  button,
+  type Column,
+  card,
+  empty,
+  loading,
+  PAGE_ROWS,
+  pagedTable,
+  pager,
+  pageStart,
+  problem,
+  table,
+  tile,
+} from "./widgets";
+
+type Partition = KafkaGroupDetails["partitions"][number];
+type Member = KafkaGroupDetails["members"][number];
+
+const nameOf = (group: GroupName) => `${group.scope}/${group.group}`;
+const linkTo = (group: GroupName) => `#/kafka-groups/${group.scope}?group=${encodeURIComponent(group.group)}`;
+const topicLink = (scope: string, topic: string) =>
+  h("a", { href: `#/streams/${scope}/${topic.replaceAll("_", ".")}` }, topic);
+const orDash = (value: number | null) => (value === null ? "–" : count(value));
+const text = (value: string | null) => h("bdi", {}, value || "–");
+
+const GROUP_COLUMNS: Column<KafkaGroup>[] = [
+  { title: "Group", cell: (group) => h("a", { href: linkTo(group) }, h("bdi", {}, nameOf(group))) },
+  {
+    title: "Topics",
+    cell: (group) => [
+      group.topics.slice(0, 4).map((topic, index) => [index > 0 && ", ", topicLink(group.scope, topic)]),
+      group.topics.length > 4 && ` and ${count(group.topics.length - 4)} more`,
+    ],
+    class: "minor",
+  },
+  { title: "State", cell: (group) => group.state },
+  { title: "Members", cell: (group) => count(group.member_count), class: "number minor" },
+  {
+    title: "Lag",
+    cell: (group) => (group.lag_unknown ? badge("unknown", "warn") : counted(group.lag_records, "record")),
+    class: "number",
+  },
+];
+
+const MEMBER_COLUMNS: Column<Member>[] = [
+  { title: "Member", cell: (member) => text(member.id), class: "wide" },
+  { title: "Instance", cell: (member) => text(member.instance), class: "minor" },
+  { title: "Client", cell: (member) => text(member.client_id), class: "minor" },
+  { title: "Host", cell: (member) => member.host },
+];
+
+/** The groups that read `stream`, or all if it is empty. The card stays hidden while there are none. */
+export function kafkaGroupsCard(signal: AbortSignal, stream: string, search?: HTMLInputElement): HTMLElement {
+  const holder = h("div", { hidden: true });
+  const content = h("div");
+  let first = 0;
+  const go = (to: number) => {
+    first = to;
+    reload();
+  };
+  const show = (isShown: boolean) => {
+    holder.hidden = !isShown;
+    if (isShown && !holder.firstChild) holder.append(card("Kafka groups", "", content));
+  };
+  search?.addEventListener("input", () => go(0));
+  const reload = poll(signal, {
+    everyMs: 3000,
+    load: () => api.kafkaGroups({ stream, search: search?.value.trim() ?? "", offset: first, limit: PAGE_ROWS }),
+    show(list) {
+      if (first !== pageStart(first, list.total)) go(pageStart(first, list.total));
+      show(list.total > 0 || list.troubles.length > 0);
+      render(
+        content,
+        list.groups.length > 0 && table("Kafka groups", GROUP_COLUMNS, list.groups, nameOf),
+        list.troubles.map((one) => h("p", { class: "problem" }, `Groups may be missing: ${one}`)),
+        pager(first, list.total, go),
+      );
+    },
+    fail: (error) => render(content, problem(error)),
+  });
+  return holder;
+}
+
+function resetKafkaGroup(group: KafkaGroup): void {
+  const place = placeChoice("In this browser's zone. The group continues at the first record with such a timestamp.");
+  confirmChange({
+    title: `Reset ${nameOf(group)}?`,
+    content: [
+      h("p", {}, "This replaces the group's offsets in all its topics. Stop its consumers first."),
+      place.fields,
+    ],
+    verb: "Reset group",
+    typeToConfirm: nameOf(group),
+    async apply() {
+      await api.resetKafkaGroup(group, place.chosen());
+      return `Reset the group ${nameOf(group)}.`;
+    },
+  });
+}
+
+function deleteKafkaGroup(group: KafkaGroup): void {
+  confirmChange({
+    title: `Delete ${nameOf(group)}?`,
+    content: [h("p", {}, "This permanently deletes the group's offsets. Stop its consumers first.")],
+    verb: "Delete group",
+    typeToConfirm: nameOf(group),
+    async apply() {
+      await api.deleteKafkaGroup(group);
+      location.hash = "#/groups";
+      return `Deleted the group ${nameOf(group)}.`;
+    },
+  });
+}
+
+export function kafkaGroupPage(signal: AbortSignal, name: GroupName): Page {
+  const title = nameOf(name);
+  const columns: Column<Partition>[] = [
+    { title: "Topic", cell: (row) => topicLink(name.scope, row.topic) },
+    { title: "Partition", cell: (row) => String(row.partition), class: "number" },
+    { title: "Member", cell: (row) => text(row.member), class: "minor" },
+    { title: "Offset", cell: (row) => orDash(row.offset), class: "number minor" },
+    { title: "End", cell: (row) => orDash(row.end_offset), class: "number minor" },
+    { title: "Lag", cell: (row) => orDash(row.lag_records), class: "number" },
+  ];
+  const actions = h("div", { class: "tools" });
+  const tiles = h("dl", { class: "tiles" });
+  const [trouble, partitions, members] = [loading(), h("div"), h("div")];
+  const showPartitions = pagedTable(partitions, "Lag by partition", columns, (row) => `${row.topic} ${row.partition}`);
+  const showMembers = pagedTable(members, "Members", MEMBER_COLUMNS, (member) => member.id);
+  const body = h(
+    "div",
+    { class: "page", hidden: true },
+    tiles,
+    card("Lag by partition", h("small", {}, "in records, from the committed offsets"), partitions),
+    card("Members", "", members),
+  );
+  poll(signal, {
+    everyMs: 2000,
+    load: () => api.kafkaGroup(name),
+    show(group) {
+      body.hidden = false;
+      render(trouble);
+      render(
+        actions,
+        button("Reset", () => resetKafkaGroup(group)),
+        button("Delete", () => deleteKafkaGroup(group)),
+      );
+      const where = group.lag_unknown ? "at least" : `in ${counted(group.topics.length, "topic")}`;
+      render(
+        tiles,
+        tile("Lag", counted(group.lag_records, "record"), where),
+        tile("Members", count(group.member_count), group.protocol_type ?? ""),
+        tile("State", group.state, group.protocol ?? ""),
+      );
+      showPartitions(group.partitions);
+      if (group.members.length > 0) showMembers(group.members);
+      else render(members, empty("No members"));
+    },
+    fail(error) {
+      body.hidden = true;
+      render(actions);
+      const back = h("a", { href: "#/groups" }, "Show all groups");
+      render(trouble, statusOf(error) === 404 ? empty(`The group ${title} does not exist`, back) : problem(error));
+    },
+  });
+  const heading = h("h1", {}, h("a", { href: "#/groups" }, name.scope), "/", h("bdi", {}, name.group));
+  const top = h("div", { class: "bar" }, h("div", { class: "tools" }, heading, badge("Kafka group")), actions);
+  return { title, element: h("div", { class: "page" }, top, trouble, body) };
+}

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/frontend/kafka_groups.h"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+
+#include "proto/controller/kafka_groups.h"
+
+namespace millrace::server {
+
+Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& controller,
+                                                    records::KafkaGroupsRequest request) {
+    using Request = records::KafkaGroupsRequest;
+    const bool lists = request.action() == Request::LIST;
+    if (!lists || !request.scope().empty()) MR_CO_TRY_VOID(check_internal_name("scope", request.scope()));
+    records::KafkaGroups reply;
+    if (lists && request.scope().starts_with('_')) co_return reply;
+    const bool changes = request.action() == Request::RESET || request.action() == Request::DELETE;
+    client::CallTimeouts timeouts = changes ? controller.for_workflow() : controller.normally();
+    // The controller waits up to eight seconds for another node.
+    if (!changes) timeouts.reply = std::chrono::seconds{10};
+    const auto answer = co_await controller.controllers().call(std::string{proto::kKafkaGroupsMethod},
+                                                               request.SerializeAsString(), timeouts);
+    if (!answer && answer.error().is(ErrorCode::kUnsupported)) {
+        if (lists) co_return reply;
+        co_return Error{ErrorCode::kNotFound, "the server has no Kafka groups, because its kafka-port is off"};
+    }
+    if (!answer) co_return answer.error();
+    if (reply.ParseFromString(answer->body) &&
+        (lists || request.action() == Request::DELETE || reply.groups_size() == 1))
+        co_return reply;
+    co_return Error{ErrorCode::kBadRequest, "the controller's description of Kafka's groups is malformed",
+                    Fate::kUnknown};
+}
+
+nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, bool in_detail) {
+    using Json = nlohmann::ordered_json;
+    const auto number = [](std::int64_t value) { return value < 0 ? Json{} : Json(value); };
+    const auto text = [](const std::string& value) { return value.empty() ? Json{} : Json(value); };
+    Json json{{"scope", group.scope()},
+              {"group", group.id()},
+              {"kind", "kafka"},
+              {"state", group.state()},
+              {"protocol_type", text(group.protocol_type())},
+              {"protocol", text(group.protocol())},
+              {"member_count", group.member_count()},
+              {"lag_records", group.lag()},
+              {"lag_unknown", group.lag_unknown()},
+              {"topics", Json::array()}};
+    for (const auto& topic : group.topics()) json["topics"].push_back(topic.name());
+    if (!in_detail) return json;
+    Json members = Json::array();
+    for (const auto& one : group.members())
+        members.push_back({{"id", one.id()},
+                           {"instance", text(one.instance())},
+                           {"client_id", one.client_id()},
+                           {"host", one.host()}});
+    Json partitions = Json::array();
+    for (const auto& topic : group.topics()) {
+        for (const auto& one : topic.partitions()) {
+            partitions.push_back({{"topic", topic.name()},
+                                  {"partition", one.index()},
+                                  {"offset", number(one.offset())},
+                                  {"end_offset", number(one.end())},
+                                  {"lag_records", number(one.lag())},
+                                  {"member", text(one.member())}});
+        }
+    }
+    json["members"] = std::move(members);
+    json["partitions"] = std::move(partitions);
+    return json;
+}
+
+void sort_by_lag(records::KafkaGroups& list) {
+    auto& all = *list.mutable_groups();
+    const auto rank = [](const records::KafkaGroup* one) {
+        return std::tuple{!one->lag_unknown(), -one->lag(), std::string_view{one->scope()},
+                          std::string_view{one->id()}};
+    };
+    std::sort(all.pointer_begin(), all.pointer_end(), [&](const auto* a, const auto* b) { return rank(a) < rank(b); });
+}
+
+}  // namespace millrace::server

@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Asks a controller about Kafka's groups, and describes them in JSON, for the command line and the REST API.
+#pragma once
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "client/control/controller_client.h"
+#include "proto/records/kafka_groups.pb.h"
+
+namespace millrace::server {
+
+// A server without a Kafka port has no groups: a list is then empty, and any other request fails with kNotFound.
+// Thread rule: the client's executor.
+Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& controller,
+                                                    records::KafkaGroupsRequest request);
+
+// Pure. A group of a list has no members and partitions, so `in_detail` is false for it.
+nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, bool in_detail);
+// Pure. The greatest lag comes first, and an unknown one before all.
+void sort_by_lag(records::KafkaGroups& list);
+
+}  // namespace millrace::server

@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/kafka/coordinators.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/telemetry/audit.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+// Most loads take milliseconds, and a client that is told to retry pauses for longer.
+constexpr std::chrono::seconds kGroupLoadLimit{2};
+// For room in the log, and again for the commit. Java's client gives up after 30 seconds.
+constexpr std::chrono::seconds kGroupWaitLimit{10};
+
+std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerHandle& container) {
+    std::shared_ptr<groups::Coordinator>& slot = loop.coordinators[container->id()];
+    if (!slot) {
+        const Options& options = loop.shared.options;
+        slot = groups::Coordinator::start(loop.runtime, container, loop.shard.credits(), loop.shared.group_budget,
+                                          {options.group_delay, options.offset_retention});
+    }
+    return slot;
+}
+
+Task<Failure> settle_group(Visit& visit, ContainerHandle container, container::Dependency on) {
+    Failure failure = co_await visit.settle(container, on, Deadline::after(visit.clock(), kGroupWaitLimit));
+    if (container->stopped() && failure) co_return Failure{Code::kNotCoordinator};
+    if (failure) failure.code = Code::kCoordinatorNotAvailable;
+    co_return failure;
+}
+
+}  // namespace
+
+void Loop::forget(const container::Container& closed) {
+    if (auto slot = coordinators.extract(closed.id())) slot.mapped()->stop();
+}
+
+std::string escaped_group_id(std::string_view id) {
+    std::string text;
+    for (const char c : id) {
+        if (c > ' ' && c <= '~' && std::string_view{"/:%,;*\\^$|?+()[]{}"}.find(c) == std::string_view::npos)
+            text += c;
+        else
+            text += "%" + to_hex(as_bytes({&c, 1}));
+    }
+    return text;
+}
+
+std::string group_resource(std::string_view scope, std::string_view id) {
+    return auth::reader_group_resource(scope, escaped_group_id(id));
+}
+
+bool may_read_topic(const Caller& caller, const std::string& scope, const std::string& topic) {
+    return !caller.identity || caller.may(Permission::kRead, auth::stream_resource(scope, stream_of_topic(topic)));
+}
+
+bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::Offsets& offsets) {
+    return !caller.identity || caller.may(Permission::kReadUpdate, group_resource(key.scope, key.id)) ||
+           std::ranges::all_of(offsets,
+                               [&](const auto& one) { return may_read_topic(caller, key.scope, one.second.name); });
+}
+
+// The message must not name the topics.
+std::string why_not_shared(const Caller& caller, const groups::GroupKey& key) {
+    return "user '" + std::string{caller.name()} + "' needs READ on every topic of the group, or READ_UPDATE on " +
+           group_resource(key.scope, key.id);
+}
+
+Task<Failure> ask_coordinator(Visit& visit, ContainerId place, RequestKind kind, std::size_t bytes, Ask ask) {
+    Loop& loop = visit.loop();
+    if (adds_to_log(kind) && !allows(loop.shard.commons().options.level(), feature::kTopics)) {
+        co_return Failure{Code::kCoordinatorNotAvailable,
+                          "the cluster's feature level has no Kafka groups; run 'millrace cluster finish-upgrade'"};
+    }
+    const Deadline deadline = Deadline::after(visit.clock(), kGroupWaitLimit);
+    const ContainerHandle container = co_await visit.enter(place, deadline);
+    if (!container || container->stopped()) co_return Failure{Code::kNotCoordinator};
+    const std::shared_ptr<groups::Coordinator> coordinator = coordinator_of(loop, container);
+    co_await coordinator->wait_until_loaded(visit.clock().now() + kGroupLoadLimit);
+    if (coordinator->is_stopped()) co_return Failure{Code::kNotCoordinator};
+    if (const auto& trouble = coordinator->trouble()) {
+        co_return Failure{Code::kCoordinatorNotAvailable,
+                          "the groups of container " + to_string(place) + " do not load: " + trouble->detail()};
+    }
+    if (!coordinator->is_loaded()) co_return Failure{Code::kCoordinatorLoadInProgress};
+
+    Failure failure{Code::kCoordinatorNotAvailable};
+    container::Dependency depends_on;
+    visit.when_ready(kind, place, bytes, [&](const ContainerHandle& ready) {
+        if (ready != container || coordinator->is_stopped()) {
+            failure = {Code::kNotCoordinator};
+        } else if (adds_to_log(kind) && container->refusal()) {
+            failure.message = "the disk is full, so groups can neither commit nor rebalance; free some space";
+        } else {
+            failure = {};
+            depends_on = ask(*coordinator);
+        }
+    });
+    co_await visit.finish_held(deadline);
+    if (failure) co_return failure;
+    co_return co_await settle_group(visit, container, depends_on);
+}
+
+Task<Failure> visit_loop_groups(Visit& visit, std::string scope, GroupVisitor visitor) {
+    Loop& loop = visit.loop();
+    Failure first;
+    for (std::uint32_t number = 0; number < loop.shard.containers().size(); ++number) {
+        const ContainerId place{number};
+        if (&loop.home_of(place) != &loop) continue;
+        const ContainerHandle container = visit.find(place);
+        if (!container && loop.shard.containers().is_opening(place) && !first)
+            first = {Code::kCoordinatorLoadInProgress};
+        if (!container || (!container->find(groups::kGroupSegment) && !loop.coordinators.contains(place))) continue;
+        Failure failure = co_await ask_coordinator(visit, place, RequestKind::kOther, 0,
+                                                   [&](groups::Coordinator& one) { return one.visit(scope, visitor); });
+        if (failure.code == Code::kNotCoordinator) failure.code = Code::kCoordinatorLoadInProgress;
+        if (!first) first = std::move(failure);
+    }
+    co_return first;
+}
+
+Failure check_group(const Exchange& exchange, const std::string& id, bool only_reads) {
+    if (id.size() > groups::kGroupIdBytesMax) return {Code::kInvalidGroupId, "a group's id has at most 1,024 bytes"};
+    if (!exchange.caller().identity) return {};
+    return exchange.need(only_reads ? Permission::kRead : exchange.shared().options.to_use_groups,
+                         group_resource(exchange.caller().scope, id), Code::kGroupAuthorizationFailed);
+}
+
+Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, GroupStep step,
+                           std::optional<groups::Reply>* reply) {
+    if (Failure refused = check_group(exchange, id, use.only_reads)) co_return refused;
+    if (adds_to_log(use.kind) &&
+        !co_await exchange.pay(RequestKind::kOther, {}, 0, Deadline::after(exchange.clock(), kGroupWaitLimit)))
+        co_return Failure{Code::kCoordinatorLoadInProgress};
+    const Caller& caller = exchange.caller();
+    const groups::GroupKey key{caller.scope, std::move(id)};
+    const ContainerId place = groups::container_of_group(key, exchange.loop().shard.containers().size());
+    Failure failure;
+    bool is_shared = true;
+    co_await exchange.visit(exchange.loop().home_of(place), [&](Visit& visit) -> Task<void> {
+        std::shared_ptr<groups::Coordinator> coordinator;
+        ContainerHandle container;
+        groups::Ticket ticket = 0;
+        std::optional<container::Dependency> answered;
+        failure = co_await ask_coordinator(visit, place, use.kind, use.bytes, [&](groups::Coordinator& one) {
+            if (reply != nullptr) {
+                coordinator = one.shared_from_this();
+                container = visit.find(place);
+                ticket = one.expect([&](std::optional<groups::Reply> given, container::Dependency on) {
+                    *reply = std::move(given);
+                    answered = on;
+                    visit.wake();
+                });
+            }
+            return one.run(key, use.sees_offsets, [&](groups::Group& group, const groups::Context& context) {
+                is_shared = !use.checks_topics || may_share(caller, key, group.offsets());
+                if (is_shared) step(group, context, ticket);
+            });
+        });
+        if (!coordinator) co_return;
+        while (!failure && is_shared && !answered && !visit.is_cancelled())
+            co_await visit.wait_until(visit.clock().now() + std::chrono::hours{1});
+        coordinator->forget(ticket);
+        if (failure || !is_shared) co_return;
+        failure = *reply ? co_await settle_group(visit, container, *answered) : Failure{Code::kNotCoordinator};
+    });
+    if (failure || is_shared) co_return failure;
+    failure = {Code::kGroupAuthorizationFailed, why_not_shared(caller, key)};
+    audit::refused({.user = std::string{caller.name()},
+                    .peer = caller.credentials.peer,
+                    .action = std::string{to_string(exchange.header().call)},
+                    .object = group_resource(key.scope, key.id)},
+                   failure.message);
+    co_return failure;
+}
+
+Task<Failure> delete_in_group(Exchange& exchange, std::string id, std::function<Code(groups::Group&)> remove) {
+    if (Failure refused = check_group(exchange, id, false)) co_return refused;
+    Failure failure;
+    const auto work = [&]() -> Task<Result<void>> {
+        Code code = Code::kNone;
+        failure = co_await run_on_group(
+            exchange, id, {.kind = RequestKind::kFrees},
+            [&](groups::Group& group, const groups::Context&, groups::Ticket) { code = remove(group); });
+        if (failure) co_return Error{ErrorCode::kUnavailable, to_string(failure.code), Fate::kUnknown};
+        failure = {code};
+        if (failure) co_return Error{ErrorCode::kFailedPrecondition, to_string(code)};
+        co_return ok();
+    };
+    const Caller& caller = exchange.caller();
+    const std::string user{caller.name()};
+    const std::string action{to_string(exchange.header().call)};
+    const std::string object = caller.scope + "/" + escaped_group_id(id);
+    const Result<void> done = co_await audit::change(
+        {.user = user, .peer = caller.credentials.peer, .action = action, .object = object}, work());
+    if (!done && !failure) failure = {Code::kCoordinatorNotAvailable, done.error().detail()};
+    co_return failure;
+}
+
+Failure group_failure(Code code, const std::string& id) {
+    const auto with = [&](const char* cause) { return Failure{code, "group " + escaped_group_id(id) + ": " + cause}; };
+    switch (code) {
+        case Code::kGroupMaxSizeReached:
+        case Code::kInvalidCommitOffsetSize:
+        case Code::kUnknownServerError:
+            return with(
+                "it has reached 4,096 members or its limit on memory, or its scope or node has; delete unused groups, "
+                "or raise kafka-memory-bytes");
+        case Code::kInvalidSessionTimeout:
+            return with("session.timeout.ms must lie between 6 seconds and 30 minutes");
+        case Code::kInconsistentGroupProtocol:
+            return with("the client has no protocol or assignor in common with the members; use another group.id");
+        case Code::kFencedInstanceId:
+            return with("a newer client has taken over this group.instance.id");
+        default:
+            return {code};
+    }
+}
+
+}  // namespace millrace::kafka::port

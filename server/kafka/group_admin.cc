@@ -1,0 +1,215 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/kafka/group_admin.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "common/runtime/at_once.h"
+#include "common/telemetry/audit.h"
+#include "proto/controller/kafka_groups.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+constexpr std::chrono::seconds kNodeReadLimit{8};
+constexpr std::chrono::seconds kNodeWorkLimit{30};
+
+bool may_see(const Caller& caller, const records::KafkaGroup& group) {
+    if (!caller.identity) return true;
+    const Permission own = caller.identity->permission_on(group_resource(group.scope(), group.id()));
+    return own == Permission::kReadUpdate ||
+           (own == Permission::kRead && std::ranges::all_of(group.topics(), [&](const auto& topic) {
+                return topic.id() == 0 || may_read_topic(caller, group.scope(), topic.name());
+            }));
+}
+
+// The group's total lag stays.
+void hide_unreadable_topics(const Caller& caller, records::KafkaGroups& reply) {
+    for (records::KafkaGroup& group : *reply.mutable_groups()) {
+        auto& topics = *group.mutable_topics();
+        const auto is_hidden = [&](const auto& one) { return !may_read_topic(caller, group.scope(), one.name()); };
+        topics.erase(std::remove_if(topics.begin(), topics.end(), is_hidden), topics.end());
+    }
+}
+
+Error refuse_group_call(const Caller& caller, const std::string& object, std::string why) {
+    audit::refused({.user = std::string{caller.name()},
+                    .peer = caller.credentials.peer,
+                    .action = "kafkaGroups",
+                    .object = object},
+                   why);
+    return {ErrorCode::kPermissionDenied, std::move(why)};
+}
+
+Result<void> need_for_group_call(const Caller& caller, Permission permission, const std::string& resource) {
+    if (caller.may(permission, resource)) return ok();
+    return refuse_group_call(caller, resource,
+                             "user '" + std::string{caller.name()} + "' needs " +
+                                 std::string{auth::permission_name(permission)} + " on " + resource);
+}
+
+}  // namespace
+
+Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
+    Caller caller{"", {call.metadata["authorization"], call.certificate_name, call.peer}};
+    if (auth::Authenticator* const authenticator = shared_.options.authenticator) {
+        MR_CO_TRY(caller.identity, co_await authenticator->authenticate(caller.credentials));
+    }
+    Request request;
+    if (!request.ParseFromString(call.body) || !Request::Action_IsValid(request.action()) ||
+        !Request::Place_IsValid(request.to()))
+        co_return Error{ErrorCode::kInvalidArgument, "the request is not a KafkaGroupsRequest"};
+    const bool lists = request.action() == Request::LIST;
+    if (!lists || !request.scope().empty()) MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
+    if (request.group().size() > groups::kGroupIdBytesMax)
+        co_return Error{ErrorCode::kInvalidArgument, "a Kafka group's id has at most 1,024 bytes"};
+    const bool is_internal = request.forwarded() || request.action() == Request::FIND_TIME;
+    if (is_internal && caller.identity && !caller.identity->node)
+        co_return refuse_group_call(caller, request.scope(), "only a node may forward a call");
+    MR_CO_TRY(records::KafkaGroups reply, co_await (is_internal ? local_.answer(std::move(request))
+                                                    : lists     ? list(caller, std::move(request))
+                                                                : serve_group(caller, std::move(request))));
+    hide_unreadable_topics(caller, reply);
+    co_return reply.SerializeAsString();
+}
+
+GroupAdmin::Answer GroupAdmin::ask_node(const ClusterMap& cluster, const ClusterMap::Node& node, Request request) {
+    if (node.id == cluster.self) co_return co_await local_.answer(std::move(request));
+    request.set_forwarded(true);
+    const bool only_shows = request.action() == Request::LIST || request.action() == Request::DESCRIBE;
+    const std::unique_ptr<rpc::Channel> channel = shared_.options.channel(node.controller);
+    Result<std::string> bytes =
+        co_await channel->call(std::string{proto::kKafkaGroupsMethod}, request.SerializeAsString(),
+                               Deadline::after(shared_.main.clock, only_shows ? kNodeReadLimit : kNodeWorkLimit));
+    co_await channel->close();
+    records::KafkaGroups reply;
+    if (bytes && reply.ParseFromString(*bytes)) co_return reply;
+    if (bytes) co_return Error{ErrorCode::kInternal, "another node's reply is malformed", Fate::kUnknown};
+    const Error& error = bytes.error();
+    if (error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kFailedPrecondition)) co_return error;
+    // The other errors are not the user's fault.
+    co_return Error{ErrorCode::kUnavailable, "node " + std::to_string(node.id) + ": " + error.detail(), error.fate()};
+}
+
+GroupAdmin::Answer GroupAdmin::ask_owner(Request request) {
+    const ClusterMap cluster = shared_.options.cluster();
+    const ContainerId place = groups::container_of_group({request.scope(), request.group()},
+                                                         static_cast<std::uint32_t>(cluster.servers.size()));
+    if (const ClusterMap::Node* const node = cluster.server_of(place.number()))
+        co_return co_await ask_node(cluster, *node, std::move(request));
+    co_return Error{ErrorCode::kUnavailable, "no node with a Kafka port serves container " + to_string(place) +
+                                                 ", which has the Kafka group; try again"};
+}
+
+Task<records::KafkaGroups> GroupAdmin::ask_all(Request request) {
+    const ClusterMap cluster = shared_.options.cluster();
+    records::KafkaGroups all;
+    const auto ask = [&](std::size_t index) -> Task<Result<void>> {
+        const Result<records::KafkaGroups> reply = co_await ask_node(cluster, cluster.nodes[index], request);
+        if (reply)
+            all.MergeFrom(*reply);
+        else
+            all.add_troubles(reply.error().detail());
+        co_return ok();
+    };
+    (void)co_await for_each_at_once(shared_.main.executor, cluster.nodes.size(), ask);
+    for (std::uint32_t container = 0; container < cluster.servers.size() && all.troubles().empty(); ++container) {
+        if (cluster.server_of(container) == nullptr)
+            all.add_troubles("no node with a Kafka port serves container " + std::to_string(container) + " now");
+    }
+    co_return all;
+}
+
+GroupAdmin::Answer GroupAdmin::list(const Caller& caller, Request request) {
+    records::KafkaGroups all = co_await ask_all(std::move(request));
+    auto& found = *all.mutable_groups();
+    found.erase(std::remove_if(found.begin(), found.end(), [&](const auto& one) { return !may_see(caller, one); }),
+                found.end());
+    const auto name_of = [](const records::KafkaGroup& one) { return std::tie(one.scope(), one.id()); };
+    std::sort(found.begin(), found.end(), [&](const auto& a, const auto& b) { return name_of(a) < name_of(b); });
+    // Two nodes list a group whose container moves between their answers.
+    found.erase(
+        std::unique(found.begin(), found.end(), [&](const auto& a, const auto& b) { return name_of(a) == name_of(b); }),
+        found.end());
+    fit_into_message(all);
+    co_return all;
+}
+
+Task<Result<void>> GroupAdmin::locate(Request& request) {
+    const Deadline deadline = Deadline::after(shared_.main.clock, kNodeWorkLimit);
+    records::KafkaGroups timed;
+    if (request.to() == Request::TIME) {
+        Request search = request;
+        search.set_action(Request::FIND_TIME);
+        search.set_time_ms(std::max<std::int64_t>(request.time_ms(), 0));
+        timed = co_await ask_all(std::move(search));
+    }
+    std::map<groups::PartitionKey, std::int64_t> at_time;
+    for (const records::KafkaGroup& part : timed.groups()) {
+        for (const auto& topic : part.topics()) {
+            for (const auto& one : topic.partitions()) at_time[{topic.id(), one.index()}] = one.offset();
+        }
+    }
+    for (auto& topic : *request.mutable_topics()) {
+        MR_CO_TRY(const records::Topic found, co_await local_.describe_topic(request.scope(), topic.name(), deadline));
+        topic.set_id(found.id());
+        for (std::int32_t index = 0; index < found.partitions_size(); ++index) {
+            auto& one = *topic.add_partitions();
+            one.set_index(index);
+            one.set_offset(request.to() == Request::HEAD ? found.partitions(index).start_offset()
+                           : request.to() == Request::TAIL
+                               ? found.partitions(index).end_offset()
+                               : at_time.try_emplace({found.id(), index}, -1).first->second);
+            if (one.offset() >= 0) continue;
+            co_return Error{ErrorCode::kUnavailable, "partition " + std::to_string(index) + " of topic " +
+                                                         topic.name() +
+                                                         " does not answer, so the group stays as it is; try again"};
+        }
+    }
+    co_return ok();
+}
+
+GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request) {
+    const Request::Action action = request.action();
+    const std::string resource = group_resource(request.scope(), request.group());
+    MR_CO_TRY_VOID(need_for_group_call(
+        caller, action == Request::DESCRIBE ? Permission::kRead : shared_.options.to_use_groups, resource));
+    std::set<std::string> topics;
+    for (const auto& topic : request.topics()) topics.insert(topic.name());
+    request.clear_topics();
+    request.set_action(Request::DESCRIBE);
+    Result<records::KafkaGroups> before = co_await ask_owner(request);
+    // A reset that names its topics prepares a new group.
+    const bool creates =
+        action == Request::RESET && !topics.empty() && !before && before.error().is(ErrorCode::kNotFound);
+    if (!before && !creates) co_return before;
+    if (before && (before->groups_size() != 1 || !may_see(caller, before->groups(0))))
+        co_return refuse_group_call(caller, resource, why_not_shared(caller, {request.scope(), request.group()}));
+    if (action == Request::DESCRIBE) co_return before;
+
+    request.set_action(action);
+    if (action == Request::RESET) {
+        if (topics.empty()) {
+            for (const auto& topic : before->groups(0).topics()) topics.insert(topic.name());
+        }
+        if (topics.empty())
+            co_return Error{ErrorCode::kFailedPrecondition, "the Kafka group has no offsets; name its topics"};
+        for (const std::string& name : topics) {
+            MR_CO_TRY_VOID(check_topic_name(name));
+            MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kRead,
+                                               auth::stream_resource(request.scope(), stream_of_topic(name))));
+            request.add_topics()->set_name(name);
+        }
+        MR_CO_TRY_VOID(co_await locate(request));
+    }
+    const std::string user{caller.name()};
+    const std::string object = request.scope() + "/" + escaped_group_id(request.group());
+    co_return co_await audit::change({.user = user,
+                                      .peer = caller.credentials.peer,
+                                      .action = action == Request::RESET ? "resetKafkaGroup" : "deleteKafkaGroup",
+                                      .object = object},
+                                     ask_owner(request));
+}
+
+}  // namespace millrace::kafka::port

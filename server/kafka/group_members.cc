@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The calls about groups and their members.
+#include <algorithm>
+#include <cctype>
+#include <set>
+#include <utility>
+
+#include "common/runtime/at_once.h"
+#include "server/kafka/coordinators.h"
+#include "server/kafka/handlers.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+constexpr Version kFirstLeaveWithMembers = 3;
+// The bits of READ, DELETE and DESCRIBE in Kafka's access rules.
+constexpr std::int32_t kGroupUseOperations = 1 << 3 | 1 << 6;
+constexpr std::int32_t kGroupDescribeOperation = 1 << 8;
+
+// These calls need a member id, which only the calls that check the topics reveal.
+constexpr GroupUse kAsMember{.checks_topics = false, .sees_offsets = false};
+
+Failure check_membership_id(const std::string& id) { return {id.empty() ? Code::kInvalidGroupId : Code::kNone}; }
+
+// Java's client does not retry a heartbeat or a sync after COORDINATOR_LOAD_IN_PROGRESS.
+Failure for_member(Failure failure) {
+    if (failure.code == Code::kCoordinatorLoadInProgress) failure.code = Code::kCoordinatorNotAvailable;
+    return failure;
+}
+
+// Keeps the order.
+std::vector<std::string> without_repeats(std::vector<std::string> ids) {
+    std::set<std::string> seen;
+    std::erase_if(ids, [&](const std::string& id) { return !seen.insert(id).second; });
+    return ids;
+}
+
+bool has_state(const std::vector<std::string>& wanted, std::string_view state) {
+    const auto lower = [](unsigned char c) { return std::tolower(c); };
+    return wanted.empty() || std::ranges::any_of(wanted, [&](const std::string& one) {
+               return std::ranges::equal(one, state, {}, lower, lower);
+           });
+}
+
+}  // namespace
+
+Task<FindCoordinatorResponse> serve(Exchange& exchange, FindCoordinatorRequest request) {
+    Failure failure = request.key_type == KeyType::kGroup
+                          ? check_group(exchange, request.key, true)
+                          : Failure{Code::kInvalidRequest, "the server has no Kafka transactions"};
+    if (!failure) {
+        const ContainerId place = groups::container_of_group({exchange.caller().scope, request.key},
+                                                             exchange.loop().shard.containers().size());
+        const ClusterMap cluster = co_await exchange.shared().control.cluster();
+        if (const ClusterMap::Node* const node = cluster.server_of(place.number()))
+            co_return FindCoordinatorResponse{
+                .node_id = node->id, .host = node->address.host, .port = node->address.port};
+        failure = {Code::kCoordinatorNotAvailable,
+                   "no node with a Kafka port serves container " + to_string(place) + " now"};
+    }
+    co_return FindCoordinatorResponse{.error_code = exchange.note(failure), .error_message = failure.message};
+}
+
+Task<JoinGroupResponse> serve(Exchange& exchange, JoinGroupRequest request) {
+    const std::string id = request.group_id;
+    const std::string member = request.member_id;
+    const std::string& peer = exchange.caller().credentials.peer;
+    groups::Origin origin{0, exchange.version(), exchange.header().client_id.value_or(""),
+                          "/" + peer.substr(0, peer.rfind(':'))};
+    GroupUse use{.kind = RequestKind::kAdds};
+    for (const auto& protocol : request.protocols) use.bytes += protocol.metadata.size();
+    const auto join = [&](groups::Group& group, const groups::Context& context, groups::Ticket ticket) {
+        origin.ticket = ticket;
+        group.members().join(std::move(request), origin, context);
+    };
+    std::optional<groups::Reply> reply;
+    Failure failure = check_membership_id(id);
+    if (!failure) failure = co_await run_on_group(exchange, id, use, join, &reply);
+    if (failure) co_return JoinGroupResponse{.error_code = exchange.note(failure), .member_id = member};
+    auto& response = std::get<JoinGroupResponse>(reply->message);
+    exchange.note(group_failure(response.error_code, id));
+    co_return std::move(response);
+}
+
+Task<SyncGroupResponse> serve(Exchange& exchange, SyncGroupRequest request) {
+    const std::string id = request.group_id;
+    GroupUse use = kAsMember;
+    use.kind = RequestKind::kAdds;
+    for (const auto& share : request.assignments) use.bytes += share.assignment.size();
+    const auto sync = [&](groups::Group& group, const groups::Context& context, groups::Ticket ticket) {
+        group.members().sync(std::move(request), ticket, context);
+    };
+    std::optional<groups::Reply> reply;
+    Failure failure = check_membership_id(id);
+    if (!failure) failure = for_member(co_await run_on_group(exchange, id, use, sync, &reply));
+    if (failure) co_return SyncGroupResponse{.error_code = exchange.note(failure)};
+    auto& response = std::get<SyncGroupResponse>(reply->message);
+    exchange.note(group_failure(response.error_code, id));
+    co_return std::move(response);
+}
+
+Task<HeartbeatResponse> serve(Exchange& exchange, HeartbeatRequest request) {
+    Code code = Code::kNone;
+    const auto beat = [&](groups::Group& group, const groups::Context& context, groups::Ticket) {
+        code = group.members().heartbeat({request.member_id, request.group_instance_id, request.generation_id},
+                                         context.now);
+    };
+    Failure failure = check_membership_id(request.group_id);
+    if (!failure) failure = for_member(co_await run_on_group(exchange, request.group_id, kAsMember, beat));
+    co_return HeartbeatResponse{.error_code = exchange.note(failure ? failure : group_failure(code, request.group_id))};
+}
+
+Task<LeaveGroupResponse> serve(Exchange& exchange, LeaveGroupRequest request) {
+    const bool has_members = exchange.version() >= kFirstLeaveWithMembers;
+    if (!has_members) request.members = {{request.member_id}};
+    LeaveGroupResponse response;
+    const auto leave = [&](groups::Group& group, const groups::Context& context, groups::Ticket) {
+        for (auto& one : request.members) {
+            const Code code = group.members().leave({one.member_id, one.group_instance_id}, context);
+            response.members.push_back({std::move(one.member_id), std::move(one.group_instance_id), code});
+        }
+    };
+    Failure failure = check_membership_id(request.group_id);
+    if (!failure) failure = co_await run_on_group(exchange, request.group_id, {.kind = RequestKind::kFrees}, leave);
+    if (failure) co_return LeaveGroupResponse{.error_code = exchange.note(failure)};
+    if (!has_members) response.error_code = exchange.note({response.members.front().error_code});
+    co_return response;
+}
+
+Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest request) {
+    const std::vector<std::string> ids = without_repeats(std::move(request.groups));
+    DescribeGroupsResponse response;
+    response.groups.resize(ids.size());
+    const auto describe = [&](std::size_t index) -> Task<Result<void>> {
+        auto& answer = response.groups[index];
+        const auto look = [&](groups::Group& group, const groups::Context&, groups::Ticket) {
+            answer = group.members().describe();
+            if (!group.exists()) answer.group_state = "Dead";
+        };
+        const Failure failure = co_await run_on_group(exchange, ids[index], {.only_reads = true}, look);
+        if (failure) answer = {.error_code = exchange.note(failure)};
+        answer.group_id = ids[index];
+        if (failure || !request.include_authorized_operations) co_return ok();
+        const Caller& caller = exchange.caller();
+        const bool may_use =
+            caller.may(exchange.shared().options.to_use_groups, group_resource(caller.scope, ids[index]));
+        answer.authorized_operations = kGroupDescribeOperation | (may_use ? kGroupUseOperations : 0);
+        co_return ok();
+    };
+    (void)co_await for_each_at_once(exchange.loop().runtime.executor, ids.size(), describe);
+    co_return response;
+}
+
+// Clients ask every node, so each lists the groups that it coordinates.
+Task<ListGroupsResponse> serve(Exchange& exchange, ListGroupsRequest request) {
+    const Caller& caller = exchange.caller();
+    ListGroupsResponse response;
+    const auto list = [&](const groups::GroupKey& key, const groups::Group& group) {
+        const groups::Head& head = group.members().head();
+        if (caller.may(Permission::kRead, group_resource(key.scope, key.id)) && may_share(caller, key, group.offsets()))
+            response.groups.push_back({key.id, head.protocol_type, std::string{to_string(head.phase)}});
+    };
+    for (Loop* const loop : exchange.shared().loops) {
+        Failure failure;
+        co_await exchange.visit(*loop, [&](Visit& visit) -> Task<void> {
+            failure = co_await visit_loop_groups(visit, caller.scope, list);
+        });
+        if (failure) co_return ListGroupsResponse{.error_code = exchange.note(failure)};
+    }
+    std::set<std::string> left_out;
+    for (const groups::Phase phase :
+         {groups::Phase::kEmpty, groups::Phase::kJoining, groups::Phase::kSyncing, groups::Phase::kStable}) {
+        if (!has_state(request.states_filter, to_string(phase))) left_out.emplace(to_string(phase));
+    }
+    std::erase_if(response.groups, [&](const auto& one) { return left_out.contains(one.group_state); });
+    co_return response;
+}
+
+Task<DeleteGroupsResponse> serve(Exchange& exchange, DeleteGroupsRequest request) {
+    DeleteGroupsResponse response;
+    for (std::string& id : without_repeats(std::move(request.groups_names)))
+        response.results.push_back({std::move(id)});
+    const auto remove = [&](std::size_t index) -> Task<Result<void>> {
+        auto& result = response.results[index];
+        result.error_code = exchange.note(co_await delete_in_group(exchange, result.group_id, &groups::Group::remove));
+        co_return ok();
+    };
+    (void)co_await for_each_at_once(exchange.loop().runtime.executor, response.results.size(), remove);
+    co_return response;
+}
+
+}  // namespace millrace::kafka::port

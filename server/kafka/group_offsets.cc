@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The calls about a group's committed offsets.
+#include <map>
+#include <set>
+#include <utility>
+
+#include "server/kafka/coordinators.h"
+#include "server/kafka/handlers.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+constexpr Version kFirstFetchWithGroupError = 2;
+
+// kCoordinatorLoadInProgress means that the metadata store does not answer, and makes clients retry.
+Task<FoundTopic> find_read_topic(Exchange& exchange, std::string name) {
+    FoundTopic found = co_await exchange.find_topic(std::move(name), Permission::kRead);
+    Code& code = found.failure.code;
+    if (code == Code::kInvalidTopicException) code = Code::kUnknownTopicOrPartition;
+    if (code == Code::kRequestTimedOut) code = Code::kCoordinatorLoadInProgress;
+    co_return found;
+}
+
+// Returns one edit for each partition of the request, in its order. `refused` is the failure of the whole group.
+template <class Request>
+Task<std::vector<groups::OffsetEdit>> edits_of(Exchange& exchange, const Request& request, Failure refused) {
+    std::vector<groups::OffsetEdit> edits;
+    for (const auto& topic : request.topics) {
+        const FoundTopic found = refused ? FoundTopic{} : co_await find_read_topic(exchange, topic.name);
+        const Code code = exchange.note(found.failure);
+        for (const auto& partition : topic.partitions) {
+            const std::int32_t index = partition.partition_index;
+            groups::OffsetEdit& edit = edits.emplace_back();
+            edit.code = code;
+            if (!found.topic) continue;
+            edit = {found.topic->name, {found.topic->id, index}};
+            if (index < 0 || std::cmp_greater_equal(index, found.topic->partitions.size()))
+                edit.code = Code::kUnknownTopicOrPartition;
+            if constexpr (requires { partition.committed_offset; })
+                edit.value = {partition.committed_offset, partition.committed_leader_epoch,
+                              partition.committed_metadata.value_or("")};
+        }
+    }
+    co_return edits;
+}
+
+template <class Request>
+std::vector<TopicOutcomes> outcomes_of(const Request& request, const std::vector<groups::OffsetEdit>& edits) {
+    std::vector<TopicOutcomes> outcomes;
+    auto edit = edits.begin();
+    for (const auto& topic : request.topics) {
+        outcomes.push_back({topic.name});
+        for (const auto& partition : topic.partitions)
+            outcomes.back().partitions.push_back({partition.partition_index, (edit++)->code});
+    }
+    return outcomes;
+}
+
+OffsetFetchResponse::Partition fetched_offset(std::int32_t index, const groups::Offset& offset) {
+    return {index, offset.offset, offset.leader_epoch, offset.metadata};
+}
+
+Task<Failure> fetch_all_offsets(Exchange& exchange, const std::string& id, OffsetFetchResponse& response) {
+    groups::Offsets offsets;
+    const auto copy = [&](groups::Group& group, const groups::Context&, groups::Ticket) { offsets = group.offsets(); };
+    if (Failure failure = co_await run_on_group(exchange, id, {.only_reads = true, .checks_topics = false}, copy))
+        co_return failure;
+    for (const auto& [topic_id, topic] : offsets) {
+        if (!may_read_topic(exchange.caller(), exchange.caller().scope, topic.name)) continue;
+        const FoundTopic found = co_await find_read_topic(exchange, topic.name);
+        if (found.failure.code == Code::kCoordinatorLoadInProgress) co_return found.failure;
+        if (!found.topic || found.topic->id != topic_id) continue;
+        response.topics.push_back({topic.name});
+        for (const auto& [index, offset] : topic.partitions)
+            response.topics.back().partitions.push_back(fetched_offset(index, offset));
+    }
+    co_return Failure{};
+}
+
+// `response` lists the wanted partitions.
+Task<Failure> fetch_listed_offsets(Exchange& exchange, const std::string& id, OffsetFetchResponse& response) {
+    std::vector<TopicHandle> topics;
+    for (auto& topic : response.topics) {
+        const FoundTopic found = co_await find_read_topic(exchange, topic.name);
+        // An answer without an offset would make the consumer skip or repeat records.
+        if (found.failure.code == Code::kCoordinatorLoadInProgress) co_return found.failure;
+        topics.push_back(found.topic);
+        if (found.failure.code != Code::kTopicAuthorizationFailed) continue;
+        const Code code = exchange.note(found.failure);
+        for (auto& partition : topic.partitions) partition.error_code = code;
+    }
+    const auto look_up = [&](groups::Group& group, const groups::Context&, groups::Ticket) {
+        for (std::size_t place = 0; place < topics.size(); ++place) {
+            if (!topics[place]) continue;
+            for (auto& one : response.topics[place].partitions) {
+                if (const groups::Offset* const offset = group.find({topics[place]->id, one.partition_index}))
+                    one = fetched_offset(one.partition_index, *offset);
+            }
+        }
+    };
+    co_return co_await run_on_group(exchange, id, {.only_reads = true, .checks_topics = false}, look_up);
+}
+
+}  // namespace
+
+Task<OffsetCommitResponse> serve(Exchange& exchange, OffsetCommitRequest request) {
+    const groups::Claim claim{request.member_id, request.group_instance_id, request.generation_id_or_member_epoch};
+    Failure failure = check_group(exchange, request.group_id, false);
+    // The topic may just have been made again. A member has fetched its offsets first, which has the same effect.
+    if (!failure && claim.generation < 0) co_await exchange.shared().topics.refresh();
+    std::vector<groups::OffsetEdit> edits = co_await edits_of(exchange, request, failure);
+    GroupUse use{.kind = RequestKind::kAdds};
+    for (const groups::OffsetEdit& edit : edits) use.bytes += weight_of(edit.value);
+    Code code = Code::kNone;
+    const auto commit = [&](groups::Group& group, const groups::Context& context, groups::Ticket) {
+        code = group.commit(claim, edits, context);
+    };
+    if (!failure) failure = co_await run_on_group(exchange, request.group_id, use, commit);
+    code = exchange.note(failure ? failure : group_failure(code, request.group_id));
+    bool is_full = false;
+    for (groups::OffsetEdit& edit : edits) {
+        if (code != Code::kNone && edit.code != Code::kTopicAuthorizationFailed) edit.code = code;
+        is_full = is_full || edit.code == Code::kInvalidCommitOffsetSize;
+    }
+    if (is_full) exchange.note(group_failure(Code::kInvalidCommitOffsetSize, request.group_id));
+    co_return OffsetCommitResponse{.topics = outcomes_of(request, edits)};
+}
+
+Task<OffsetFetchResponse> serve(Exchange& exchange, OffsetFetchRequest request) {
+    OffsetFetchResponse response;
+    if (request.topics) {
+        std::map<std::string_view, std::size_t> places;
+        std::set<std::pair<std::size_t, std::int32_t>> seen;
+        for (const auto& topic : *request.topics) {
+            const auto [place, is_new] = places.try_emplace(topic.name, response.topics.size());
+            if (is_new) response.topics.push_back({topic.name});
+            for (const std::int32_t index : topic.partition_indexes) {
+                if (seen.emplace(place->second, index).second)
+                    response.topics[place->second].partitions.push_back({index});
+            }
+        }
+    }
+    Failure failure = check_group(exchange, request.group_id, true);
+    if (!failure) {
+        // A topic that was made again must not inherit the old one's offsets.
+        co_await exchange.shared().topics.refresh();
+        failure =
+            co_await (request.topics ? fetch_listed_offsets : fetch_all_offsets)(exchange, request.group_id, response);
+    }
+    if (!failure) co_return response;
+    response.error_code = exchange.note(failure);
+    if (exchange.version() >= kFirstFetchWithGroupError) response.topics.clear();
+    for (auto& topic : response.topics) {
+        for (auto& one : topic.partitions) one = {.partition_index = one.partition_index, .error_code = failure.code};
+    }
+    co_return response;
+}
+
+Task<OffsetDeleteResponse> serve(Exchange& exchange, OffsetDeleteRequest request) {
+    Failure failure = check_group(exchange, request.group_id, false);
+    if (!failure) co_await exchange.shared().topics.refresh();
+    std::vector<groups::OffsetEdit> edits = co_await edits_of(exchange, request, failure);
+    const auto remove = [&](groups::Group& group) { return group.remove_offsets(edits); };
+    if (!failure) failure = co_await delete_in_group(exchange, request.group_id, remove);
+    if (failure) co_return OffsetDeleteResponse{.error_code = exchange.note(failure)};
+    co_return OffsetDeleteResponse{.topics = outcomes_of(request, edits)};
+}
+
+}  // namespace millrace::kafka::port

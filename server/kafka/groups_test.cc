@@ -1,0 +1,303 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Kafka's groups through the port, and the call that the command line uses for them.
+#include "common/base/base64.h"
+#include "common/telemetry/metrics.h"
+#include "proto/controller/kafka_groups.h"
+#include "proto/records/kafka_groups.pb.h"
+#include "server/kafka/testing/port_fixture.h"
+
+namespace millrace::kafka::testing {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using Admin = records::KafkaGroupsRequest;
+
+class KafkaGroups : public PortTest {
+protected:
+    struct Seat {
+        std::string member{};
+        std::int32_t generation = -1;
+    };
+
+    KafkaGroups() { options_.group_delay = 0s; }
+
+    static JoinGroupRequest join_request(const std::string& group, const std::string& member = "") {
+        return {
+            group, 30'000, 60'000, member, {}, "consumer", {{"range", encode_consumer_data(Subscription{{"t"}}, 0)}}};
+    }
+    // Sends the join that follows MEMBER_ID_REQUIRED.
+    void begin_join(Client& client, const std::string& group) {
+        const auto invited = call<JoinGroupResponse>(client, join_request(group));
+        EXPECT_EQ(invited.error_code, Code::kMemberIdRequired);
+        client.send(join_request(group, invited.member_id));
+    }
+    Seat lead(Client& client, const std::string& group) {
+        begin_join(client, group);
+        const auto joined = receive<JoinGroupResponse>(client);
+        const Bytes share = encode_consumer_data(ConsumerAssignment{{{"t", {0, 1}}}}, 0);
+        const SyncGroupRequest sync{group, joined.generation_id,       joined.member_id, {}, {},
+                                    {},    {{joined.member_id, share}}};
+        EXPECT_EQ(call<SyncGroupResponse>(client, sync).assignment, share);
+        return {joined.member_id, joined.generation_id};
+    }
+    Code beat(Client& client, const Seat& seat) {
+        return call<HeartbeatResponse>(client, HeartbeatRequest{"g", seat.generation, seat.member}).error_code;
+    }
+    static OffsetCommitRequest commit_request(const std::string& group, const Seat& seat, std::int64_t offset,
+                                              const std::string& topic = "t", std::int32_t partition = 0) {
+        return {group, seat.generation, seat.member, {}, -1, {{topic, {{partition, offset, -1, "note"}}}}};
+    }
+    Code commit(Client& client, const OffsetCommitRequest& request) {
+        return call<OffsetCommitResponse>(client, request).topics.at(0).partitions.at(0).error_code;
+    }
+    Code commit(Client& client, const std::string& group, std::int64_t offset, const std::string& topic = "t") {
+        return commit(client, commit_request(group, {"", -1}, offset, topic));
+    }
+    OffsetFetchResponse fetch_offset(Client& client, const std::string& group, Version version = kNewest) {
+        return call<OffsetFetchResponse>(client, OffsetFetchRequest{group, {{{"t", {0}}}}}, version);
+    }
+    std::int64_t offset_of(Client& client, const std::string& group) {
+        return fetch_offset(client, group).topics.at(0).partitions.at(0).committed_offset;
+    }
+    Values listed(Client& client, Values states = {}) {
+        Values ids;
+        for (const auto& one : call<ListGroupsResponse>(client, ListGroupsRequest{std::move(states)}).groups)
+            ids.push_back(one.group_id);
+        std::ranges::sort(ids);
+        return ids;
+    }
+    DescribeGroupsResponse::Group described(Client& client, const std::string& group) {
+        return call<DescribeGroupsResponse>(client, DescribeGroupsRequest{{group}}).groups.at(0);
+    }
+    Code remove(Client& client, const std::string& group) {
+        return call<DeleteGroupsResponse>(client, DeleteGroupsRequest{{group}}).results.at(0).error_code;
+    }
+    Client& connect_as(const std::string& user) {
+        Client& client = connect();
+        EXPECT_EQ(log_in(client, user), Code::kNone);
+        return client;
+    }
+    Result<records::KafkaGroups> admin(Admin::Action action, const std::string& group, Admin request = {},
+                                       const std::string& user = "") {
+        request.set_action(action);
+        request.set_scope("kafka");
+        request.set_group(group);
+        rpc::Request sent{std::string{proto::kKafkaGroupsMethod}, request.SerializeAsString(), {}, "10.0.0.1:1"};
+        if (!user.empty()) sent.metadata["authorization"] = "Basic " + to_base64(user + ":secret");
+        MR_TRY(const std::string bytes, call_controller(std::move(sent)));
+        records::KafkaGroups reply;
+        EXPECT_TRUE(reply.ParseFromString(bytes));
+        return reply;
+    }
+};
+
+TEST_P(KafkaGroups, TwoMembersRebalanceAndCommit) {
+    start();
+    Client& first = connect();
+    Client& second = connect();
+    create(first, "t", 2);
+    EXPECT_EQ(call<FindCoordinatorResponse>(first, FindCoordinatorRequest{"g"}).node_id, 7);
+    const Seat old = lead(first, "g");
+    begin_join(second, "g");
+    world_.run_for(1s);
+    EXPECT_EQ(beat(first, old), Code::kRebalanceInProgress);
+    EXPECT_EQ(commit(first, commit_request("g", old, 5)), Code::kNone);
+    const auto led = call<JoinGroupResponse>(first, join_request("g", old.member));
+    const auto followed = receive<JoinGroupResponse>(second);
+    EXPECT_EQ(led.members.size(), 2u);
+    second.send(SyncGroupRequest{"g", followed.generation_id, followed.member_id});
+    world_.run_for(1s);
+    first.send(SyncGroupRequest{
+        "g", led.generation_id, old.member, {}, {}, {}, {{followed.member_id, Bytes::copy_of("share")}}});
+    EXPECT_EQ(as_text(receive<SyncGroupResponse>(second).assignment), "share");
+    EXPECT_EQ(receive<SyncGroupResponse>(first).error_code, Code::kNone);
+    EXPECT_EQ(commit(first, commit_request("g", old, 6)), Code::kIllegalGeneration);
+    EXPECT_EQ(offset_of(second, "g"), 5);
+    EXPECT_EQ(described(first, "g").members.at(0).client_id, "test");
+    EXPECT_EQ(remove(first, "g"), Code::kNonEmptyGroup);
+    EXPECT_EQ(call<LeaveGroupResponse>(first, LeaveGroupRequest{"g", old.member}, 1).error_code, Code::kNone);
+    EXPECT_EQ(call<LeaveGroupResponse>(first, LeaveGroupRequest{"g", old.member}, 1).error_code,
+              Code::kUnknownMemberId);
+    world_.run_for(31s);
+    EXPECT_THAT(listed(first, {"empty"}), ElementsAre("g"));
+    EXPECT_THAT(listed(first, {"Stable"}), IsEmpty());
+    EXPECT_EQ(remove(first, "g"), Code::kNone);
+    EXPECT_EQ(described(first, "g").group_state, "Dead");
+    EXPECT_EQ(remove(first, "g"), Code::kGroupIdNotFound);
+}
+
+TEST_P(KafkaGroups, APowerCutCausesNoRebalanceAndLosesNoCommit) {
+    start();
+    create(connect(), "t", 2);
+    const Seat seat = lead(connect(), "g");
+    for (std::int64_t round = 1; round <= 4; ++round) {
+        Client& client = connect();
+        ASSERT_EQ(beat(client, seat), Code::kNone);
+        ASSERT_EQ(commit(client, commit_request("g", seat, round)), Code::kNone);
+        if (round % 2 == 0) node_.crash();
+        stop();
+        world_.run_for(5min);
+        start();
+        EXPECT_EQ(offset_of(connect(), "g"), round);
+    }
+    EXPECT_FALSE(described(connect(), "g").members.at(0).member_assignment.empty());
+}
+
+TEST_P(KafkaGroups, ARebalanceGoesOnAfterAMove) {
+    start();
+    Client& first = connect();
+    Client& second = connect();
+    create(first, "t");
+    const Seat seat = lead(first, "g");
+    begin_join(second, "g");
+    world_.run_for(1s);
+    serve_containers(false);
+    const auto refused = receive<JoinGroupResponse>(second);
+    EXPECT_EQ(refused.error_code, Code::kNotCoordinator);
+    EXPECT_EQ(beat(first, seat), Code::kNotCoordinator);
+    EXPECT_EQ(commit(first, commit_request("g", seat, 1)), Code::kNotCoordinator);
+    EXPECT_EQ(fetch_offset(first, "g").error_code, Code::kNotCoordinator);
+    EXPECT_EQ(fetch_offset(first, "g", 1).topics.at(0).partitions.at(0).error_code, Code::kNotCoordinator);
+    serve_containers(true);
+    second.send(join_request("g", refused.member_id));
+    EXPECT_EQ(beat(first, seat), Code::kRebalanceInProgress);
+    EXPECT_EQ(call<JoinGroupResponse>(first, join_request("g", seat.member)).members.size(), 2u);
+    EXPECT_EQ(receive<JoinGroupResponse>(second).generation_id, seat.generation + 1);
+}
+
+TEST_P(KafkaGroups, ANewOwnerAnswersNothingUntilItHasLoaded) {
+    start();
+    create(connect(), "t");
+    const Seat seat = lead(connect(), "g");
+    ASSERT_EQ(commit(connect(), commit_request("g", seat, 9)), Code::kNone);
+    stop();
+    start();
+    Client& client = connect();
+    node_.disk().stall(8s);
+    EXPECT_EQ(fetch_offset(client, "g").error_code, Code::kCoordinatorLoadInProgress);
+    EXPECT_EQ(call<ListGroupsResponse>(client, ListGroupsRequest{}).error_code, Code::kCoordinatorLoadInProgress);
+    EXPECT_EQ(beat(client, seat), Code::kCoordinatorNotAvailable);
+    world_.run_for(3s);
+    EXPECT_EQ(beat(client, seat), Code::kNone);
+    EXPECT_EQ(offset_of(client, "g"), 9);
+}
+
+TEST_P(KafkaGroups, AServerStopsWhileAJoinWaits) {
+    start();
+    lead(connect(), "g");
+    begin_join(connect(), "g");
+    world_.run_for(1s);
+    const MonotonicTime began = world_.now();
+    stop();
+    EXPECT_LT(world_.now() - began, 5s);
+}
+
+TEST_P(KafkaGroups, OffsetsBelongToOneTopic) {
+    start();
+    Client& client = connect();
+    EXPECT_EQ(commit(client, "g", 1), Code::kUnknownTopicOrPartition);
+    EXPECT_EQ(offset_of(client, "g"), -1);
+    create(client, "t");
+    create(client, "u");
+    EXPECT_EQ(commit(client, commit_request("g", {"", -1}, 1, "t", 1)), Code::kUnknownTopicOrPartition);
+    EXPECT_EQ(commit(client, std::string(1025, 'g'), 1), Code::kInvalidGroupId);
+    EXPECT_THAT(listed(client), IsEmpty());
+    for (const char* group : {"g", "h"}) ASSERT_EQ(commit(client, group, 3), Code::kNone);
+    ASSERT_EQ(commit(client, "g", 4, "u"), Code::kNone);
+    call<DeleteTopicsResponse>(client, DeleteTopicsRequest{{"t"}});
+    create(client, "t");
+    EXPECT_EQ(offset_of(client, "g"), -1);
+    const auto all = call<OffsetFetchResponse>(client, OffsetFetchRequest{"g"});
+    ASSERT_EQ(all.topics.size(), 1u);
+    EXPECT_EQ(all.topics[0].partitions.at(0).metadata, "note");
+    world_.run_for(30s);
+    EXPECT_THAT(listed(client), ElementsAre("g"));
+    const auto deleted = call<OffsetDeleteResponse>(client, OffsetDeleteRequest{"g", {{"u", {{0}, {1}}}}});
+    EXPECT_EQ(deleted.topics.at(0).partitions.at(1).error_code, Code::kUnknownTopicOrPartition);
+    EXPECT_THAT(call<OffsetFetchResponse>(client, OffsetFetchRequest{"g"}).topics, IsEmpty());
+}
+
+TEST_P(KafkaGroups, AnOlderFeatureLevelStoresNoGroup) {
+    store_options_.level = [] { return kThirdLevel; };
+    start();
+    Client& client = connect();
+    EXPECT_EQ(call<JoinGroupResponse>(client, join_request("g"), 2).error_code, Code::kCoordinatorNotAvailable);
+    EXPECT_THAT(listed(client), IsEmpty());
+}
+
+TEST_P(KafkaGroups, NeedPermissionOnTheGroupAndItsTopics) {
+    set_users({"root:prn::*,READ_UPDATE", "ann:prn::/scope:kafka/reader-group:a*,READ;prn::/scope:kafka/stream:t,READ",
+               "bob:prn::/scope:*/stream:t,READ_UPDATE"});
+    start();
+    Client& root = connect_as("root");
+    Client& ann = connect_as("ann");
+    create(root, "t");
+    create(root, "secret");
+    EXPECT_EQ(commit(ann, "a1", 1), Code::kNone);
+    EXPECT_EQ(commit(ann, "a1", 1, "secret"), Code::kTopicAuthorizationFailed);
+    EXPECT_EQ(commit(ann, "b", 1), Code::kGroupAuthorizationFailed);
+    EXPECT_EQ(commit(connect_as("bob"), "x/stream:t", 1), Code::kGroupAuthorizationFailed);
+    EXPECT_EQ(call<FindCoordinatorResponse>(ann, FindCoordinatorRequest{"b"}).error_code,
+              Code::kGroupAuthorizationFailed);
+    EXPECT_EQ(fetch_offset(ann, "b").error_code, Code::kGroupAuthorizationFailed);
+    for (const char* group : {"a2", "b"}) ASSERT_EQ(commit(root, group, 1, "secret"), Code::kNone);
+    EXPECT_THAT(listed(ann), ElementsAre("a1"));
+    EXPECT_THAT(listed(connect_as("other:root")), IsEmpty());
+    EXPECT_THAT(call<OffsetFetchResponse>(ann, OffsetFetchRequest{"a2"}).topics, IsEmpty());
+    EXPECT_EQ(call<JoinGroupResponse>(ann, join_request("a2")).error_code, Code::kGroupAuthorizationFailed);
+    EXPECT_EQ(described(ann, "a2").error_code, Code::kGroupAuthorizationFailed);
+    EXPECT_EQ(remove(ann, "a2"), Code::kGroupAuthorizationFailed);
+
+    EXPECT_TRUE(admin(Admin::LIST, "").error().is(ErrorCode::kUnauthenticated));
+    EXPECT_EQ(admin(Admin::LIST, "", {}, "ann").value().groups_size(), 1);
+    Admin forwarded;
+    forwarded.set_forwarded(true);
+    EXPECT_TRUE(admin(Admin::DELETE, "a1", forwarded, "ann").error().is(ErrorCode::kPermissionDenied));
+    Admin widened;
+    widened.add_topics()->set_name("secret");
+    EXPECT_TRUE(admin(Admin::RESET, "a1", widened, "ann").error().is(ErrorCode::kPermissionDenied));
+    for (const char* group : {"a2", "b"}) {
+        for (const Admin::Action action : {Admin::DESCRIBE, Admin::RESET, Admin::DELETE})
+            EXPECT_TRUE(admin(action, group, {}, "ann").error().is(ErrorCode::kPermissionDenied));
+    }
+    EXPECT_TRUE(admin(Admin::DELETE, "a1", {}, "ann").ok());
+    EXPECT_THAT(listed(root), ElementsAre("a2", "b"));
+}
+
+TEST_P(KafkaGroups, AnOperatorSeesTheLagAndResetsAnEmptyGroup) {
+    start();
+    Client& client = connect();
+    create(client, "t", 2);
+    produce(client, "t", batch_of({"a", "b", "c", "d"}));
+    const Seat seat = lead(client, "g");
+    ASSERT_EQ(commit(client, commit_request("g", seat, 1)), Code::kNone);
+    const records::KafkaGroup group = admin(Admin::DESCRIBE, "g").value().groups(0);
+    EXPECT_EQ(group.lag(), 3);
+    ASSERT_EQ(group.topics(0).partitions_size(), 2);
+    EXPECT_EQ(group.topics(0).partitions(1).member(), seat.member);
+    EXPECT_EQ(group.topics(0).partitions(1).lag(), -1);
+    world_.run_for(11s);
+    EXPECT_THAT(telemetry::render(), HasSubstr(R"(millrace_groups_lag_records{group="kafka/g",kind="kafka"} 3)"));
+    EXPECT_TRUE(admin(Admin::RESET, "g").error().is(ErrorCode::kFailedPrecondition));
+    EXPECT_TRUE(admin(Admin::RESET, "typo").error().is(ErrorCode::kNotFound));
+    world_.run_for(30s);
+    Admin reset;
+    for (const auto& [to, time_ms, offset] :
+         {std::tuple{Admin::TAIL, 0, 4}, {Admin::HEAD, 0, 0}, {Admin::TIME, 1002, 2}, {Admin::TIME, 5000, 4}}) {
+        reset.set_to(to);
+        reset.set_time_ms(time_ms);
+        EXPECT_EQ(admin(Admin::RESET, "g", reset).value().groups(0).lag(), 4 - offset);
+        EXPECT_EQ(offset_of(client, "g"), offset);
+    }
+    reset.add_topics()->set_name("t");
+    EXPECT_TRUE(admin(Admin::RESET, "new", reset).ok());
+    EXPECT_EQ(offset_of(client, "new"), 4);
+}
+
+INSTANTIATE_TEST_SUITE_P(Loops, KafkaGroups, ::testing::Values(1, 3));
+
+}  // namespace
+}  // namespace millrace::kafka::testing

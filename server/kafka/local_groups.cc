@@ -1,0 +1,339 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/kafka/local_groups.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "common/runtime/at_once.h"
+#include "common/runtime/crossing.h"
+#include "proto/controller/topic_calls.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+using GroupsRequest = records::KafkaGroupsRequest;
+
+// A person gets an unknown lag rather than a long wait.
+constexpr std::chrono::seconds kLagLimit{3};
+constexpr std::chrono::seconds kSweepLagLimit{15};
+// With many groups, a pause lasts this many times as long as the sweep before it.
+constexpr int kPausePerSweep = 10;
+constexpr std::chrono::minutes kSweepPauseMax{2};
+
+void publish_group_lags(const std::vector<std::pair<telemetry::Labels, double>>& series) {
+    telemetry::replace_gauges(
+        "millrace_groups_lag_records",
+        "Records behind the committed offsets of a Kafka group that this node coordinates; all but "
+        "the 1,000 largest lags count as `other`",
+        series);
+}
+
+telemetry::Gauge& group_memory() {
+    return telemetry::gauge("millrace_kafka_groups_memory_bytes", "Estimated memory of the Kafka groups on this node");
+}
+
+records::KafkaGroup::Partition& add_partition(records::KafkaGroup::Topic& topic, std::int32_t index,
+                                              std::int64_t offset) {
+    auto& partition = *topic.add_partitions();
+    partition.set_index(index);
+    partition.set_offset(offset);
+    partition.set_end(-1);
+    partition.set_lag(-1);
+    return partition;
+}
+
+records::KafkaGroup to_record(const groups::GroupKey& key, const groups::Group& group, bool with_members) {
+    const groups::Head& head = group.members().head();
+    records::KafkaGroup record;
+    record.set_scope(key.scope);
+    record.set_id(key.id);
+    record.set_state(std::string{to_string(head.phase)});
+    record.set_protocol_type(head.protocol_type);
+    record.set_protocol(head.protocol);
+    record.set_member_count(static_cast<std::int32_t>(group.members().size()));
+    std::map<std::string, std::map<std::int32_t, std::string>> readers;
+    const DescribeGroupsResponse::Group described =
+        with_members ? group.members().describe() : DescribeGroupsResponse::Group{};
+    for (const auto& member : described.members) {
+        auto& one = *record.add_members();
+        one.set_id(member.member_id);
+        one.set_instance(member.group_instance_id.value_or(""));
+        one.set_client_id(member.client_id);
+        one.set_host(member.client_host.substr(member.client_host.starts_with('/') ? 1 : 0));
+        const auto share = decode_consumer_data<ConsumerAssignment>(member.member_assignment);
+        if (!share || head.protocol_type != groups::kConsumerType) continue;
+        for (const TopicPartitions& topic : share->assigned_partitions) {
+            if (!check_topic_name(topic.topic)) continue;
+            for (const std::int32_t index : topic.partitions) {
+                if (index >= 0 && index < kMaxPartitions) readers[topic.topic][index] = member.member_id;
+            }
+        }
+    }
+    const auto add_topic = [&](std::uint64_t id, groups::TopicOffsets offsets) {
+        auto& topic = *record.add_topics();
+        topic.set_name(offsets.name);
+        topic.set_id(id);
+        std::map<std::int32_t, std::string>& members = readers[offsets.name];
+        for (const auto& [index, member] : members) offsets.partitions.try_emplace(index);
+        for (const auto& [index, offset] : offsets.partitions) {
+            auto& partition = add_partition(topic, index, offset.offset);
+            if (const auto member = members.find(index); member != members.end()) partition.set_member(member->second);
+        }
+        readers.erase(topic.name());
+    };
+    for (const auto& [id, offsets] : group.offsets()) add_topic(id, offsets);
+    while (!readers.empty()) add_topic(0, {readers.begin()->first});
+    return record;
+}
+
+void add_lag(records::KafkaGroup& group, records::KafkaGroup::Topic& topic, const Result<records::Topic>& found) {
+    for (auto& one : *topic.mutable_partitions()) {
+        const auto* const stored =
+            found && one.index() < found->partitions_size() ? &found->partitions(one.index()) : nullptr;
+        if (stored != nullptr) one.set_end(stored->end_offset());
+        if (one.offset() < 0) continue;
+        if (one.end() < 0) {
+            group.set_lag_unknown(true);
+            continue;
+        }
+        one.set_lag(std::max<std::int64_t>(0, one.end() - std::max(one.offset(), stored->start_offset())));
+        group.set_lag(group.lag() + one.lag());
+    }
+}
+
+Error unavailable_groups(const Failure& failure) {
+    return {ErrorCode::kUnavailable,
+            failure.message.empty() ? "a container is moving or loading its Kafka groups; try again" : failure.message,
+            Fate::kUnknown};
+}
+
+}  // namespace
+
+void fit_into_message(records::KafkaGroups& reply) {
+    std::size_t bytes = 0;
+    const auto first_dropped = std::ranges::find_if(reply.groups(), [&](const records::KafkaGroup& one) {
+        return (bytes += one.ByteSizeLong() + 8) > rpc::kMaxMessageBytes / 8 * 7;
+    });
+    if (first_dropped == reply.groups().end()) return;
+    reply.mutable_groups()->erase(first_dropped, reply.groups().end());
+    reply.add_troubles("the list of Kafka's groups is too long; name a scope, or use kafka-consumer-groups.sh");
+}
+
+void LocalGroups::describe_metrics() {
+    publish_group_lags({{{{"group", "other"}, {"kind", "kafka"}}, 0}});
+    (void)group_memory();
+}
+
+void LocalGroups::start() {
+    gate_.spawn(shared_.main.executor, [this] { return sweep(); });
+}
+
+Task<void> LocalGroups::close() {
+    gate_.shut();
+    closing_.notify_all();
+    co_await gate_.close();
+}
+
+Task<Failure> LocalGroups::on_loop(Loop& loop, std::function<Task<Failure>(Visit&)> work) {
+    const Result<Gate::Pass> pass = gate_.enter();
+    if (!pass) co_return Failure{Code::kNotCoordinator};
+    co_return co_await on(loop.runtime.executor, [&]() -> Task<Failure> {
+        Visit visit{loop};
+        Failure failure = co_await work(visit);
+        co_await visit.close();
+        co_return failure;
+    });
+}
+
+Task<Result<void>> LocalGroups::run(groups::GroupKey key, RequestKind kind,
+                                    std::function<Code(groups::Group&, const groups::Context&)> step) {
+    const Loop& any = *shared_.loops.front();
+    const ContainerId place = groups::container_of_group(key, any.shard.containers().size());
+    Code code = Code::kNone;
+    const auto ask = [&](groups::Coordinator& one) {
+        return one.run(key, true,
+                       [&](groups::Group& group, const groups::Context& context) { code = step(group, context); });
+    };
+    if (const Failure failure = co_await on_loop(
+            any.home_of(place), [&](Visit& visit) { return ask_coordinator(visit, place, kind, 0, ask); }))
+        co_return unavailable_groups(failure);
+    const std::string name = "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "'";
+    if (code == Code::kNone) co_return ok();
+    if (code == Code::kGroupIdNotFound) co_return Error{ErrorCode::kNotFound, name + " does not exist"};
+    if (code == Code::kNonEmptyGroup) {
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        name + " has members; stop its consumers, and wait until their sessions have ended"};
+    }
+    co_return Error{ErrorCode::kFailedPrecondition, group_failure(code, key.id).message};
+}
+
+Task<Result<records::Topic>> LocalGroups::describe_topic(std::string scope, std::string name, Deadline deadline) {
+    records::TopicRequest request;
+    request.set_scope(std::move(scope));
+    request.set_topic(std::move(name));
+    request.set_with_offsets(true);
+    auto topic = co_await shared_.control.call<records::Topic>(proto::kDescribeTopicMethod, request.SerializeAsString(),
+                                                               deadline);
+    if (!topic && topic.error().is(ErrorCode::kInUse)) co_return Error{ErrorCode::kNotFound, topic.error().detail()};
+    co_return topic;
+}
+
+Task<void> LocalGroups::add_lags(records::KafkaGroups& all, std::chrono::seconds limit, std::set<Orphan>& orphans) {
+    using Name = std::pair<std::string, std::string>;
+    std::map<Name, Result<records::Topic>> topics;
+    std::vector<Name> names;
+    for (const records::KafkaGroup& group : all.groups()) {
+        for (const auto& topic : group.topics()) {
+            if (topics.try_emplace({group.scope(), topic.name()}).second)
+                names.emplace_back(group.scope(), topic.name());
+        }
+    }
+    const Deadline deadline = Deadline::after(shared_.main.clock, limit);
+    const auto describe = [&](std::size_t index) -> Task<Result<void>> {
+        topics[names[index]] = co_await describe_topic(names[index].first, names[index].second, deadline);
+        co_return ok();
+    };
+    (void)co_await for_each_at_once(shared_.main.executor, names.size(), describe);
+    for (records::KafkaGroup& group : *all.mutable_groups()) {
+        google::protobuf::RepeatedPtrField<records::KafkaGroup::Topic> kept;
+        for (auto& topic : *group.mutable_topics()) {
+            const Result<records::Topic>& found = topics.at({group.scope(), topic.name()});
+            if (found ? topic.id() == 0 || topic.id() == found->id() : !found.error().is(ErrorCode::kNotFound)) {
+                add_lag(group, topic, found);
+                kept.Add(std::move(topic));
+            } else {
+                orphans.emplace(group.scope(), group.id(), topic.id());
+            }
+        }
+        group.mutable_topics()->Swap(&kept);
+    }
+}
+
+Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans) {
+    const Permits::Permit turn = co_await listings_.take();
+    records::KafkaGroups all;
+    const auto add = [&](const groups::GroupKey& key, const groups::Group& group) {
+        *all.add_groups() = to_record(key, group, false);
+    };
+    for (Loop* const loop : shared_.loops) {
+        if (const Failure failure =
+                co_await on_loop(*loop, [&](Visit& visit) { return visit_loop_groups(visit, scope, add); }))
+            all.add_troubles(unavailable_groups(failure).detail());
+    }
+    co_await add_lags(all, limit, orphans);
+    for (records::KafkaGroup& group : *all.mutable_groups()) {
+        for (auto& topic : *group.mutable_topics()) topic.clear_partitions();
+    }
+    co_return all;
+}
+
+Task<Result<records::KafkaGroups>> LocalGroups::find_time(GroupsRequest request) {
+    records::KafkaGroups reply;
+    records::KafkaGroup& group = *reply.add_groups();
+    co_await shared_.topics.refresh();
+    for (const auto& asked : request.topics()) {
+        MR_CO_TRY_VOID(check_topic_name(asked.name()));
+        MR_CO_TRY(const TopicHandle topic, co_await shared_.topics.find(request.scope(), asked.name()));
+        auto& answer = *group.add_topics();
+        answer.set_id(topic->id);
+        for (std::size_t index = 0; index < topic->partitions.size(); ++index) {
+            const Topic::Partition& partition = topic->partitions[index];
+            const auto find = [&](Visit& visit) -> Task<Failure> {
+                const ContainerHandle container = visit.find(partition.container);
+                if (!container) co_return Failure{};
+                const topics::Found found =
+                    co_await topics::Partitions::find_time(container, partition.name, request.time_ms());
+                if (found.status == topics::Status::kOk &&
+                    !co_await visit.settle(container, found.depends_on, Deadline::after(visit.clock(), kLagLimit)))
+                    add_partition(answer, static_cast<std::int32_t>(index),
+                                  found.offset < 0 ? found.end_offset : found.offset);
+                co_return Failure{};
+            };
+            (void)co_await on_loop(shared_.loops.front()->home_of(partition.container), find);
+        }
+    }
+    co_return reply;
+}
+
+Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    if (shared_.loops.empty()) co_return unavailable_groups({});
+    if (request.action() == GroupsRequest::FIND_TIME) co_return co_await find_time(std::move(request));
+    std::set<Orphan> orphans;
+    records::KafkaGroups reply;
+    if (request.action() == GroupsRequest::LIST) {
+        reply = co_await list(request.scope(), kLagLimit, orphans);
+        fit_into_message(reply);
+        co_return reply;
+    }
+    const groups::GroupKey key{request.scope(), request.group()};
+    if (request.action() == GroupsRequest::DELETE) {
+        MR_CO_TRY_VOID(co_await run(key, RequestKind::kFrees,
+                                    [](groups::Group& group, const groups::Context&) { return group.remove(); }));
+        co_return reply;
+    }
+    std::vector<groups::OffsetEdit> edits;
+    for (const auto& topic : request.topics()) {
+        MR_CO_TRY_VOID(check_topic_name(topic.name()));
+        for (const auto& one : topic.partitions()) {
+            if (one.index() >= 0) edits.push_back({topic.name(), {topic.id(), one.index()}, {one.offset()}});
+        }
+    }
+    const bool resets = request.action() == GroupsRequest::RESET;
+    const auto step = [&](groups::Group& group, const groups::Context& context) {
+        if (resets) {
+            // A trial on a copy keeps a reset from ending halfway.
+            groups::Group trial = group;
+            if (trial.commit({}, edits, context) != Code::kNone) return Code::kNonEmptyGroup;
+            for (const groups::OffsetEdit& edit : edits) {
+                if (edit.code != Code::kNone) return edit.code;
+            }
+            group = std::move(trial);
+        }
+        *reply.add_groups() = to_record(key, group, true);
+        return group.exists() || (resets && !edits.empty()) ? Code::kNone : Code::kGroupIdNotFound;
+    };
+    MR_CO_TRY_VOID(co_await run(key, resets ? RequestKind::kAdds : RequestKind::kOther, step));
+    co_await add_lags(reply, kLagLimit, orphans);
+    co_return reply;
+}
+
+Task<void> LocalGroups::sweep() {
+    Clock& clock = shared_.main.clock;
+    std::set<Orphan> suspects;
+    for (std::chrono::nanoseconds pause = kSweepEvery; !gate_.closed();) {
+        co_await closing_.wait_until(clock, clock.now() + pause);
+        if (gate_.closed()) co_return;
+        const MonotonicTime began = clock.now();
+        std::set<Orphan> orphans;
+        const records::KafkaGroups all = co_await list("", kSweepLagLimit, orphans);
+        // Two sweeps must agree, because this node may read the metadata from a server that lags.
+        for (const auto& [scope, id, topic_id] : orphans) {
+            if (!suspects.contains({scope, id, topic_id})) continue;
+            const auto forget = [topic = topic_id](groups::Group& group, const groups::Context&) {
+                group.forget_topic(topic);
+                return Code::kNone;
+            };
+            if (!co_await run({scope, id}, RequestKind::kFrees, forget)) break;
+        }
+        suspects = std::move(orphans);
+
+        std::vector<std::pair<telemetry::Labels, double>> series;
+        for (const records::KafkaGroup& group : all.groups()) {
+            if (group.lag_unknown() || group.topics().empty()) continue;
+            series.push_back({{{"group", group.scope() + "/" + escaped_group_id(group.id())}, {"kind", "kafka"}},
+                              static_cast<double>(group.lag())});
+        }
+        std::ranges::sort(series, std::greater{}, [](const auto& one) { return one.second; });
+        double others = 0;
+        for (; series.size() > kSeriesMax; series.pop_back()) others += series.back().second;
+        if (others > 0) series.push_back({{{"group", "other"}, {"kind", "kafka"}}, others});
+        publish_group_lags(series);
+        group_memory().set(static_cast<double>(shared_.group_budget.used()));
+        pause =
+            std::clamp<std::chrono::nanoseconds>(kPausePerSweep * (clock.now() - began), kSweepEvery, kSweepPauseMax);
+    }
+}
+
+}  // namespace millrace::kafka::port

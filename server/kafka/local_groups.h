@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Shows and changes the groups that this node coordinates, and checks no permission. At intervals it also loads the
+// groups of new containers, publishes their lag, and drops the offsets of deleted topics.
+// Thread rule: the main loop. Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <set>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "common/runtime/gate.h"
+#include "common/runtime/permits.h"
+#include "proto/records/kafka_groups.pb.h"
+#include "proto/records/topic_calls.pb.h"
+#include "server/kafka/coordinators.h"
+
+namespace millrace::kafka::port {
+
+class LocalGroups {
+public:
+    static constexpr std::chrono::seconds kSweepEvery{10};
+    // Only this many groups, the furthest behind, have a series of their own.
+    static constexpr std::size_t kSeriesMax = 1000;
+
+    explicit LocalGroups(Shared& shared) : shared_{shared} {}
+    void start();
+    Task<void> close();
+
+    // Errors: kNotFound; kFailedPrecondition (the group has members, or is full); kUnavailable.
+    Task<Result<records::KafkaGroups>> answer(records::KafkaGroupsRequest request);
+    // Returns a topic with the offsets of its partitions. Errors: kNotFound; others are transient.
+    Task<Result<records::Topic>> describe_topic(std::string scope, std::string name, Deadline deadline);
+
+    static void describe_metrics();
+
+private:
+    // The scope, the group and the id of a deleted topic.
+    using Orphan = std::tuple<std::string, std::string, std::uint64_t>;
+
+    Task<Failure> on_loop(Loop& loop, std::function<Task<Failure>(Visit&)> work);
+    // `step` returns the group's answer.
+    Task<Result<void>> run(groups::GroupKey key, RequestKind kind,
+                           std::function<Code(groups::Group&, const groups::Context&)> step);
+    Task<records::KafkaGroups> list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans);
+    // Leaves out deleted topics, and adds them to `orphans`.
+    Task<void> add_lags(records::KafkaGroups& all, std::chrono::seconds limit, std::set<Orphan>& orphans);
+    Task<Result<records::KafkaGroups>> find_time(records::KafkaGroupsRequest request);
+    Task<void> sweep();
+
+    Shared& shared_;
+    Permits listings_{2};  // each copies all offsets
+    Signal closing_;
+    Gate gate_;
+};
+
+// Drops groups from the end until the reply fits into a message, and says so.
+void fit_into_message(records::KafkaGroups& reply);
+
+}  // namespace millrace::kafka::port

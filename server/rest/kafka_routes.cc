@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The routes that show, reset and delete Kafka's groups.
+#include <algorithm>
+#include <utility>
+
+#include "common/base/text.h"
+#include "common/model/topic.h"
+#include "server/frontend/kafka_groups.h"
+#include "server/os/wall_time.h"
+#include "server/rest/routes.h"
+
+namespace millrace::server::rest {
+namespace {
+
+using KafkaRequest = records::KafkaGroupsRequest;
+
+// The id is in the query, because it may be any text, such as "..".
+Result<KafkaRequest> kafka_request(const Call& call, KafkaRequest::Action action) {
+    if (!call.query.contains("group")) return bad_input("the query needs the parameter 'group'");
+    MR_TRY_VOID(check_user_name("scope", call.scope()));
+    KafkaRequest request;
+    request.set_action(action);
+    request.set_scope(call.scope());
+    request.set_group(call.text("group"));
+    return request;
+}
+
+}  // namespace
+
+Answer search_kafka_groups(Call& call) {
+    MR_CO_TRY(const std::int64_t offset, call.number("offset", 0, kAnyNumber, 0));
+    MR_CO_TRY(const std::int64_t limit, call.number("limit", 0, 500, 50));
+    KafkaRequest request;
+    std::string stream;
+    if (!call.text("scope").empty()) {
+        MR_CO_TRY_VOID(check_internal_name("scope", call.text("scope")));
+        request.set_scope(call.text("scope"));
+    }
+    if (!call.text("stream").empty()) {
+        MR_CO_TRY(const StreamName name, StreamName::parse(call.text("stream")));
+        request.set_scope(name.scope);
+        stream = name.stream;
+    }
+    MR_CO_TRY(const records::KafkaGroups list, co_await ask_kafka_groups(call.client.controller, std::move(request)));
+    const std::string search = lower_case(call.text("search"));
+    const auto is_stream = [&](const auto& topic) { return stream_of_topic(topic.name()) == stream; };
+    Json groups = Json::array();
+    std::int64_t total = 0;
+    for (const records::KafkaGroup& group : list.groups()) {
+        if (lower_case(group.scope() + "/" + group.id()).find(search) == std::string::npos) continue;
+        if (!stream.empty() && std::ranges::none_of(group.topics(), is_stream)) continue;
+        if (total++ >= offset && std::ssize(groups) < limit) groups.push_back(kafka_group_as_json(group, false));
+    }
+    const std::vector<std::string> troubles{list.troubles().begin(), list.troubles().end()};
+    co_return json_reply({{"total", total}, {"groups", std::move(groups)}, {"troubles", troubles}});
+}
+
+Answer get_kafka_group(Call& call) {
+    MR_CO_TRY(KafkaRequest request, kafka_request(call, KafkaRequest::DESCRIBE));
+    MR_CO_TRY(const records::KafkaGroups reply, co_await ask_kafka_groups(call.client.controller, std::move(request)));
+    co_return json_reply(kafka_group_as_json(reply.groups(0), true));
+}
+
+Answer delete_kafka_group(Call& call) {
+    MR_CO_TRY(KafkaRequest request, kafka_request(call, KafkaRequest::DELETE));
+    MR_CO_TRY_VOID(co_await ask_kafka_groups(call.client.controller, std::move(request)));
+    co_return no_content();
+}
+
+Answer reset_kafka_group(Call& call) {
+    MR_CO_TRY(KafkaRequest request, kafka_request(call, KafkaRequest::RESET));
+    MR_CO_TRY(const std::string to, text_in(call.body, "to"));
+    // A field that seems to narrow the reset must not be ignored.
+    if (call.body.size() > 1) co_return bad_input("the body can only have the field 'to'");
+    request.set_to(to == "head" ? KafkaRequest::HEAD : to == "tail" ? KafkaRequest::TAIL : KafkaRequest::TIME);
+    if (request.to() == KafkaRequest::TIME) {
+        const Result<ParsedTime> time = parse_time(to, Instant{std::chrono::milliseconds{call.now_ms()}});
+        if (!time) co_return bad_input("to must be head, tail or a time: " + time.error().detail());
+        request.set_time_ms(std::chrono::floor<std::chrono::milliseconds>(time->time.time_since_epoch()).count());
+    }
+    MR_CO_TRY(const records::KafkaGroups reply, co_await ask_kafka_groups(call.client.controller, std::move(request)));
+    co_return json_reply(kafka_group_as_json(reply.groups(0), true));
+}
+
+}  // namespace millrace::server::rest
