@@ -264,6 +264,18 @@ TEST_F(CoordinatorTest, RefusesToServeWithoutItsStateAndLoadsOnceItIsBack) {
     EXPECT_EQ(offset_of("g"), 1);
 }
 
+TEST_F(CoordinatorTest, AReaderNamesThePlaceOfADamagedChange) {
+    commit("g", 1);
+    const std::string place = "offset " + std::to_string(group_log().end());
+    const container::WriterHandle writer = container->setup_append(kGroupSegment, container::writer_id(1)).handle;
+    for (const auto& [number, bytes] : {std::pair{1, "cut"}, {2, " and then malformed"}}) {
+        ASSERT_TRUE(commits(append(writer, number, bytes).depends_on));
+        const Result<void> read = world.run([&] { return read_changes(*container, [](const Change&) {}); });
+        ASSERT_TRUE(!read && read.error().is(ErrorCode::kCorrupt));
+        EXPECT_NE(read.error().to_string().find(place), std::string::npos);
+    }
+}
+
 TEST(GroupPlacement, NeverChanges) { EXPECT_EQ(container_of_group({"kafka", "orders"}, 1024).number(), 608u); }
 
 }  // namespace

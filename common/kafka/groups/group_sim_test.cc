@@ -127,6 +127,8 @@ private:
         const std::size_t index = random_.between(0, kModelPartitions);
         if (!one.owned[index] || random_.one_in(4)) return react(one, group_.members().heartbeat(one.claim, now_));
         OffsetEdit edit{"t", {1, static_cast<std::int32_t>(index)}, {++last_offset_}};
+        const Claim delayed{one.claim.member, one.claim.instance, one.claim.generation - 1};
+        require(group_.commit(delayed, {&edit, 1}, context()) != Code::kNone, "an old generation has committed");
         const Code code = group_.commit(one.claim, {&edit, 1}, context());
         if (code == Code::kNone) {
             Committed& last = committed_[index];
@@ -184,21 +186,35 @@ private:
         return false;
     }
 
+    void check_generation(const std::vector<Reply>& replies) {
+        const Head& head = group_.members().head();
+        if (head.phase == Phase::kEmpty || head.phase == Phase::kJoining) return;
+        if (std::exchange(generation_, head.generation) == head.generation)
+            return require(group_.members().size() == generation_size_, "the members have changed within a generation");
+        generation_size_ = group_.members().size();
+        std::set<std::string> answered;
+        for (const Reply& reply : replies) {
+            if (const auto* const joined = std::get_if<JoinGroupResponse>(&reply.message))
+                answered.insert(joined->member_id);
+        }
+        std::set<std::string> instances;
+        for (const auto& one : group_.members().describe().members) {
+            if (one.group_instance_id)
+                require(instances.insert(*one.group_instance_id).second, "an instance has two members");
+            else
+                require(answered.contains(one.member_id), "a generation has a member that has not joined it");
+        }
+    }
+
     void finish_step() {
         if (Change change = group_.take_change(); !change.is_empty()) {
             change.key = {"s", "g"};
             encode_change(change, log_);
         }
-        for (const Reply& reply : group_.members().take_replies()) {
+        const std::vector<Reply> replies = group_.members().take_replies();
+        check_generation(replies);
+        for (const Reply& reply : replies) {
             require(open_.erase(reply.ticket) == 1, "a request has two replies");
-            const auto* const joined = std::get_if<JoinGroupResponse>(&reply.message);
-            if (joined != nullptr && !joined->members.empty()) {
-                std::set<std::string> instances;
-                for (const auto& one : joined->members) {
-                    require(!one.group_instance_id || instances.insert(*one.group_instance_id).second,
-                            "an instance has two members");
-                }
-            }
             const auto one = std::ranges::find(consumers_, reply.ticket, &Consumer::ticket);
             if (one == consumers_.end()) continue;
             one->ticket = 0;
@@ -252,6 +268,8 @@ private:
     std::set<Ticket> open_;
     std::array<Committed, kModelPartitions> committed_;
     std::set<std::string> fenced_;
+    std::int32_t generation_ = 0;
+    std::size_t generation_size_ = 0;
     std::int64_t last_offset_ = 0;
     std::string fault_;
 };
