@@ -8,5 +8,5 @@ millrace_library(kafka_port
   USES auth base container coordinator kafka kafka_batch kafka_groups limits model proto rpc runtime store telemetry tls topics transport
   UNOPTIMIZED configs group_admin metadata offsets topic_changes)
 add_subdirectory(testing)
-millrace_test(kafka_port SOURCES access_test.cc admin_test.cc groups_test.cc records_test.cc session_test.cc
+millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc groups_test.cc records_test.cc session_test.cc
   USES kafka_port_testing LABELS sim)

@@ -23,7 +23,7 @@ constexpr std::uint16_t kKafkaPort = 9092;
 
 }  // namespace
 
-struct PortTest::Process {
+struct PortRig::Process {
     Runtime runtime;
     sim::SimLoops loops;
     auth::TokenAuthority tokens{runtime.clock};
@@ -36,7 +36,7 @@ struct PortTest::Process {
     std::unique_ptr<controller::Controller> controller{};
 };
 
-PortTest::PortTest() {
+PortRig::PortRig(std::size_t loops, std::uint64_t seed) : world_{seed}, loops_{loops} {
     store_options_.data_directory = "/data";
     store_options_.containers = kContainers;
     store_options_.cache_bytes = 64 << 20;
@@ -48,14 +48,14 @@ PortTest::PortTest() {
     };
 }
 
-PortTest::~PortTest() { stop(); }
+PortRig::~PortRig() { stop(); }
 
-void PortTest::start() {
-    process_.reset(new Process{node_.runtime(), {world_, node_.runtime(), GetParam() - 1, world_.fork_seed()}});
+void PortRig::start() {
+    process_.reset(new Process{node_.runtime(), {world_, node_.runtime(), loops_ - 1, world_.fork_seed()}});
     world_.run([this] { return on(process_->runtime.executor, [this] { return start_process(); }); }).value();
 }
 
-Task<Result<void>> PortTest::start_process() {
+Task<Result<void>> PortRig::start_process() {
     Process& process = *process_;
     Disk& disk = process.runtime.disk;
     MR_CO_TRY_VOID(co_await disk.create_directories(store_options_.data_directory));
@@ -92,7 +92,7 @@ Task<Result<void>> PortTest::start_process() {
     co_return ok();
 }
 
-void PortTest::stop() {
+void PortRig::stop() {
     if (!process_) return;
     world_.run([this]() -> Task<void> {
         co_await process_->controller->close(Deadline::after(process_->runtime.clock, 1s));
@@ -106,76 +106,76 @@ void PortTest::stop() {
     process_.reset();
 }
 
-void PortTest::set_users(const std::vector<std::string>& lines) {
+void PortRig::set_users(const std::vector<std::string>& lines) {
     users_.clear();
     const std::string hash = auth::PasswordHash::of("secret", 1).to_string();
     for (std::string line : lines) users_ += line.insert(line.find(':'), ":" + hash) + "\n";
     if (process_) process_->authenticator.set_users(auth::Users::parse(users_).value());
 }
 
-segmentstore::SegmentStore& PortTest::store() { return *process_->store; }
+segmentstore::SegmentStore& PortRig::store() { return *process_->store; }
 
-Result<std::string> PortTest::call_controller(rpc::Request request) {
+Result<std::string> PortRig::call_controller(rpc::Request request) {
     return world_.run(
         [&] { return on(process_->runtime.executor, [&] { return process_->local_calls.call(request); }); });
 }
 
-void PortTest::serve_containers(bool here) {
+void PortRig::serve_containers(bool here) {
     for (std::uint32_t number = 0; number < kContainers; ++number) store().serve(ContainerId{number}, here);
     world_.run_for(1s);
 }
 
-void PortTest::pause_containers(bool paused) {
+void PortRig::pause_containers(bool paused) {
     for (std::uint32_t number = 0; number < kContainers; ++number) store().set_paused(ContainerId{number}, paused);
     world_.run_for(1s);
 }
 
-Client& PortTest::connect() {
+Client& PortRig::connect() {
     return *clients_.emplace_back(
         world_.run([this] { return Client::connect(client_node_.runtime(), {"server", kKafkaPort}); }).value());
 }
 
-Code PortTest::log_in(Client& client, const std::string& user, const std::string& password) {
+Code PortRig::log_in(Client& client, const std::string& user, const std::string& password) {
     EXPECT_EQ(call<SaslHandshakeResponse>(client, SaslHandshakeRequest{"PLAIN"}).error_code, Code::kNone);
     const SaslAuthenticateRequest request{Bytes::copy_of('\0' + user + '\0' + password)};
     return call<SaslAuthenticateResponse>(client, request).error_code;
 }
 
-bool PortTest::ends(Client& client) {
+bool PortRig::ends(Client& client) {
     return !world_.run([&client] { return client.receive_frame(); }, 20min);
 }
 
-CreateTopicsResponse::Topic PortTest::create(Client& client, const std::string& topic, std::int32_t partitions,
-                                             std::vector<ConfigValue> configs) {
+CreateTopicsResponse::Topic PortRig::create(Client& client, const std::string& topic, std::int32_t partitions,
+                                            std::vector<ConfigValue> configs) {
     const CreateTopicsRequest request{{{topic, partitions, 3, {}, std::move(configs)}}};
     return call<CreateTopicsResponse>(client, request).topics.at(0);
 }
 
-MetadataResponse::Topic PortTest::look_up(Client& client, const std::string& topic, bool may_create) {
+MetadataResponse::Topic PortRig::look_up(Client& client, const std::string& topic, bool may_create) {
     const MetadataRequest request{std::vector<MetadataRequest::Topic>{{.name = topic}}, may_create};
     return call<MetadataResponse>(client, request).topics.at(0);
 }
 
-ProduceResponse::Partition PortTest::acknowledgement(Client& client) {
+ProduceResponse::Partition PortRig::acknowledgement(Client& client) {
     return receive<ProduceResponse>(client).responses.at(0).partition_responses.at(0);
 }
 
-ProduceResponse::Partition PortTest::produce(Client& client, const std::string& topic, Bytes batch,
-                                             std::int32_t partition) {
+ProduceResponse::Partition PortRig::produce(Client& client, const std::string& topic, Bytes batch,
+                                            std::int32_t partition) {
     client.send(produce_request(topic, partition, std::move(batch)));
     return acknowledgement(client);
 }
 
-FetchResponse::Partition PortTest::fetch(Client& client, const FetchRequest& request) {
+FetchResponse::Partition PortRig::fetch(Client& client, const FetchRequest& request) {
     return call<FetchResponse>(client, request).responses.at(0).partitions.at(0);
 }
 
-ListOffsetsResponse::Partition PortTest::list_offset(Client& client, const std::string& topic, std::int64_t timestamp) {
+ListOffsetsResponse::Partition PortRig::list_offset(Client& client, const std::string& topic, std::int64_t timestamp) {
     const ListOffsetsRequest request{.topics = {{topic, {{.timestamp = timestamp}}}}};
     return call<ListOffsetsResponse>(client, request).topics.at(0).partitions.at(0);
 }
 
-Values PortTest::read_all(Client& client, const std::string& topic, std::int32_t partition) {
+Values PortRig::read_all(Client& client, const std::string& topic, std::int32_t partition) {
     Values values;
     for (;;) {
         const auto fetched = fetch(client, fetch_request(topic, partition, std::ssize(values)));

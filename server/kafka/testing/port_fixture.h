@@ -26,13 +26,12 @@ namespace millrace::kafka::testing {
 using namespace std::chrono_literals;
 using Values = std::vector<std::string>;
 
-// The parameter is the number of event loops.
-class PortTest : public ::testing::TestWithParam<std::size_t> {
+class PortRig {
 protected:
     static constexpr std::uint32_t kContainers = 4;
 
-    PortTest();
-    ~PortTest() override;
+    PortRig(std::size_t loops, std::uint64_t seed);
+    ~PortRig();
 
     // Set the options, the users and the limits first.
     void start();
@@ -73,7 +72,7 @@ protected:
     // Reads a partition to its end, and checks that the offsets count from 0.
     Values read_all(Client& client, const std::string& topic, std::int32_t partition = 0);
 
-    sim::World world_{1};
+    sim::World world_;
     sim::Node& node_ = world_.add_node("server");
     sim::Node& client_node_ = world_.add_node("client");
     metadata::MemoryMetadataStore metadata_{world_.clock()};
@@ -86,9 +85,16 @@ private:
 
     Task<Result<void>> start_process();
 
+    const std::size_t loops_;
     std::string users_;
     std::unique_ptr<Process> process_;
     std::list<std::unique_ptr<Client>> clients_;
+};
+
+// The parameter is the number of event loops.
+class PortTest : public ::testing::TestWithParam<std::size_t>, protected PortRig {
+protected:
+    PortTest() : PortRig{GetParam(), 1} {}
 };
 
 }  // namespace millrace::kafka::testing
