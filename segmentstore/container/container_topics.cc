@@ -130,7 +130,8 @@ ProduceOutcome Container::produce(std::string_view name, const CheckedBatch& bat
     const Result<FrameHead> frame = parse_frame(head.view());
     if (const char* problem = batch_problem(frame)) return {.status = Status::kInvalidArgument, .problem = problem};
 
-    const auto [sequence, first] = partition->check(*frame);
+    auto [sequence, first] = partition->check(*frame);
+    if (sequence == SequenceCheck::kUnknownProducer && batch.is_oldest_open) sequence = SequenceCheck::kNext;
     if (sequence == SequenceCheck::kDuplicate) {
         // The original may still be on its way to the log.
         const Lsn original = MR_MUTANT("topics.duplicate_does_not_wait") ? Lsn{} : topics.newest;

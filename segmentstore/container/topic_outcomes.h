@@ -15,6 +15,8 @@ namespace millrace::container {
 struct CheckedBatch {
     Bytes bytes;
     std::int64_t event_bytes = 0;  // eight for each record, plus the sizes of the values
+    // The producer has no earlier batch open, so a partition that does not know it takes any sequence number.
+    bool is_oldest_open = false;
 };
 
 // kOk: the partition has the batch, also if `sequence` is kDuplicate. kConditionFailed: see `sequence`.

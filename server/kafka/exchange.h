@@ -16,6 +16,7 @@
 #include "common/kafka/messages/codec.h"
 #include "segmentstore/store/connection_limits.h"
 #include "server/kafka/login.h"
+#include "server/kafka/refused_batches.h"
 #include "server/kafka/visit.h"
 
 namespace millrace::kafka::port {
@@ -33,6 +34,7 @@ public:
         Login& login;
         segmentstore::ConnectionLimits& limits;
         Signal& changed;
+        RefusedBatches& refused;
     };
     using Work = std::function<Task<void>(Visit&)>;
 
@@ -44,6 +46,7 @@ public:
     // REQUIRES: the call needs a login.
     const Caller& caller() const { return *caller_; }
     Login& login() const { return home_.login; }
+    RefusedBatches& refused_batches() const { return home_.refused; }
     Loop& loop() const { return home_.loop; }
     Shared& shared() const { return home_.loop.shared; }
     Clock& clock() const { return home_.loop.runtime.clock; }

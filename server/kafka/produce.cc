@@ -37,6 +37,7 @@ private:
         container::CheckedBatch checked;
         std::int32_t records = 0;
         std::int64_t log_append_time = -1;
+        std::optional<RefusedBatches::Batch> numbered{};  // set for an idempotent producer
         container::ProduceOutcome outcome{};
         ContainerHandle container{};  // set between admit() and settle(), which both run on its loop
     };
@@ -74,7 +75,11 @@ Task<ProduceResponse> Production::run(ProduceRequest request) {
         for (auto& partition : topic.partition_data) {
             response.responses.back().partition_responses.push_back({partition.index});
             if (!targets_.emplace_back(found, partition.index).failure) bytes += partition.records.bytes.size();
-            batches_.push_back({{std::exchange(partition.records.bytes, {})}});
+            Batch& batch = batches_.emplace_back(Batch{{std::exchange(partition.records.bytes, {})}});
+            const Result<BatchHeader> header = read_batch_header(batch.checked.bytes);
+            if (!header || !header->has_producer()) continue;
+            batch.numbered.emplace(response.responses.back().name, partition.index, *header);
+            batch.checked.is_oldest_open = exchange_.refused_batches().is_repeat_of_lowest(*batch.numbered);
         }
     }
     if (acks_ < -1 || acks_ > 1) fail_all({Code::kInvalidRequiredAcks, "acks must be -1, 0 or 1"});
@@ -92,7 +97,14 @@ Task<ProduceResponse> Production::run(ProduceRequest request) {
 
     const std::vector<Group> groups = group_by_loop(exchange_, targets_);
     co_await visit_groups(exchange_, groups, std::bind_front(&Production::admit, this));
-    for (Batch& batch : batches_) batch.checked = {};
+    for (std::size_t place = 0; place < batches_.size(); ++place) {
+        Batch& batch = batches_[place];
+        batch.checked = {};
+        if (batch.numbered && targets_[place].failure)
+            exchange_.refused_batches().note_refused(*batch.numbered, exchange_.clock().now());
+        else if (batch.numbered)
+            exchange_.refused_batches().note_admitted(*batch.numbered);
+    }
     if (acks_ != 0) {
         exchange_.let_next_begin();
         co_await visit_groups(exchange_, groups, std::bind_front(&Production::settle, this));
@@ -228,8 +240,10 @@ Failure Production::append(const ContainerHandle& container, const Target& targe
         case container::Status::kConditionFailed:
             if (outcome.sequence == container::SequenceCheck::kOldEpoch)
                 return {Code::kInvalidProducerEpoch, "the producer has written with a newer epoch"};
-            // This includes an unknown producer, whose first batch was refused. UNKNOWN_PRODUCER_ID would make it
-            // number its batches anew instead of repeating that one.
+            // Every client repeats the batch after this code, and librdkafka gives up after those about sequences.
+            if (outcome.sequence == container::SequenceCheck::kUnknownProducer)
+                return {Code::kNotLeaderOrFollower,
+                        "the partition lacks the producer's earlier batches; repeat the oldest"};
             return {Code::kOutOfOrderSequenceNumber, "the batch does not follow the producer's last one"};
         case container::Status::kNoSuchSegment:
             return no_partition();

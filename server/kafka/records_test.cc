@@ -110,7 +110,7 @@ TEST_P(KafkaRecords, StoresAnIdempotentProducersBatchOnceAcrossARestart) {
         return batch_of({std::to_string(sequence)},
                         {.producer_id = id, .producer_epoch = epoch, .base_sequence = sequence});
     };
-    EXPECT_EQ(produce(*client_, "t", batch(1)).error_code, Code::kOutOfOrderSequenceNumber);
+    EXPECT_EQ(produce(*client_, "t", batch(1)).error_code, Code::kNotLeaderOrFollower);
     EXPECT_EQ(produce(*client_, "t", batch(0)).base_offset, 0);
     EXPECT_EQ(produce(*client_, "t", batch(1)).base_offset, 1);
     node_.crash();
@@ -123,6 +123,31 @@ TEST_P(KafkaRecords, StoresAnIdempotentProducersBatchOnceAcrossARestart) {
     EXPECT_EQ(read_all(client, "t"), (Values{"0", "1"}));
     EXPECT_GT(call<InitProducerIdResponse>(client, InitProducerIdRequest{}).producer_id, id);
     EXPECT_EQ(call<InitProducerIdResponse>(client, InitProducerIdRequest{"name"}).producer_id, -1);
+}
+
+TEST_P(KafkaRecords, LetsAnUnknownProducerGoOnOnlyFromItsOldestOpenBatch) {
+    const auto send = [this](std::int32_t sequence) {
+        const BatchHeader header{.producer_id = 9, .producer_epoch = 0, .base_sequence = sequence};
+        return produce(*client_, "t", batch_of({std::to_string(sequence)}, header)).error_code;
+    };
+    // The first batch is refused each time, so no number of tries may store the second.
+    for (int round = 0; round < 3; ++round) {
+        serve_containers(false);
+        EXPECT_EQ(send(0), Code::kNotLeaderOrFollower);
+        serve_containers(true);
+        EXPECT_EQ(send(1), Code::kNotLeaderOrFollower);
+    }
+    for (const std::int32_t sequence : {0, 1}) EXPECT_EQ(send(sequence), Code::kNone);
+
+    ASSERT_EQ(call<DeleteTopicsResponse>(*client_, DeleteTopicsRequest{{"t"}}).responses.at(0).error_code, Code::kNone);
+    ASSERT_EQ(create(*client_, "t").error_code, Code::kNone);
+    for (const std::int32_t sequence : {2, 3, 3}) EXPECT_EQ(send(sequence), Code::kNotLeaderOrFollower);
+    for (const std::int32_t sequence : {2, 3, 2}) EXPECT_EQ(send(sequence), Code::kNone);
+    stop();
+    start();
+    client_ = &connect();
+    EXPECT_EQ(send(3), Code::kNone);
+    EXPECT_EQ(read_all(*client_, "t"), (Values{"2", "3"}));
 }
 
 TEST_P(KafkaRecords, FindsOffsetsByTheRecordsOwnTimestamps) {

@@ -44,6 +44,7 @@ private:
     Gate gate_;
     Login login_{loop_, connection_};
     segmentstore::ConnectionLimits limits_{loop_.shard.pressure(), [] {}, *this, gate_};
+    RefusedBatches refused_;
     std::deque<Exchange> exchanges_;  // whose replies are not queued yet, oldest first
     bool is_stopped_ = false;
     bool is_ending_ = false;
