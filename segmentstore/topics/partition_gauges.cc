@@ -8,6 +8,7 @@
 
 #include "common/base/mutex.h"
 #include "segmentstore/state/partitions.h"
+#include "segmentstore/topics/cleaner_shared.h"
 
 namespace millrace::topics {
 
@@ -19,6 +20,31 @@ struct ShownOffsets {
     std::int64_t start = 0;
     std::int64_t end = 0;
 };
+
+void publish_offsets(const std::vector<ShownOffsets>& all) {
+    std::vector<std::pair<telemetry::Labels, double>> starts;
+    std::vector<std::pair<telemetry::Labels, double>> ends;
+    for (const ShownOffsets& one : all) {
+        const telemetry::Labels labels{{"stream", one.stream}, {"partition", std::to_string(one.index)}};
+        starts.emplace_back(labels, static_cast<double>(one.start));
+        ends.emplace_back(labels, static_cast<double>(one.end));
+    }
+    telemetry::replace_gauges("millrace_segmentstore_topic_start_offset",
+                              "The first offset that a partition keeps; for at most 4096 partitions", starts);
+    telemetry::replace_gauges("millrace_segmentstore_topic_end_offset",
+                              "The offset of a partition's next record; for at most 4096 partitions", ends);
+}
+
+telemetry::Gauge& partitions_gauge(ContainerId id) {
+    return telemetry::gauge("millrace_segmentstore_topic_partitions", "Partitions of topics in the container",
+                            {{"container", to_string(id)}});
+}
+
+telemetry::Gauge& producers_gauge(ContainerId id) {
+    return telemetry::gauge("millrace_segmentstore_topic_producers",
+                            "Idempotent producers that the container's partitions remember",
+                            {{"container", to_string(id)}});
+}
 
 // Collects the offsets from all event loops, and turns them into series when the metrics are rendered.
 class OffsetBoard {
@@ -38,20 +64,6 @@ public:
     }
 
 private:
-    void publish() {
-        std::vector<std::pair<telemetry::Labels, double>> starts;
-        std::vector<std::pair<telemetry::Labels, double>> ends;
-        for (const ShownOffsets& one : some()) {
-            const telemetry::Labels labels{{"stream", one.stream}, {"partition", std::to_string(one.index)}};
-            starts.emplace_back(labels, static_cast<double>(one.start));
-            ends.emplace_back(labels, static_cast<double>(one.end));
-        }
-        telemetry::replace_gauges("millrace_segmentstore_topic_start_offset",
-                                  "The first offset that a partition keeps; for at most 4096 partitions", starts);
-        telemetry::replace_gauges("millrace_segmentstore_topic_end_offset",
-                                  "The offset of a partition's next record; for at most 4096 partitions", ends);
-    }
-
     std::vector<ShownOffsets> some() {
         const MutexLock lock{mutex_};
         std::vector<ShownOffsets> all;
@@ -64,19 +76,23 @@ private:
 
     Mutex mutex_;
     std::map<const PartitionGauges*, std::vector<ShownOffsets>> shown_ MR_GUARDED_BY(mutex_);
-    telemetry::ScrapeHook hook_{[this] { publish(); }};
+    telemetry::ScrapeHook hook_{[this] { publish_offsets(some()); }};
 };
 
 }  // namespace
 
+void describe_metrics() {
+    const CleanerMetrics cleaner;
+    partitions_gauge(ContainerId{0});
+    producers_gauge(ContainerId{0});
+    publish_offsets({{.stream = "other"}});
+}
+
 PartitionGauges::PartitionGauges(const Runtime& runtime, const container::Container& container)
     : runtime_{runtime},
       container_{container},
-      partitions_{telemetry::gauge("millrace_segmentstore_topic_partitions", "Partitions of topics in the container",
-                                   {{"container", to_string(container.id())}})},
-      producers_{telemetry::gauge("millrace_segmentstore_topic_producers",
-                                  "Idempotent producers that the container's partitions remember",
-                                  {{"container", to_string(container.id())}})} {
+      partitions_{partitions_gauge(container.id())},
+      producers_{producers_gauge(container.id())} {
     refresh();
 }
 

@@ -13,6 +13,9 @@
 
 namespace millrace::topics {
 
+// Registers all metrics of topics, for the reference page.
+void describe_metrics();
+
 class PartitionGauges {
 public:
     static constexpr std::chrono::seconds kRefreshEvery{5};

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "segmentstore/topics/partition_gauges.h"
 #include "server/kafka/group_admin.h"
 #include "server/kafka/session.h"
 #include "server/kafka/shared.h"
@@ -72,6 +73,7 @@ void describe_metrics() {
     const PortMetrics metrics;
     PortMetrics::count_error(Call::kProduce, Code::kUnknownServerError);
     LocalGroups::describe_metrics();
+    topics::describe_metrics();
 }
 
 }  // namespace millrace::kafka::port
