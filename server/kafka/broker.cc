@@ -14,10 +14,10 @@ namespace millrace::kafka::port {
 Shared::Shared(Runtime main_runtime, Options its_options)
     : main{std::move(main_runtime)},
       options{std::move(its_options)},
-      request_memory{options.memory_bytes / 4},
-      cached_memory{options.memory_bytes / 4},
-      read_back_memory{options.memory_bytes / 4},
-      expansion_memory{std::min(options.memory_bytes / 4, kExpansionsMax * kExpansionBytes)} {}
+      request_memory{options.memory_bytes / 6},
+      cached_memory{options.memory_bytes / 6},
+      read_back_memory{options.memory_bytes / 6},
+      expansion_memory{std::min(options.memory_bytes / 6, kExpansionsMax * kExpansionBytes)} {}
 
 Task<MemoryBudget::Grant> take_memory(MemoryBudget& budget, std::size_t bytes, Clock& clock, Deadline deadline) {
     MemoryBudget::Wait wait;

@@ -46,7 +46,7 @@ struct Shared {
     MemoryBudget cached_memory;
     MemoryBudget read_back_memory;
     MemoryBudget expansion_memory;
-    groups::Budget group_budget{options.memory_bytes / 2};
+    groups::Budget group_budget{options.memory_bytes / 3};
     std::vector<Loop*> loops;  // the store owns them; fixed before the first session
 };
 

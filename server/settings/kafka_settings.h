@@ -62,7 +62,7 @@ struct KafkaSettings {
         owner,
         "kafka-memory-bytes",
         {256 << 20},
-        "Memory for fetched records, expanded batches and large requests; groups may take half as much again",
+        "Memory for fetched records, expanded batches, large requests and consumer groups",
         {.min = config::ByteSize{32 << 20}, .max = config::ByteSize{64ull << 30}}};
 
     // REQUIRES for all of these: loaded.
