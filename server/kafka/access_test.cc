@@ -2,7 +2,7 @@
 //
 // Logins, permissions and the limits of scopes.
 #include "server/kafka/login.h"
-#include "server/kafka/testing/port_fixture.h"
+#include "server/kafka/testing/rig/port_fixture.h"
 
 namespace millrace::kafka::testing {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The calls that show, create, change and delete topics.
-#include "server/kafka/testing/port_fixture.h"
+#include "server/kafka/testing/rig/port_fixture.h"
 
 namespace millrace::kafka::testing {
 namespace {

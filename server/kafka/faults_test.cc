@@ -5,7 +5,7 @@
 // stalls and moves its containers. In the end, all that they were told must agree with the stored partitions.
 #include <map>
 
-#include "server/kafka/testing/port_fixture.h"
+#include "server/kafka/testing/rig/port_fixture.h"
 #include "tests/sim/seeded_test.h"
 
 namespace millrace::kafka::testing {

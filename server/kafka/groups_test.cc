@@ -5,7 +5,7 @@
 #include "common/telemetry/metrics.h"
 #include "proto/controller/kafka_groups.h"
 #include "proto/records/kafka_groups.pb.h"
-#include "server/kafka/testing/port_fixture.h"
+#include "server/kafka/testing/rig/port_fixture.h"
 
 namespace millrace::kafka::testing {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Produce, Fetch and ListOffsets, with the answers to bad input and to containers that are not there.
-#include "server/kafka/testing/port_fixture.h"
+#include "server/kafka/testing/rig/port_fixture.h"
 
 namespace millrace::kafka::testing {
 namespace {

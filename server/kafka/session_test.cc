@@ -2,7 +2,7 @@
 //
 // The connection's rules: versions, bad frames, the order of requests, and its end.
 #include "common/telemetry/metrics.h"
-#include "server/kafka/testing/port_fixture.h"
+#include "server/kafka/testing/rig/port_fixture.h"
 #include "tests/sim/scoped_mutant.h"
 
 namespace millrace::kafka::testing {

@@ -2,8 +2,4 @@
 #
 # kafka_testing: a small Kafka client for the simulated network.
 millrace_library(kafka_testing SOURCES client.cc USES base kafka kafka_batch runtime transport UNOPTIMIZED .)
-# kafka_port_testing: a simulated server with a store, a controller and the Kafka port.
-millrace_library(kafka_port_testing SOURCES port_fixture.cc
-  USES access controller frontend kafka_port kafka_testing keyvalue_testing metadata_testing port sim sim_rpc
-  LIBRARIES GTest::gmock GTest::gtest
-  UNOPTIMIZED .)
+add_subdirectory(rig)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/kafka/testing/port_fixture.h"
+#include "server/kafka/testing/rig/port_fixture.h"
 
 #include <utility>
 
