@@ -22,6 +22,7 @@
 #   java        the Java client with 100,000 events, five kills and a stopped server; Java and Python against a cluster
 #   java_client our Java client: ten kills, groups with C++ and Pravega, a failing cluster, 10,000 segments, a million fuzzed inputs
 #   flink       our Flink connector on both versions: kills, a secure cluster, the quick start, 30,000 seeds, Flink's suites and distribution
+#   kafka       Kafka's clients for Java, Python, Go and Node.js under kill -9 and with logins; its tools; a real broker as the oracle (needs Go)
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories, on full disks
 #   epochs      a stream that keeps a million epochs through kill -9 and then drops them (hours); a stream of 3,000 segments
@@ -39,7 +40,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions remedies zones failover calm memory soak large java java_client flink s3 erasure epochs security console http schemas upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions remedies zones failover calm memory soak large java java_client flink kafka s3 erasure epochs security console http schemas upgrade compose kubernetes machines)
 resumes=false
 [[ ${1:-} != --resume ]] || { resumes=true && shift; }
 parts=("$@")
@@ -185,6 +186,15 @@ night_flink() {
         FLINK_VERSION=$version scripts/quickstart.sh --flink
     done
     FLINK_VERSION=2.3 TEST_TIER=night python3 -B "$system/clients/flink_outside_test.py"
+}
+night_kafka() {
+    # Debian's Go is too old for sarama.
+    command -v go >/dev/null || { say "kafka: skipped: sarama needs Go 1.26 or later" && exit "$skip_status"; }
+    scripts/build.sh release millrace
+    CGO_ENABLED=0 go build -C "$system/kafka/sarama" -o "$root/build/kafka-clients/sarama"
+    npm install --prefix build/kafka-clients --loglevel=error --no-audit --no-fund --ignore-scripts kafkajs@2.2.4
+    export TEST_TIER=night JAVA_CLIENT_BUILD=$root/build/release/java-client
+    for test in records security streams tools failover oracle; do build/schemas/bin/python -B "$system/kafka/${test}_test.py"; done
 }
 
 night_s3() {

@@ -10,10 +10,14 @@ from lib import ROOT
 from lib.harness import PATIENCE_S, Server, SystemTest, reserve_port, run, wait_for
 from lib.nodes import Nodes
 from lib.secure import SecureNodes
+from local_cluster.maven import libraries
 
 KAFKA_PORT = 9092
+# With this setting, a new group does not wait for more members.
+NO_DELAY = ("--kafka-group-delay-seconds", "0")
 # The optimizing compiler and a parallel collector cost short runs more than they save.
 JAVA = ("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto", "-XX:-UsePerfData")
+QUIET = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
 TOOLS = "org.apache.kafka.tools"
 
 
@@ -32,8 +36,13 @@ def class_path(version=4):
 
 def java(main, *arguments, version=4, options=()):
     """Returns the command that runs a class or a source file with Kafka's client."""
-    level = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
-    return [*JAVA, "-Xmx256m", level, *options, "-cp", class_path(version), str(main), *map(str, arguments)]
+    return [*JAVA, "-Xmx256m", QUIET, *options, "-cp", class_path(version), str(main), *map(str, arguments)]
+
+
+def broker_java(main, *arguments):
+    """As java(), for a class of Kafka's server. The first call downloads the server."""
+    jars = libraries(ROOT / "tests/bench/peers/kafka", ROOT / "build/peers/kafka")
+    return [*JAVA, "-Xmx512m", QUIET, "-cp", f"{jars}/*", main, *map(str, arguments)]
 
 
 def output_of(command, stdin=b"", **options):
@@ -87,7 +96,7 @@ class Program:
     def wait_for(self, condition, what, seconds=PATIENCE_S):
         """As harness.wait_for(), but fails at once if the program ends."""
         try:
-            return wait_for(lambda: condition() or self.check_running(), what, seconds, pause_s=0.1)
+            return wait_for(lambda: condition() or self.check_running(), what, seconds, pause_s=0.2)
         except AssertionError as error:
             raise self.failure(f"has not reached '{what}'") from error
 
