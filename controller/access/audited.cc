@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "proto/records/schemas.pb.h"
+#include "proto/records/topic_calls.pb.h"
 
 namespace millrace::controller::access {
 namespace {
@@ -33,7 +34,32 @@ std::string schema_detail(const std::string& body) {
     return request.ShortDebugString();
 }
 
+std::string topic_detail(const std::string& body) {
+    records::TopicRequest request;
+    if (!request.ParseFromString(body)) return "";
+    const auto config = parsed_as("StreamConfig", request.config());
+    request.clear_scope();
+    request.clear_topic();
+    request.clear_by_stream();
+    request.clear_id();
+    request.clear_validate_only();
+    request.clear_request();
+    request.clear_config();
+    request.DiscardUnknownFields();
+    if (!config || config->ByteSizeLong() == 0) return request.ShortDebugString();
+    config->DiscardUnknownFields();
+    return request.ShortDebugString() + " " + config->ShortDebugString();
+}
+
+// The other calls for topics ignore validate_only, so it must not hide them.
+bool only_validates(const proto::ControllerMethod& row, const std::string& body) {
+    if (row.name != "createTopic" && row.name != "changeTopic") return false;
+    records::TopicRequest request;
+    return request.ParseFromString(body) && request.validate_only();
+}
+
 std::string detail_of(const proto::ControllerMethod& row, const std::string& body) {
+    if (row.request == "TopicRequest") return body.size() <= kDetailedBytesMax ? topic_detail(body) : "";
     if (row.request == "SchemaRequest") return schema_detail(body);
     const bool has_settings = row.request == "StreamConfig" || row.request == "StreamCut" ||
                               row.request == "ScaleRequest" || row.request == "ReaderGroupConfiguration";
@@ -83,7 +109,8 @@ audit::Entry audit_entry(const proto::ControllerMethod& row, const rpc::Request&
 
 Task<Result<std::string>> run_audited(const proto::ControllerMethod& row, const rpc::Handler& handler,
                                       rpc::Request request, std::string_view user) {
-    if (row.log == proto::Log::kNo || !audit::is_on()) return handler(std::move(request));
+    if (row.log == proto::Log::kNo || !audit::is_on() || only_validates(row, request.body))
+        return handler(std::move(request));
     if (const Result<Subject> subject = subject_of(row, request.body); subject && subject->routine)
         return handler(std::move(request));
     // A handler that is no coroutine may act as soon as it is called.
