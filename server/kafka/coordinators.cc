@@ -131,8 +131,8 @@ Failure check_group(const Exchange& exchange, const std::string& id, bool only_r
 Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, GroupStep step,
                            std::optional<groups::Reply>* reply) {
     if (Failure refused = check_group(exchange, id, use.only_reads)) co_return refused;
-    if (adds_to_log(use.kind) &&
-        !co_await exchange.pay(RequestKind::kOther, {}, 0, Deadline::after(exchange.clock(), kGroupWaitLimit)))
+    if (adds_to_log(use.kind) && !co_await exchange.pay(RequestKind::kOther, {.written = use.bytes}, use.bytes,
+                                                        Deadline::after(exchange.clock(), kGroupWaitLimit)))
         co_return Failure{Code::kCoordinatorLoadInProgress};
     const Caller& caller = exchange.caller();
     const groups::GroupKey key{caller.scope, std::move(id)};
@@ -171,7 +171,7 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
     audit::refused({.user = std::string{caller.name()},
                     .peer = caller.credentials.peer,
                     .action = std::string{to_string(exchange.header().call)},
-                    .object = group_resource(key.scope, key.id)},
+                    .object = key.scope + "/" + escaped_group_id(key.id)},
                    failure.message);
     co_return failure;
 }
@@ -179,6 +179,20 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
 Task<Failure> delete_in_group(Exchange& exchange, std::string id, std::function<Code(groups::Group&)> remove) {
     if (Failure refused = check_group(exchange, id, false)) co_return refused;
     Failure failure;
+    if (audit::is_on()) {
+        // READ allows this call, and one request names thousands of groups. If attempts that delete nothing had lines,
+        // a reader could fill the audit log, which stops the changes of all scopes.
+        Code code = Code::kNone;
+        bool deletes = false;
+        const auto try_on_copy = [&](groups::Group& group, const groups::Context&, groups::Ticket) {
+            groups::Group trial = group;
+            code = remove(trial);
+            deletes = trial.weight() != group.weight();
+        };
+        failure = co_await run_on_group(exchange, id, {}, try_on_copy);
+        if (failure) co_return failure;
+        if (!deletes) co_return Failure{code};
+    }
     const auto work = [&]() -> Task<Result<void>> {
         Code code = Code::kNone;
         failure = co_await run_on_group(

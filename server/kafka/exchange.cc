@@ -45,7 +45,7 @@ Failure Exchange::need(Permission permission, const std::string& resource, Code 
     audit::refused({.user = user,
                     .peer = caller_->credentials.peer,
                     .action = std::string{to_string(header_.call)},
-                    .object = resource},
+                    .object = caller_->scope + "/" + resource.substr(resource.rfind(':') + 1)},
                    why);
     return {code, std::move(why)};
 }
@@ -80,6 +80,9 @@ Task<std::optional<segmentstore::Permit>> Exchange::pay(RequestKind kind, limits
         co_return std::nullopt;
     }
     permit.tenant = std::move(tenant).value();
+    // Groups use the budget of reader groups, so that a scope's producers cannot stall its consumers.
+    const Call call = header_.call;
+    permit.is_state = call == Call::kJoinGroup || call == Call::kSyncGroup || call == Call::kOffsetCommit;
     if (home_.limits.try_take(kind, permit, cost)) co_return permit;
     if (is_cancelled_) co_return std::nullopt;
     permit.until = deadline.when();

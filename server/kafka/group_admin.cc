@@ -33,7 +33,9 @@ void hide_unreadable_topics(const Caller& caller, records::KafkaGroups& reply) {
     }
 }
 
-Error refuse_group_call(const Caller& caller, const std::string& object, std::string why) {
+// `resource` is empty if the call concerns no single group or topic.
+Error refuse_group_call(const Caller& caller, const std::string& resource, std::string why) {
+    const std::string object = caller.scope + (resource.empty() ? "" : "/" + resource.substr(resource.rfind(':') + 1));
     audit::refused({.user = std::string{caller.name()},
                     .peer = caller.credentials.peer,
                     .action = "kafkaGroups",
@@ -64,9 +66,10 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
     if (!lists || !request.scope().empty()) MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
     if (request.group().size() > groups::kGroupIdBytesMax)
         co_return Error{ErrorCode::kInvalidArgument, "a Kafka group's id has at most 1,024 bytes"};
+    caller.scope = request.scope();
     const bool is_internal = request.forwarded() || request.action() == Request::FIND_TIME;
     if (is_internal && caller.identity && !caller.identity->node)
-        co_return refuse_group_call(caller, request.scope(), "only a node may forward a call");
+        co_return refuse_group_call(caller, "", "only a node may forward a call");
     MR_CO_TRY(records::KafkaGroups reply, co_await (is_internal ? local_.answer(std::move(request))
                                                     : lists     ? list(caller, std::move(request))
                                                                 : serve_group(caller, std::move(request))));
@@ -189,9 +192,20 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
     if (action == Request::DESCRIBE) co_return before;
 
     request.set_action(action);
+    std::string detail;
     if (action == Request::RESET) {
+        detail = Request::Place_Name(request.to());
+        if (request.to() == Request::TIME) detail += " " + std::to_string(request.time_ms());
         if (topics.empty()) {
-            for (const auto& topic : before->groups(0).topics()) topics.insert(topic.name());
+            for (const auto& topic : before->groups(0).topics()) {
+                // The message must not name the topic.
+                if (!may_read_topic(caller, request.scope(), topic.name()))
+                    co_return refuse_group_call(
+                        caller, resource,
+                        "user '" + std::string{caller.name()} +
+                            "' needs READ on every topic of the group, or must name the topics to move");
+                topics.insert(topic.name());
+            }
         }
         if (topics.empty())
             co_return Error{ErrorCode::kFailedPrecondition, "the Kafka group has no offsets; name its topics"};
@@ -200,6 +214,7 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
             MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kRead,
                                                auth::stream_resource(request.scope(), stream_of_topic(name))));
             request.add_topics()->set_name(name);
+            detail += " " + name;
         }
         MR_CO_TRY_VOID(co_await locate(request));
     }
@@ -208,7 +223,8 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
     co_return co_await audit::change({.user = user,
                                       .peer = caller.credentials.peer,
                                       .action = action == Request::RESET ? "resetKafkaGroup" : "deleteKafkaGroup",
-                                      .object = object},
+                                      .object = object,
+                                      .detail = detail},
                                      ask_owner(request));
 }
 

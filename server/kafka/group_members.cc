@@ -7,6 +7,8 @@
 #include <utility>
 
 #include "common/runtime/at_once.h"
+#include "proto/controller/controller.pb.h"
+#include "proto/controller/methods.h"
 #include "server/kafka/coordinators.h"
 #include "server/kafka/handlers.h"
 
@@ -27,6 +29,22 @@ Failure check_membership_id(const std::string& id) { return {id.empty() ? Code::
 Failure for_member(Failure failure) {
     if (failure.code == Code::kCoordinatorLoadInProgress) failure.code = Code::kCoordinatorNotAvailable;
     return failure;
+}
+
+// Each scope has its own limits and its own part of the groups' memory, so a user whose rule has a wildcard must not
+// invent scopes. A group goes on without the metadata store, so only a definite answer refuses.
+Task<Failure> check_scope_of_group(Exchange& exchange) {
+    namespace pravega = io::pravega::controller::stream::api::grpc::v1;
+    const std::string& scope = exchange.caller().scope;
+    if (!exchange.caller().identity || scope == exchange.shared().options.scope) co_return Failure{};
+    pravega::ScopeInfo request;
+    request.set_scope(scope);
+    const std::string method = proto::controller_method("checkScopeExists");
+    const auto reply = co_await exchange.shared().control.call<pravega::ExistsResponse>(
+        method, request.SerializeAsString(), Deadline::after(exchange.clock(), std::chrono::seconds{2}));
+    if (!reply || reply->exists()) co_return Failure{};
+    co_return Failure{Code::kCoordinatorNotAvailable,
+                      "the scope " + scope + " does not exist. Run 'millrace scope create " + scope + "'"};
 }
 
 // Keeps the order.
@@ -76,6 +94,8 @@ Task<JoinGroupResponse> serve(Exchange& exchange, JoinGroupRequest request) {
     };
     std::optional<groups::Reply> reply;
     Failure failure = check_membership_id(id);
+    if (!failure) failure = check_group(exchange, id, false);
+    if (!failure && member.empty()) failure = co_await check_scope_of_group(exchange);
     if (!failure) failure = co_await run_on_group(exchange, id, use, join, &reply);
     if (failure) co_return JoinGroupResponse{.error_code = exchange.note(failure), .member_id = member};
     auto& response = std::get<JoinGroupResponse>(reply->message);

@@ -75,7 +75,11 @@ Task<Result<std::shared_ptr<const Caller>>> Login::caller() {
 
 Code Login::begin_sasl(const std::string& mechanism, Version version) {
     if (awaits_token()) return Code::kIllegalSaslState;
-    if (std::ranges::count(kMechanisms, mechanism) == 0) return Code::kUnsupportedSaslMechanism;
+    if (std::ranges::count(kMechanisms, mechanism) == 0) {
+        audit::refused({.peer = connection_.peer(), .action = "SaslHandshake"},
+                       "the mechanism is neither PLAIN nor OAUTHBEARER");
+        return Code::kUnsupportedSaslMechanism;
+    }
     mechanism_ = mechanism;
     is_bare_ = version == 0;
     return Code::kNone;
@@ -141,7 +145,8 @@ void Login::stop() {
 }
 
 Error Login::refused(Error error) const {
-    audit::refused({.user = "", .peer = connection_.peer(), .action = "SaslAuthenticate", .object = ""},
+    const std::string user{caller_ ? caller_->name() : ""};
+    audit::refused({.user = user, .peer = connection_.peer(), .action = "SaslAuthenticate", .object = ""},
                    error.detail());
     return error;
 }

@@ -90,12 +90,30 @@ Task<DeleteRecordsResponse::Topic> delete_records(Exchange& exchange, DeleteReco
         co_await ask_partitions(exchange, targets, deadline, truncate);
         co_return ok();
     };
-    if (!group_by_loop(exchange, targets).empty()) {
+    std::vector<std::size_t> tried;
+    std::string detail;
+    for (std::size_t place = 0; place < targets.size(); ++place) {
+        if (targets[place].failure) continue;
+        detail += (tried.empty() ? "" : " ") + std::to_string(targets[place].index) + ":" +
+                  std::to_string(asked.partitions[place].offset);
+        tried.push_back(place);
+    }
+    if (!tried.empty()) {
         const std::string user{caller.name()};
-        const std::string object = caller.scope + "/" + asked.name;
-        const Result<void> logged = co_await audit::change(
-            {.user = user, .peer = caller.credentials.peer, .action = "DeleteRecords", .object = object},
-            truncate_all());
+        const std::string object = caller.scope + "/" + stream_of_topic(asked.name);
+        const auto judge = [&](const Result<void>&) -> audit::Outcome {
+            for (const std::size_t place : tried) {
+                if (const Failure& failure = targets[place].failure)
+                    return {audit::Outcome::Kind::kUnknown, std::string{to_string(failure.code)}};
+            }
+            return {};
+        };
+        const Result<void> logged = co_await audit::change<void>({.user = user,
+                                                                  .peer = caller.credentials.peer,
+                                                                  .action = "DeleteRecords",
+                                                                  .object = object,
+                                                                  .detail = detail},
+                                                                 truncate_all(), judge);
         if (!logged) fail_remaining(targets, failure_of(logged.error()));
     }
 
@@ -126,6 +144,10 @@ Task<ListOffsetsResponse> serve(Exchange& exchange, ListOffsetsRequest request) 
                 targets[first->second].failure = failure = {Code::kInvalidRequest, "the request repeats a partition"};
         }
     }
+    // A caller without permission must not use up the rates of the scope.
+    if (std::ranges::any_of(targets, [](const Target& one) { return !one.failure; }) &&
+        !co_await exchange.pay(RequestKind::kRead, {}, 0, Deadline::after(exchange.clock(), kProofLimit)))
+        fail_remaining(targets, {Code::kRequestTimedOut, "the scope is over its limits; ask less often"});
     std::vector<topics::Found> answers(targets.size());
     const auto find = [&](std::size_t place, ContainerHandle container) -> Task<topics::Answer> {
         answers[place] = co_await find_offset(container, targets[place].partition().name, timestamps[place]);
