@@ -31,6 +31,21 @@ bool moves_events(const Match& match) {
     return lane_of(match) != Lane::kOther || match.handle == read_page || match.handle == get_event;
 }
 
+// The memory for a large sample of events or entries, which exists as bytes, as a tree and as text. Returns 0 for small
+// samples and other routes, and leaves illegal parameters to the route.
+std::size_t bytes_of_sample(const Match& match, const std::map<std::string, std::string>& query) {
+    if (match.handle != get_older_events && match.handle != get_newest_events && match.handle != list_table_entries)
+        return 0;
+    const auto number = [&query](const std::string& name, std::size_t usual, std::size_t most) {
+        const auto given = query.find(name);
+        const std::size_t value = given == query.end() ? usual : parse_number<std::size_t>(given->second).value_or(0);
+        return value > most ? 0 : value;
+    };
+    const std::size_t shown = number("limit", 20, 100) * number("max_bytes", 4096, 65'536);
+    constexpr std::size_t kUnreservedSampleBytes = 512 * 1024;
+    return shown > kUnreservedSampleBytes ? 4 * shown : 0;
+}
+
 // A request from its login on.
 struct Job {
     Match match;
@@ -234,8 +249,12 @@ private:
         Admission::Ticket& ticket =
             job->ticket.emplace(admission_, std::move(owner), Pace{paces_, scope}, lane_of(job->match));
         job->body = co_await ticket.enter(call, job->match.handle == append_events);
+        Result<void> held = ok();
+        if (const std::size_t bytes = bytes_of_sample(job->match, job->query); job->body && bytes > 0)
+            held = co_await ticket.hold_reply(bytes, runtime_.clock.now() + call.time);
         if (gate_.closed()) co_return error_reply(503, "the server stops");
         if (!job->body) co_return ticket.refusal();
+        if (!held) co_return error_reply(429, held.error().detail());
         if (!has_body) job->body.reset();
 
         job->content_type = header_of(call.headers, "content-type");

@@ -206,6 +206,18 @@ class StandaloneTest(Loads, SystemTest):
     def test_slow_pages(self):
         self.check_slow_pages()
 
+    def test_slow_samples(self):
+        self.command("stream", "create", "m/narrow")
+        self.command("bench", "write", "m/narrow", "--events", 100, "--size", 65_000)
+        targets = [f"narrow/{route}?limit=100&max_bytes=65536" for route in ("events", "older-events")]
+        waiting = [self.stall(target) for target in targets * 4]
+        wait_for(lambda: len(select.select(waiting, [], [], 0)[0]) == len(waiting), "all answers", pause_s=0.2)
+        statuses = [client.recv(12) for client in waiting]
+        # The pool for replies has room for one of them.
+        self.assertGreater(statuses.count(b"HTTP/1.1 429"), len(waiting) // 2, statuses)
+        self.clients.close()
+        self.assertGreater(len(self.ask("GET", targets[0])), 6 * MIB)
+
 
 @tiers.night
 class NodesTest(Loads, ClusterCase):
