@@ -147,7 +147,7 @@ Task<Result<bool>> made_stream(ControllerClient& controller, const pb::StreamCon
     if (!found) co_return refusal(found.error(), before);
     const StreamConfig wanted = config_of(request);
     co_return found->min_segments == wanted.min_segments && found->scaling == wanted.scaling &&
-        found->retention == wanted.retention;
+        found->retention == wanted.retention && found->topic == wanted.topic;
 }
 
 std::string serialized_config(const StreamConfig& config) {

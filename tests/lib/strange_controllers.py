@@ -139,3 +139,22 @@ class DiesInACall(Listener):
                 connection.sendall(got)
         except OSError:
             pass
+
+
+class LosesFirstCall(DiesInACall):
+    """Disconnects instead of forwarding the first request to a real controller, and forwards all later ones."""
+
+    has_lost = False
+
+    def serve(self, connection):
+        behind = socket.create_connection(self.controller)
+        self.connections.append(behind)
+        threading.Thread(target=self.pass_back, args=(behind, connection), daemon=True).start()
+        behind.sendall(receive(connection, len(PREFACE)))
+        while True:
+            kind, flags, _, whole = receive_frame(connection)
+            if kind == DATA and flags & END_STREAM and not self.has_lost:
+                self.has_lost = True
+                connection.shutdown(socket.SHUT_RDWR)
+                return
+            behind.sendall(whole)

@@ -7,7 +7,7 @@ import unittest
 from lib.harness import SystemTest, reserve_port, run, wait_for
 from lib.namespaces import in_own_network
 from lib.secure import write_private
-from lib.strange_controllers import DiesInACall, Mute, OtherVersion, Web
+from lib.strange_controllers import DiesInACall, LosesFirstCall, Mute, OtherVersion, Web
 
 HOW_TO_GO_ON = "Check that the server runs, and that --controller has its address."
 START_ONE = "'millrace standalone --data-dir DIR' starts a server"
@@ -101,6 +101,13 @@ class ControllerTroubleTest(SystemTest):
         result = run("scope", "list", "--controller", address, "--timeout", "1")
         self.refused(result, 1, address)
         self.assertNotIn("taken effect", result.err)
+
+    def test_a_repeated_create_does_not_claim_a_topic(self):
+        server = self.server()
+        self.done(run("scope", "create", "s", controller=server.controller))
+        self.done(run("stream", "create", "s/t", "--partitions", "1", controller=server.controller))
+        address = self.strange(LosesFirstCall(server.controller))
+        self.refused(run("stream", "create", "s/t", controller=address), 1, "exists already")
 
 
 if __name__ == "__main__":

@@ -87,7 +87,10 @@ public final class Streams {
                 }));
     }
 
-    /** Creates a stream in an existing scope. Returns false if it exists already, with whatever configuration. */
+    /**
+     * Creates a stream in an existing scope. Returns false if it exists already, with whatever configuration. If a
+     * reply was lost, any stream with this configuration counts as created, so the result is no lock.
+     */
     public boolean create(StreamName stream, StreamConfig config) {
         StreamName.checkForUser("stream", stream.stream());
         Creation creation = create(
