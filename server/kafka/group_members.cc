@@ -76,6 +76,8 @@ Task<FindCoordinatorResponse> serve(Exchange& exchange, FindCoordinatorRequest r
                 .node_id = node->id, .host = node->address.host, .port = node->address.port};
         failure = {Code::kCoordinatorNotAvailable,
                    "no node with a Kafka port serves container " + to_string(place) + " now"};
+        if (!allows(exchange.loop().shard.commons().options.level(), feature::kTopics))
+            failure.message += ". Upgrade all nodes, and then run 'millrace cluster finish-upgrade'";
     }
     co_return FindCoordinatorResponse{.error_code = exchange.note(failure), .error_message = failure.message};
 }
