@@ -95,9 +95,10 @@ class FilesTest(SystemTest):
 @needs_zookeeper
 class ServersTest(SecureTest):
     # The metrics that each job lacks. The standalone server uses S3 and an audit log, and the cluster neither.
+    # Neither has a Kafka port.
     LACKS = (
-        ("millrace-one", ("millrace_cluster_", "millrace_bookie_")),
-        ("millrace-three", ("millrace_storage_s3_", "millrace_audit_")),
+        ("millrace-one", ("millrace_cluster_", "millrace_bookie_", "millrace_groups_lag_records")),
+        ("millrace-three", ("millrace_storage_s3_", "millrace_audit_", "millrace_groups_lag_records")),
     )
 
     def setUp(self):
