@@ -50,7 +50,8 @@ std::uint64_t zstd_window_bytes(ByteView frame) {
 
 void compress_gzip(ByteView plain, ByteBuffer& out) {
     z_stream stream{};
-    MR_CHECK(deflateInit2(&stream, Z_DEFAULT_COMPRESSION, Z_DEFLATED, kGzipWindowBits, 8, Z_DEFAULT_STRATEGY) == Z_OK);
+    // An event loop waits for this.
+    MR_CHECK(deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, kGzipWindowBits, 8, Z_DEFAULT_STRATEGY) == Z_OK);
     const std::size_t begin = out.size();
     out.resize(begin + deflateBound(&stream, plain.size()));
     stream.next_in = reinterpret_cast<const Bytef*>(plain.data());

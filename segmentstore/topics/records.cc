@@ -58,7 +58,6 @@ bool RecordReader::keep(StoredFrames& frames, const TopicPlace& place, const Fra
             header.last_offset_delta = first_delta;
             if (header.base_sequence >= 0) header.base_sequence = header.last_sequence();
             header.last_offset_delta = -1;
-            if (header.compression != kafka::Compression::kNone) header.compression = kafka::Compression::kLz4;
             builder.emplace(out, header);
         }
         kafka::Record moved = record;

@@ -30,8 +30,8 @@ public:
                 kafka::Record& record);
     // Visits the frame's records until `visit` returns false. It leaves out the value of a plain event.
     bool each(StoredFrames& frames, const TopicPlace& place, const FrameHead& head, const Filter& visit);
-    // Appends a batch of the records that `keeps` accepts to `out`, or nothing if there are none. The records of a
-    // compressed batch get lz4, which is fast enough for an event loop.
+    // Appends a batch of the records that `keeps` accepts to `out`, or nothing if there are none. The batch keeps
+    // its compression, because a consumer may lack the others.
     // REQUIRES: the frame is a batch or a record.
     bool keep(StoredFrames& frames, const TopicPlace& place, const FrameHead& head, const Filter& keeps,
               ByteBuffer& out, Kept& kept);

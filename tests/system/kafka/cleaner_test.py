@@ -2,14 +2,16 @@
 """Topics in the real executable: truncated and replaced records leave every file, and Pravega's client copes."""
 
 import shutil
+import struct
 import subprocess
 import unittest
 
 from lib import tiers
 from lib.erasure import files_with
-from lib.harness import run, wait_for
+from lib.harness import connect, run, wait_for
 from lib.java_cases import JavaCases
 from lib.kafka import KafkaCase, kcat
+from lib.kafka_wire import GZIP
 
 SMALL = ("--containers", "3", "--journal-file-bytes", "8MiB")
 SECRETS = [b"secret-truncated", b"secret-replaced", b"secret-deleted"]
@@ -55,6 +57,32 @@ class ErasureTest(KafkaCase):
         self.check_kept()
         self.produce("keyed", b"eve:in the tail\n")
         self.assertEqual(self.cli("read", "kafka/keyed"), b"in the tail\n")
+
+    def compression_at(self, topic, offset):
+        """Returns the number of the compression that the fetched batch has."""
+        limit, name = 1 << 20, topic.encode()
+        frame = struct.pack(">hhihiiiibih", 1, 4, 0, -1, -1, 30_000, 1, limit, 0, 1, len(name)) + name
+        frame += struct.pack(">iiqi", 1, 0, offset, limit)
+        with connect(self.brokers) as peer, peer.makefile("rb") as replies:
+            peer.sendall(struct.pack(">i", len(frame)) + frame)
+            batch = replies.read(struct.unpack(">i", replies.read(4))[0])[48 + len(name) :]
+        self.assertEqual(struct.unpack_from(">q", batch)[0], offset)
+        return batch[22] & 7
+
+    # KafkaJS, for one, reads only gzip.
+    def test_the_rest_of_a_batch_keeps_its_compression(self):
+        self.kafka_server(*SMALL)
+        self.create_topic("cut", 1)
+        self.create_topic("keyed", 1, "--set", "cleanup.policy=compact")
+        lines = b"".join(b"%s:%s\n" % (key, b"v" * 500) for key in (b"a", b"b", b"a"))
+        for topic in ("cut", "keyed"):
+            kcat(self.brokers, "-P", "-t", topic, "-K:", "-z", "gzip", "-X", "linger.ms=500", stdin=lines)
+        self.cli("read", "kafka/cut", "--count", "1", "--save-position", self.path("position"))
+        self.cli("stream", "truncate", "kafka/cut", "--at", "@" + self.path("position"))
+        found = [self.compression_at("cut", 1)]
+        self.cli("storage", "erase")
+        found += [self.compression_at(topic, 1) for topic in ("cut", "keyed")]
+        self.assertEqual(found, [GZIP] * 3)
 
     @tiers.second
     def test_records_go_by_themselves_even_across_a_restart(self):
