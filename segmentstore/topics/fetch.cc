@@ -77,6 +77,7 @@ public:
         fetched.start_offset = present.start.number();
         fetched.end_offset = present.end.number();
         fetched.bytes = size();
+        fetched.has_more = next_ < present.end;
         fetched.pieces = out_.take();
         return fetched;
     }

@@ -61,6 +61,7 @@ struct Fetched : Answer {
     // never holds a truncated record.
     std::vector<Bytes> pieces;
     std::size_t bytes = 0;
+    bool has_more = false;  // the pieces end before the partition does
 };
 
 struct Found : Answer {

@@ -52,6 +52,7 @@ private:
         Deadline deadline;
         std::size_t bytes = 0;
         bool has_failure = false;
+        bool is_full = false;                       // some partition gives no more, however long the wait
         bool lags = false;                          // some partition has records, so no Waker watches it
         std::vector<ContainerHandle> containers{};  // one for each place
         std::deque<Waker> wakers{};
@@ -127,7 +128,8 @@ Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> pl
         }
         // The difference may wrap around, which subtracts.
         found_bytes_ += pass.bytes - std::exchange(counted, pass.bytes);
-        if (pass.has_failure || found_bytes_ >= enough_ || visit.is_cancelled() || clock.now() >= until_) {
+        if (pass.has_failure || pass.is_full || found_bytes_ >= enough_ || visit.is_cancelled() ||
+            clock.now() >= until_) {
             const Deadline proof_by = Deadline::after(clock, kProofLimit);
             for (std::size_t i = 0; i < places.size(); ++i) {
                 Target& target = targets_[places[i]];
@@ -193,6 +195,7 @@ Task<void> Fetching::read(Visit& visit, const ContainerHandle& container, std::s
     }
     target.failure = failure_of(fetched, visit.loop());
     pass.has_failure = pass.has_failure || target.failure;
+    pass.is_full = pass.is_full || (fetched.bytes > 0 && fetched.has_more);
     pass.bytes += fetched.bytes;
 }
 

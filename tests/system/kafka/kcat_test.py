@@ -40,6 +40,15 @@ class StandaloneTest(KafkaCase):
             self.assertCountEqual(read, [b"h=v " + line for line in ORDERS.splitlines()])
         self.assertEqual(len(self.cli("read", "shop/lz4").splitlines()), 2000)
 
+    def test_a_backlog_does_not_wait_for_the_least_bytes(self):
+        self.kafka_server()
+        line = b"v" * 999 + b"\n"
+        kcat(self.brokers, "-P", "-t", "orders", "-X", "batch.size=16384", stdin=line * 1500)
+        # Whole batches never fill a partition's limit, and twelve such waits would outlast the test's patience.
+        settings = ("fetch.min.bytes=100000", "max.partition.fetch.bytes=100000", "fetch.wait.max.ms=50000")
+        words = [word for setting in settings for word in ("-X", setting)]
+        self.assertEqual(kcat(self.brokers, "-C", "-t", "orders", "-c", 1200, *words), line * 1200)
+
     def test_the_advertised_address_may_differ_from_the_port(self):
         mapped = reserve_port()
         self.kafka_server("--kafka-advertise", f"localhost:{mapped}")
