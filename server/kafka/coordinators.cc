@@ -160,6 +160,8 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
             });
         });
         if (!coordinator) co_return;
+        // The group counts what it has kept of the request, and the members that it waits for need the memory.
+        exchange.release_memory();
         while (!failure && is_shared && !answered && !visit.is_cancelled())
             co_await visit.wait_until(visit.clock().now() + std::chrono::hours{1});
         coordinator->forget(ticket);

@@ -69,6 +69,8 @@ public:
     // Takes memory for a large request until its reply is queued. If none comes, ends the connection and returns false.
     Task<bool> reserve(std::size_t bytes);
     void keep(MemoryBudget::Grant grant) { grants_.push_back(std::move(grant)); }
+    // Gives that memory back early. The work of a request's only visit may call this.
+    void release_memory() { grants_.clear(); }
 
     // Runs `work` on that loop, such as loop().home_of(container). It may use the waiting handler's variables.
     Task<void> visit(Loop& place, Work work);

@@ -2,10 +2,11 @@
 """Kafka's groups on real servers: kcat consumes, while the command line, REST and the console show and change them."""
 
 import json
+import struct
 
 from lib import tiers
 from lib.browser import Browser
-from lib.harness import PATIENCE_S, THREE_LOOPS, run, succeed, wait_for
+from lib.harness import PATIENCE_S, THREE_LOOPS, connect, run, succeed, wait_for
 from lib.kafka import KafkaCase, kcat
 from lib.nodes import Nodes, needs_zookeeper
 from lib.rest_client import KAFKA_OPERATIONS, Rest
@@ -50,6 +51,17 @@ def wait_until_read(controller, group, members, total):
 
 
 class StandaloneTest(KafkaCase):
+    def test_members_that_wait_for_a_rebalance_leave_memory_for_the_others(self):
+        self.kafka_server(*AT_ONCE, "--kafka-memory-bytes", "32MiB")
+        self.create_topic("t_1", 1)
+        # A subscription to 1,000 topics has this size. The first member never joins again, so all others wait.
+        subscription = bytes(60_000)
+        frame = struct.pack(">hhih", 11, 2, 0, -1) + b"\0\1g" + struct.pack(">iih", 900_000, 900_000, 0)
+        frame += b"\0\x08consumer" + struct.pack(">ih5si", 1, 5, b"range", len(subscription)) + subscription
+        for _ in range(20):
+            self.enterContext(connect(self.brokers)).sendall(struct.pack(">i", len(frame)) + frame)
+        wait_for(lambda: describe(self.controller, "g").get("member_count") == 20, "20 members", pause_s=0.2)
+
     def test_a_group_goes_on_after_a_kill_and_an_operator_moves_it(self):
         server = self.kafka_server(*AT_ONCE, *THREE_LOOPS, "--kafka-partitions", "3")
         produce(self.brokers, range(100))
