@@ -240,6 +240,7 @@ Result<BatchSummary> check_batch(ByteView batch, Decompressor& decompressor, con
         if (record.value) summary.value_bytes += record.value->size();
         summary.record_bytes_max = std::max(summary.record_bytes_max, record.size);
         summary.max_timestamp = std::max(summary.max_timestamp, record.timestamp);
+        if (record.timestamp != kNoTimestamp) summary.min_timestamp = std::min(summary.min_timestamp, record.timestamp);
         summary.lacks_key |= !record.key;
     }
     MR_TRY_VOID(walk.status());

@@ -127,6 +127,7 @@ struct BatchSummary {
     std::size_t value_bytes = 0;                // a null value counts 0
     std::size_t record_bytes_max = 0;           // the greatest Record::size
     std::int64_t max_timestamp = kNoTimestamp;  // from the records, whatever the header claims
+    std::int64_t min_timestamp = INT64_MAX;     // of the records that have one
     bool lacks_key = false;                     // some record has a null key
 };
 

@@ -118,6 +118,7 @@ TEST_P(KafkaAdmin, AppliesAChangedSettingToTheNextBatch) {
     EXPECT_EQ(produce(client, "t", batch).error_code, Code::kMessageTooLarge);
     EXPECT_EQ(change(client, {"max.message.bytes", ConfigOperation::kDelete}), Code::kNone);
     EXPECT_EQ(produce(client, "t", batch).error_code, Code::kNone);
+    EXPECT_EQ(change(client, {"colour", ConfigOperation::kDelete}), Code::kNone);
     EXPECT_EQ(change(client, {"cleanup.policy", ConfigOperation::kAppend, "compact"}), Code::kNone);
     EXPECT_EQ(setting(client, "cleanup.policy").value, "delete,compact");
     EXPECT_EQ(change(client, {"retention.ms", ConfigOperation::kAppend, "1"}), Code::kInvalidConfig);

@@ -22,6 +22,23 @@ constexpr std::chrono::minutes kUnacknowledgedLimit{10};
 constexpr Version kFirstWithStorageError = 4;
 constexpr Version kFirstWithZstd = 7;
 
+// Applies only the limits that a user has given the topic.
+Failure check_timestamps(const TopicSettings& settings, const BatchSummary& summary, std::int64_t now_ms) {
+    constexpr std::string_view kBefore = "message.timestamp.before.max.ms";
+    constexpr std::string_view kAfter = "message.timestamp.after.max.ms";
+    const auto refusal = [&](std::int64_t timestamp, std::string_view setting) {
+        return Failure{Code::kInvalidTimestamp, "the timestamp " + std::to_string(timestamp) +
+                                                    " lies further from the server's time, " + std::to_string(now_ms) +
+                                                    ", than the topic's " + std::string{setting} + " allows"};
+    };
+    if (settings.contains(kBefore) && summary.min_timestamp < now_ms - number_of(settings, kBefore))
+        return refusal(summary.min_timestamp, kBefore);
+    if (settings.contains(kAfter) && summary.max_timestamp > now_ms &&
+        summary.max_timestamp - now_ms > number_of(settings, kAfter))
+        return refusal(summary.max_timestamp, kAfter);
+    return {};
+}
+
 class Production {
 public:
     Production(Exchange& exchange, const ProduceRequest& request)
@@ -43,7 +60,7 @@ private:
     };
 
     Task<void> check_all();
-    Task<Failure> check(const PartitionSettings& settings, Batch& batch);
+    Task<Failure> check(const Topic& topic, Batch& batch);
     Task<Result<BatchSummary>> summarize(const Bytes& bytes);
     Task<void> admit(Visit& visit, std::span<const std::size_t> places);
     Failure append(const ContainerHandle& container, const Target& target, Batch& batch);
@@ -129,7 +146,7 @@ Task<void> Production::check_all() {
     for (std::size_t place = 0; place < targets_.size(); ++place) {
         Target& target = targets_[place];
         if (target.failure) continue;
-        target.failure = co_await check(target.topic->applied, batches_[place]);
+        target.failure = co_await check(*target.topic, batches_[place]);
         if (expanded_bytes_ < kLoopExpansionBytes) continue;
         expanded_bytes_ = 0;
         co_await yield();
@@ -138,7 +155,8 @@ Task<void> Production::check_all() {
     }
 }
 
-Task<Failure> Production::check(const PartitionSettings& settings, Batch& batch) {
+Task<Failure> Production::check(const Topic& topic, Batch& batch) {
+    const PartitionSettings& settings = topic.applied;
     Bytes& bytes = batch.checked.bytes;
     if (bytes.empty()) co_return Failure{Code::kInvalidRecord, "the request has no batch for the partition"};
     if (std::cmp_greater(bytes.size(), settings.max_batch_bytes)) {
@@ -160,6 +178,11 @@ Task<Failure> Production::check(const PartitionSettings& settings, Batch& batch)
         co_return Failure{Code::kMessageTooLarge, "a record may have at most 8 MiB"};
     if (settings.compacts && summary->lacks_key)
         co_return Failure{Code::kInvalidRecord, "a compacted topic takes only records with a key"};
+    const std::int64_t now_ms =
+        std::chrono::floor<std::chrono::milliseconds>(exchange_.clock().wall_now().time_since_epoch()).count();
+    if (!settings.log_append_time) {
+        if (Failure failure = check_timestamps(topic.settings, *summary, now_ms)) co_return failure;
+    }
 
     batch.records = header.count;
     batch.checked.event_bytes = std::int64_t{header.count} * 8 + static_cast<std::int64_t>(summary->value_bytes);
@@ -167,8 +190,7 @@ Task<Failure> Production::check(const PartitionSettings& settings, Batch& batch)
     ByteBuffer copy;
     copy.append(bytes);
     if (settings.log_append_time) {
-        batch.log_append_time =
-            std::chrono::floor<std::chrono::milliseconds>(exchange_.clock().wall_now().time_since_epoch()).count();
+        batch.log_append_time = now_ms;
         set_log_append_time(copy.mutable_view(), batch.log_append_time);
     } else {
         set_max_timestamp(copy.mutable_view(), summary->max_timestamp);

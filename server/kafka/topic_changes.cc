@@ -45,6 +45,7 @@ Failure add_change(records::TopicRequest& request, const std::string& name, cons
         return {Code::kInvalidRequest, "the operation on a setting is unknown"};
     const TopicSetting* const setting = find_topic_setting(name);
     const bool needs_value = operation != ConfigOperation::kDelete;
+    if (setting == nullptr && !needs_value) return {};  // no topic has it
     if (setting != nullptr && needs_value && !value) return {Code::kInvalidConfig, name + " needs a value"};
     const Result<std::string> checked = checked_topic_setting(name, setting == nullptr ? ""
                                                                     : needs_value      ? std::string_view{*value}

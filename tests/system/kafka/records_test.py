@@ -3,8 +3,12 @@
 
 import base64
 import json
+import time
+
+from confluent_kafka import KafkaError, Producer
 
 from lib import tiers
+from lib.harness import PATIENCE_S
 from lib.kafka import NO_DELAY, kcat
 from lib.kafka_clients import COMPRESSIONS, RARE, ClientCase, feed, named, place_of, read_log
 
@@ -56,6 +60,21 @@ class RecordsTest(ClientCase):
         # KafkaJS reads only gzip, so it has a test of its own.
         writers = [(client, name) for client in clients for name in COMPRESSIONS]
         self.exchange([("sarama", "none"), *writers], [*clients, "confluent"])
+
+    def test_a_topic_limits_the_timestamps_of_its_producers(self):
+        self.kafka_server()
+        hour_ms = 3_600_000
+        limits = (f"--set=message.timestamp.{side}.max.ms={hour_ms}" for side in ("before", "after"))
+        self.create_topic("orders", 1, *limits)
+        producer, codes = Producer({"bootstrap.servers": self.brokers, "log_level": 0}), []
+        for hours in (-2, -0.5, 0.5, 2):
+            timestamp = int(time.time() * 1000 + hours * hour_ms)
+            producer.produce(
+                "orders", timestamp=timestamp, on_delivery=lambda error, _: codes.append(error and error.code())
+            )
+            producer.flush(PATIENCE_S)
+        self.assertEqual(codes, [KafkaError.INVALID_TIMESTAMP, None, None, KafkaError.INVALID_TIMESTAMP])
+        self.assertEqual(len(read_log(self.brokers, "orders")), 2)
 
     def outlive_a_topic(self, client, settings):
         """The new topic does not know the producer, whose sequence numbers go on."""
