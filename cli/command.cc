@@ -138,9 +138,9 @@ Result<StreamName> parse_stream_name(const CommandLine& line, const std::string&
     if (!stream) return name;
     MR_TRY(const auto client, connect(line));
     // Without this check, a typing error could delete the stream that has '.' in those places.
-    const Result<StreamConfig> config = client->streams().configuration(*stream);
-    if (!config && !config.error().is(ErrorCode::kNotFound)) return config.error();
-    if (config && config->topic == topic) return stream;
+    const Result<std::string> found = client->streams().topic_name(*stream);
+    if (!found && !found.error().is(ErrorCode::kNotFound)) return found.error();
+    if (found && *found == topic) return stream;
     return Error{name.error().code(),
                  name.error().detail() + ". Only a topic's name may have _, and no topic has this name"};
 }

@@ -56,8 +56,10 @@ public:
     ~BlockingByteWriter() override { close_at_home(client_, sender_); }
 
     Result<void> open() {
-        MR_TRY(const StreamConfig config, make_stream_manager(client_)->configuration(stream_));
-        if (!config.topic.empty()) {
+        const auto streams = make_stream_manager(client_);
+        MR_TRY(const StreamConfig config, streams->configuration(stream_));
+        MR_TRY(const std::string topic, streams->topic_name(stream_));
+        if (!topic.empty()) {
             return Error{
                 ErrorCode::kFailedPrecondition,
                 "stream " + stream_.to_string() + " is a topic, which takes only events. Use another stream for bytes"};

@@ -90,7 +90,6 @@ StreamConfig config_of(const pb::StreamConfig& from) {
         config.retention.most = retention.retentionmax();
     }
     if (from.timestampaggregationtimeout() != 0) config.writer_timeout.emplace(from.timestampaggregationtimeout());
-    config.topic = proto::topic_name(from);
     return config;
 }
 
@@ -142,12 +141,12 @@ Error refused(std::string_view what, int status) {
 
 Task<Result<bool>> made_stream(ControllerClient& controller, const pb::StreamConfig& request, Fate before) {
     if (before == Fate::kNotApplied) co_return false;
-    const Result<StreamConfig> found =
-        co_await controller.configuration({request.streaminfo().scope(), request.streaminfo().stream()});
+    const Result<StreamKind> found =
+        co_await controller.kind({request.streaminfo().scope(), request.streaminfo().stream()});
     if (!found) co_return refusal(found.error(), before);
     const StreamConfig wanted = config_of(request);
-    co_return found->min_segments == wanted.min_segments && found->scaling == wanted.scaling &&
-        found->retention == wanted.retention && found->topic == wanted.topic;
+    co_return found->topic.empty() && found->config.min_segments == wanted.min_segments &&
+        found->config.scaling == wanted.scaling && found->config.retention == wanted.retention;
 }
 
 std::string serialized_config(const StreamConfig& config) {
@@ -308,9 +307,14 @@ Task<Result<std::vector<std::string>>> ControllerClient::list_streams(std::strin
 }
 
 Task<Result<StreamConfig>> ControllerClient::configuration(StreamName stream) {
+    MR_CO_TRY(const StreamKind found, co_await kind(std::move(stream)));
+    co_return found.config;
+}
+
+Task<Result<StreamKind>> ControllerClient::kind(StreamName stream) {
     MR_CO_TRY(const auto reply,
               co_await ask_about<pb::StreamConfig>(stream, "getStreamConfiguration", info_of(stream), normally()));
-    co_return config_of(reply);
+    co_return StreamKind{config_of(reply), proto::topic_name(reply)};
 }
 
 Task<Result<void>> ControllerClient::update_configuration(StreamName stream, StreamConfig config) {

@@ -37,6 +37,11 @@ struct Successor {
     bool operator==(const Successor&) const = default;
 };
 
+struct StreamKind {
+    StreamConfig config;
+    std::string topic;  // its exact name, or empty if the stream is no topic
+};
+
 // The protocol's StreamConfig, without the name of a stream.
 std::string serialized_config(const StreamConfig& config);
 
@@ -68,6 +73,7 @@ public:
     Task<Result<bool>> create_stream(StreamName stream, StreamConfig config);
     Task<Result<std::vector<std::string>>> list_streams(std::string scope);
     Task<Result<StreamConfig>> configuration(StreamName stream);
+    Task<Result<StreamKind>> kind(StreamName stream);
     // Preserves the stored fields that StreamConfig does not cover. Errors: kSealed, kFailedPrecondition.
     Task<Result<void>> update_configuration(StreamName stream, StreamConfig config);
     // `cut` is in protocol form: a negative offset marks a waiting segment. Errors: kSealed, kFailedPrecondition.

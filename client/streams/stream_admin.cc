@@ -125,6 +125,12 @@ Task<Result<StreamConfig>> StreamAdmin::configuration(StreamName stream) {
     co_return co_await client_.controller.configuration(std::move(stream));
 }
 
+Task<Result<std::string>> StreamAdmin::topic_name(StreamName stream) {
+    MR_CO_TRY_VOID(check_stream(stream));
+    MR_CO_TRY(StreamKind kind, co_await client_.controller.kind(std::move(stream)));
+    co_return std::move(kind.topic);
+}
+
 Task<Result<std::vector<wire::StreamSegmentInfo>>> StreamAdmin::segment_infos(StreamName stream,
                                                                               std::vector<SegmentId> segments) {
     std::vector<wire::StreamSegmentInfo> infos(segments.size());
@@ -217,12 +223,13 @@ Task<Result<std::vector<SegmentId>>> StreamAdmin::last_segments(StreamName strea
 Task<Result<StreamDescription>> StreamAdmin::describe(StreamName stream) {
     MR_CO_TRY_VOID(check_stream(stream));
     StreamDescription description;
-    MR_CO_TRY(description.config, co_await configuration(stream));
+    MR_CO_TRY(const StreamKind kind, co_await client_.controller.kind(stream));
+    description.config = kind.config;
     MR_CO_TRY(const auto current, co_await client_.controller.current_segments(stream, client_.controller.normally()));
     std::vector<SegmentId> ids;
     for (const SegmentRange& segment : current) ids.push_back(segment.id);
     description.sealed = current.empty();
-    if (!description.config.topic.empty()) {
+    if (!kind.topic.empty()) {
         MR_CO_TRY(description.topic, co_await describe_topic(client_, stream));
     }
     if (description.sealed) {

@@ -29,6 +29,7 @@ public:
     Task<Result<StreamStorage>> storage(StreamName stream);
     Task<Result<std::vector<EpochDescription>>> epochs(StreamName stream, std::size_t at_most);
     Task<Result<StreamConfig>> configuration(StreamName stream);
+    Task<Result<std::string>> topic_name(StreamName stream);
     Task<Result<void>> update_configuration(StreamName stream, StreamConfig config);
     Task<Result<void>> truncate(StreamName stream, Position begin);
     Task<Result<void>> scale(StreamName stream, std::vector<SegmentId> sealed, std::vector<KeyRange> ranges);

@@ -34,6 +34,9 @@ public:
         return block_on<bool>(
             client_.home, [this, scope, topic, config] { return client::create_topic(client_, scope, topic, config); });
     }
+    Result<std::string> topic_name(const StreamName& stream) override {
+        return block_on<std::string>(client_.home, [this, stream] { return admin_.topic_name(stream); });
+    }
     Result<void> change_topic_settings(const StreamName& stream, const TopicSettingChanges& changes) override {
         return block_on<void>(
             client_.home, [this, stream, changes] { return client::change_topic_settings(client_, stream, changes); });

@@ -99,10 +99,10 @@ Task<Result<void>> change_topic_settings(ClientCore& client, StreamName stream, 
 
 Task<Result<std::string>> schema_name_of(ControllerClient& controller, StreamName stream) {
     if (stream.stream.find('.') == std::string::npos) co_return stream.stream;
-    const Result<StreamConfig> config = co_await controller.configuration(stream);
+    const Result<StreamKind> kind = co_await controller.kind(stream);
     // A schema may come before its stream.
-    if (!config && !config.error().is(ErrorCode::kNotFound)) co_return config.error();
-    co_return config && !config->topic.empty() ? config->topic : stream.stream;
+    if (!kind && !kind.error().is(ErrorCode::kNotFound)) co_return kind.error();
+    co_return kind && !kind->topic.empty() ? kind->topic : stream.stream;
 }
 
 }  // namespace millrace::client

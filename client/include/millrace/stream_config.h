@@ -44,8 +44,6 @@ struct StreamConfig {
     // timestampAggregationTimeout). If unset, a new stream waits three watermark periods, and an update keeps the
     // stream's value.
     std::optional<std::chrono::milliseconds> writer_timeout{};
-    // The server fills this in, and ignores it in requests: the exact name of a topic, or empty for another stream.
-    std::string topic{};
     bool operator==(const StreamConfig&) const = default;
 };
 

@@ -144,6 +144,8 @@ public:
                                       const TopicConfig& /*config*/) {
         return Error{ErrorCode::kUnsupported, "this StreamManager does not implement create_topic()"};
     }
+    // Returns the exact name of the topic that the stream is, or an empty name for another stream.
+    virtual Result<std::string> topic_name(const StreamName& /*stream*/) { return std::string{}; }
     // Changes all of these settings, or none. kFailedPrecondition: the stream is sealed, or no topic.
     virtual Result<void> change_topic_settings(const StreamName& /*stream*/, const TopicSettingChanges& /*changes*/) {
         return Error{ErrorCode::kUnsupported, "this StreamManager does not implement change_topic_settings()"};

@@ -21,6 +21,9 @@ using namespace std::chrono_literals;
 
 namespace {
 
+// Programs keep configurations in constants, which a member that owns memory would forbid.
+static_assert(std::is_trivially_copyable_v<StreamConfig>);
+
 #define EXPECT(...)                                                                \
     do {                                                                           \
         if (!(__VA_ARGS__)) {                                                      \
