@@ -58,6 +58,25 @@ TEST_F(CleanerTest, ErasesTheTruncatedPartOfABatchWithinTheRounds) {
     EXPECT_THAT(offsets(), ElementsAre(2));
 }
 
+TEST_F(CleanerTest, FinishesTheCutsOfARecoveryWhichKnowsOnlyTheirEventPositions) {
+    start();
+    const TestRecords records{{"a", "first secret"}, {"b", "second secret"}, {"c", "third secret"}, {"d", "stays"}};
+    produce(records);
+    const auto position_of = [&](std::size_t record) {
+        return EventPosition{std::ssize(as_events(std::span{records}.first(record)))};
+    };
+    // The first cut lies in the batch, the second in the front, and the third inside a record.
+    const std::vector positions{position_of(1), position_of(2), position_of(2) + 3};
+    for (std::size_t gone = 1; gone <= positions.size(); ++gone) {
+        const TopicCut cut{frames().start.frame, positions[gone - 1], frames().start.offset};
+        commit(container->truncate_topic(*segment(), cut));
+        erase();
+        EXPECT_FALSE(has_in_files(*records[gone - 1].value));
+        EXPECT_EQ(offsets().size(), records.size() - gone);
+        EXPECT_EQ(bytes_of(read(position_of(gone).number(), 1000)), as_events(std::span{records}.subspan(gone)));
+    }
+}
+
 TEST_F(CleanerTest, ErasesReplacedValuesAndThenTheirTombstones) {
     cleaning = {.erase_every = 6h, .check_every = 10min};
     tiering.erase_within = 12h;

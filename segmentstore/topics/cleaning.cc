@@ -8,6 +8,7 @@
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "segmentstore/tiering/turns.h"
+#include "segmentstore/topics/cuts.h"
 #include "segmentstore/topics/front_writer.h"
 #include "segmentstore/topics/key_map.h"
 #include "segmentstore/topics/records.h"
@@ -201,6 +202,18 @@ bool stores_cut_batch(const container::Container& container, const container::Se
 }
 
 Task<Result<void>> finish_cut(CleanerShared& shared, container::Container& container, SegmentHandle segment) {
+    const TopicCut start = frames_of(*segment).start;
+    MR_CO_TRY(const TopicCut exact, co_await find_exact_start(container, segment));
+    if (segment->committed.deleted || frames_of(*segment).start != start)
+        co_return Error{ErrorCode::kNotFound, "the segment was truncated or deleted during the cleaning"};
+    // The copy chooses its records by their offsets, so the first offset must agree with the first event position.
+    if (exact.event > start.event || exact.offset > start.offset) {
+        const container::TruncateOutcome raised = container.truncate_topic(*segment, exact);
+        if (raised.status == container::Status::kFull) co_return Error{ErrorCode::kNoSpace, "the disk is full"};
+        if (raised.status == container::Status::kOk && co_await container.wait_settled(raised.depends_on))
+            co_return ok();
+        co_return Error{ErrorCode::kNotFound, "the segment has changed during the cleaning"};
+    }
     Cleaning cleaning{shared, container, std::move(segment), true};
     co_return co_await cleaning.finish_cut();
 }

@@ -17,7 +17,8 @@ namespace millrace::topics {
 
 // Whether the segment's first batch, or a front that stream clients read, still has truncated records.
 bool stores_cut_batch(const container::Container& container, const container::Segment& segment);
-// Drops these records. All other records keep their event positions. REQUIRES: stores_cut_batch().
+// Drops these records. All other records keep their event positions. After a recovery, the first call may only correct
+// the segment's start. REQUIRES: stores_cut_batch().
 Task<Result<void>> finish_cut(CleanerShared& shared, container::Container& container, SegmentHandle segment);
 
 struct CleaningRules {

@@ -77,6 +77,15 @@ Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle s
     return cut_at(container, std::move(segment), offset);
 }
 
+Task<Result<TopicCut>> find_exact_start(container::Container& container, SegmentHandle segment) {
+    const TopicCut start = frames_of(*segment).start;
+    const bool is_in_front = start.event < start.frame.event;
+    StoredFrames frames{container, is_in_front ? front_of(container, *segment) : segment, kCutAhead};
+    MR_CO_TRY(TopicCut cut, co_await cut_in(frames, start.event));
+    if (is_in_front) cut.frame = start.frame;
+    co_return cut;
+}
+
 TopicCut known_cut_before(const container::Segment& segment, EventPosition position) {
     const container::SegmentFrames& frames = frames_of(segment);
     const container::MarkSearch search = frames.search(position);

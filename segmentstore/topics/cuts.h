@@ -14,6 +14,9 @@ namespace millrace::topics {
 Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle segment, EventPosition position);
 // Finds the cut before the first record at or above the offset.
 Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle segment, RecordOffset offset);
+// Finds the cut for the segment's own first event position. It lies beyond the segment's start only after a recovery,
+// which takes that position from the metadata, and reads no records.
+Task<Result<TopicCut>> find_exact_start(container::Container& container, SegmentHandle segment);
 // The latest cut at or before the position that needs no read. Use it if the frames or the index there are lost.
 TopicCut known_cut_before(const container::Segment& segment, EventPosition position);
 

@@ -11,7 +11,9 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from lib import tiers
+from lib.erasure import files_with
 from lib.harness import wait_for
+from lib.kafka import KAFKA_PORT, kcat
 from lib.loads import STREAM
 from lib.nodes import ClusterCase
 from lib.pages import commands_of, run_commands, words_of
@@ -134,6 +136,23 @@ class RecoveryTest(RemedyCase, ClusterCase):
         self.write()
         self.count()
         self.assertEqual(self.end_offsets(), 600)
+
+    @tiers.night
+    def test_a_cut_inside_a_batch_that_only_the_metadata_has_is_erased(self):
+        lost = self.start("--kafka-port", str(KAFKA_PORT), "--kafka-scope", "s")
+        self.controller = lost.controllers
+        self.cli("scope", "create", "s")
+        self.cli("stream", "create", "s/cut", "--partitions", "1")
+        kcat(f"{lost.hosts[1]}:{KAFKA_PORT}", "-P", "-t", "cut", "-X", "linger.ms=500", stdin=b"a secret\nkept\n")
+        self.cli("storage", "flush")
+        self.cli("read", "s/cut", "--count", "1", "--save-position", self.path("position"))
+        self.cli("stream", "truncate", "s/cut", "--at", "@" + self.path("position"))
+        self.cli("cluster", "save-metadata", "--zookeeper", lost.zookeeper, "--storage", lost.storage)
+        self.stop()
+        self.recover()
+        self.cli("storage", "erase")
+        self.assertEqual(files_with([b"a secret"], self.storage), set())
+        self.assertEqual(kcat(f"{self.nodes.hosts[1]}:{KAFKA_PORT}", "-C", "-t", "cut", "-e"), b"kept\n")
 
     def note_time(self, stream):
         connection = Http2(self.controller.split(",")[0])
