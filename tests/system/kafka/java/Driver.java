@@ -31,7 +31,10 @@ public final class Driver {
 
     public static void main(String[] arguments) throws Exception {
         Properties settings = new Properties();
-        JSON.readTree(arguments[2]).fields().forEachRemaining(one -> settings.put(one.getKey(), one.getValue().asText()));
+        JSON.readTree(arguments[2])
+                .fields()
+                .forEachRemaining(
+                        one -> settings.put(one.getKey(), one.getValue().asText()));
         if (arguments[0].equals("produce")) {
             produce(arguments[1], settings);
         } else {
@@ -44,19 +47,27 @@ public final class Driver {
             for (String line; (line = INPUT.readLine()) != null; ) {
                 JsonNode given = JSON.readTree(line);
                 long time = given.get("timestamp").asLong();
-                var record = new ProducerRecord<>(topic, null, time, bytes(given.get("key")), bytes(given.get("value")));
+                var record =
+                        new ProducerRecord<>(topic, null, time, bytes(given.get("key")), bytes(given.get("value")));
                 for (JsonNode header : given.get("headers")) {
                     record.headers().add(header.get(0).asText(), bytes(header.get(1)));
                 }
-                producer.send(record, (place, error) -> System.out.println(error != null
-                        ? event("failed").put("timestamp", time).put("error", error.toString())
-                        : event("acked").put("timestamp", time).put("partition", place.partition()).put("offset", place.offset())));
+                producer.send(
+                        record,
+                        (place, error) -> System.out.println(
+                                error != null
+                                        ? event("failed").put("timestamp", time).put("error", error.toString())
+                                        : event("acked")
+                                                .put("timestamp", time)
+                                                .put("partition", place.partition())
+                                                .put("offset", place.offset())));
             }
         }
     }
 
     private static void consume(String topic, Properties settings) {
-        CompletableFuture<Long> inputEnds = CompletableFuture.supplyAsync(() -> INPUT.lines().count());
+        CompletableFuture<Long> inputEnds =
+                CompletableFuture.supplyAsync(() -> INPUT.lines().count());
         try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
                 @Override

@@ -25,7 +25,9 @@ public final class MillraceOnTopic {
             committed.events().write("committed".getBytes(UTF_8));
             aborted.abort();
             committed.commit();
-            new BufferedReader(new InputStreamReader(System.in)).lines().forEach(line -> writer.write(line.split(" ")[0], line.getBytes(UTF_8)));
+            new BufferedReader(new InputStreamReader(System.in))
+                    .lines()
+                    .forEach(line -> writer.write(line.split(" ")[0], line.getBytes(UTF_8)));
             writer.flush().join();
 
             GroupName group = GroupName.parse("kafka/java");

@@ -49,9 +49,13 @@ public final class Translator {
                     .findAny()
                     .orElseThrow();
             short version = task.get("version").shortValue();
-            System.out.println(task.has("request")
-                    ? '"' + encode(call, version, task.get("request")) + '"'
-                    : decode(call, version, ByteBuffer.wrap(task.get("response").binaryValue())));
+            System.out.println(
+                    task.has("request")
+                            ? '"' + encode(call, version, task.get("request")) + '"'
+                            : decode(
+                                    call,
+                                    version,
+                                    ByteBuffer.wrap(task.get("response").binaryValue())));
         }
     }
 
@@ -84,7 +88,9 @@ public final class Translator {
         if (node.isArray()) {
             // A list names its elements' type itself, and one of Kafka's keyed collections in its base class.
             Class<?> keyed = type instanceof Class<?> plain ? plain : null;
-            var items = keyed == null ? new ArrayList<>() : (Collection<Object>) keyed.getConstructor().newInstance();
+            var items = keyed == null
+                    ? new ArrayList<>()
+                    : (Collection<Object>) keyed.getConstructor().newInstance();
             var generic = (ParameterizedType) (keyed == null ? type : keyed.getGenericSuperclass());
             for (JsonNode item : node) {
                 items.add(convert(item, generic.getActualTypeArguments()[0]));

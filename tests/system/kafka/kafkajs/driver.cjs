@@ -67,7 +67,9 @@ async function consume() {
                 timestamp: Number(message.timestamp),
                 key: hex(message.key),
                 value: hex(message.value),
-                headers: Object.entries(message.headers).flatMap(([name, all]) => [all].flat().map((v) => [name, hex(v)])),
+                headers: Object.entries(message.headers).flatMap(([name, all]) =>
+                    [all].flat().map((value) => [name, hex(value)]),
+                ),
             }),
     });
     await once(process.stdin.resume(), "end");
