@@ -107,4 +107,4 @@ class PravegaTest(JavaCases, KafkaCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()
