@@ -143,7 +143,7 @@ TEST(Metrics, HaveNamesThatSayRoomAndUnit) {
     ASSERT_EQ(outcome_of({"metrics"}).code, 0);
     // Dashboards expect the version under the name that Prometheus' own programs use.
     const std::regex name{
-        "millrace_build_info|millrace_[a-z]+_[a-z0-9_]+_(seconds|bytes|count|events|ratio|state|total)"};
+        "millrace_build_info|millrace_[a-z]+_[a-z0-9_]+_(seconds|bytes|count|events|records|offset|ratio|state|total)"};
     for (const telemetry::MetricAbout& metric : telemetry::all_metrics()) {
         EXPECT_FALSE(metric.help.empty()) << metric.name;
         EXPECT_EQ(metric.help.find('|'), std::string::npos) << metric.name;

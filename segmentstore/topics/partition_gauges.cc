@@ -36,12 +36,12 @@ void publish_offsets(const std::vector<ShownOffsets>& all) {
 }
 
 telemetry::Gauge& partitions_gauge(ContainerId id) {
-    return telemetry::gauge("millrace_segmentstore_topic_partitions", "Partitions of topics in the container",
+    return telemetry::gauge("millrace_segmentstore_topic_partitions_count", "Partitions of topics in the container",
                             {{"container", to_string(id)}});
 }
 
 telemetry::Gauge& producers_gauge(ContainerId id) {
-    return telemetry::gauge("millrace_segmentstore_topic_producers",
+    return telemetry::gauge("millrace_segmentstore_topic_producers_count",
                             "Idempotent producers that the container's partitions remember",
                             {{"container", to_string(id)}});
 }

@@ -29,7 +29,7 @@ struct PortMetrics {
 
     std::map<Call, telemetry::Histogram*> durations;
     telemetry::Gauge& connections =
-        telemetry::gauge("millrace_kafka_connections", "Open connections on the Kafka port");
+        telemetry::gauge("millrace_kafka_connections_count", "Open connections on the Kafka port");
     telemetry::Counter& produced_records =
         telemetry::counter("millrace_kafka_produced_records_total", "Records admitted from Kafka's producers");
     telemetry::Counter& produced_bytes =

@@ -143,7 +143,7 @@ TEST_P(KafkaSession, StoresAllThatAProducerWithoutAcknowledgementsSentBeforeItLe
 
 TEST_P(KafkaSession, ForgetsAWaitingFetchWhenItsConnectionEnds) {
     ASSERT_EQ(create(connect(), "t", 8).error_code, Code::kNone);
-    const telemetry::Gauge& open = telemetry::gauge("millrace_kafka_connections", "");
+    const telemetry::Gauge& open = telemetry::gauge("millrace_kafka_connections_count", "");
     const double before = open.value();
     Client& client = connect();
     client.send(fetch_request("t", 3, 0, 60'000));
