@@ -387,7 +387,7 @@ TEST_F(TopicProducers, WrapTheirSequenceNumbers) {
     EXPECT_FALSE(wraps());
 }
 
-TEST_F(TopicProducers, BeginAtZeroUnlessTheyMayBeForgotten) {
+TEST_F(TopicProducers, BeginAtZeroAlsoAfterTheyAreForgotten) {
     EXPECT_EQ(offer({5, 0, 1}), SequenceCheck::kUnknownProducer);
     EXPECT_EQ(offer({5, 0, 0}), SequenceCheck::kNext);
     pass_hours(23);
@@ -395,7 +395,7 @@ TEST_F(TopicProducers, BeginAtZeroUnlessTheyMayBeForgotten) {
     pass_hours(1);
     EXPECT_EQ(partitions.producers(), 0u) << "an idle partition forgets too";
     EXPECT_EQ(offer({6, 0, 9}), SequenceCheck::kUnknownProducer);
-    EXPECT_EQ(offer({5, 0, 1}), SequenceCheck::kNext);
+    EXPECT_EQ(offer({5, 0, 2}), SequenceCheck::kUnknownProducer) << "batch 1 may have been refused";
     const sim::ScopedMutant mutant{"topics.any_first_sequence"};
     EXPECT_EQ(offer({6, 0, 9}), SequenceCheck::kNext);
 }
@@ -422,7 +422,7 @@ TEST_F(TopicProducers, AFloodEvictsTheOldestOfItsOwnPartition) {
     const std::int64_t flood = Partitions::kProducersMax + 9;
     for (std::int64_t id = 1; id <= flood; ++id) offer({id, 0, 0});
     EXPECT_EQ(partitions.producers(), Partitions::kProducersMax);
-    EXPECT_EQ(partition().highest_forgotten, 10);
+    EXPECT_FALSE(partition().producers.contains(10));
     EXPECT_EQ(offer({11, 0, 0}), SequenceCheck::kDuplicate);
     EXPECT_EQ(offer({0, 0, 0}, 1, 1), SequenceCheck::kDuplicate);
     EXPECT_LT(partitions.encode().size(), 36 * Partitions::kProducersMax);

@@ -56,9 +56,8 @@ std::pair<SequenceCheck, RecordOffset> Partition::check(const FrameHead& batch) 
     if (from.id < 0) return {kNext, end};
     const auto known = producers.find(from.id);
     if (known == producers.end()) {
-        // A new producer's first batch may have been refused, and accepting its second would lose the first for good.
-        const bool may_be_forgotten = from.id <= highest_forgotten || MR_MUTANT("topics.any_first_sequence");
-        return {from.sequence == 0 || may_be_forgotten ? kNext : kUnknownProducer, end};
+        // The producer's previous batch may have been refused, and accepting this one would lose it for good.
+        return {from.sequence == 0 || MR_MUTANT("topics.any_first_sequence") ? kNext : kUnknownProducer, end};
     }
     const Producer& producer = known->second;
     if (from.epoch < producer.epoch) return {kOldEpoch, end};
@@ -169,7 +168,6 @@ void Partitions::remember(Partition& partition, const FrameHead& batch) {
 void Partitions::forget_oldest(Partition& partition) {
     const std::int64_t id = partition.by_activity.extract(partition.by_activity.begin()).value().second;
     partition.producers.erase(id);
-    partition.highest_forgotten = std::max(partition.highest_forgotten, id);
     --producers_;
 }
 
@@ -199,7 +197,6 @@ ByteBuffer Partitions::encode() const {
         put_partition_spec(partition.spec, out);
         out.i64(partition.start.number());
         out.i64(partition.end.number());
-        out.i64(partition.highest_forgotten);
         const bool omits = MR_MUTANT("topics.snapshot_without_producers");
         out.u32(omits ? 0 : static_cast<std::uint32_t>(partition.producers.size()));
         for (auto one = partition.producers.begin(); one != partition.producers.end() && !omits; ++one)
@@ -223,7 +220,6 @@ Result<Partitions> Partitions::decode(ByteView bytes) {
         partition.spec = take_partition_spec(in);
         partition.start = RecordOffset{take_topic_number(in)};
         partition.end = RecordOffset{take_topic_number(in)};
-        partition.highest_forgotten = in.i64();
         if (partition.start > partition.end) in.fail();
         for (std::uint32_t producers = in.u32(); producers > 0 && !in.failed(); --producers)
             take_producer(in, partition);

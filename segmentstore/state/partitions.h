@@ -39,7 +39,7 @@ enum class SequenceCheck : std::uint8_t {
     kDuplicate,        // the partition has it already
     kOutOfOrder,       // it neither follows the producer's last batch nor repeats one of the last five
     kOldEpoch,         // the producer has written with a higher epoch
-    kUnknownProducer,  // the partition has never seen the producer, and the sequence number is not 0
+    kUnknownProducer,  // the partition does not know the producer, and the sequence number is not 0
 };
 
 struct Partition {
@@ -51,7 +51,6 @@ struct Partition {
     std::vector<std::string> open{};     // the names of the unsealed segments, oldest first
     std::map<std::int64_t, Producer> producers{};
     std::set<std::pair<std::int64_t, std::int64_t>> by_activity{};  // each producer's active_at and id
-    std::int64_t highest_forgotten = -1;                            // a producer's id
 
     // With kDuplicate, also returns the first offset of the original.
     std::pair<SequenceCheck, RecordOffset> check(const FrameHead& batch) const;

@@ -3,9 +3,9 @@
 // Remembers the lowest sequence number that one connection has refused for each producer and partition.
 //
 // A partition may not know a producer whose batch is not its first. Either the earlier batches were refused, and then
-// storing this one would lose them, or they went to a deleted topic of the same name, and then the producer must be
-// able to go on. Clients repeat batches in order, from their oldest open one. So a repeat of the lowest refused batch
-// proves that no earlier one is open.
+// storing this one would lose them. Or the partition has forgotten them, or they went to a deleted topic of the same
+// name, and then the producer must be able to go on. Clients repeat batches in order, from their oldest open one. So a
+// repeat of the lowest refused batch proves that no earlier one is open.
 // Thread rule: the session's loop.
 #pragma once
 
