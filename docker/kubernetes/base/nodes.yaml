@@ -154,7 +154,7 @@ spec:
             preStop:
               exec:
                 command: [millrace, cluster, wait-healthy, --timeout-seconds, "90"]
-          # The default settings allow 1.6 GiB of buffers, and 2,000 HTTP followers add 0.2 GiB (docs/operate/sizing.md).
+          # The node divides this limit on memory among its pools (docs/operate/sizing.md).
           # A limit on the processor would stall appends.
           resources:
             requests: {cpu: "1", memory: 2Gi}
