@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "common/cluster/records.h"
-#include "common/load/load_report.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/telemetry/log.h"
 #include "controller/cluster/cluster_changes.h"
@@ -21,6 +20,7 @@
 #include "server/node/disk_guard.h"
 #include "server/node/history_keeper.h"
 #include "server/node/join.h"
+#include "server/node/kafka_map.h"
 #include "server/node/node_metrics.h"
 #include "server/node/process/node_disk.h"
 #include "server/node/retry.h"
@@ -329,20 +329,7 @@ Endpoint NodeServer::address_inside(const Endpoint& store) const {
 }
 
 kafka::port::ClusterMap NodeServer::kafka_cluster() const {
-    const cluster::ClusterState& state = node_->view().state();
-    kafka::port::ClusterMap map{.id = cluster_, .self = static_cast<std::int32_t>(node_->id())};
-    for (const auto& [id, member] : state.members) {
-        if (member.kafka)
-            map.nodes.push_back(
-                {static_cast<std::int32_t>(id), *member.kafka, member.report.zone, cluster::controller_inside(member)});
-    }
-    for (std::uint32_t container = 0; container < state.containers(); ++container) {
-        // An assignee holds requests while the container opens, which is faster than a client's next try.
-        const cluster::Member* server = state.server(ContainerId{container});
-        if (server == nullptr) server = state.assignee(ContainerId{container});
-        map.servers.push_back(server != nullptr ? static_cast<std::int32_t>(server->id) : kafka::port::kNoBroker);
-    }
-    return map;
+    return kafka_map(node_->view().state(), cluster_, node_->id());
 }
 
 // Names something that only one living process can hold: a locked directory, or a port.

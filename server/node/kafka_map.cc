@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/node/kafka_map.h"
+
+#include <utility>
+
+#include "common/load/load_report.h"
+
+namespace millrace::server {
+
+kafka::port::ClusterMap kafka_map(const cluster::ClusterState& state, std::string cluster_id, cluster::NodeId self) {
+    kafka::port::ClusterMap map{.id = std::move(cluster_id), .self = static_cast<std::int32_t>(self)};
+    for (const auto& [id, member] : state.members) {
+        if (member.kafka)
+            map.nodes.push_back(
+                {static_cast<std::int32_t>(id), *member.kafka, member.report.zone, cluster::controller_inside(member)});
+    }
+    for (std::uint32_t container = 0; container < state.containers(); ++container) {
+        // An assignee holds requests while the container opens, which is faster than a client's next try.
+        const cluster::Member* server = state.server(ContainerId{container});
+        if (server == nullptr) server = state.assignee(ContainerId{container});
+        map.servers.push_back(server != nullptr ? static_cast<std::int32_t>(server->id) : kafka::port::kNoBroker);
+    }
+    return map;
+}
+
+}  // namespace millrace::server

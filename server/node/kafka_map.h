@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Turns a node's view of its cluster into the map that Kafka's clients get. Pure; any thread.
+#pragma once
+
+#include <string>
+
+#include "common/cluster/state.h"
+#include "server/kafka/options.h"
+
+namespace millrace::server {
+
+kafka::port::ClusterMap kafka_map(const cluster::ClusterState& state, std::string cluster_id, cluster::NodeId self);
+
+}  // namespace millrace::server
