@@ -7,6 +7,7 @@
 #include <deque>
 #include <utility>
 
+#include "common/runtime/mutant.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/targets.h"
 
@@ -131,6 +132,11 @@ Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> pl
         if (pass.has_failure || pass.is_full || found_bytes_ >= enough_ || visit.is_cancelled() ||
             clock.now() >= until_) {
             const Deadline proof_by = Deadline::after(clock, kProofLimit);
+            // A consumer takes an empty reply for the end. Asking for all proofs first lets the partitions share them.
+            for (std::size_t i = 0; i < places.size() && found_bytes_ == 0; ++i) {
+                if (pass.containers[i] && !targets_[places[i]].failure && !MR_MUTANT("kafka.empty_fetch_without_proof"))
+                    parts_[places[i]].fetched.depends_on = pass.containers[i]->fact(container::Lsn{});
+            }
             for (std::size_t i = 0; i < places.size(); ++i) {
                 Target& target = targets_[places[i]];
                 // Records need not wait for the proof that another partition has none.
