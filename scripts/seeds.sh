@@ -9,6 +9,7 @@
 #   own-bookie      Millrace's bookie through crashes, full disks and damage
 #   endtoend        client, controller and segment store; 10,000 seeds take some minutes
 #   cluster         the same on three to six nodes with ZooKeeper and either kind of bookies, and changes between them
+#   kafka           a topic and Kafka's groups on such nodes, with producers, consumers and a stream's writer and reader
 #   timelines       a copy of a whole cluster, beside its original or after it; a recovery at any moment
 #   losses          a container whose storage loses objects, or goes back to an older copy
 #   old-logs        a recovery from three, two and one of a dead cluster's disks, without ZooKeeper
@@ -45,12 +46,13 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [transactions]=tests/endtoend/sim/millrace_sim_transactions_test
     [history]=controller/millrace_controller_workflow_test
     [timelines]=tests/endtoend/sim/millrace_sim_timelines_test
+    [kafka]=tests/endtoend/sim/millrace_sim_kafka_test
     [tls]=common/tls/millrace_tls_test
     [cluster]=tests/endtoend/sim/millrace_sim_nodes_test
     [endtoend]=tests/endtoend/sim/millrace_sim_endtoend_test [ledger]=tests/model/ledger/millrace_ledger_model)
 # Earlier versions had a workload of this name for every fault of the simulator. The cluster meets them now.
 wanted=("${@/#echo/cluster}")
-((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster timelines losses old-logs past groups merges tables topics transactions history tls ledger)
+((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups merges tables topics transactions history tls ledger)
 programs=()
 for name in "${wanted[@]}"; do
     [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is not a workload. Choose from: ${!known[*]}."

@@ -2,9 +2,9 @@
 #
 # endtoend/sim: client, controller and segment store in one simulated world, by seed.
 millrace_library(sim_cluster
-  SOURCES embedded_metadata.cc node_faults.cc reply_faults.cc sim_cluster.cc sim_documents.cc sim_nodes.cc
+  SOURCES draws.cc embedded_metadata.cc node_faults.cc reply_faults.cc sim_cluster.cc sim_documents.cc sim_nodes.cc
     sim_operator.cc stream_workload.cc transaction_load.cc
-  USES node cluster bookie ledger ledger_testing storage_testing client controller port store metadata_testing metadata sim_rpc sim history wire model runtime base)
+  USES node node_kafka frontend kafka_port cluster bookie ledger ledger_testing storage_testing client controller port store metadata_testing metadata sim_rpc sim history wire model runtime base)
 # The server's allocator also makes a seed cheaper. Sanitizers bring their own.
 if(NOT MILLRACE_SANITIZER)
   find_library(MILLRACE_JEMALLOC jemalloc REQUIRED)
@@ -23,3 +23,7 @@ millrace_test(sim_timelines SOURCES ownership_test.cc recoveries_test.cc timelin
   USES sim_cluster sim migrate storage_history telemetry LABELS sim second SANITIZER none)
 millrace_test(sim_controllers SOURCES controllers_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
 millrace_test(sim_moves SOURCES moves_test.cc zones_test.cc USES sim_cluster sim telemetry LABELS sim SANITIZER none)
+millrace_test(sim_kafka
+  SOURCES kafka_caller.cc kafka_checkers.cc kafka_clients.cc kafka_member.cc kafka_test.cc kafka_workload.cc
+  USES kafka_testing sim_cluster sim telemetry LABELS sim SANITIZER none OPTIMIZED
+  SECOND *Mutants.* SimKafkaRun.*)

@@ -13,8 +13,11 @@
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/port/data_port.h"
 #include "segmentstore/storage/history/storage_history.h"
+#include "server/frontend/local_calls.h"
+#include "server/kafka/broker.h"
 #include "server/node/disk_guard.h"
 #include "server/node/history_keeper.h"
+#include "server/node/kafka_map.h"
 #include "server/node/retry.h"
 #include "tests/endtoend/sim/sim_documents.h"
 #include "tests/sim/sim_loops.h"
@@ -46,7 +49,11 @@ struct SimNodes::Sessions {
 
 struct SimNodes::Process {
     Process(SimNodes& nodes, sim::Node& host)
-        : runtime{host.runtime()}, sessions{runtime, nodes.ensemble_}, rpc{nodes.world_, host, nodes.rpc_faults_} {}
+        : runtime{host.runtime()},
+          sessions{runtime, nodes.ensemble_},
+          rpc{std::make_unique<sim::SimRpc>(nodes.world_, host, nodes.rpc_faults_)} {
+        if (nodes.options_.serves_kafka) rpc = local_calls.attach(std::move(rpc));
+    }
 
     void end() {
         ending = true;
@@ -57,8 +64,10 @@ struct SimNodes::Process {
 
     const Runtime runtime;
     Sessions sessions;
-    sim::SimRpc rpc;
+    server::rest::LocalCalls local_calls;
+    std::unique_ptr<rpc::Rpc> rpc;
     std::optional<sim::SimLoops> loops;
+    std::optional<kafka::port::Broker> kafka;
     std::optional<server::DiskGuard> disk;
     std::optional<storage::StorageHistory> history;
     std::optional<server::ClusterNode> node;
@@ -170,6 +179,15 @@ Task<Result<void>> SimNodes::guard_storage(std::uint32_t node, Process& process,
         co_await server::retry_until_answered<void>(runtime, process.sessions.kept, attempt, &process.ending));
     storage = process.history->guarded();
     co_return ok();
+}
+
+segmentstore::Port SimNodes::open_kafka(Process& process, const std::string& host, const std::string& cluster) {
+    kafka::port::Options options;
+    options.controller = [&process](rpc::Request request) { return process.local_calls.call(std::move(request)); };
+    options.cluster = [&process, cluster] {
+        return server::kafka_map(process.node->view().state(), cluster, process.node->id());
+    };
+    return process.kafka.emplace(process.runtime, std::move(options)).port({host, kKafkaPort});
 }
 
 std::unique_ptr<storage::LongTermStorage> SimNodes::open_storage(Clock& clock, const bool& is_dead,
@@ -369,6 +387,7 @@ Task<void> SimNodes::live(std::uint32_t node, std::shared_ptr<Process> process) 
     co_await process->sessions.kept.close();
     if (process->disk) co_await process->disk->close();
     if (process->history) co_await process->history->close();
+    if (process->kafka) co_await process->kafka->close();
     process->node.reset();
     Machine& machine = machines_[node - 1];
     if (machine.process == process) {
@@ -400,7 +419,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
                                  .birth = [&machine] { return machine.birth; },
                                  .on_lost = [this](const Error& error) { broken_promises_ += error.detail() + "; "; }});
     }
-    process.node.emplace(process.runtime, process.sessions.kept, process.rpc,
+    process.node.emplace(process.runtime, process.sessions.kept, *process.rpc,
                          server::ClusterNodeOptions{.id = machine.roles.id,
                                                     .place = node,
                                                     .containers = options_.containers,
@@ -417,6 +436,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
     if (machine.roles.store) {
         segmentstore::ClusterStoreOptions options;
         options.store.ports = {segmentstore::data_port({host, kStorePort})};
+        if (options_.serves_kafka) options.store.ports.push_back(open_kafka(process, host, id));
         options.store.cache_bytes = 8 * 1024 * 1024;
         if (world_.seed() % 3 == 0)
             options.store.loops = &process.loops.emplace(world_, process.runtime, 2, world_.fork_seed()).loops();
@@ -444,6 +464,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
             co_return co_await options_.bookie.before_serving(opened);
         };
         MR_CO_TRY_VOID(co_await process.node->start_store(std::move(options), std::move(bookie)));
+        if (options_.serves_kafka) process.node->set_kafka_address(Endpoint{host, kKafkaPort});
         MR_CO_TRY_VOID(co_await process.node->start_bookie());
     }
     if (machine.roles.controller) {

@@ -31,6 +31,7 @@ class SimNodes final : public SimServers {
 public:
     static constexpr std::chrono::seconds kSessionTimeout{4};
     static constexpr std::uint32_t kBookies = 3;
+    static constexpr std::uint16_t kKafkaPort = 9092;
 
     struct Roles {
         bool controller = true;
@@ -57,7 +58,8 @@ public:
         server::NodeBookieOptions bookie = small_bookie();  // without `listen` and `log`
         std::uint32_t zones = 0;                            // machine i lies in the zone "z" + (i % zones)
         bool guards_storage = false;                        // the nodes keep a history in the storage's documents
-        bool may_refuse = false;  // a node that refuses its storage stays down; otherwise that fails the test
+        bool may_refuse = false;    // a node that refuses its storage stays down; otherwise that fails the test
+        bool serves_kafka = false;  // every node has a Kafka port, and needs both roles
         // These two make a second timeline: a copy of `original`, with the same storage, on hosts named "copy-...".
         SimNodes* original = nullptr;
         const Image* image = nullptr;
@@ -156,6 +158,7 @@ private:
     Task<Result<void>> serve(std::uint32_t node, Process& process);
     Task<Result<void>> guard_storage(std::uint32_t node, Process& process,
                                      std::unique_ptr<storage::ObjectStorage>& storage);
+    segmentstore::Port open_kafka(Process& process, const std::string& host, const std::string& cluster);
     Task<void> load_tree(const Image& image);
     std::string host_name(const std::string& name) const { return options_.original ? "copy-" + name : name; }
     Task<void> register_bookies();

@@ -10,6 +10,7 @@
 #include "common/base/crc32c.h"
 #include "common/model/routing_hash.h"
 #include "common/runtime/rare.h"
+#include "tests/endtoend/sim/draws.h"
 #include "tests/endtoend/sim/node_faults.h"
 #include "tests/endtoend/sim/sim_cluster.h"
 #include "tests/endtoend/sim/sim_nodes.h"
@@ -27,10 +28,6 @@ const StreamName kStream{"scope", "stream"};
 constexpr std::chrono::minutes kSettleMax{5};
 // After the faults, the servers must serve within this time, and no event or first connection may wait longer.
 constexpr std::chrono::seconds kProgressWithin{40};
-
-std::chrono::milliseconds random_ms(Random& random, std::uint64_t low, std::uint64_t high) {
-    return std::chrono::milliseconds{random.between(low, high + 1)};
-}
 
 // An event says who wrote it: "<writer> <key> <sequence> ", then anything.
 std::string make_payload(const std::string& writer, const std::string& key, std::uint64_t sequence,
@@ -66,17 +63,6 @@ Origin origin_of(std::string_view payload) {
     const auto [end, error] = std::from_chars(rest.data(), rest.data() + rest.size(), origin.sequence);
     if (error != std::errc{}) return {};
     return origin;
-}
-
-sim::FaultPlan draw_plan(SeededRandom& random, const std::optional<sim::FaultPlan>& given, int stretch) {
-    sim::FaultPlan plan = given ? *given : sim::FaultPlan::draw(random);
-    plan.pause_max = std::chrono::milliseconds{random.between(100, 2000)};
-    plan.lasts_max *= stretch * stretch;
-    return plan;
-}
-
-bool plan_fails_disks(const sim::FaultPlan& plan) {
-    return plan.has(sim::Fault::kDiskErrors) || plan.has(sim::Fault::kDiskFull);
 }
 
 }  // namespace
@@ -197,30 +183,9 @@ StreamWorkload::StreamWorkload(std::uint64_t seed, Options options)
       truncates_{random_.one_in(2)},
       rpc_{world_, client_node_, cluster_->shared_rpc_faults()} {}
 
-std::unique_ptr<SimServers> StreamWorkload::make_nodes() {
-    SimNodes::Options options;
-    options.machines.resize(random_.one_in(2) ? 3 : random_.between(4, 6));
-    if (random_.one_in(3)) {
-        options.zones = random_.one_in(3) ? 2 : 3;
-        options.machines.resize(random_.between(3, 7));
-    }
-    options.containers = static_cast<std::uint32_t>(random_.between(1, 7));
-    options.rebalance_after = std::chrono::seconds{random_.between(1, 20)};
-    options.tiering_window_bytes = 64u * 1024 << random_.between(0, 6);
-    options.ledger_bytes_max = 16u * 1024 << random_.between(0, 8);
-    options.checks_promises = true;
-    options.guards_storage = true;
-    if (world_.seed() % 2 == 0) options.bookie.store.gather_max = bookie::BookieOptions::kGatherMax.initial;
-    options.log = cluster::LogKind::kBuiltIn;
-    if (!options_.only_built_in_bookies && random_.one_in(2)) {
-        options.log = static_cast<cluster::LogKind>(random_.between(0, 3));
-        options.changes_log = random_.one_in(2);
-    }
-    return std::make_unique<SimNodes>(world_, std::move(options));
-}
-
 std::unique_ptr<SimServers> StreamWorkload::make_servers() {
-    if (options_.on_nodes) return make_nodes();
+    if (options_.on_nodes)
+        return std::make_unique<SimNodes>(world_, draw_nodes(random_, world_.seed(), options_.only_built_in_bookies));
     const SimCluster::Options options{.one_machine = random_.one_in(2),
                                       .containers = static_cast<std::uint32_t>(random_.between(1, 5)),
                                       .seed = random_.next(),
@@ -492,28 +457,8 @@ void StreamWorkload::make_trouble() {
     std::vector<sim::FaultTarget> targets = cluster_->targets();
     targets.push_back({&client_node_, {}, {}});
     injector_ = std::make_unique<sim::FaultInjector>(world_, plan_, std::move(targets));
-    if (options_.rpc_faults) {
-        sim::RpcFaults& faults = cluster_->rpc_faults();
-        const auto chance = [this]() -> std::uint32_t {
-            return random_.one_in(2) ? static_cast<std::uint32_t>(random_.between(3, 30)) : 0;
-        };
-        faults.lose_request_one_in = chance();
-        faults.lose_reply_one_in = chance();
-        faults.late_request_one_in = chance();
-        faults.late_reply_one_in = chance();
-        faults.run_twice_one_in = chance();
-        faults.double_reply_one_in = chance();
-    }
-    if (options_.reply_faults) {
-        ReplyFaults& faults = cluster_->reply_faults();
-        const auto chance = [this](std::uint64_t least, std::uint64_t most) -> std::uint32_t {
-            return random_.one_in(2) ? static_cast<std::uint32_t>(random_.between(least, most)) : 0;
-        };
-        faults.lose_one_in = chance(10, 300);
-        faults.late_one_in = chance(10, 300);
-        faults.late_max = random_ms(random_, 10, 3000);
-        faults.double_one_in = chance(5, 100);
-    }
+    if (options_.rpc_faults) draw_faults(random_, cluster_->rpc_faults());
+    if (options_.reply_faults) draw_faults(random_, cluster_->reply_faults());
     cluster_->set_own_faults(random_.one_in(2));
     injector_->start();
     if (options_.on_nodes && !options_.plan) {

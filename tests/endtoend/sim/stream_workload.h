@@ -65,7 +65,6 @@ private:
     class Reader;
 
     std::unique_ptr<SimServers> make_servers();
-    std::unique_ptr<SimServers> make_nodes();
     Task<Result<void>> make_stream();
     std::string set_up();
     void make_trouble();

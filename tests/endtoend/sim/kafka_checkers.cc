@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/endtoend/sim/kafka_checkers.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include "common/base/crc32c.h"
+
+namespace millrace::testing {
+namespace {
+
+std::string place_name(std::int32_t partition, std::int64_t offset) {
+    return "offset " + std::to_string(offset) + " of partition " + std::to_string(partition);
+}
+
+// 0 unless the text begins with a number.
+std::uint64_t leading_number(std::string_view text) {
+    std::uint64_t number = 0;
+    std::from_chars(text.data(), text.data() + text.size(), number);
+    return number;
+}
+
+}  // namespace
+
+void Violations::add(const std::string& who, const std::string& what) {
+    if (text_.size() > 1000) return;
+    const auto now = clock_.now().time_since_epoch() / std::chrono::milliseconds{1};
+    text_ += "at " + std::to_string(now) + " ms, " + who + ": " + what + "\n";
+}
+
+// The origin decides all bytes, so the checker need not keep them.
+std::string TopicChecker::value_of(const Origin& origin) {
+    std::string value = origin.to_string() + " ";
+    const std::uint32_t hash = crc32c(as_bytes(value));
+    return value.append(hash / 64 % (hash % 64 == 0 ? 30'000 : 200), static_cast<char>('a' + hash % 26));
+}
+
+std::string TopicChecker::next_value(const std::string& writer) { return value_of({writer, ++written_[writer]}); }
+
+void TopicChecker::will_delete_before(std::int32_t partition, std::int64_t offset) {
+    partitions_.at(partition).start_max = std::max(partitions_.at(partition).start_max, offset);
+}
+
+void TopicChecker::saw_producer_id(const std::string& who, std::int64_t id) {
+    if (!producer_ids_.insert(id).second) violations_.add(who, "producer id " + std::to_string(id) + " is in use");
+}
+
+void TopicChecker::saw_record(const std::string& who, std::int32_t partition, std::int64_t offset,
+                              std::string_view value) {
+    const std::string place = place_name(partition, offset);
+    const std::size_t space = value.find(' ');
+    const Origin origin{std::string{value.substr(0, space)}, leading_number(value.substr(space + 1))};
+    if (origin.sequence == 0 || origin.sequence > written_[origin.writer] || value != value_of(origin))
+        return violations_.add(who, place + " holds a value that nobody wrote");
+    Partition& state = partitions_.at(partition);
+    if (const Origin& first = state.records.try_emplace(offset, origin).first->second; first != origin)
+        violations_.add(who, place + " names two records: " + first.to_string() + " and " + origin.to_string());
+    if (const std::string& first = places_.try_emplace(origin, place).first->second; first != place)
+        violations_.add(who, "record " + origin.to_string() + " has two offsets: " + first + " and " + place);
+    state.known.end = std::max(state.known.end, offset + 1);
+}
+
+void TopicChecker::saw_start(const std::string& who, std::int32_t partition, Bounds before, std::int64_t start) {
+    Partition& state = partitions_.at(partition);
+    if (start < before.start)
+        violations_.add(
+            who, "the start goes back from " + std::to_string(before.start) + " to " + place_name(partition, start));
+    if (start > state.start_max)
+        violations_.add(who, "nobody deleted the records before " + place_name(partition, start));
+    state.known.start = std::max(state.known.start, start);
+}
+
+void TopicChecker::saw_end(const std::string& who, std::int32_t partition, Bounds before, std::int64_t end) {
+    if (end < before.end)
+        violations_.add(who,
+                        "the end goes back from " + std::to_string(before.end) + " to " + place_name(partition, end));
+    Bounds& known = partitions_.at(partition).known;
+    known.end = std::max(known.end, end);
+}
+
+void TopicChecker::saw_out_of_range(const std::string& who, std::int32_t partition, std::int64_t offset) {
+    if (offset >= partitions_.at(partition).start_max)
+        violations_.add(who, "a wrong OFFSET_OUT_OF_RANGE for " + place_name(partition, offset));
+}
+
+void TopicChecker::check_order_and_losses() {
+    std::map<std::string, std::uint64_t> last;
+    for (const Partition& partition : partitions_) {
+        for (const auto& [offset, origin] : partition.records) {
+            if (std::exchange(last[origin.writer], origin.sequence) > origin.sequence)
+                violations_.add("the checker",
+                                "record " + origin.to_string() + " is out of order at " + places_[origin]);
+        }
+    }
+    for (const auto& [writer, count] : written_) {
+        for (Origin origin{writer, 1}; origin.sequence <= count; ++origin.sequence) {
+            if (!places_.contains(origin)) violations_.add("the checker", "record " + origin.to_string() + " is lost");
+        }
+    }
+}
+
+GroupChecker::GroupChecker(Violations& violations, const Clock& clock, std::int32_t partitions)
+    : violations_{violations}, clock_{clock}, known_{0, std::vector<Floor>(partitions)} {}
+
+void GroupChecker::saw_generation(const std::string& who, const Known& before, std::int32_t generation) {
+    if (generation < before.generation) {
+        violations_.add(who, "the generation goes back from " + std::to_string(before.generation) + " to " +
+                                 std::to_string(generation));
+    }
+    known_.generation = std::max(known_.generation, generation);
+}
+
+void GroupChecker::saw_share(const std::string& member, std::int32_t generation, std::int32_t partition) {
+    const std::string& first = owners_.try_emplace({generation, partition}, member).first->second;
+    if (first == member) return;
+    violations_.add(member, first + " also owns partition " + std::to_string(partition) + " in generation " +
+                                std::to_string(generation));
+}
+
+std::uint64_t GroupChecker::will_commit(std::int32_t partition, std::int64_t offset, std::int32_t generation) {
+    commits_.push_back({partition, offset, generation});
+    return commits_.size();
+}
+
+void GroupChecker::saw_acknowledged(const std::string& who, std::uint64_t number) {
+    Commit& commit = commits_.at(number - 1);
+    if (commit.was_refused) violations_.add(who, "the refused commit " + std::to_string(number) + " has taken effect");
+    if (!commit.last_rival) commit.last_rival = commits_.size();
+    Floor& floor = known_.floors.at(commit.partition);
+    floor = {std::max(floor.commit, number), std::max(floor.generation, commit.generation)};
+}
+
+void GroupChecker::saw_refused(const std::string& who, std::uint64_t number) {
+    Commit& commit = commits_.at(number - 1);
+    commit.was_refused = true;
+    if (commit.last_rival) saw_acknowledged(who, number);
+}
+
+// A commit without a reply may take effect at any later time, but not after one of a newer generation.
+void GroupChecker::saw_offset(const std::string& who, std::int32_t partition, const Known& before, std::int64_t offset,
+                              std::string_view metadata) {
+    const Floor floor = before.floors.at(partition);
+    const std::string lost = "commit " + std::to_string(floor.commit) + " is lost: the group stands at ";
+    if (offset < 0) {
+        if (floor.commit > 0) violations_.add(who, lost + place_name(partition, offset));
+        return;
+    }
+    const std::uint64_t number = leading_number(metadata);
+    const Commit* const commit = number > 0 && number <= commits_.size() ? &commits_[number - 1] : nullptr;
+    if (commit == nullptr || commit->partition != partition || commit->offset != offset)
+        return violations_.add(who, "nobody committed " + place_name(partition, offset));
+    if (commit->last_rival.value_or(floor.commit) < floor.commit || commit->generation < floor.generation)
+        violations_.add(who, lost + place_name(partition, offset) + ", from commit " + std::to_string(number));
+    saw_acknowledged(who, number);
+}
+
+std::int64_t GroupChecker::committed(std::int32_t partition) const {
+    const std::uint64_t number = known_.floors.at(partition).commit;
+    return number == 0 ? -1 : commits_[number - 1].offset;
+}
+
+void GroupChecker::saw_heartbeat(const std::string& member, std::int32_t generation, MonotonicTime sent) {
+    if (!is_steady()) session_.reset();
+    heartbeats_[member] = {generation, sent};
+}
+
+bool GroupChecker::is_formed(std::size_t members) const {
+    return heartbeats_.size() == members && std::ranges::count(known_.floors, 0u, &Floor::commit) == 0 &&
+           std::ranges::all_of(heartbeats_,
+                               [&](const auto& one) { return one.second.generation == known_.generation; });
+}
+
+void GroupChecker::saw_rebalance(const std::string& member, const std::string& sign) {
+    if (is_steady()) violations_.add(member, "a rebalance (" + sign + "), although no member has missed its session");
+}
+
+// The margin covers a coordinator whose clock runs fast.
+bool GroupChecker::is_steady() const {
+    return session_ && std::ranges::all_of(heartbeats_, [&](const auto& one) {
+               return clock_.now() - one.second.sent < *session_ * 9 / 10;
+           });
+}
+
+}  // namespace millrace::testing
