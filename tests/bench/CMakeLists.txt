@@ -23,7 +23,7 @@ millrace_bench(table_puts SOURCES table_puts_bench.cc USES client rpc_grpc rpc r
 millrace_bench(controller SOURCES controller_bench.cc USES proto rpc_grpc rpc runtime_asio base)
 # It measures memory through the allocator of the simulated clusters.
 if(NOT MILLRACE_SANITIZER)
-  millrace_bench(year SOURCES year_bench.cc year_load.cc USES sim_cluster sim telemetry)
+  millrace_bench(year SOURCES year_bench.cc year_load.cc USES kafka_testing sim_cluster sim telemetry)
 endif()
 
 # These tests check how reports are made from figures. No test checks the figures themselves.

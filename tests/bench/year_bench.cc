@@ -155,7 +155,7 @@ private:
     const int windows_;
     int day_ = 0;
     sim::World world_{1};
-    SimNodes nodes_{world_, {.containers = 16, .log = cluster::LogKind::kBuiltIn}};
+    SimNodes nodes_{world_, {.containers = 16, .log = cluster::LogKind::kBuiltIn, .serves_kafka = true}};
     std::optional<YearLoad> load_;
 };
 

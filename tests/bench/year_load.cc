@@ -8,6 +8,8 @@
 #include "client/group/member.h"
 #include "client/reader/consumer.h"
 #include "client/reader/reader_core.h"
+#include "client/streams/topic_calls.h"
+#include "server/kafka/testing/client.h"
 
 namespace millrace::bench {
 
@@ -19,11 +21,13 @@ const StreamName kFast{"year", "fast"};
 // Short-lived writers use a stream that never scales, so all of them stay in the past of one segment.
 const StreamName kJobs{"year", "jobs"};
 const StreamName kKept{"year", "kept"};
+const StreamName kTopic{"kafka", "orders"};
 const GroupName kReaders{"year", "readers"};
 constexpr std::size_t kSmallBytes = 100;
 constexpr int kFastEvents = 96;
 constexpr std::size_t kFastBytes = 10'000;
 constexpr int kShortLivedWriters = 5;
+constexpr int kTopicRecords = 100;
 constexpr int kCommits = 2;
 constexpr int kKeptSegments = 16;
 constexpr int kKeptScalesPerDay = 4;
@@ -42,6 +46,7 @@ Task<Result<void>> flush(client::WriterCore& writer) { return writer.flush(write
 
 YearLoad::YearLoad(sim::World& world, testing::SimNodes& nodes, int slow_streams)
     : world_{world},
+      nodes_{nodes},
       host_{world.add_node("client")},
       rpc_{world, host_},
       client_{host_.runtime(),
@@ -74,6 +79,9 @@ Task<Result<void>> YearLoad::set_up(int slow_streams) {
     MR_CO_TRY([[maybe_unused]] const bool made_kept, co_await streams_.create_stream(kKept, kept));
     MR_CO_TRY([[maybe_unused]] const bool made_jobs, co_await streams_.create_stream(kJobs, {}));
     MR_CO_TRY([[maybe_unused]] const bool made_group, co_await groups_.create(kReaders, {.streams = {{kFast}}}));
+    MR_CO_TRY([[maybe_unused]] const bool kafka_scope, co_await streams_.create_scope(kTopic.scope));
+    MR_CO_TRY([[maybe_unused]] const bool made_topic,
+              co_await client::create_topic(client_, kTopic.scope, kTopic.stream, {}));
     MR_CO_TRY(fast_, co_await client::WriterCore::open(client_, kFast, {}));
     co_return ok();
 }
@@ -86,6 +94,7 @@ Task<Result<void>> YearLoad::write_window() {
     MR_CO_TRY_VOID(co_await fast_->note_time(client_.runtime.clock.wall_now().time_since_epoch().count()));
     for (int i = 0; i < kShortLivedWriters; ++i) MR_CO_TRY_VOID(co_await write_once(kJobs));
     for (int i = 0; i <= kCommits; ++i) MR_CO_TRY_VOID(co_await transact(i < kCommits));
+    MR_CO_TRY_VOID(co_await use_topic());
     co_return co_await read_in_group(kReaders, kFastEvents + kCommits);
 }
 
@@ -159,6 +168,33 @@ Task<Result<void>> YearLoad::read_in_group(GroupName group, int events) {
     co_return co_await member->leave();
 }
 
+// A new producer writes one batch, and a group commits the new end. The topic has Kafka's retention of seven days.
+Task<Result<void>> YearLoad::use_topic() {
+    using namespace kafka;
+    using kafka::testing::Client;
+    constexpr std::uint16_t kPort = millrace::testing::SimNodes::kKafkaPort;
+    const std::string leader = nodes_.store_of(segment_name(kTopic, SegmentId{0})).host;
+    MR_CO_TRY(const auto producer, co_await Client::connect(client_.runtime, {leader, kPort}));
+    MR_CO_TRY(const auto id, co_await producer->call<InitProducerIdResponse>(InitProducerIdRequest{}));
+    const Bytes batch =
+        kafka::testing::batch_of(std::vector(kTopicRecords, small_event(0)),
+                                 {.producer_id = id.producer_id, .producer_epoch = 0, .base_sequence = 0});
+    MR_CO_TRY(const auto written,
+              co_await producer->call<ProduceResponse>(kafka::testing::produce_request(kTopic.stream, 0, batch)));
+    MR_CHECK(id.error_code == Code::kNone &&
+             written.responses.at(0).partition_responses.at(0).base_offset == topic_records_);
+    topic_records_ += kTopicRecords;
+    MR_CO_TRY(const auto found, co_await producer->call<FindCoordinatorResponse>(FindCoordinatorRequest{"billing"}));
+    co_await producer->close();
+
+    MR_CO_TRY(const auto consumer, co_await Client::connect(client_.runtime, {found.host, kPort}));
+    const OffsetCommitRequest commit{.group_id = "billing", .topics = {{kTopic.stream, {{0, topic_records_}}}}};
+    MR_CO_TRY(const auto committed, co_await consumer->call<OffsetCommitResponse>(commit));
+    MR_CHECK(committed.topics.at(0).partitions.at(0).error_code == Code::kNone);
+    co_await consumer->close();
+    co_return ok();
+}
+
 // Each scale replaces all segments.
 Task<Result<void>> YearLoad::scale_kept() {
     MR_CO_TRY_VOID(co_await write_once(kKept, kept_scales_++));
@@ -197,7 +233,7 @@ Task<Result<void>> YearLoad::daily_work(int day) {
 std::int64_t YearLoad::live_bytes() {
     std::int64_t bytes = 0;
     must([&]() -> Task<Result<void>> {
-        std::vector<StreamName> names{kFast, kJobs, kKept};
+        std::vector<StreamName> names{kFast, kJobs, kKept, kTopic};
         for (std::size_t number = 0; number < slow_.size(); ++number) names.push_back(slow_stream(number));
         for (const StreamName& name : names) {
             MR_CO_TRY(const StreamStorage storage, co_await streams_.storage(name));

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The clients of the benchmark of a year: slow streams that keep everything, a fast stream with retention that scales
-// daily, a kept stream that scales more often, short-lived writers, transactions and reader groups. Any failure ends
-// the program. Thread rule: the world's thread. Lifetime: it lives until the process exits.
+// daily, a kept stream that scales more often, short-lived writers, transactions, reader groups, and a topic with
+// short-lived producers and a Kafka group. Any failure ends the program. Thread rule: the world's thread. Lifetime: it
+// lives until the process exits.
 #pragma once
 
 #include <memory>
@@ -58,9 +59,11 @@ private:
     Task<Result<void>> write_once(StreamName stream, std::int64_t number = 0);
     Task<Result<void>> transact(bool commits);
     Task<Result<void>> read_in_group(GroupName group, int events);
+    Task<Result<void>> use_topic();
     Task<Result<void>> daily_work(int day);
 
     sim::World& world_;
+    const testing::SimNodes& nodes_;
     sim::Node& host_;
     sim::SimRpc rpc_;
     client::ClientCore client_;
@@ -70,6 +73,7 @@ private:
     std::shared_ptr<client::WriterCore> fast_;
     std::int64_t slow_events_ = 0;  // in each stream
     int kept_scales_ = 0;
+    std::int64_t topic_records_ = 0;
 };
 
 }  // namespace millrace::bench
