@@ -64,10 +64,9 @@ class StandaloneTest(ErasureCase):
         storage = self.storage()
         self.assertEqual(storage["live_bytes"], len(self.data.kept) + 7 * self.data.kept.count(b"\n"))
         self.assertGreater(storage["container_dead_bytes"], 0)
-        self.assertEqual(
-            json.loads(server.get("/api/v1/streams/s/kept/storage")[1]).keys(),
-            storage.keys(),
-        )
+        served = json.loads(server.get("/api/v1/streams/s/kept/storage")[1])
+        self.assertIs(served.pop("truncated"), False)
+        self.assertEqual(served.keys(), storage.keys())
         self.assertRegex(
             self.cli("stream", "describe", "s/kept", "--storage"),
             rb"live and \d+ dead bytes",
