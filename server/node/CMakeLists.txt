@@ -7,7 +7,5 @@ millrace_library(node
     history_keeper.cc identity.cc join.cc ledger_collector.cc loss_acceptance.cc node_bookie.cc node_rpc.cc
     peer_watch.cc transaction_hold.cc
   USES base bookie bookie_protocol cluster cluster_store controller http ledger limits load metadata model proto rpc runtime storage_history storage_open telemetry)
-# node_kafka: the cluster as the Kafka port shows it.
-millrace_library(node_kafka SOURCES kafka_map.cc USES cluster kafka_port load)
 millrace_test(node SOURCES disk_guard_test.cc join_test.cc survey_pace_test.cc
   USES cluster ledger metadata_testing node sim LABELS sim)

@@ -20,7 +20,7 @@
 #include "server/node/disk_guard.h"
 #include "server/node/history_keeper.h"
 #include "server/node/join.h"
-#include "server/node/kafka_map.h"
+#include "server/node/kafka/kafka_map.h"
 #include "server/node/node_metrics.h"
 #include "server/node/process/node_disk.h"
 #include "server/node/retry.h"

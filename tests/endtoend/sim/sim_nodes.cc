@@ -17,7 +17,7 @@
 #include "server/kafka/broker.h"
 #include "server/node/disk_guard.h"
 #include "server/node/history_keeper.h"
-#include "server/node/kafka_map.h"
+#include "server/node/kafka/kafka_map.h"
 #include "server/node/retry.h"
 #include "tests/endtoend/sim/sim_documents.h"
 #include "tests/sim/sim_loops.h"

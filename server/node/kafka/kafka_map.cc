@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server/node/kafka_map.h"
+#include "server/node/kafka/kafka_map.h"
 
 #include <utility>
 
