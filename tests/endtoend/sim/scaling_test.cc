@@ -15,7 +15,7 @@ using namespace std::chrono_literals;
 class Scaling : public NodesFixture {
 protected:
     static constexpr int kTarget = 100;
-    static inline const StreamConfig kByEvents{.scaling = {ScalingPolicy::By::kEvents, kTarget, 2}};
+    static constexpr StreamConfig kByEvents{.scaling = {ScalingPolicy::By::kEvents, kTarget, 2}};
 
     // Writes `load` times the target, with evenly spread keys.
     void write_for(std::chrono::seconds time, double load) {
