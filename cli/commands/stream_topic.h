@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the stream commands add for topics: their creation, their settings, and the table of their partitions.
+// These functions let the stream commands create a topic, change its settings, and list its partitions.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What controllers, stores and clients agree on about topics. A topic is a stream whose keys are divided into fixed
+// Controllers, stores and clients share these terms of topics. A topic is a stream whose keys are divided into fixed
 // partitions (docs/formats/topic-metadata.md). Values and pure functions; any thread.
 #pragma once
 

@@ -35,7 +35,7 @@ bool changes_topic(const records::StreamRecord& was, const records::StreamRecord
 
 TopicSettings settings_of(const records::TopicRecord& topic);
 PartitionSettings partition_settings(const records::TopicRecord& topic);
-// What the store must know about the partition's segment.
+// Describes the partition's segment for its store.
 PartitionSpec partition_spec(const records::TopicRecord& topic, int index);
 
 // Replaces the settings, and the stream's retention policy if they now mean another.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a topic's segment knows about its frames. advance() is the one function that counts them: admission, commit,
+// This state sums up the frames of a segment. advance() is the one function that counts them: admission, commit,
 // replay, recovery and verification all call it. A plain value.
 #pragma once
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What an operation does to a topic's segment and its partition. A container applies each change twice: to the admitted
+// Operations change the segment of a topic and its partition. A container applies each change twice: to the admitted
 // state, and later to the committed one. Pure.
 #pragma once
 

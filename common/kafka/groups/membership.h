@@ -60,7 +60,7 @@ struct Origin {
     std::string host{};
 };
 
-// What a request says about its sender.
+// A request names its sender with these values.
 struct Claim {
     std::string member{};
     std::optional<std::string> instance{};
