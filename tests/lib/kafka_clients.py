@@ -124,9 +124,9 @@ def feed(producer, numbers):
 class Feeder(threading.Thread):
     """Gives a producer about 60 records a second, until stop()."""
 
-    def __init__(self, producer, give=feed):
+    def __init__(self, producer, give=feed, first=0):
         super().__init__(daemon=True)
-        self.producer, self.give, self.count, self.stops = producer, give, 0, threading.Event()
+        self.producer, self.give, self.count, self.stops = producer, give, first, threading.Event()
         self.start()
 
     def run(self):

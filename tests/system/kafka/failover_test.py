@@ -121,13 +121,14 @@ class Flow:
 class KcatFlow(Flow):
     """kcat writes lines of text, and reports failures only by its exit code."""
 
-    def start_producer(self):
+    def start_producer(self, first=0):
         def give(producer, numbers):
             producer.process.stdin.write(b"".join(b"key %d:%40d\n" % (number % 101, number) for number in numbers))
             producer.process.stdin.flush()
 
-        self.producer = self.test.program(self.name, ["kcat", "-b", self.test.brokers, "-P", "-t", self.name, "-K:"])
-        self.feeder = Feeder(self.producer, give)
+        command = ["kcat", "-b", self.test.brokers, "-P", "-t", self.name, "-K:"]
+        self.producer = self.test.program(f"{self.name}-from-{first}", command)
+        self.feeder = Feeder(self.producer, give, first)
         self.test.addCleanup(self.feeder.stop)
 
     def new_member(self, settings):
@@ -136,8 +137,16 @@ class KcatFlow(Flow):
         return self.test.program(f"kcat-member-{next(self.test.drivers)}", command)
 
     def stop_member(self, member):
+        # After SIGTERM, kcat commits the record of its last poll without printing it. So none may arrive then.
+        is_fed = self.feeder.is_alive()
+        if is_fed:
+            self.stop_producer()
+            places = set(read_log(self.test.brokers, self.name))
+            self.wait_for(lambda: self.seen() >= places, "every record so far")
         member.process.terminate()
         member.finish()
+        if is_fed:
+            self.start_producer(self.feeder.count)
 
     def assignments(self, member):
         lines = re.findall(r": assigned: (.*)\n", member.err.read_text())
