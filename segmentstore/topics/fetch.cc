@@ -208,7 +208,7 @@ Task<Fetched> Partitions::fetch(ContainerHandle container, std::string partition
         bool is_stale = false;
         while (loaded && !is_stale && !fetch.run() && fetch.size() < kFetchEnough) {
             loaded = co_await fetch.load();
-            // What the fetch has taken may be truncated by now.
+            // A truncation may have removed the fetched records meanwhile.
             const PartitionView present{*container, partition};
             is_stale = present.start != fetch.view().start || present.segments != fetch.view().segments;
         }

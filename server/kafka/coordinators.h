@@ -30,7 +30,7 @@ Task<Failure> ask_coordinator(Visit& visit, ContainerId place, RequestKind kind,
 using GroupVisitor = std::function<void(const groups::GroupKey&, const groups::Group&)>;
 Task<Failure> visit_loop_groups(Visit& visit, std::string scope, GroupVisitor visitor);
 
-// What a call does with its group.
+// Describes how a call uses its group.
 struct GroupUse {
     RequestKind kind = RequestKind::kOther;
     bool only_reads = false;  // READ on the group is always enough

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the Kafka port needs from its process. The port calls the functions on the main loop.
+// A process gives these options to its Kafka port. The port calls the functions on the main loop.
 #pragma once
 
 #include <chrono>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the Kafka port counts. Any thread.
+// The Kafka port keeps these metrics. Any thread.
 #pragma once
 
 #include <map>

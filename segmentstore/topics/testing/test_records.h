@@ -78,7 +78,7 @@ inline container::CheckedBatch as_batch(const TestRecords& records,
     return {Bytes{std::move(batch)}, std::ssize(as_events(records))};
 }
 
-// What a consumer makes of fetched bytes.
+// A consumer decodes fetched bytes into this.
 struct Consumed {
     TestRecords records;
     std::size_t batches = 0;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What all of Kafka's clients do alike: find leaders and coordinators, keep a connection to each node, and drop it when
+// All of Kafka's clients do this alike: find leaders and coordinators, keep a connection to each node, and drop it when
 // a reply is late. Thread rule: one task at a time. Lifetime: close() must have completed before destruction.
 #pragma once
 
