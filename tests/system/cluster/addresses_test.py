@@ -34,18 +34,18 @@ class AddressesTest(ClusterCase):
         nodes.start(1, 2)
         other[3].wait_until_ready()
         self.done(nodes.run("scope", "create", "s"))
+        # Two nodes would evict the third before it is asked for a segment. One of two is no majority.
+        nodes[2].terminate()
         # As with a name service that still has the address of another machine.
         nodes.add(3, "--advertise-inside", other.hosts[3]).launch()
-        nodes.wait_until_shared_by(1, 2, 3)
+        nodes.wait_until_shared_by(1, 3)
         waiting = spawn(
             "stream", "create", "s/waits", "--segments", "12", "--timeout", "2m", controller=f"{nodes.hosts[1]}:9090"
         )
         self.addCleanup(waiting.kill)
 
         def is_logged(port):
-            return any(
-                f"answers at {other.hosts[3]}:{port}, not " in Path(nodes[one].log_path).read_text() for one in (1, 2)
-            )
+            return f"answers at {other.hosts[3]}:{port}, not " in Path(nodes[1].log_path).read_text()
 
         for port in (12345, 9090, 3181):
             wait_for(lambda port=port: is_logged(port), f"the stranger at port {port}", pause_s=0.2)
