@@ -148,10 +148,6 @@ def costs() -> dict[str, Table]:
                 Text("{} ms of CPU per event", of("cluster", "steady")("us of CPU per event, default"), scale=US_TO_MS),
             ),
             (
-                "The C++ writer spreads small events over 1,000 segments of three nodes.",
-                Text("{} events/s", three_nodes(f"1,000 segments, events/s: {OURS_CPP}")),
-            ),
-            (
                 "A read of old events shares the disk with writers.",
                 Text("{} times their p99", of("catch_up", "B9")("write p99 while reading to before")),
             ),
@@ -331,7 +327,10 @@ def peer_details() -> dict[str, Table]:
     return {
         "three-nodes-details": Table(
             ("three nodes", OURS, *THREE_PEERS),
-            (f"events/s, 12 segments, {CPP}", three_nodes(f"12 segments, events/s: {OURS_CPP}"), None, None, None),
+            *(
+                (f"events/s, {size}, {CPP}", three_nodes(f"{size}, events/s: {OURS_CPP}"), None, None, None)
+                for size in ("12 segments", "1,000 segments")
+            ),
             *(three_nodes_row(title, name) for name, title in rows.items()),
         ),
         "one-node-details": Table(
@@ -368,12 +367,12 @@ TABLES = speed() | costs() | peers() | details() | peer_details() | report_kafka
 # The README's facts. The figures of one fact must come from one run.
 HEADLINES = [
     Text(
-        "Three nodes sync **{} events a second** from our Java client; a Kafka that is still cold takes {}, unsynced.",
-        *(three_nodes(f"12 segments, events/s: {system}") for system in (OURS, KAFKA_DEFAULT)),
+        "Three nodes sync **{} records a second** from Kafka's own producer; a warm Kafka takes {}, unsynced.",
+        *(report_kafka.cluster(f"{report_kafka.PLAIN.title}, records/s: {system}") for system in report_kafka.BOTH),
     ),
     Text(
-        "After `kill -9` of a node, a writer pauses for **{} s**; with Kafka, for {} s.",
-        *(three_nodes(f"s of pause after kill -9: {system}") for system in (OURS, KAFKA_DEFAULT)),
+        "After `kill -9` of a node, that producer pauses for **{} s**; with Kafka, for {} s.",
+        *(report_kafka.cluster(f"s of pause after kill -9: {system}") for system in report_kafka.BOTH),
     ),
     Text(
         "Under an eightfold load, a stream splits after **{} s**, and its Flink job grows after {} s.",
