@@ -38,7 +38,8 @@ NATS = "NATS"
 OURS_CPP = "Millrace, C++ client"
 PEERS = (KAFKA_DEFAULT, KAFKA_SYNCED, NATS)
 SEGMENTS = 12
-READ_EVENTS = 200_000
+# A reader's start takes some ms, which must not decide its rate.
+READ_EVENTS = 2_000_000
 # The kernel counts CPU time in steps of 10 ms, so a steady load needs some seconds.
 STEADY_S = 3
 
@@ -197,6 +198,9 @@ class Bench:
         goals = {(ours, peer): {"at_least": least} for ours, least in ((OURS, 1.5), (OURS_CPP, 3)) for peer in PEERS}
         for segments in (SEGMENTS, 1000):
             targets = self.targets(f"rate{segments}", segments, self.systems, full_speed=True)
+            # With 1,000 partitions, brokers that are warm on 12 still become five times as fast.
+            brokers = [target for target in targets if target.system in (KAFKA_DEFAULT, KAFKA_SYNCED)]
+            self.warm(f"{segments:,} segments", brokers if segments != SEGMENTS else [], write)
             for results in self.rounds(targets, write):
                 figure = f"{segments:,} segments"
                 self.compare(f"{figure}, events/s", results, lambda done: done["events"] / done["seconds"], goals)

@@ -3,8 +3,8 @@
 """Measures Millrace, durable Pravega and Kafka in turns, on one node each.
 
 docs/internals/benchmarks.md has the method. The benchmark needs root for a network namespace, Java, Maven, 12 GB of
-memory, and about 10 GB of disk below DIRECTORY. MILLRACE names the executable. With the defaults, a run takes about
-eight minutes.
+memory, and about 15 GB of disk below DIRECTORY. MILLRACE names the executable. With the defaults, a run takes about
+ten minutes.
 """
 
 import contextlib
@@ -25,6 +25,7 @@ from figures import BenchParser, Figures, rotated
 from peers_loads import CPP, JAVA, KAFKA_DEFAULT, KAFKA_SYNCED, LOADS, OURS, PEERS, PRAVEGA
 from peers_servers import BUILD, PROJECTS, JavaProcesses, Kafka, Millrace, Pravega, jars, properties
 from process import cpu_seconds, machine_cpu_seconds, status
+from warming import WARM_EVENTS, warm_up
 
 from lib import maven, namespaces
 from lib.harness import wait_for
@@ -111,11 +112,19 @@ class Turn:
         done = self.write(seconds)
         settle(settle_seconds)
         return {
+            "events": done["events"],
             "events/s": done["events"] / done["seconds"],
             "p50 in ms": done["latency_us"]["p50"] / 1e3,
             # Work that a server does shortly after its last acknowledgement counts too.
             "server_us": (self.server_cpu_seconds() - before) / done["events"] * 1e6,
         }
+
+    def warm(self, seconds: float, settle_seconds: float) -> None:
+        def once() -> tuple[int, tuple[float, ...]]:
+            done = self.measure(seconds, settle_seconds)
+            return done["events"], (done["server_us"], 1e6 / done["events/s"])
+
+        warm_up(f"{self.system}, {self.load.title}", once, WARM_EVENTS if self.system == KAFKA_DEFAULT else 0)
 
 
 def settle(seconds):
@@ -167,7 +176,7 @@ def start(arguments, directory, stack):
     return {OURS: ours, PRAVEGA: pravega, "Kafka": kafka}, turns
 
 
-def warm_up(turns, arguments, progress):
+def prepare(turns, arguments, progress):
     """Runs every turn until Java has compiled its code, and until the turn knows its number of events."""
     everything = [turn for of_load in turns for turn in of_load]
 
@@ -183,6 +192,10 @@ def warm_up(turns, arguments, progress):
         progress("a warm-up round is done")
 
     at_once(connect, {turn.java for turn in everything})
+    if arguments.warm_ups:
+        # All loads share most of a server's code, and one broker has both kinds of topic.
+        for turn in (turn for turn in turns[0] if turn.system != KAFKA_SYNCED):
+            turn.warm(2 * arguments.seconds, arguments.settle_seconds)
     for _ in range(arguments.warm_ups):
         run_round()
     if arguments.wait_for:
@@ -227,7 +240,7 @@ def benchmark(arguments, directory, stack):
     figures = Figures(arguments.json)
     add_memory(figures, "after the start", resident_bytes(products))
     progress("the servers have started")
-    warm_up(turns, arguments, progress)
+    prepare(turns, arguments, progress)
     for number in range(arguments.rounds):
         order = [turn for of_load in turns for turn in rotated(of_load, number)]
         samples = {
@@ -250,7 +263,9 @@ def obstacle():
 def parse():
     parser = BenchParser(__doc__, [load.name for load in LOADS])
     parser.add_argument("--seconds", type=float, default=1.0, help="length of one measurement; default: 1")
-    parser.add_argument("--warm-ups", type=int, default=2, help="rounds that do not count; default: 2")
+    parser.add_argument(
+        "--warm-ups", type=int, default=2, help="rounds that do not count; default: 2; 0 also leaves Java cold"
+    )
     parser.add_argument(
         "--settle-seconds", type=float, default=1.0, help="longest wait for an idle machine after a turn; default: 1"
     )
