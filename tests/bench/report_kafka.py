@@ -74,6 +74,7 @@ def tables() -> dict[str, Table]:
                     ("its transactions", cluster, "transactions", KAFKA),
                     ("`kafka-server`", server, "records", KAFKA),
                     ("`cluster-peers`", of("cluster-peers", "B18"), "events", "Kafka, default"),
+                    ("its 1,000 partitions", of("cluster-peers", "B18"), "1,000 segments", "Kafka, default"),
                     ("its steady load", of("cluster-peers", "B18"), "2,000 events/s", "Kafka, default"),
                 )
             ),
