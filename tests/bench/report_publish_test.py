@@ -237,7 +237,7 @@ class PublishTest(unittest.TestCase):
         self.samples["elastic"] = [*samples, {**curve, "points": [[0, 500, 1, 1], [30, 4000, 8, 8]]}]
         self.publish("elastic")
         self.assertIn("splits after **3 s**, and its Flink job grows after 50 s.", self.page("README.md"))
-        self.assertIn("- The part `cluster-peers` is not measured.", self.page("README.md"))
+        self.assertIn(f"- The part `{HEADLINES[0].figures[0].part}` is not measured.", self.page("README.md"))
         self.assertIn("](docs/figures/flink.svg)", self.page("README.md"))
         self.assertIn(">4,000<", self.page("docs/figures/flink.svg"))
         data = report_data.load(self.root)
