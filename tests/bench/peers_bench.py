@@ -119,12 +119,12 @@ class Turn:
             "server_us": (self.server_cpu_seconds() - before) / done["events"] * 1e6,
         }
 
-    def warm(self, seconds: float, settle_seconds: float) -> None:
+    def warm(self, seconds: float, settle_seconds: float, is_new_broker: bool) -> None:
         def once() -> tuple[int, tuple[float, ...]]:
             done = self.measure(seconds, settle_seconds)
             return done["events"], (done["server_us"], 1e6 / done["events/s"])
 
-        warm_up(f"{self.system}, {self.load.title}", once, WARM_EVENTS if self.system == KAFKA_DEFAULT else 0)
+        warm_up(f"{self.system}, {self.load.title}", once, WARM_EVENTS if is_new_broker else 0)
 
 
 def settle(seconds):
@@ -195,7 +195,10 @@ def prepare(turns, arguments, progress):
     if arguments.warm_ups:
         # All loads share most of a server's code, and one broker has both kinds of topic.
         for turn in (turn for turn in turns[0] if turn.system != KAFKA_SYNCED):
-            turn.warm(2 * arguments.seconds, arguments.settle_seconds)
+            turn.warm(2 * arguments.seconds, arguments.settle_seconds, turn.system == KAFKA_DEFAULT)
+        # A broker that is warm on few partitions still becomes several times as fast on 1,000.
+        for turn in (turn for turn in everything if turn.system == KAFKA_DEFAULT and turn.load.segments >= 1000):
+            turn.warm(2 * arguments.seconds, arguments.settle_seconds, is_new_broker=False)
     for _ in range(arguments.warm_ups):
         run_round()
     if arguments.wait_for:

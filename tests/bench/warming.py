@@ -32,6 +32,8 @@ def warm_up(name: str, turn: Callable[[], tuple[int, tuple[float, ...]]], events
     while len(history) < TURNS_MAX:
         count, costs = turn()
         events += count
+        if not all(costs):
+            raise SystemExit(f"a turn of {name} is shorter than the kernel's tick of CPU time; give more --seconds")
         history.append(costs)
         print(f"  warming {name}: {events:,} events; costs {', '.join(f'{cost:.3g}' for cost in costs)}", flush=True)
         if len(history) <= LAST_TURNS:
