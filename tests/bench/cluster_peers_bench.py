@@ -18,7 +18,7 @@ import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from bench_server import measured
 from figures import BenchParser, Figures, rotated
@@ -26,7 +26,7 @@ from java_client_bench import OurClient, build
 from peers_bench import KEYS, JavaClient, at_once, kafka_producer, obstacle, resident_bytes, settle
 from peers_clusters import KafkaCluster, MillraceCluster, NatsCluster, build_nats
 from peers_loads import JAVA, KAFKA_DEFAULT, KAFKA_SYNCED, OURS, Load
-from peers_servers import properties
+from peers_servers import QUICK_DELETION, properties
 from process import cpu_seconds
 from warming import WARM_EVENTS, add_warmth, warm_up
 
@@ -65,6 +65,14 @@ class Target:
     def ask(self, command, *words):
         return self.client.ask(command, self.name, *words)
 
+    def delete(self) -> None:
+        """NATS writes too little to fill a disk."""
+        if self.system in (OURS, OURS_CPP):
+            self.ask("close")
+            measured("stream", "delete", self.name, "--seal", "--timeout", "120s", controller=self.cluster.controllers)
+        elif self.system != NATS:
+            self.ask("delete")
+
     def write(self, seconds):
         """The rate decides how many events the next call needs to last `seconds`."""
         if self.system == OURS_CPP:
@@ -98,7 +106,7 @@ class Bench:
         self.figures = Figures(arguments.json)
         ours, kafka, nats = make(MillraceCluster, "millrace"), make(KafkaCluster, "kafka"), make(NatsCluster, "nats")
         self.clusters = {OURS: ours, "Kafka": kafka, NATS: nats}
-        at_once(lambda cluster: cluster.start(), self.clusters.values())
+        at_once(lambda start: start(), (ours.start, lambda: kafka.start(**QUICK_DELETION), nats.start))
         our_client, producer = make(OurClient, "our-client"), make(JavaClient, "kafka-client")
         self.systems = {
             OURS: (ours, our_client),
@@ -110,6 +118,15 @@ class Bench:
 
     def targets(self, name, segments=SEGMENTS, systems=(OURS, *PEERS), full_speed=False):
         return [Target(system, *self.systems[system], name, segments, full_speed) for system in systems]
+
+    @contextlib.contextmanager
+    def large_targets(self, name: str, segments: int, systems: tuple[str, ...]) -> Iterator[list[Target]]:
+        """Turns at full speed write gigabytes, so their streams and topics make room for the next ones."""
+        targets = self.targets(name, segments, systems, full_speed=True)
+        yield targets
+        for target in targets:
+            target.delete()
+        settle(10)
 
     def warm(self, what: str, targets: list[Target], run: Callable, events_min: int = 0) -> None:
         def turn() -> tuple[int, tuple[float, ...]]:
@@ -126,7 +143,9 @@ class Bench:
         def write(target: Target) -> dict:
             return target.with_cpu(lambda: target.write(STEADY_S))
 
-        self.warm("events", self.targets("warm", systems=(OURS, KAFKA_DEFAULT), full_speed=True), write, WARM_EVENTS)
+        for system in (OURS, KAFKA_DEFAULT):
+            with self.large_targets("warm", SEGMENTS, (system,)) as targets:
+                self.warm("events", targets, write, WARM_EVENTS)
 
     def rounds(self, targets, run, warm_up=True):
         """Yields the results of each round that counts, by system."""
@@ -192,24 +211,28 @@ class Bench:
             self.compare("s of pause after kill -9", results, lambda done: done["latency_us"]["max"] / 1e6, goals)
 
     def rate(self):
-        def write(target):
+        with self.large_targets(f"rate{SEGMENTS}", SEGMENTS, tuple(self.systems)) as targets:
+            self.full_speed(targets, SEGMENTS)
+        with self.large_targets("rate1000", 1000, tuple(self.systems)) as targets:
+            self.full_speed(targets, 1000)
+            for name, size in resident_bytes(self.clusters).items():
+                self.figures.add("B18", f"resident MiB at the end: {name}", size / 2**20)
+
+    def full_speed(self, targets: list[Target], segments: int) -> None:
+        def write(target: Target) -> dict:
             return target.with_cpu(lambda: target.write(self.arguments.seconds))
 
         goals = {(ours, peer): {"at_least": least} for ours, least in ((OURS, 1.5), (OURS_CPP, 3)) for peer in PEERS}
-        for segments in (SEGMENTS, 1000):
-            targets = self.targets(f"rate{segments}", segments, self.systems, full_speed=True)
-            # With 1,000 partitions, brokers that are warm on 12 still become five times as fast.
-            brokers = [target for target in targets if target.system in (KAFKA_DEFAULT, KAFKA_SYNCED)]
-            self.warm(f"{segments:,} segments", brokers if segments != SEGMENTS else [], write)
-            for results in self.rounds(targets, write):
-                figure = f"{segments:,} segments"
-                self.compare(f"{figure}, events/s", results, lambda done: done["events"] / done["seconds"], goals)
-                self.compare(f"{figure}, us of CPU", results, lambda done: done["cpu_us"])
-                cpp, java = (results[ours]["events"] / results[ours]["seconds"] for ours in (OURS_CPP, OURS))
-                target = {"at_least": 1} if segments == 1000 else {}
-                self.figures.add("B18", f"{figure}, events/s: C++ client / our Java client", cpp / java, **target)
-        for name, size in resident_bytes(self.clusters).items():
-            self.figures.add("B18", f"resident MiB at the end: {name}", size / 2**20)
+        figure = f"{segments:,} segments"
+        # With 1,000 partitions, brokers that are warm on 12 still become five times as fast.
+        brokers = [target for target in targets if target.system in (KAFKA_DEFAULT, KAFKA_SYNCED)]
+        self.warm(figure, brokers if segments != SEGMENTS else [], write)
+        for results in self.rounds(targets, write):
+            self.compare(f"{figure}, events/s", results, lambda done: done["events"] / done["seconds"], goals)
+            self.compare(f"{figure}, us of CPU", results, lambda done: done["cpu_us"])
+            cpp, java = (results[ours]["events"] / results[ours]["seconds"] for ours in (OURS_CPP, OURS))
+            target = {"at_least": 1} if segments == 1000 else {}
+            self.figures.add("B18", f"{figure}, events/s: C++ client / our Java client", cpp / java, **target)
 
 
 def main():

@@ -28,7 +28,7 @@ from figures import BenchParser, Figures, positive, rotated
 from peers_bench import CLASSPATH, JavaClient, at_once, obstacle, resident_bytes, settle
 from peers_clusters import KafkaCluster, MillraceCluster
 from peers_loads import OURS
-from peers_servers import BUILD, HOST, PROJECTS, Kafka, Millrace, jars, properties
+from peers_servers import BUILD, HOST, PROJECTS, QUICK_DELETION, Kafka, Millrace, jars, properties
 from process import cpu_seconds, drop_from_page_cache
 from warming import WARM_EVENTS, add_warmth, warm_up
 
@@ -39,8 +39,6 @@ SCENARIO = "B21"
 SCENARIOS = ("rate", "read", "transactions", "kill", "idle")
 KAFKA = "Kafka"
 OUR_PORT = "9292"
-# Kafka keeps a deleted topic's files for a minute, and the next turns need their space.
-QUICK_DELETION = {"log.segment.delete.delay.ms": 1000}
 
 Result = dict[str, Any]
 

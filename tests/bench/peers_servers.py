@@ -24,6 +24,8 @@ PROJECTS = Path(__file__).resolve().parent / "peers"
 BUILD = Path(os.environ.get("PEERS_BUILD", apache.ROOT / "build" / "peers"))
 HOST = "127.0.0.1"
 START_S = 300
+# Kafka keeps a deleted topic's files for a minute, and the next turns need their space.
+QUICK_DELETION = {"log.segment.delete.delay.ms": 1000}
 
 
 def jars(product):

@@ -38,6 +38,7 @@ import java.util.function.Consumer;
  * replay NAME                the same with a new client, which knows no segment yet
  * scale NAME EPOCHS          splits and merges the stream, with events in each epoch
  * steady NAME                writes steadily until the next line, and reports the longest wait
+ * close NAME                 ends the writer
  * paced, follow, first       as in PeerClient
  * </pre>
  */
@@ -106,6 +107,10 @@ public final class OurClient implements Destination {
 
     private String measure(String[] words) throws Exception {
         if (List.of("paced", "follow", "first").contains(words[0])) return Paced.run(this, words);
+        if (words[0].equals("close")) {
+            client.close();
+            return "{}";
+        }
         double cpu = cpuSeconds();
         long begin = System.nanoTime();
         long events =

@@ -14,7 +14,6 @@ import java.util.Map;
 import java.util.SplittableRandom;
 import java.util.UUID;
 import java.util.concurrent.ExecutionException;
-import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.Callback;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -125,16 +124,10 @@ final class KafkaLoads extends KafkaTopic {
     }
 
     /** Ends the producers, so that they cost the servers nothing. */
+    @Override
     void close() {
-        producer.close();
+        super.close();
         transactional.forEach(KafkaProducer::close);
-    }
-
-    void delete() throws ExecutionException, InterruptedException {
-        close();
-        try (Admin admin = Admin.create(brokers)) {
-            admin.deleteTopics(List.of(topic)).all().get();
-        }
     }
 
     private static String report(long events, long begin, double cpuBefore) {
@@ -151,11 +144,8 @@ final class KafkaLoads extends KafkaTopic {
                 return group(Long.parseLong(words[2]));
             case "transact":
                 return transact(Integer.parseInt(words[2]), Integer.parseInt(words[3]), Double.parseDouble(words[4]));
-            case "close":
-                close();
-                return "{}";
             default:
-                delete();
+                close();
                 return "{}";
         }
     }

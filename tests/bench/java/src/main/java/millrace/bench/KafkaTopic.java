@@ -94,4 +94,15 @@ class KafkaTopic implements Destination {
             return isWhole ? partitions.get(0).leader().idString() : null;
         }
     }
+
+    void close() {
+        producer.close();
+    }
+
+    void delete() throws ExecutionException, InterruptedException {
+        close();
+        try (Admin admin = Admin.create(brokers)) {
+            admin.deleteTopics(List.of(topic)).all().get();
+        }
+    }
 }

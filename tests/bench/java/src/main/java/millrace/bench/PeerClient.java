@@ -29,11 +29,12 @@ import java.util.function.Consumer;
  * follow NAME EVENTS RATE                           the same, and reports the latencies of a reader at the tail
  * first NAME EVENTS                                 reads the first events
  * leader NAME                                       names a server that takes writes, once all copies are current
+ * delete NAME                                       deletes a topic
  * loads NAME PARTITIONS BYTES SETTING=VALUE...      creates a topic that also takes the following commands
  * flood NAME SECONDS [RECORDS]                      writes as fast as possible for this time, or this many records
  * group NAME RECORDS                                reads from the start with a new group
  * transact NAME PRODUCERS RECORDS SECONDS           commits transactions of this many records
- * close NAME, delete NAME                           end the producers; the second also deletes the topic
+ * close NAME                                        ends the producers
  * </pre>
  */
 public final class PeerClient {
@@ -73,7 +74,8 @@ public final class PeerClient {
             case "flood", "group", "transact", "close":
                 return ((KafkaLoads) destinations.get(name)).run(words);
             case "delete":
-                return ((KafkaLoads) destinations.remove(name)).run(words);
+                ((KafkaTopic) destinations.remove(name)).delete();
+                return "{}";
             case "nats":
                 destinations.put(name, new NatsStream(name, Integer.parseInt(words[2]), words[3].split(",")));
                 return "{}";
