@@ -7,6 +7,7 @@
 #include "common/runtime/random.h"
 #include "segmentstore/container/testing/fake_storage.h"
 #include "segmentstore/state/index_page.h"
+#include "segmentstore/state/past_peaks.h"
 #include "segmentstore/state/snapshot.h"
 #include "segmentstore/tiering/body_object.h"
 #include "segmentstore/tiering/past_reader.h"
@@ -119,6 +120,31 @@ TEST(CompactionFormats, ABlockHasTheBytesOfTheFormatAndKnowsItsPlace) {
     EXPECT_EQ(to_hex(example_block().view()), "25b9ccb001000000070000000000000000000000000000000300000000000000");
     EXPECT_EQ(container::decode_past_block(example_block().view(), 64).value().at(0).second, 3);
     EXPECT_FALSE(container::decode_past_block(example_block().view(), 65).ok());
+}
+
+TEST(CompactionFormats, PeaksHaveTheBytesOfTheFormatAndMustFitTheirRuns) {
+    container::SnapshotSegment row = compacted_snapshot().segments.at(0);
+    row.past.push_back({{OwnerEpoch{3}, 11}, 64, 0, 0, 1, 5, 0, 102, 115});
+    container::PastDigests known;
+    known.put(row.key, row.past[0], {{101, 110}, std::nullopt});
+    add_peaks_part(known, row);
+    const std::string whole = row.parts.at(0).bytes;
+    EXPECT_EQ(to_hex(as_bytes(whole)), "0165000000000000006e00000000000000ffffffffffffffff0000000000000000");
+    container::PastDigests restored;
+    ASSERT_TRUE(restore_peaks(row, restored).ok());
+    EXPECT_EQ(restored.find(row.key, row.past[0])->peak, known.find(row.key, row.past[0])->peak);
+    EXPECT_TRUE(restored.find(row.key, row.past[0])->may_have(attribute_number(7)));
+    EXPECT_EQ(restored.find(row.key, row.past[1]), nullptr);
+
+    const auto error_with = [&](std::string bytes) {
+        row.parts[0].bytes = std::move(bytes);
+        return restore_peaks(row, restored).error().code();
+    };
+    for (std::size_t size = 0; size < whole.size(); ++size)
+        EXPECT_EQ(error_with(whole.substr(0, size)), ErrorCode::kCorrupt) << size;
+    EXPECT_EQ(error_with(whole + "x"), ErrorCode::kCorrupt);
+    EXPECT_EQ(error_with(std::string{whole}.replace(9, 1, "\x6f")), ErrorCode::kCorrupt) << "beyond the run's marks";
+    EXPECT_EQ(error_with("\x02"), ErrorCode::kUnsupported);
 }
 
 TEST(CompactionFormats, ASnapshotHasTheBytesOfTheFormat) {

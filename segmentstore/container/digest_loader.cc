@@ -17,8 +17,8 @@ namespace {
 
 // Most runs take about 1 KiB, so one read of this size serves a thousand segments.
 constexpr std::uint64_t kNeighboursBytesMax = 1024 * 1024;
-
-std::uint64_t end_of_run(const PastRun& run) { return run.position + run.bytes(); }
+// A second read costs less than skipping more than this.
+constexpr std::uint64_t kGapBytesMax = 64 * 1024;
 
 }  // namespace
 
@@ -63,6 +63,7 @@ std::vector<DigestLoader::Wanted> DigestLoader::plan() {
         if (one.with_filter) room -= bytes;
         const PastDigest* const digest = digests.find(one.segment->key, one.run);
         if (digest == nullptr || (one.with_filter && !digest->filter)) {
+            if (digest != nullptr) one.peak = digest->peak;
             missing.push_back(std::move(one));
         } else if (digest->filter && !one.with_filter) {
             digests.put(one.segment->key, one.run, {digest->peak, std::nullopt});
@@ -77,10 +78,11 @@ Task<bool> DigestLoader::load_all() {
                       [](const Wanted& one) { return std::tuple{one.run.object, one.run.position, one.segment->key}; });
     bool is_whole = true;
     for (auto first = missing.begin(); first != missing.end() && !stopped_;) {
-        const auto last = std::find_if(std::next(first), missing.end(), [&](const Wanted& one) {
-            return one.run.object != first->run.object ||
-                   end_of_run(one.run) - first->run.position > kNeighboursBytesMax;
+        auto last = std::adjacent_find(first, missing.end(), [&](const Wanted& previous, const Wanted& one) {
+            return one.run.object != first->run.object || one.run.position > previous.end() + kGapBytesMax ||
+                   one.end() - first->run.position > kNeighboursBytesMax;
         });
+        if (last != missing.end()) ++last;
         const std::span<const Wanted> neighbours{std::exchange(first, last), last};
         const Result<void> loaded = co_await load_neighbours(neighbours);
         // A recall reports a lost run when a writer needs it.
@@ -92,7 +94,7 @@ Task<bool> DigestLoader::load_all() {
 
 Task<Result<void>> DigestLoader::load_neighbours(std::span<const Wanted> runs) {
     const PastRun& first = runs.front().run;
-    const std::uint64_t length = end_of_run(runs.back().run) - first.position;
+    const std::uint64_t length = runs.back().end() - first.position;
     Bytes bytes;
     if (length > 0 && length <= kNeighboursBytesMax) {
         const storage::ObjectName name{parts_.container, first.object.epoch, first.object.sequence};
@@ -103,7 +105,7 @@ Task<Result<void>> DigestLoader::load_neighbours(std::span<const Wanted> runs) {
     for (const Wanted& one : runs) {
         tiering::PastReader reader{*parts_.storage, parts_.container, one.run};
         reader.use(first.position, bytes);
-        Result<PastDigest> digest = co_await read_digest(reader, one.with_filter);
+        Result<PastDigest> digest = co_await read_digest(reader, one);
         if (!digest) {
             if (!tiering::is_lost_run(digest.error())) co_return digest.error();
             result = digest.error();
@@ -116,12 +118,15 @@ Task<Result<void>> DigestLoader::load_neighbours(std::span<const Wanted> runs) {
     co_return result;
 }
 
-Task<Result<PastDigest>> DigestLoader::read_digest(tiering::PastReader& reader, bool with_filter) {
+Task<Result<PastDigest>> DigestLoader::read_digest(tiering::PastReader& reader, const Wanted& wanted) {
     const Error closed{ErrorCode::kClosed, "the container stopped"};
     if (stopped_) co_return closed;
-    MR_CO_TRY(const TimeIndex times, co_await reader.times());
-    PastDigest digest{peak_of(times), std::nullopt};
-    if (!with_filter) co_return digest;
+    PastDigest digest{wanted.peak.value_or(TimeIndex::Mark{}), std::nullopt};
+    if (!wanted.peak) {
+        MR_CO_TRY(const TimeIndex times, co_await reader.times());
+        digest.peak = peak_of(times);
+    }
+    if (!wanted.with_filter) co_return digest;
     std::vector<std::uint32_t>& filter = digest.filter.emplace();
     filter.reserve(reader.run().attributes);
     for (bool more = true; more;) {

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -40,6 +41,9 @@ private:
         std::shared_ptr<Segment> segment;
         PastRun run;
         bool with_filter = false;
+        std::optional<TimeIndex::Mark> peak{};  // if it is known, the run's marks need no read
+
+        std::uint64_t end() const { return run.position + (peak ? run.block_bytes : run.bytes()); }
     };
 
     // Drops the filters that no longer fit, and returns the digests that are missing.
@@ -49,7 +53,7 @@ private:
     // Loads runs that lie close together in one object. Goes on after a lost or damaged one, and returns the last
     // error.
     Task<Result<void>> load_neighbours(std::span<const Wanted> runs);
-    Task<Result<PastDigest>> read_digest(tiering::PastReader& reader, bool with_filter);
+    Task<Result<PastDigest>> read_digest(tiering::PastReader& reader, const Wanted& wanted);
     Task<bool> recall_marks();
 
     const Parts parts_;

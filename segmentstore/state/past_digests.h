@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Keeps a digest of each past run in memory, so that a new writer and a seek for a recent time need no storage. A
-// digest follows from the run's bytes alone, and is never stored. A run without a digest must be read. Thread rule: the
-// container's executor.
+// digest follows from the run's bytes alone; snapshots keep only its peak. A run without a digest must be read.
+// Thread rule: the container's executor.
 #pragma once
 
 #include <algorithm>

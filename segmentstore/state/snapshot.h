@@ -25,7 +25,7 @@ namespace millrace::container {
 inline constexpr std::uint32_t kSnapshotVersion = 2;
 // A container writes this version once it may compact.
 inline constexpr std::uint32_t kCompactedSnapshotVersion = 3;
-// A container writes this version only if it has a part.
+// A container writes this version only if it needs a part.
 inline constexpr std::uint32_t kPartedSnapshotVersion = 4;
 inline constexpr std::size_t kSnapshotEndBytes = 24;
 
@@ -49,7 +49,8 @@ struct SnapshotPart {
 // The types that this version reads.
 inline constexpr std::uint8_t kTopicRowPart = 1;
 inline constexpr std::uint8_t kTopicBodyPart = 2;
-inline constexpr std::array<std::uint8_t, 1> kKnownRowParts{kTopicRowPart};
+inline constexpr std::uint8_t kPeaksRowPart = 2;
+inline constexpr std::array<std::uint8_t, 2> kKnownRowParts{kTopicRowPart, kPeaksRowPart};
 
 inline constexpr std::uint8_t kShelvesPart = 1;
 inline constexpr std::array<std::uint8_t, 2> kKnownBodyParts{kShelvesPart, kTopicBodyPart};

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/runtime/mutant.h"
+#include "segmentstore/state/past_peaks.h"
 #include "segmentstore/state/topic_snapshot.h"
 #include "segmentstore/tiering/snapshot_row.h"
 
@@ -83,11 +84,11 @@ SnapshotEncoder::SnapshotEncoder(container::SegmentTable& table, container::LogP
             .segments = table.by_key().size(),
             .objects = table.objects().objects().size(),
             .version = version} {
-    // The head precedes the rows, so whoever gives a row a part must also give the body one.
+    // The head precedes the rows, so a topic's segment gives the body a part too.
     const std::vector<container::SnapshotPart> parts = body_parts(table);
     if (!parts.empty()) head_.version = container::kPartedSnapshotVersion;
     for (const auto& [id, object] : table_.objects().objects()) encode_snapshot_object(object, objects_, head_.version);
-    if (!parts.empty()) encode_snapshot_parts(parts, objects_);
+    if (head_.version >= container::kPartedSnapshotVersion) encode_snapshot_parts(parts, objects_);
     table_.set_watcher(this);
 }
 
@@ -101,6 +102,7 @@ void SnapshotEncoder::before_change(const container::Segment& segment) {
 
 void SnapshotEncoder::encode_row(const container::Segment& segment, ByteBuffer& out) {
     fill_row(segment, head_.lsn, row_);
+    if (head_.version >= container::kPartedSnapshotVersion) container::add_peaks_part(table_.digests(), row_);
     encode_snapshot_segment(row_, out, head_.version);
     ++rows_;
 }

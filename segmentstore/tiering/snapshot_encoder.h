@@ -15,7 +15,7 @@ namespace millrace::tiering {
 
 class SnapshotEncoder final : container::SegmentTable::Watcher {
 public:
-    // A table that has parts gets version 4, whatever `version` says.
+    // A table with shelves or topics gets version 4, whatever `version` says.
     SnapshotEncoder(container::SegmentTable& table, container::LogPosition cursor,
                     std::uint32_t version = container::kSnapshotVersion);
     SnapshotEncoder(const SnapshotEncoder&) = delete;

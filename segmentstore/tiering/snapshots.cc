@@ -7,6 +7,7 @@
 #include "common/base/crc32c.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
+#include "segmentstore/state/past_peaks.h"
 #include "segmentstore/state/topic_snapshot.h"
 #include "segmentstore/tiering/object_format.h"
 #include "segmentstore/tiering/snapshot_encoder.h"
@@ -75,10 +76,18 @@ Task<Result<Snapshots::Unanchored>> Snapshots::store(const container::LogPositio
     co_return Unanchored{anchor, cursor};
 }
 
+std::uint32_t Snapshots::version() const {
+    if (!has_new_formats()) return container::kSnapshotVersion;
+    const auto has_runs = [](const auto& listed) { return listed.second.role == ObjectTable::Role::kPast; };
+    // The level that allows shelves allows every part of snapshot 4.
+    const bool keeps_peaks = options_.level && allows(options_.level(), feature::kShelvedSegments) &&
+                             std::ranges::any_of(table_.objects().objects(), has_runs);
+    return keeps_peaks ? container::kPartedSnapshotVersion : container::kCompactedSnapshotVersion;
+}
+
 Task<Result<void>> Snapshots::write_state(storage::ObjectWriter& writer, container::LogPosition cursor,
                                           Anchor& anchor) {
-    SnapshotEncoder encoder{table_, cursor,
-                            has_new_formats() ? container::kCompactedSnapshotVersion : container::kSnapshotVersion};
+    SnapshotEncoder encoder{table_, cursor, version()};
     anchor.lsn = encoder.head().lsn;
     std::vector<Bytes> pieces{Bytes{encode_object_header({ObjectKind::kSnapshot, steps_.name_of(anchor.snapshot)})}};
     std::uint64_t handed_over = 0;
@@ -217,6 +226,7 @@ Task<Result<Bytes>> Snapshots::read_body(const Anchor& anchor, const storage::Ob
 Result<void> Snapshots::restore(container::Snapshot& snapshot) {
     table_.reserve(snapshot.segments.size());
     for (SnapshotSegment& row : snapshot.segments) {
+        MR_TRY_VOID(container::restore_peaks(row, table_.digests()));
         const auto segment = segment_of(table_, row);
         if (!table_.restore(segment)) return log_without_state("it lists segment '" + row.name + "' twice");
     }

@@ -61,6 +61,7 @@ private:
     };
 
     Task<Result<Unanchored>> store(const container::LogPosition& newest_end);
+    std::uint32_t version() const;
     // Writes the committed state of this moment, and notes its LSN, size and checksum in `anchor`.
     Task<Result<void>> write_state(storage::ObjectWriter& writer, container::LogPosition cursor,
                                    container::Anchor& anchor);

@@ -4,6 +4,7 @@
 // decoder.
 #include <algorithm>
 
+#include "segmentstore/state/past_peaks.h"
 #include "segmentstore/state/shelf_format.h"
 #include "segmentstore/state/shelves.h"
 #include "segmentstore/state/snapshot.h"
@@ -35,6 +36,10 @@ void check_snapshot_body(ByteView bytes) {
     }
     MR_CHECK(decoded->head.segments == decoded->segments.size() && decoded->head.objects == decoded->objects.size());
     MR_CHECK(std::ranges::equal(encoded_body(*decoded), bytes));
+    container::PastDigests digests;
+    for (const container::SnapshotSegment& row : decoded->segments) {
+        if (const Result<void> restored = restore_peaks(row, digests); !restored) check_refusal(restored.error());
+    }
 }
 
 void check_shelves(ByteView bytes) {

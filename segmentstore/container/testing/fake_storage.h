@@ -29,6 +29,8 @@ public:
     std::size_t reads_under_way() const { return reads_under_way_; }
     // The total number of reads started.
     std::size_t reads() const { return reads_; }
+    // The total number of bytes that reads have asked for.
+    std::size_t bytes_read() const { return bytes_read_; }
     // Lets `after` more objects succeed, then fails the next `objects` when they are finished.
     void refuse(int objects, int after = 0) {
         refuse_ = objects;
@@ -56,6 +58,7 @@ public:
     }
     Task<Result<Bytes>> read(ObjectName name, std::uint64_t offset, std::size_t length) override {
         ++reads_;
+        bytes_read_ += length;
         ++reads_under_way_;
         while (reads_held_) co_await changed_.wait();
         --reads_under_way_;
@@ -123,6 +126,7 @@ private:
     bool reads_held_ = false;
     std::size_t reads_under_way_ = 0;
     std::size_t reads_ = 0;
+    std::size_t bytes_read_ = 0;
     bool away_ = false;
     std::size_t room_ = std::size_t{1} << 40;
     std::size_t tried_ = 0;
