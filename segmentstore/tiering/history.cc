@@ -161,6 +161,7 @@ Task<Result<void>> History::expand(container::SnapshotSegment& row) {
     row.attributes.assign(attributes.begin(), attributes.end());
     row.times = std::move(times);
     row.past.clear();
+    std::erase_if(row.parts, [](const auto& part) { return part.type == container::kPeaksRowPart; });
     co_return ok();
 }
 

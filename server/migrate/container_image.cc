@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/crc32c.h"
+#include "segmentstore/state/past_peaks.h"
 #include "segmentstore/tiering/object_format.h"
 
 namespace millrace::migrate {
@@ -66,6 +67,8 @@ Task<Result<Bytes>> store_image(storage::ObjectStorage& storage, storage::Object
     // Check now that a node could read it, while the old server's data still exists.
     MR_CO_TRY(const container::Snapshot decoded, container::decode_snapshot(body.view()));
     MR_CO_TRY_VOID(container::SnapshotTopics::read(decoded));
+    container::PastDigests digests;
+    for (const container::SnapshotSegment& row : decoded.segments) MR_CO_TRY_VOID(restore_peaks(row, digests));
     const container::Anchor anchor{id_of(name), image.lsn, body.size(), crc32c(body.view())};
     MR_CO_TRY(const auto writer, co_await storage.create(name, storage::Claim::kProves));
     std::vector<Bytes> pieces{Bytes{tiering::encode_object_header({tiering::ObjectKind::kSnapshot, name})}, body,

@@ -205,6 +205,7 @@ TEST_F(StorageTest, ACompactedContainerIsSalvagedWithItsOldExtentsAndPastWriters
     EXPECT_EQ(segment.extents.size(), 12u);
     EXPECT_EQ(segment.attributes.size(), 12u);
     EXPECT_EQ(container::marks_of(segment.times).size(), 12u);
+    EXPECT_THAT(segment.parts, IsEmpty()) << "the peaks must go with their runs";
     const auto listed = world_.run([&] { return storage_->list(kId); }).value();
     for (const storage::ObjectName& name : listed) EXPECT_TRUE(result.image.garbage.contains(id_of(name)));
     EXPECT_TRUE(world_.run([&] { return store_image(*storage_, {kId, first_epoch_of(1), 1}, result.image); }).ok());
