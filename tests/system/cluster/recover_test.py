@@ -129,6 +129,27 @@ class RecoverTest(ClusterCase):
         self.cli("schema", "register", "s/plain", "-", stdin=b'"bytes"')
 
     @tiers.second
+    def test_a_segment_with_past_writers_comes_back_beside_a_topic(self):
+        self.written = {}
+        options = ("--containers", "1", "--tiering-age-max-seconds", "1")
+        lost = self.nodes = self.cluster(*options, count=2, name="lost").start()
+        self.cli("scope", "create", "s")
+        self.cli("stream", "create", "s/topic", "--partitions", "1")
+        self.cli("stream", "create", "s/jobs")
+        self.write("s/topic", lines(0, 1))
+        # About 43 writers that have left move into a run.
+        for number in range(70):
+            self.write("s/jobs", lines(number, number + 1))
+        for _ in range(2):
+            self.cli("storage", "flush")
+        lost.kill(1)
+        lost.kill(2)
+        nodes = self.nodes = self.cluster(*options, count=2, name="new", storage=lost.storage, ensemble=lost.ensemble)
+        self.done(run("admin", "recover", "--storage", lost.storage, "--zookeeper", nodes.zookeeper))
+        nodes.start()
+        self.check_streams(70)
+
+    @tiers.second
     def test_every_snapshot_has_a_whole_table_checkpoint(self):
         lost = self.nodes = self.cluster("--containers", "1", "--tiering-age-max-seconds", "1", count=2, name="lost")
         lost.start()
