@@ -13,10 +13,11 @@ import shlex
 import shutil
 import subprocess
 import unittest
+from collections.abc import Iterable
 from pathlib import Path
 
 from lib import ROOT
-from lib.harness import MILLRACE, SystemTest, wait_for
+from lib.harness import MILLRACE, SystemTest, reserve_port, wait_for
 from lib.pages import commands_of
 
 from local_cluster.ports import free_block
@@ -30,6 +31,11 @@ def succeeds(*command: str) -> bool:
 def compose_command() -> list[str]:
     default = "docker compose" if succeeds("docker", "compose", "version") else "docker-compose"
     return shlex.split(os.environ.get("COMPOSE_COMMAND", default))
+
+
+def by_key(events: list[str]) -> list[str]:
+    # The sort is stable, so it keeps the order within a key.
+    return sorted(events, key=lambda event: event.split()[0])
 
 
 class ComposeTest(SystemTest):
@@ -140,6 +146,39 @@ class ComposeTest(SystemTest):
         self.addCleanup(succeeds, "docker", "image", "rm", "--no-prune", f"{self.project}-s3")
         self.survive_kills_and_down(services=5, machine=["node1"])
 
+    def test_kcat_on_the_host(self) -> None:
+        self.files += ["-f", "docker/compose.kafka.yml"]
+        ports = {f"NODE{node}_KAFKA_PORT": str(reserve_port()) for node in (1, 2, 3)}
+        self.variables |= ports
+        self.up(services=4)
+        self.millrace("scope", "create", "a")
+        self.millrace("stream", "create", "a/t", "--partitions", "6")
+        authority = self.compose("run", "--rm", "-T", "--entrypoint", "cat", "cli", "/secrets/ca.pem")
+        Path(self.path("ca.pem")).write_text(authority)
+        password = self.compose("run", "--rm", "-T", "cli", "user", "add", "shop", "--write", "a", "--generate")
+        settings = {
+            "bootstrap.servers": ",".join(f"127.0.0.1:{port}" for port in ports.values()),
+            "security.protocol": "SASL_SSL",
+            "ssl.ca.location": self.path("ca.pem"),
+            "sasl.mechanism": "PLAIN",
+            "sasl.username": "a:shop",
+            "sasl.password": password.strip(),
+            "enable.idempotence": "true",
+        }
+        Path(self.path("kcat")).write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
+
+        def kcat(*arguments: str, lines: Iterable[str] = ()) -> subprocess.CompletedProcess[str]:
+            command = ["kcat", "-F", self.path("kcat"), "-t", "t", "-K", " ", *arguments]
+            return subprocess.run(command, input="\n".join(lines), capture_output=True, text=True, timeout=120)
+
+        # The nodes read the new user from their file a moment later.
+        wait_for(lambda: kcat("-L").returncode == 0, "the login of the new user")
+        lines = [f"key{number % 100} {number}" for number in range(2000)]
+        self.assertEqual(kcat("-P", lines=lines[:1000]).returncode, 0)
+        self.compose("kill", "node1")
+        self.assertEqual(kcat("-P", "-E", lines=lines[1000:]).returncode, 0)
+        self.assertEqual(by_key(kcat("-C", "-E", "-e").stdout.splitlines()), by_key(lines))
+
     def survive_kills_and_down(self, services: int, machine: list[str]) -> None:
         lines = [f"key{number % 100} {number}" for number in range(3000)]
         self.up(services)
@@ -157,11 +196,6 @@ class ComposeTest(SystemTest):
         self.compose("down")
         self.up(services)
         self.write(lines[2000:])
-
-        def by_key(events: list[str]) -> list[str]:
-            # The sort is stable, so it keeps the order within a key.
-            return sorted(events, key=lambda event: event.split()[0])
-
         self.assertEqual(by_key(self.millrace("read", "a/b").splitlines()), by_key(lines))
 
 
