@@ -56,7 +56,8 @@ class FlinkCase(SystemTest):
         self.controller = shared["server"].controller
 
     def lines(self, segments=1):
-        return Lines(self.controller, self._testMethodName.replace("_", "-"), segments)
+        # Classes that share the server have cases of the same name.
+        return Lines(self.controller, f"{type(self).__name__}-{self._testMethodName}".replace("_", "-"), segments)
 
     def start(self, lines, options=None):
         job = self.cluster.start(lines.options | (options or {}))
