@@ -54,10 +54,11 @@ class FlinkCase(SystemTest):
         super().setUp()
         self.cluster = shared["cluster"]
         self.controller = shared["server"].controller
+        # Classes that share the server have cases of the same name.
+        self.own_scope = f"{type(self).__name__}-{self._testMethodName}".replace("_", "-")
 
     def lines(self, segments=1):
-        # Classes that share the server have cases of the same name.
-        return Lines(self.controller, f"{type(self).__name__}-{self._testMethodName}".replace("_", "-"), segments)
+        return Lines(self.controller, self.own_scope, segments)
 
     def start(self, lines, options=None):
         job = self.cluster.start(lines.options | (options or {}))

@@ -431,7 +431,7 @@ class KillTest(FlinkCase):
 @needs_zookeeper
 class SecureClusterTest(FlinkCase, SecureTest):
     def test_a_killed_node_does_not_restart_the_job(self):
-        scope = self._testMethodName.replace("_", "-")
+        scope = self.own_scope
         self.secrets.add_user("job", f"prn::/scope:{scope}/stream:in,READ;prn::/scope:{scope}/stream:out,READ_UPDATE")
         self.enterContext(mock.patch.dict(os.environ, MILLRACE_PROFILE=self.secrets.profile()))
         nodes = self.secure_cluster("--token-life-seconds", "6")
