@@ -37,7 +37,9 @@ class RecordTest(TableCase):
         topic, stream = self.topic(lines)
         self.cluster.session({"parallelism.default": 1})
         self.table("t", stream, f"{COLUMNS}, WATERMARK FOR at_time AS at_time", **{"format": "csv"})
-        self.cluster.sql("""INSERT INTO t VALUES (1, 'ä', MAP['h', x'41'], TO_TIMESTAMP_LTZ(1000, 3)),
+        # Flink plans several rows of expressions as a union, which has no order.
+        self.cluster.sql("INSERT INTO t VALUES (1, 'ä', MAP['h', x'41'], TO_TIMESTAMP_LTZ(1000, 3))")
+        self.cluster.sql("""INSERT INTO t VALUES
             (2, CAST(NULL AS STRING), CAST(NULL AS MAP<STRING, BYTES>), TO_TIMESTAMP_LTZ(2000, 3))""")
         self.assertEqual(self.consume(topic), ["ä|h=A|1000|1", "NULL||2000|2"])
         kcat(shared["brokers"], "-P", "-Z", "-K:", "-H", "h=B", "-z", "lz4", "-t", topic, stdin=b"gone:\nb:4\n")
