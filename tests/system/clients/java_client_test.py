@@ -509,20 +509,22 @@ class MixedGroupTest(GroupCase, SecureCase):
         server = self.start_group("--token-life-seconds", "2")
         self.java.do("join", self.out, "java", 600)
         self.feed()
-        for round_ in range(10 if tiers.AT_NIGHT else 1):
-            victim = self.driver(f"victim{round_}")
+        # Each victim has its own name, or its commits would count for the events that an earlier one has left open.
+        victims = [f"doomed-java{round_}" for round_ in range(10 if tiers.AT_NIGHT else 1)]
+        for doomed in victims:
+            victim = self.driver(doomed)
             self.connect(server.controller, *self.service, java=victim)
-            victim.do("join", self.out, "doomed-java", 3)
+            victim.do("join", self.out, doomed, 3)
             cpp = self.join_with_cpp("doomed-cpp", 3)
-            self.wait_for_readers("java", "doomed-java", "doomed-cpp")
+            self.wait_for_readers("java", doomed, "doomed-cpp")
             self.scale(4)
             # Only Java readers are left to take over.
             cpp.kill()
             cpp.wait()
             self.scale(2)
-            self.wait_for_readers("java", "doomed-java")
+            self.wait_for_readers("java", doomed)
             cpp = self.join_with_cpp("cpp", 600)
-            self.wait_for_readers("java", "doomed-java", "cpp")
+            self.wait_for_readers("java", doomed, "cpp")
             self.java.do("leave")
             self.scale(2)
             # Only a C++ reader is left to take over.
@@ -536,7 +538,7 @@ class MixedGroupTest(GroupCase, SecureCase):
             self.cli("group", "checkpoint", "s/g", "--timeout", str(PATIENCE_S))
             cpp.terminate()
             self.assertEqual(cpp.wait(PATIENCE_S), 0)
-        self.judge_group("doomed-java", "doomed-cpp")
+        self.judge_group(*victims, "doomed-cpp")
 
     @tiers.second
     def test_a_frozen_reader_returns_nothing_and_catches_up_with_a_compacted_log(self):
