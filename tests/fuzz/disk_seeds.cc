@@ -15,6 +15,7 @@
 #include "proto/records/tables.pb.h"
 #include "segmentstore/log/journal/batch.h"
 #include "segmentstore/state/entry.h"
+#include "segmentstore/state/past_peaks.h"
 #include "segmentstore/state/snapshot.h"
 #include "segmentstore/storage/history/history_record.h"
 #include "segmentstore/store/store_format.h"
@@ -109,6 +110,21 @@ ByteBuffer snapshot_body() {
     return body;
 }
 
+// The row has one run with a known peak, and one without.
+ByteBuffer snapshot_body_with_peaks() {
+    SnapshotSegment row{SegmentKey{1}, "s/t/0.#epoch.0", {}, false, 30, 30, 1200, Lsn{39}, 30, {}, {}};
+    row.past = {{{OwnerEpoch{3}, 1}, 64, 0, 0, 1, 5, 0, 101, 20}, {{OwnerEpoch{3}, 2}, 64, 0, 0, 1, 5, 0, 102, 30}};
+    PastDigests digests;
+    digests.put(row.key, row.past[0], {{101, 20}, std::nullopt});
+    add_peaks_part(digests, row);
+    ByteBuffer body;
+    encode_snapshot_head({Lsn{40}, {log::Index{7}, Lsn{38}}, 1234, 1, 0, kPartedSnapshotVersion}, body);
+    encode_snapshot_segment(row, body, kPartedSnapshotVersion);
+    encode_snapshot_parts({}, body);
+    MR_CHECK(decode_snapshot(body.view()).ok());
+    return body;
+}
+
 void add_objects(std::vector<Seed>& seeds) {
     using namespace tiering;
     const storage::ObjectName name{ContainerId{1}, OwnerEpoch{2}, 3};
@@ -135,6 +151,7 @@ void add_objects(std::vector<Seed>& seeds) {
 
     seeds.push_back({"snapshot", "end", encode_snapshot_end(body.size(), crc32c(body.view()))});
     seeds.push_back({"snapshot", "body", std::move(body)});
+    seeds.push_back({"snapshot", "body-with-peaks", snapshot_body_with_peaks()});
     seeds.push_back(
         {"snapshot", "anchor", bytes_of(encode_anchor({{OwnerEpoch{3}, 9}, Lsn{40}, 300, 0xAABBCCDD}).view())});
 }
