@@ -171,10 +171,12 @@ class FormTest(ClientsCase):
         self.answers(ask({"Host": "other.example.com", "Accept-Language": "*"}), 403, "http-hosts")
         self.answers(ask({"Host": "node:1", "Origin": "http://proxy:8"}), 403, "'http://proxy:8' and Host 'node:1'")
         # Node's own headers, under a public name that resolves to loopback only in this program.
-        program = """require("dns").lookup = (name, options, done) => done(null, [{address: "127.0.0.1", family: 4}]);
+        program = """const dns = require("dns"), lookup = dns.lookup;
+            dns.lookup = (name, ...rest) => lookup("127.0.0.1", ...rest);
             fetch(process.argv[1]).then((reply) => console.log(reply.status));"""
         url = f"http://millrace.test:{self.running.ports[2]}/v1/scopes"
-        self.assertEqual(subprocess.run(["node", "-e", program, url], capture_output=True).stdout, b"200\n")
+        fetched = subprocess.run(["node", "-e", program, url], capture_output=True)
+        self.assertEqual(fetched.stdout, b"200\n", fetched.stderr)
 
 
 @tiers.second
