@@ -25,15 +25,15 @@ class PageTest(KafkaCase):
         variables = os.environ | {"PATH": f"{Path(MILLRACE).resolve().parent}:{os.environ['PATH']}"}
         ports = {"CONTROLLER": self.controller.split(":")[1], "SEGMENTSTORE": "0", "HTTP": "0"}
         free = {f"MILLRACE_{name}_PORT": port for name, port in ports.items()}
-        server = self.program("server", ["sh", "-c", "exec " + opening[0].removesuffix(" &")], env=variables | free)
-        server.wait_for(server.out.read_text, "its ready line")
+        # Nothing waits for the ready line, because a pasted block does not either.
+        self.program("server", ["sh", "-c", "exec " + opening[0].removesuffix(" &")], env=variables | free)
         variables["MILLRACE_CONTROLLER"] = self.controller
 
         def type_in(line):
             return output_of(["sh", "-c", line], cwd=self.directory, env=variables).decode()
 
         Path(self.path("orders.txt")).write_text("ann:two books\nbob:a pen\n")
-        _, events, _, records = map(type_in, opening[1:])
+        _, _, events, _, records = map(type_in, opening[1:])
         self.assertEqual(events, "two books\na pen\n")
         self.assertRegex(records, r"^two books\na pen\n.*\d\d:\d\d.*\n$")
 
