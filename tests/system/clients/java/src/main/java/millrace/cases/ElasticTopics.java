@@ -137,19 +137,36 @@ final class ElasticTopics implements Case {
 
         /** The late commit brings the old segments back for an epoch. */
         void scaleUnderATransaction(int segments) throws Exception {
+            List<Integer> old = numbers();
             Transaction<String> early = begin();
             Transaction<String> aborted = begin();
             cluster.rescale(stream, segments);
             commit(begin());
             commit(early);
             aborted.abort();
+            awaitEndOfRoll(old);
         }
 
         void partitionUnderTransactions(int partitions) throws Exception {
+            List<Integer> old = numbers();
             commit(begin());
             String[] command = {"stream", "update", Cluster.nameOf(stream), "--partitions", "" + partitions, "--yes"};
             during(() -> cpp.millrace(command), () -> commit(begin()));
             commit(begin());
+            awaitEndOfRoll(old);
+        }
+
+        /**
+         * A transaction is committed before its roll has scaled back. A border must not fall into that scale, because the
+         * client cannot start from a checkpoint in the middle of a merge.
+         */
+        private void awaitEndOfRoll(List<Integer> old) throws Exception {
+            Check.eventually("the roll of " + name + " ends", () -> !numbers().equals(old));
+        }
+
+        /** A segment that a roll brings back keeps its number. */
+        private List<Integer> numbers() {
+            return cluster.segments(stream).stream().map(Long::intValue).sorted().toList();
         }
 
         private Transaction<String> begin() throws Exception {
@@ -186,7 +203,7 @@ final class ElasticTopics implements Case {
         }
 
         void checkGaps() {
-            var numbers = cluster.segments(stream).stream().mapToInt(Long::intValue).summaryStatistics();
+            var numbers = numbers().stream().mapToInt(Integer::intValue).summaryStatistics();
             Check.that(numbers.getMax() - numbers.getMin() >= numbers.getCount(), "%s has gaps: %s", name, numbers);
         }
 
