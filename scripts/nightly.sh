@@ -123,8 +123,8 @@ night_kills() {
 }
 night_cluster() {
     scripts/build.sh release millrace millrace_check_history
-    python3 -B "$system/cluster/cluster_kill_loop.py" 50
-    CLUSTER_LOG=bookkeeper python3 -B "$system/cluster/cluster_kill_loop.py" 20
+    may_skip python3 -uB "$system/cluster/cluster_kill_loop.py" 50
+    CLUSTER_LOG=bookkeeper may_skip python3 -uB "$system/cluster/cluster_kill_loop.py" 20
     CLUSTER_LOG=bookkeeper python3 -B "$system/cluster/cluster_test.py"
     TEST_TIER=night python3 -B "$system/cluster/idle_test.py"
     CONTAINERS=1024 python3 -B "$system/cluster/many_containers_test.py"

@@ -22,6 +22,6 @@ from lib.nodes import DEFAULT_LOG
 
 if __name__ == "__main__":
     if not HAS_ZOOKEEPER or not (CAN_RUN or DEFAULT_LOG == "built-in"):
-        print("cluster_kill_loop: skipped; it needs packages that scripts/install-tests.sh installs")
+        print("cluster_kill_loop: skipped: it needs packages that scripts/install-tests.sh installs")
         sys.exit(0)
     sys.exit(kill_loop("cluster_kill_loop", MachineKills, functools.partial(ScalingLoad, scales=1)))

@@ -54,11 +54,12 @@ class NightlyTest(SystemTest):
 
     def test_a_skipped_part_has_not_passed(self):
         self.stand_in("cluster/cluster_partitions.py", "print('cluster_partitions: skipped: it needs root')")
+        self.stand_in("cluster/cluster_kill_loop.py", "print('cluster_kill_loop: skipped: it needs packages')")
         self.stand_in("packaging/compose_test.py", SKIPPING_CASE)
         for _ in range(2):
             self.assertEqual(
-                self.nightly("--resume", "partitions", "compose"),
-                (0, "== nightly: all passed, except the skipped: partitions compose"),
+                self.nightly("--resume", "cluster", "partitions", "compose"),
+                (0, "== nightly: all passed, except the skipped: cluster partitions compose"),
             )
 
     def test_the_upgrade_starts_from_each_release_that_had_a_cluster(self):
