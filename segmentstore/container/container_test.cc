@@ -787,6 +787,15 @@ TEST_F(SharedContainerTest, AReplacedOwnerReportsNoDamage) {
     EXPECT_EQ(read(0).status, ReadStatus::kStopped);
 }
 
+TEST_F(SharedContainerTest, AnOwnerThatGivesWaySendsItsReadersOn) {
+    create();
+    const auto writer = container->setup_append(kName, writer_id(1)).handle;
+    ASSERT_TRUE(commits(append(writer, 1, "abc").depends_on));
+    ASSERT_TRUE(crash().ok());
+    log->give_way();
+    EXPECT_EQ(read(0).status, ReadStatus::kStopped);
+}
+
 TEST_F(SharedContainerTest, AReaderThatWaitsLearnsOfANewOwnerThoughNobodyWrites) {
     create();
     world.run_for(1min);

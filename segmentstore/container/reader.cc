@@ -296,8 +296,9 @@ Task<ReadOutcome> Reader::read_back_once(ReadCursor& cursor, std::size_t length,
             break;
         }
         // If another owner has taken over, it may have truncated the log or removed the object. A log on bookies
-        // reports such a missing entry as damage.
-        const bool is_gone = loaded.error().is(ErrorCode::kNotFound) || loaded.error().is(ErrorCode::kCorrupt);
+        // reports such a missing entry as damage. A node that gives way to another one closes its log.
+        const bool is_gone = loaded.error().is(ErrorCode::kNotFound) || loaded.error().is(ErrorCode::kCorrupt) ||
+                             loaded.error().is(ErrorCode::kClosed);
         if (is_gone && !co_await settlement_.prove_ownership()) {
             co_return read_status(ReadStatus::kStopped);
         }

@@ -106,6 +106,7 @@ public:
             co_return Error{ErrorCode::kNotFound, "no such entry"};
         }
         if (unavailable_) co_return Error{ErrorCode::kUnavailable, "the fake log is out of reach"};
+        if (reads_ended_) co_return Error{ErrorCode::kClosed, "the fake log is closed"};
         if (read_error_) co_return Error{ErrorCode::kCorrupt, "the fake log cannot read"};
         const Bytes& body = disk_.entries[index.number() - 1];
         bytes_read_ += body.size();
@@ -133,6 +134,8 @@ public:
     }
     bool is_exclusive() const override { return disk_.exclusive; }
     void set_fenced(bool fenced) { fenced_ = fenced; }
+    // A node that leaves its log to another one also ends the reads in progress.
+    void give_way() { fenced_ = reads_ended_ = true; }
     void set_unproven(bool unproven) { unproven_ = unproven; }
     void hold_confirmations(bool held) {
         hold_confirmations_ = held;
@@ -157,6 +160,7 @@ private:
     bool full_ = false;
     bool failed_ = false;
     bool read_error_ = false;
+    bool reads_ended_ = false;
     bool unavailable_ = disk_.unavailable;
     bool fenced_ = disk_.fenced;
     bool unproven_ = false;
