@@ -149,7 +149,12 @@ Task<void> ClusterNode::leave() {
     const Deadline deadline = Deadline::after(runtime_.clock, time);
     urgent_from_ = Deadline::after(runtime_.clock, time / 2);
     const std::set<ContainerId> served = registration_.containers.serving;
-    while (!aborted_ && awaits_successors(served) && !deadline.passed(runtime_.clock)) co_await view_.wait();
+    // The same holds for a bookie that cannot start, which may show only while the node waits here.
+    const Deadline early = Deadline::after(runtime_.clock, kLeaveTimeAfterFailure);
+    while (!aborted_ && awaits_successors(served) && !deadline.passed(runtime_.clock)) {
+        if (bookie_ && bookie_->cannot_start() && early.passed(runtime_.clock)) break;
+        co_await view_.wait();
+    }
     if (bookie_) co_await bookie_->released();
     const bool has_moved = std::ranges::any_of(served, [this](ContainerId container) {
         return view_.state().map.assigned[container.number()] != options_.id;

@@ -63,6 +63,8 @@ public:
     const std::optional<Endpoint>& address() const { return address_; }
     // Set when a write or sync has failed. The process must exit.
     const std::optional<Error>& failure() const { return failure_; }
+    // Whether the cluster's logs need this bookie, and its last start in the running node has failed.
+    bool cannot_start() const { return !start_error_.empty(); }
     // Empty: none.
     std::string trouble() const;
 
