@@ -46,6 +46,9 @@ Result<User> parse_user(const ContentLines& line, std::vector<std::string>& warn
     return user;
 }
 
+// A name may begin with the bytes that mark a file as UTF-16, so its line must not become the first.
+std::string never_utf16(std::string text) { return is_utf16(text) ? "\n" + text : text; }
+
 // Puts `line` in place of the user's first line, and drops the user's other lines. Returns nothing if there are none.
 std::optional<std::string> with_line_replaced(std::string_view text, std::string_view name, std::string_view line) {
     std::optional<std::string> edited;
@@ -113,13 +116,13 @@ std::shared_ptr<const User> Users::find(std::string_view name) const {
 std::string with_user(std::string_view text, const User& user) {
     const char* line_end = text.find("\r\n") == std::string_view::npos ? "\n" : "\r\n";
     const std::string line = user.to_line() + line_end;
-    if (auto edited = with_line_replaced(text, user.name, line)) return std::move(*edited);
+    if (auto edited = with_line_replaced(text, user.name, line)) return never_utf16(std::move(*edited));
     const bool ends_a_line = without_byte_order_mark(text).empty() || text.ends_with('\n');
-    return std::string{text} + (ends_a_line ? "" : line_end) + line;
+    return never_utf16(std::string{text} + (ends_a_line ? "" : line_end) + line);
 }
 
 std::string without_user(std::string_view text, std::string_view name) {
-    return with_line_replaced(text, name, "").value_or(std::string{text});
+    return never_utf16(with_line_replaced(text, name, "").value_or(std::string{text}));
 }
 
 }  // namespace millrace::auth
