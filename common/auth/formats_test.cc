@@ -184,6 +184,7 @@ TEST(UsersFile, EditsKeepOtherLinesAndRemoveRepeatedOnes) {
               "\xEF\xBB\xBF"
               "a::\r\n# a: note\r\nab::prn::/,READ;\r\na::prn::*,READ");
     EXPECT_EQ(with_user(text, User{"c", {}, {}}), text + "\r\nc::\r\n");
+    EXPECT_TRUE(Users::parse(with_user("", User{"\xFF\xFE", {}, {}})).ok()) << "the file must not look like UTF-16";
 }
 
 TEST(Networks, AreAddressesOrSlash64) {
