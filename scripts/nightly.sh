@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # nightly.sh [--resume] [PART...]: everything that the tests of scripts/test.sh leave out because it takes long: some hours in all.
-#   sanitizers  all tests in the address-sanitizer build, and those that meet threads with the thread sanitizer
+#   sanitizers  the C++ tests in the address-sanitizer build, and those that meet threads with the thread sanitizer
 #   loops       the system tests with three event loops, and some of them with the thread sanitizer
 #   model       the model of the ledger client, with its rules intact and with each one broken
 #   seeds       simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload and 20,000 of the cluster
@@ -69,7 +69,8 @@ night_tests() {
 }
 night_sanitizers() {
     # The undefined-behaviour sanitizer opens a pipe to learn whether memory is readable. One test leaves no descriptors for it.
-    export GTEST_FILTER='-*TooManyOpenFilesConcernsOneConnectionOnly'
+    # The searches for planted mistakes test our checkers rather than the product, and take very long in this build.
+    export GTEST_FILTER='-*TooManyOpenFilesConcernsOneConnectionOnly:*Mutants.*'
     cmake --preset asan -DMILLRACE_POINTER_CHECKS=ON >/dev/null
     scripts/build.sh asan
     ctest --test-dir build/asan --output-on-failure -j "$(nproc)" -L 'unit|sim|conformance'
