@@ -132,7 +132,8 @@ Task<Result<void>> BookmarkCore::commit(TransactionCores transactions, std::vect
         if ((called ? *called : called.error().fate()) == Fate::kUnknown) fate_ = Fate::kUnknown;
     }
     if (outcome && reply.outcome() != BookmarkReply::OK) {
-        if (!reply.maybe_decided()) fate_ = Fate::kNotApplied;
+        // Only the controller can tell, because even a single call may have run twice.
+        fate_ = reply.maybe_decided() ? Fate::kUnknown : Fate::kNotApplied;
         outcome = Error{reply.outcome() == BookmarkReply::FENCED ? ErrorCode::kFenced : ErrorCode::kFailedPrecondition,
                         reply.reason()};
     }

@@ -297,6 +297,19 @@ TEST_F(Bookmarks, ACommitAfterAFailedOneIsRefused) {
     EXPECT_TRUE(must(BookmarkCore::open(*client_, name))->positions().empty());
 }
 
+// The copy of the bookmark stands for a proxy or a controller that runs the call twice, unknown to the client.
+TEST_F(Bookmarks, ARefusalIsUncertainIfTheCallMayHaveRunBefore) {
+    const BookmarkName name = new_bookmark();
+    const auto bookmark = must(BookmarkCore::open(*client_, name));
+    const auto transaction = filled(*client_, new_stream());
+    BookmarkCore first_run = *bookmark;
+    must(first_run.commit({transaction}, at(1)));
+    must(must(BookmarkCore::open(*client_, name))->commit({}, at(2)));
+    const Error refusal = run(bookmark->commit({transaction}, at(1))).error();
+    EXPECT_EQ(refusal.code(), ErrorCode::kFenced);
+    EXPECT_EQ(refusal.fate(), Fate::kUnknown);
+}
+
 TEST_F(Bookmarks, TransactionsOfOneStreamCommitInTheOrderOfTheList) {
     const StreamName stream = new_stream();
     client::TransactionCores transactions;
