@@ -325,6 +325,22 @@ TEST_P(SimStore, ADiskThatFailsStopsTheStore) {
     });
 }
 
+// An idle journal writes only when it erases its files. The first syncs make the next file, which may fail safely.
+TEST_P(SimStore, AJournalThatFailsWithoutAnAppendStopsTheStore) {
+    SegmentStoreOptions options = test_options("/data");
+    options.erase_after = 4min;
+    bool has_failed = false;
+    for (std::uint32_t sync = 1; sync <= 10 && !has_failed; ++sync) {
+        ASSERT_TRUE(start(options).ok());
+        node_.disk().faults().fail_sync_in = sync;
+        has_failed = world_.run_until([this] { return store_->health() == SegmentStore::Health::kFailed; }, 2min);
+        node_.kill();
+        stop();
+        node_.disk().faults() = {};
+    }
+    EXPECT_TRUE(has_failed);
+}
+
 TEST_P(SimStore, RefusesAnotherNumberOfContainers) {
     ASSERT_TRUE(start().ok());
     stop();

@@ -173,6 +173,10 @@ Task<Result<void>> SegmentStoreImpl::open_journal(GuardStorage guard) {
     options.on_written = [this] {
         if (far_logs_) journal_room_.refresh(*journal_);
     };
+    // No container notices a failure of the journal's own writes while its appends wait for room.
+    options.on_failure = [this](const Error& error) {
+        if (journal_ != nullptr && !error.is(ErrorCode::kClosed)) on_journal_failed(error);
+    };
     const std::size_t in_flight = container::LogWriter::kMaxInFlight * container::kMaxEntryBytes;
     options.queue_bytes_max = std::max(options.queue_bytes_max, (options_.containers + 1) * in_flight);
     MR_CO_TRY(std::unique_ptr<log::Journal> journal, co_await log::Journal::open(runtime_, std::move(options)));

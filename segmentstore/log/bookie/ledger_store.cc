@@ -91,7 +91,7 @@ LedgerStore::LedgerStore(Runtime runtime, BookieOptions options) : runtime_{runt
         if (const auto name = name_of_entry(body)) replayed_[lane].push_back({index.number(), *name});
     };
     variant.on_commit = [this](std::chrono::nanoseconds took) { note_commit(took); };
-    variant.on_failure = [this](const Error& error) {
+    journal.on_failure = [this](const Error& error) {
         failure_ = error.detail();
         if (options_.on_failure) options_.on_failure(error);
     };

@@ -501,7 +501,7 @@ void JournalImpl::fail(const Error& error) {
     queue_.clear();
     queue_bytes_ = 0;
     files_.stop();
-    if (variant_.on_failure) variant_.on_failure(error);
+    if (options_.on_failure) options_.on_failure(error);
 }
 
 }  // namespace millrace::log

@@ -68,6 +68,8 @@ struct JournalOptions {
     std::function<void()> on_space_freed = nullptr;
     // Called after each attempt to write a batch, before its appends complete.
     std::function<void()> on_written = nullptr;
+    // Called once, when a write or sync fails.
+    std::function<void(const Error&)> on_failure = nullptr;
 };
 
 class Journal : public Logs {

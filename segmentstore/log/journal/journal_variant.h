@@ -40,8 +40,6 @@ struct JournalVariant {
     std::function<void(std::uint32_t log, Index index, ByteView body)> on_entry = nullptr;
     // Called with the duration of each group commit.
     std::function<void(std::chrono::nanoseconds)> on_commit = nullptr;
-    // Called once, when a write or sync fails.
-    std::function<void(const Error&)> on_failure = nullptr;
 };
 
 }  // namespace millrace::log
