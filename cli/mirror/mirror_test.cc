@@ -98,6 +98,24 @@ TEST_F(Mirror, CopyRefusesOtherChangesUntilItIsFinished) {
     EXPECT_EQ(finish(), "");
 }
 
+// Each slow instance pauses at another step of an early epoch.
+TEST_F(Mirror, AnInstanceThatWakesUpDoesNotMissEpochsThatAnotherHasCopied) {
+    for (int left = 70; left > 0; --left) must(scale(user.from));
+    std::vector<Process*> slow;
+    for (int i = 0; i < 12; ++i) {
+        Process& process = *slow.emplace_back(&start());
+        ASSERT_TRUE(world.run_until([&] { return process.output.find("follows") != std::string::npos; }, 1min));
+        world.run_for(i * 1ms);
+        process.node.pause();
+    }
+    copy_for(30s, {});
+    must(from.truncate(kStream, must(to.tail(kStream))));
+    world.run_for(1s);
+    for (Process* process : slow) process->node.resume();
+    world.run_for(30s);
+    for (Process* process : slow) EXPECT_FALSE(says(process->output, "has stopped")) << process->output;
+}
+
 TEST_F(Mirror, AppendsNothingAfterTheFinish) {
     const auto grows = [this] {
         Process& process = start();

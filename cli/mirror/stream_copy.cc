@@ -291,9 +291,13 @@ Task<Result<void>> StreamCopy::step() {
         if (!epochs_behind_since_) epochs_behind_since_ = sides_.now();
         Result<Segments> next = co_await sides_.source.controller.epoch_segments(from_, StreamEpoch{epoch + 1});
         if (!next && !next.error().is(ErrorCode::kNotFound)) co_return next.error();
-        if (!next || newest_epoch_in(*next) > epoch + 1)
+        if (!next || newest_epoch_in(*next) > epoch + 1) {
+            // Another instance may have copied that epoch in time.
+            MR_CO_TRY_VOID(adopt(co_await describe_copy(sides_.target.controller, to_)));
+            if (copy_->epoch() != epoch) co_return ok();
             co_return cannot_go_on("the source has dropped epoch " + std::to_string(epoch + 1) +
                                    ", which the copy lacks");
+        }
         if (copy_->epoch() == epoch) next_ = std::move(*next);
     } else if (is_sealed) {
         // A sealed stream cannot be changed any more.
