@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # nightly.sh [--resume] [PART...]: everything that the tests of scripts/test.sh leave out because it takes long: some hours in all.
-#   sanitizers  the C++ tests in the address-sanitizer build, and those that meet threads with the thread sanitizer
+#   sanitizers  the C++ tests in the address-sanitizer build, the slow simulations with ten seeds, and those that meet threads with the thread sanitizer
 #   loops       the system tests with three event loops, and some of them with the thread sanitizer
 #   model       the model of the ledger client, with its rules intact and with each one broken
 #   seeds       simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload and 20,000 of the cluster
@@ -37,6 +37,7 @@
 #   kubernetes  the pods of the Kubernetes manifests as local processes (needs root, and micromamba or kubectl)
 #   machines    the README on a bare Debian 12 and 13, the Debian packages, and the cluster page on three machines (needs root)
 #   million     as epochs, with a million of them; it takes hours, so it runs only if you name it
+#   sanitizers_full  as sanitizers, with all seeds and searches of the slow simulations; it too runs only if you name it
 # Without PART, all the others, after scripts/test.sh --all and the test that embeds the client library. A failed part does not stop the others; the last line names it.
 # A part that this machine cannot run is named there too, as skipped.
 # build/logs/nightly-passed lists each part that passed in a clean tree, with its commit. --resume skips those of this commit.
@@ -48,7 +49,7 @@ resumes=false
 [[ ${1:-} != --resume ]] || { resumes=true && shift; }
 parts=("$@")
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
-all+=(million)
+all+=(million sanitizers_full)
 for part in "${parts[@]}"; do
     [[ " ${all[*]} " == *" $part "* ]] || die "nightly.sh: '$part' is not a part; the parts are ${all[*]}."
 done
@@ -69,11 +70,15 @@ night_tests() {
 }
 night_sanitizers() {
     # The undefined-behaviour sanitizer opens a pipe to learn whether memory is readable. One test leaves no descriptors for it.
-    # The searches for planted mistakes test our checkers rather than the product, and take very long in this build.
-    export GTEST_FILTER='-*TooManyOpenFilesConcernsOneConnectionOnly:*Mutants.*'
+    export GTEST_FILTER='-*TooManyOpenFilesConcernsOneConnectionOnly'
     cmake --preset asan -DMILLRACE_POINTER_CHECKS=ON >/dev/null
     scripts/build.sh asan
-    ctest --test-dir build/asan --output-on-failure -j "$(nproc)" -L 'unit|sim|conformance'
+    ctest --test-dir build/asan --output-on-failure -j "$(nproc)" -L 'unit|sim|conformance' -E '\.[0-3]$'
+    # The programs in shards take hours in this build. Most of that goes to seeds, and to the searches among them for
+    # planted mistakes and rare places, which test the workloads rather than the product.
+    local shorter=(MILLRACE_SEEDS=10 "GTEST_FILTER=$GTEST_FILTER:*Mutants.*:*.Reaches*")
+    [[ ${1:-} != in-full ]] || shorter=()
+    env "${shorter[@]}" ctest --test-dir build/asan --output-on-failure -j "$(nproc)" -L 'unit|sim|conformance' -R '\.[0-3]$'
     unset GTEST_FILTER
     MILLRACE_ZOOKEEPER_SERVERS=3 MILLRACE_SEEDS=200 build/asan/common/metadata/zookeeper/millrace_metadata_zookeeper_test \
         --gtest_filter='*Histories*' --gtest_brief=1
@@ -81,6 +86,7 @@ night_sanitizers() {
     ctest --test-dir build/tsan --output-on-failure --no-tests=error -j "$(nproc)" -L '^checked$'
     ctest --test-dir build/tsan --output-on-failure -j "$(nproc)" -R '^program\.endtoend$'
 }
+night_sanitizers_full() { night_sanitizers in-full; }
 night_loops() {
     scripts/build.sh release millrace_tests
     scripts/build.sh tsan millrace
