@@ -78,7 +78,7 @@ night_sanitizers() {
     # planted mistakes and rare places, which test the workloads rather than the product.
     local shorter=(MILLRACE_SEEDS=10 "GTEST_FILTER=$GTEST_FILTER:*Mutants.*:*.Reaches*")
     [[ ${1:-} != in-full ]] || shorter=()
-    env "${shorter[@]}" ctest --test-dir build/asan --output-on-failure -j "$(nproc)" -L 'unit|sim|conformance' -R '\.[0-3]$'
+    env "${shorter[@]}" ctest --test-dir build/asan --output-on-failure --no-tests=error -j "$(nproc)" -L 'unit|sim|conformance' -R '\.[0-3]$'
     unset GTEST_FILTER
     MILLRACE_ZOOKEEPER_SERVERS=3 MILLRACE_SEEDS=200 build/asan/common/metadata/zookeeper/millrace_metadata_zookeeper_test \
         --gtest_filter='*Histories*' --gtest_brief=1
