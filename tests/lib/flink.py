@@ -6,6 +6,8 @@ import json
 import os
 import select
 import subprocess
+import sys
+import urllib.error
 import urllib.request
 from pathlib import Path
 
@@ -84,8 +86,19 @@ class Cluster:
     def rest(self, path, body=None, method=None):
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(self.url + path, data, {"Content-Type": "application/json"}, method=method)
-        with urllib.request.urlopen(request, timeout=PATIENCE_S) as reply:
-            return json.load(reply)
+
+        def ask():
+            try:
+                with urllib.request.urlopen(request, timeout=PATIENCE_S) as reply:
+                    return reply.read()
+            except urllib.error.HTTPError as error:
+                print(f"Flink answers {path} with {error.code}: {error.read(2000)}", file=sys.stderr)
+                # Flink can fail to describe a job while it rescales it. `flink follow` asks again too.
+                if error.code >= 500 and request.get_method() == "GET":
+                    return None
+                raise
+
+        return json.loads(wait_for(ask, f"Flink to answer {path}", pause_s=0.5))
 
     def with_defaults(self, options):
         """An option of None removes the default."""
