@@ -40,6 +40,10 @@ Error dropped_unread(const PartitionCopy& partition, std::int64_t end, std::int6
                 ". Delete the copy and mirror again, and give the source a longer retention"};
 }
 
+Error another_mirror() {
+    return {ErrorCode::kVersionMismatch, "another mirror writes this copy too. Stop one of them"};
+}
+
 // Explains why the reader could not go on at `position`.
 Error judge_outside(PartitionCopy& partition, std::int64_t position, Bounds bounds) {
     if (bounds.end < position) {
@@ -47,8 +51,7 @@ Error judge_outside(PartitionCopy& partition, std::int64_t position, Bounds boun
                          ", and the copy's at " + std::to_string(position));
     }
     if (bounds.start <= position) return {ErrorCode::kUnavailable, "the source's partition is changing its leader"};
-    if (partition.note || partition.confirmed.last) return dropped_unread(partition, position, bounds.start);
-    // A new copy may begin anywhere.
+    // Only the target knows whether this is a loss: another mirror may have copied the records, or the copy is new.
     partition.newest->bounds.start = bounds.start;
     return {ErrorCode::kUnavailable, "the source's start has moved"};
 }
@@ -319,12 +322,17 @@ Task<Result<bool>> PartitionCopies::call(PartitionCopy& partition, wire::CopyBat
     co_return reply.stored;
 }
 
-Task<Result<void>> PartitionCopies::follow(PartitionCopy& partition) {
+Task<Result<bool>> PartitionCopies::ask_target(PartitionCopy& partition) {
     wire::CopyBatches question;
     question.expected_end = -1;
-    partition.asked_on = calls_.lost_links();
-    MR_CO_TRY_VOID(co_await call(partition, std::move(question)));
+    co_return co_await call(partition, std::move(question));
+}
+
+Task<Result<void>> PartitionCopies::follow(PartitionCopy& partition) {
+    // This start must be older than the target's answer. A newer one would not prove a loss.
     const std::int64_t source_start = partition.newest->bounds.start;
+    partition.asked_on = calls_.lost_links();
+    MR_CO_TRY_VOID(co_await ask_target(partition));
     const bool is_new = !partition.note && partition.end == 0;
     if (!is_new && source_start > partition.end) co_return dropped_unread(partition, partition.end, source_start);
     if (is_new) partition.complete_ms = wall_ms();
@@ -356,6 +364,9 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     const std::int64_t absent_ms = wall_ms() - partition.complete_ms;
     if (run.has_gap && last_before && partition.topic.compacts() && absent_ms > tombstone_life_ms(partition.topic)) {
         free(run);
+        const auto known = std::pair{partition.end, partition.complete_ms};
+        MR_CO_TRY_VOID(co_await ask_target(partition));
+        if (known != std::pair{partition.end, partition.complete_ms}) co_return another_mirror();
         co_return Error{ErrorCode::kInvalidArgument,
                         "the source may have dropped tombstones that the copy lacks, so deleted keys would stay: the "
                         "copy's " +
@@ -379,8 +390,7 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     buffered_bytes_ -= size;
     freed_.notify_all();
     MR_CO_TRY_VOID(stored);
-    if (partition.end != run.end)
-        co_return Error{ErrorCode::kVersionMismatch, "another mirror writes this copy too. Stop one of them"};
+    if (partition.end != run.end) co_return another_mirror();
     if (*stored) partition.topic.copied_bytes += run.bytes;
     partition.trouble.clear();
     co_return ok();

@@ -119,6 +119,7 @@ private:
     Task<Result<void>> follow(PartitionCopy& partition);
     Task<Result<void>> append_ready(PartitionCopy& partition);
     Task<Result<bool>> call(PartitionCopy& partition, wire::CopyBatches request);
+    Task<Result<bool>> ask_target(PartitionCopy& partition);
     void give_order(PartitionCopy& partition, std::optional<std::int64_t> from);
     bool is_wanted(const PartitionCopy& partition) const { return partition.topic.runs() && !gate_.closed(); }
     Clock& clock() const { return context_.target.runtime.clock; }

@@ -25,6 +25,8 @@ ODD_RECORDS = [
     {"partition": 0, "key": b"", "value": None, "timestamp": 2**42},
     {"partition": 0, "key": b"\xff", "value": os.urandom(400_000), "headers": [("a", b""), ("a", None), ("é", b"\0")]},
 ]
+BRIEF_TOMBSTONES = {"cleanup.policy": "compact", "delete.retention.ms": "1"}
+TOMBSTONE_LIFE_MIN_S = 10  # the shortest life that the mirror assumes
 
 
 class TwoSides(TopicMirrorCase):
@@ -261,9 +263,38 @@ class StopTest(TwoSides):
         self.source.truncate("orders", 0, 11)
         self.assert_copy_stops(self.mirror(), "starts at offset 11", "ends at 10")
 
-    @tiers.night
-    def test_a_gap_after_the_life_of_tombstones(self):
-        self.copy_orders({"cleanup.policy": "compact", "delete.retention.ms": "1"}).close()
+    def freeze(self, mirror):
+        mirror.process.send_signal(signal.SIGSTOP)
+        # The restart ends the request that waits at the source, which would fetch the next records.
+        self.source_server.kill()
+        self.source_server.start()
+        # The old admin client would fail its first request.
+        self.source = Side(self.source.brokers)
+
+    def copy_with_another_mirror(self):
+        other = self.mirror(name="other")
+        self.wait_for_copy(other, "orders")
+        other.close()
+
+    def test_dropped_records_are_a_loss_only_if_no_other_mirror_has_copied_them(self):
+        mirror = self.copy_orders()
+        self.freeze(mirror)
+        self.source.write("orders", numbered(range(10, 30)))
+        self.copy_with_another_mirror()
+        self.source.truncate("orders", 0, 20)
+        self.source.write("orders", numbered(range(30, 40)))
+        mirror.process.send_signal(signal.SIGCONT)
+        self.wait_for_copy(mirror, "orders")
+        self.copied = self.target.read("orders")
+        self.assertEqual(self.copied, self.source.read("orders"))
+
+        self.freeze(mirror)
+        self.source.write("orders", numbered(range(40, 50)))
+        self.source.truncate("orders", 0, 41)
+        mirror.process.send_signal(signal.SIGCONT)
+        self.assert_copy_stops(mirror, "starts at offset 41", "ends at 40")
+
+    def leave_a_gap(self):
         producer = self.source.producer(**{"transactional.id": "shop"})
         producer.init_transactions(PATIENCE_S)
         producer.begin_transaction()
@@ -271,8 +302,26 @@ class StopTest(TwoSides):
         producer.flush(PATIENCE_S)
         # To the mirror, this looks like a tombstone that is gone.
         producer.abort_transaction(PATIENCE_S)
-        time.sleep(10)  # the shortest life that the mirror assumes
+
+    @tiers.night
+    def test_a_gap_after_the_life_of_tombstones(self):
+        self.copy_orders(BRIEF_TOMBSTONES).close()
+        self.leave_a_gap()
+        time.sleep(TOMBSTONE_LIFE_MIN_S)
         self.assert_copy_stops(self.mirror(), "may have dropped tombstones")
+
+    @tiers.night
+    def test_a_gap_that_another_mirror_has_copied_in_time(self):
+        mirror = self.copy_orders(BRIEF_TOMBSTONES)
+        other = self.mirror(name="other")
+        self.freeze(mirror)
+        time.sleep(TOMBSTONE_LIFE_MIN_S)
+        self.leave_a_gap()
+        self.wait_for_copy(other, "orders")
+        other.close()
+        self.source.write("orders", numbered(range(10, 20)))
+        mirror.process.send_signal(signal.SIGCONT)
+        self.wait_for_copy(mirror, "orders")
 
     def test_wrong_input_is_explained(self):
         self.source.create("orders", 1)
