@@ -151,8 +151,12 @@ Task<void> ClusterNode::leave() {
     const std::set<ContainerId> served = registration_.containers.serving;
     // The same holds for a bookie that cannot start, which may show only while the node waits here.
     const Deadline early = Deadline::after(runtime_.clock, kLeaveTimeAfterFailure);
+    const Deadline halfway = Deadline::after(runtime_.clock, std::chrono::nanoseconds{kLeaveTimeAfterFailure} / 2);
     while (!aborted_ && awaits_successors(served) && !deadline.passed(runtime_.clock)) {
-        if (bookie_ && bookie_->cannot_start() && early.passed(runtime_.clock)) break;
+        if (bookie_ && bookie_->cannot_start()) {
+            if (early.passed(runtime_.clock)) break;
+            urgent_from_ = Deadline{std::min(urgent_from_.when(), halfway.when())};
+        }
         co_await view_.wait();
     }
     if (bookie_) co_await bookie_->released();

@@ -139,19 +139,36 @@ TEST_F(BuiltInBookies, EndTheirNodeWhenASyncFails) {
     EXPECT_TRUE(writes_until(2s, 120s, [this] { return nodes_->runs(2) && nodes_->at_rest(); }));
 }
 
+class BookieThatCannotStart : public BuiltInBookies {
+protected:
+    void SetUp() override {
+        SimNodes::Options options{.log = LogKind::kBookKeeper};
+        options.bookie.before_serving = [this](bookie::Bookie& opened) -> Task<Result<void>> {
+            if (&opened == nodes_->built_in(2)) co_return Error{ErrorCode::kClosed, "the node stops"};
+            co_return ok();
+        };
+        start(std::move(options));
+        nodes_->set_log(LogKind::kBuiltIn);
+        ASSERT_TRUE(writes_until(2s, 20s, [this] { return logs_on(&cluster::NodeReport::logs_on_bookkeeper) == 0; }));
+    }
+};
+
 // The signal itself can keep a bookie from starting. Until the restart, the successor then lacks its second bookie.
-TEST_F(BuiltInBookies, LetTheirNodeEndSoonIfTheyCannotStart) {
-    SimNodes::Options options{.log = LogKind::kBookKeeper};
-    options.bookie.before_serving = [this](bookie::Bookie& opened) -> Task<Result<void>> {
-        if (&opened == nodes_->built_in(2)) co_return Error{ErrorCode::kClosed, "the node stops"};
-        co_return ok();
-    };
-    start(std::move(options));
-    nodes_->set_log(LogKind::kBuiltIn);
-    ASSERT_TRUE(writes_until(2s, 20s, [this] { return logs_on(&cluster::NodeReport::logs_on_bookkeeper) == 0; }));
+TEST_F(BookieThatCannotStart, LetsItsNodeEndSoon) {
     nodes_->kill(1);
     nodes_->terminate(2);
     EXPECT_TRUE(within(server::ClusterNode::kLeaveTimeAfterFailure + 2s, [this] { return !nodes_->runs(2); }));
+}
+
+TEST_F(BookieThatCannotStart, LetsItsNodeHandOverDespiteASlowStorage) {
+    nodes_->storage().set_faults({.delay_max = 60s});
+    ASSERT_TRUE(writes_within(5s, 128 * 1024));
+    nodes_->terminate(2);
+    EXPECT_TRUE(within(server::ClusterNode::kLeaveTimeAfterFailure, [this] {
+        return std::ranges::any_of(nodes_->state().members,
+                                   [](const auto& member) { return !member.second.containers.released.empty(); });
+    }));
+    nodes_->storage().set_faults({});
 }
 
 TEST_F(BuiltInBookies, GetAllCopiesBackAfterARollbackAndAfterTheLossOfADisk) {
