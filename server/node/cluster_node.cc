@@ -143,20 +143,16 @@ Task<Result<void>> ClusterNode::run(std::function<void()> ready) {
 }
 
 Task<void> ClusterNode::leave() {
-    // Only a restart brings a failed bookie back, and the successors may need it.
-    const auto time = std::min<std::chrono::nanoseconds>(options_.leave_time,
-                                                         disk_failed() ? kLeaveTimeAfterFailure : options_.leave_time);
-    const Deadline deadline = Deadline::after(runtime_.clock, time);
-    urgent_from_ = Deadline::after(runtime_.clock, time / 2);
+    Deadline deadline = Deadline::never();
+    const auto limit_time = [&](std::chrono::nanoseconds time) {
+        deadline = Deadline{std::min(deadline.when(), runtime_.clock.now() + time)};
+        urgent_from_ = Deadline{std::min(urgent_from_.when(), runtime_.clock.now() + time / 2)};
+    };
+    limit_time(options_.leave_time);
     const std::set<ContainerId> served = registration_.containers.serving;
-    // The same holds for a bookie that cannot start, which may show only while the node waits here.
-    const Deadline early = Deadline::after(runtime_.clock, kLeaveTimeAfterFailure);
-    const Deadline halfway = Deadline::after(runtime_.clock, std::chrono::nanoseconds{kLeaveTimeAfterFailure} / 2);
     while (!aborted_ && awaits_successors(served) && !deadline.passed(runtime_.clock)) {
-        if (bookie_ && bookie_->cannot_start()) {
-            if (early.passed(runtime_.clock)) break;
-            urgent_from_ = Deadline{std::min(urgent_from_.when(), halfway.when())};
-        }
+        // The successors may need this bookie, and only a restart brings it back. It can also fail during the wait.
+        if (disk_failed() || (bookie_ && bookie_->cannot_start())) limit_time(kLeaveTimeAfterFailure);
         co_await view_.wait();
     }
     if (bookie_) co_await bookie_->released();

@@ -139,6 +139,17 @@ TEST_F(BuiltInBookies, EndTheirNodeWhenASyncFails) {
     EXPECT_TRUE(writes_until(2s, 120s, [this] { return nodes_->runs(2) && nodes_->at_rest(); }));
 }
 
+// The successor needs the failed bookie, and only the node's restart brings it back.
+TEST_F(BuiltInBookies, LetTheirNodeEndSoonIfASyncFailsWhileItLeaves) {
+    start();
+    nodes_->kill(1);
+    nodes_->terminate(2);
+    world_.run_for(1ms);
+    nodes_->machine(2).disk().faults().fail_sync_in = 1;
+    EXPECT_FALSE(writes_within(1s));
+    EXPECT_TRUE(within(server::ClusterNode::kLeaveTimeAfterFailure + 2s, [this] { return !nodes_->runs(2); }));
+}
+
 class BookieThatCannotStart : public BuiltInBookies {
 protected:
     void SetUp() override {
