@@ -72,7 +72,7 @@ class JavaTest(Tenants, JavaCases):
         serve_crashes(process, lambda: steps.pop(0)())
         self.assert_done(process, "tenants")
         self.assertEqual(steps, [])
-        print(*re.findall(r"longest steps.*", Path(self.path("tenants.err")).read_text()), file=sys.stderr)
+        print(*re.findall(r"longest steps.*|called again.*", Path(self.path("tenants.err")).read_text()), file=sys.stderr)
 
     def test_users_with_few_rights(self):
         server = self.secure_server(*OPTIONS)
@@ -86,6 +86,7 @@ class JavaTest(Tenants, JavaCases):
         nodes = self.secure_cluster(*OPTIONS)
         # With TLS, the client takes only one address, so node 1 must survive.
         self.controller = nodes[1].controller
+        self.variables["NODE_STAYS_AWAY"] = "1"
         self.run_tenants(crash=lambda: nodes.kill(2))
 
     @tiers.night

@@ -12,6 +12,7 @@ import io.pravega.client.admin.KeyValueTableManager;
 import io.pravega.client.admin.ReaderGroupManager;
 import io.pravega.client.control.impl.ControllerImpl;
 import io.pravega.client.control.impl.ControllerImplConfig;
+import io.pravega.client.segment.impl.ServerTimeoutException;
 import io.pravega.client.state.Revision;
 import io.pravega.client.state.SynchronizerConfig;
 import io.pravega.client.stream.EventStreamReader;
@@ -37,6 +38,7 @@ import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
 
 /**
  * Users with few rights work while their delegation tokens expire. secure_clients_test.py makes the users.
@@ -124,9 +126,20 @@ final class Tenants implements Case {
         return factory.createReader("reader", "of-" + stream, TEXT, ReaderConfig.builder().build());
     }
 
+    /** The client may try a dead node's address after 11 s and next after 41, but it gives up a call after 30. */
+    private static <T> T patiently(Supplier<T> call) {
+        try {
+            return call.get();
+        } catch (ServerTimeoutException timeout) {
+            if (System.getenv("NODE_STAYS_AWAY") == null) throw timeout;
+            System.err.println("called again after a timeout");
+            return call.get();
+        }
+    }
+
     private static String next(EventStreamReader<String> from) {
         while (true) {
-            var read = from.readNextEvent(TimeUnit.MINUTES.toMillis(2));
+            var read = patiently(() -> from.readNextEvent(TimeUnit.MINUTES.toMillis(2)));
             if (!read.isCheckpoint()) return read.getEvent();
         }
     }
@@ -226,9 +239,10 @@ final class Tenants implements Case {
              var client = factory.createRevisionedStreamClient("state", TEXT, SynchronizerConfig.builder().build());
              var follower = reads.createRevisionedStreamClient("state", TEXT, SynchronizerConfig.builder().build())) {
             repeat("state", number -> {
-                Revision before = client.fetchLatestRevision();
+                Revision before = patiently(client::fetchLatestRevision);
                 client.writeConditionally(before, "state " + number);
-                Check.equal("state " + number, follower.readFrom(before).next().getValue(), "the next state");
+                String read = patiently(() -> follower.readFrom(before).next().getValue());
+                Check.equal("state " + number, read, "the next state");
             });
         }
     }
