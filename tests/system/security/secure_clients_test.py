@@ -72,7 +72,8 @@ class JavaTest(Tenants, JavaCases):
         serve_crashes(process, lambda: steps.pop(0)())
         self.assert_done(process, "tenants")
         self.assertEqual(steps, [])
-        print(*re.findall(r"longest steps.*|called again.*", Path(self.path("tenants.err")).read_text()), file=sys.stderr)
+        said = Path(self.path("tenants.err")).read_text()
+        print(*re.findall(r"longest steps.*|called again.*", said), file=sys.stderr)
 
     def test_users_with_few_rights(self):
         server = self.secure_server(*OPTIONS)
