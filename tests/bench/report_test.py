@@ -22,6 +22,7 @@ import report
 import report_pages
 from figures import BenchParser, Figures, judge, read_samples, rotated, summed_up
 from peers_loads import KAFKA_DEFAULT, LOADS, OURS, PEERS, PRAVEGA
+from warming import Warmth, warm_up
 
 
 class FiguresTest(unittest.TestCase):
@@ -205,6 +206,20 @@ class PeersTest(unittest.TestCase):
         ]
         figures = self.figures({turn: {} for turn in turns})
         self.assertEqual({one[1:] for one in report_pages.SHOWN if one.part == "peers"} - set(figures.samples), set())
+
+
+class WarmingTest(unittest.TestCase):
+    def warm(self, cpu_times):
+        turns = ((10, (cpu,)) for cpu in cpu_times)
+        with contextlib.redirect_stdout(io.StringIO()):
+            return warm_up("a client", lambda: next(turns))
+
+    def test_a_first_turn_may_be_too_short_to_measure(self):
+        self.assertEqual(self.warm([0, 4, 2, 2, 2, 2]), Warmth(events=60, gain=2, last_gain=1))
+
+    def test_turns_that_stay_too_short_are_refused(self):
+        with self.assertRaisesRegex(SystemExit, "give more --seconds"):
+            self.warm(itertools.repeat(0))
 
 
 class CompareTest(unittest.TestCase):

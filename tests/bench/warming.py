@@ -8,6 +8,7 @@ from typing import NamedTuple
 LAST_TURNS = 3
 GAIN_MAX = 1.05
 TURNS_MAX = 200
+SHORT_TURNS_MAX = 3
 # Kafka's brokers still improve after ten million records.
 WARM_EVENTS = 30_000_000
 
@@ -28,11 +29,15 @@ def add_warmth(add: Callable[[str, float], None], what: str, warmth: Warmth) -> 
 
 def warm_up(name: str, turn: Callable[[], tuple[int, tuple[float, ...]]], events_min: int = 0) -> Warmth:
     """`turn` returns its number of events and its costs, which are better when lower. The first cost is CPU time."""
-    events, history = 0, []
+    events, short_turns, history = 0, 0, []
     while len(history) < TURNS_MAX:
         count, costs = turn()
         events += count
         if not all(costs):
+            # A first turn is small, and the later ones take their size from its rate.
+            short_turns += 1
+            if short_turns <= SHORT_TURNS_MAX:
+                continue
             raise SystemExit(f"a turn of {name} is shorter than the kernel's tick of CPU time; give more --seconds")
         history.append(costs)
         print(f"  warming {name}: {events:,} events; costs {', '.join(f'{cost:.3g}' for cost in costs)}", flush=True)
