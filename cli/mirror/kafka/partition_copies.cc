@@ -334,7 +334,9 @@ Task<Result<void>> PartitionCopies::follow(PartitionCopy& partition) {
     partition.asked_on = calls_.lost_links();
     MR_CO_TRY_VOID(co_await ask_target(partition));
     const bool is_new = !partition.note && partition.end == 0;
-    if (!is_new && source_start > partition.end) co_return dropped_unread(partition, partition.end, source_start);
+    // A new copy begins at the source's start. All records of a later partition are younger than the copy.
+    const bool may_skip = is_new && partition.segment.epoch().number() == 0;
+    if (!may_skip && source_start > partition.end) co_return dropped_unread(partition, partition.end, source_start);
     if (is_new) partition.complete_ms = wall_ms();
     partition.confirmed = {.end = is_new ? source_start : partition.end,
                            .start = is_new ? source_start : 0,

@@ -12,7 +12,7 @@ from pathlib import Path
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions
 
 from lib import ROOT, tiers
-from lib.harness import MILLRACE, PATIENCE_S, run
+from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.kafka import NO_DELAY, output_of
 from lib.nodes import Nodes, needs_zookeeper
 from lib.rest_client import Rest
@@ -262,6 +262,19 @@ class StopTest(TwoSides):
         self.source.write("orders", numbered(range(10, 20)))
         self.source.truncate("orders", 0, 11)
         self.assert_copy_stops(self.mirror(), "starts at offset 11", "ends at 10")
+
+    def test_dropped_records_of_an_added_partition(self):
+        self.copy_orders().close()
+        self.source.admin.create_partitions([NewPartitions("orders", 2)])["orders"].result()
+        wait_for(lambda: self.source.partitions("orders") == 2, "the new partition")
+        self.source.write("orders", [{"partition": 1, "value": b"new"}] * 5)
+        self.source.truncate("orders", 1, 3)
+        # The second mirror finds the partition in the copy already.
+        for _ in range(2):
+            self.assert_stops(self.mirror("--finish"), "partition 1 starts at offset 3", "ends at 0")
+        self.target.delete("orders")
+        self.done(self.run_mirror("--finish"))
+        self.assertEqual(Side(self.target.brokers).read("orders"), self.source.read("orders"))
 
     def freeze(self, mirror):
         mirror.process.send_signal(signal.SIGSTOP)
