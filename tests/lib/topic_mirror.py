@@ -5,7 +5,7 @@ import contextlib
 from collections import namedtuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.kafka import NO_DELAY, KafkaCase
@@ -44,6 +44,11 @@ class Side:
     def setting(self, topic, name):
         (described,) = self.admin.describe_configs([ConfigResource("topic", topic)]).values()
         return described.result()[name].value
+
+    def change(self, topic, name, value):
+        entry = ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET)
+        resource = ConfigResource("topic", topic, incremental_configs=[entry])
+        self.admin.incremental_alter_configs([resource])[resource].result()
 
     def producer(self, **settings):
         return Producer({**self.settings, "enable.idempotence": True, **settings})

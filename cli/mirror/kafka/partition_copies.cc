@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "common/runtime/at_once.h"
@@ -25,8 +26,12 @@ constexpr std::int64_t kTombstoneLifeMinMs = 10'000;
 // The store expands each batch to check it, so that size counts too.
 std::size_t weight_of(const Run& run) { return std::max(run.bytes, run.batches.size()); }
 
-std::int64_t tombstone_life_ms(const TopicCopy& topic) {
-    return std::max(number_of(topic.settings, "delete.retention.ms"), kTombstoneLifeMinMs);
+std::int64_t tombstone_life_ms(const PartitionCopy& partition, std::int64_t absent_ms) {
+    const TopicCopy& topic = partition.topic;
+    const std::int64_t present_ms =
+        topic.compacts() ? std::max(number_of(topic.settings, "delete.retention.ms"), kTombstoneLifeMinMs)
+                         : Note::kForever;
+    return partition.note.value_or(Note{}).tombstone_life_with(present_ms, absent_ms);
 }
 
 std::string partition_title(const PartitionCopy& partition) {
@@ -106,9 +111,10 @@ void PartitionCopies::note_sighting(PartitionCopy& partition, const PartitionCop
     // A start beyond the copy's end may be a loss. It must not wipe out the copy before the reader has found that.
     const std::int64_t start = sighting.bounds.start;
     const bool truncates = context_.copies_truncations && start > partition.start && start <= partition.end;
+    const Note& note = *partition.note;
+    const std::int64_t life_ms = tombstone_life_ms(partition, wall_ms() - partition.complete_ms);
     const bool renews_note =
-        partition.topic.compacts() && partition.note->last &&
-        partition.complete_ms - partition.note->complete_ms > tombstone_life_ms(partition.topic) / 4;
+        note.last && (life_ms != note.tombstone_life_ms || partition.complete_ms - note.complete_ms > life_ms / 4);
     if (truncates || renews_note) hold(partition, {partition.name, partition.order, {.start = truncates ? start : 0}});
 }
 
@@ -364,23 +370,16 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     const std::optional<Anchor> last_before = partition.note ? partition.note->last : std::nullopt;
     // A broker keeps a tombstone for delete.retention.ms, and all that the copy lacks is younger than complete_ms.
     const std::int64_t absent_ms = wall_ms() - partition.complete_ms;
-    if (run.has_gap && last_before && partition.topic.compacts() && absent_ms > tombstone_life_ms(partition.topic)) {
+    const std::int64_t life_ms = tombstone_life_ms(partition, absent_ms);
+    if (run.has_gap && last_before && absent_ms > life_ms) {
         free(run);
-        const auto known = std::pair{partition.end, partition.complete_ms};
-        MR_CO_TRY_VOID(co_await ask_target(partition));
-        if (known != std::pair{partition.end, partition.complete_ms}) co_return another_mirror();
-        co_return Error{ErrorCode::kInvalidArgument,
-                        "the source may have dropped tombstones that the copy lacks, so deleted keys would stay: the "
-                        "copy's " +
-                            partition_title(partition) + " was last complete " + std::to_string(absent_ms / 1000) +
-                            " s ago, which is beyond the source's delete.retention.ms. Raise that setting, delete the "
-                            "copy, and mirror again"};
+        co_return co_await refuse_gap(partition, absent_ms, life_ms);
     }
-    const Note note{run.last ? run.last : last_before, partition.complete_ms};
+    const Note note{run.last ? run.last : last_before, partition.complete_ms, life_ms};
     Result<bool> stored = true;
     const std::size_t size = run.batches.size();
     if (run.end > partition.end || run.start > partition.start || !partition.note ||
-        (partition.topic.compacts() && note != partition.note)) {
+        life_ms != partition.note->tombstone_life_ms || (partition.topic.compacts() && note != partition.note)) {
         wire::CopyBatches request;
         request.expected_end = partition.end;
         request.new_end = run.end;
@@ -396,6 +395,26 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     if (*stored) partition.topic.copied_bytes += run.bytes;
     partition.trouble.clear();
     co_return ok();
+}
+
+Task<Result<void>> PartitionCopies::refuse_gap(PartitionCopy& partition, std::int64_t absent_ms, std::int64_t life_ms) {
+    const auto known = std::tuple{partition.end, partition.complete_ms, partition.note};
+    MR_CO_TRY_VOID(co_await ask_target(partition));
+    if (known != std::tuple{partition.end, partition.complete_ms, partition.note}) co_return another_mirror();
+    if (partition.note && life_ms < partition.note->tombstone_life_ms) {
+        // The next mirror must stop too, even if the source's setting is raised again.
+        wire::CopyBatches request;
+        request.expected_end = request.new_end = partition.end;
+        request.note = Note{partition.note->last, partition.complete_ms, life_ms}.encode();
+        MR_CO_TRY(const bool is_stored, co_await call(partition, std::move(request)));
+        if (!is_stored) co_return another_mirror();
+    }
+    co_return Error{ErrorCode::kInvalidArgument,
+                    "the source may have dropped tombstones that the copy lacks, so deleted keys would stay: the "
+                    "copy's " +
+                        partition_title(partition) + " was last complete " + std::to_string(absent_ms / 1000) +
+                        " s ago, and the source could drop them after " + std::to_string(life_ms / 1000) +
+                        " s. Delete the copy, raise the source's delete.retention.ms, and mirror again"};
 }
 
 }  // namespace millrace::mirror

@@ -118,6 +118,8 @@ private:
     // Both succeed only when the copy is to end.
     Task<Result<void>> follow(PartitionCopy& partition);
     Task<Result<void>> append_ready(PartitionCopy& partition);
+    // Always fails, and stops the copy unless another mirror has kept it complete.
+    Task<Result<void>> refuse_gap(PartitionCopy& partition, std::int64_t absent_ms, std::int64_t life_ms);
     Task<Result<bool>> call(PartitionCopy& partition, wire::CopyBatches request);
     Task<Result<bool>> ask_target(PartitionCopy& partition);
     void give_order(PartitionCopy& partition, std::optional<std::int64_t> from);

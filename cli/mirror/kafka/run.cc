@@ -13,7 +13,7 @@
 namespace millrace::mirror {
 namespace {
 
-constexpr std::uint8_t kNoteVersion = 1;
+constexpr std::uint8_t kNoteVersion = 2;
 // A consumer gets whole batches, and so does a cleaner. Larger ones would compress no better.
 constexpr std::size_t kBatchBytesMax = 256 * 1024;
 
@@ -49,6 +49,7 @@ std::string Note::encode() const {
     out.i64(last ? last->offset : -1);
     out.u32(last ? last->digest : 0);
     out.i64(complete_ms);
+    out.i64(tombstone_life_ms);
     return std::string{as_text(bytes.view())};
 }
 
@@ -59,10 +60,15 @@ Result<Note> Note::decode(std::string_view bytes) {
         return Error{ErrorCode::kUnsupported, "a newer Millrace has written the copy. Use that one for the mirror"};
     const Anchor last{in.i64(), in.u32()};
     const std::int64_t complete_ms = in.i64();
-    if (in.failed() || in.remaining() > 0 || version == 0 || complete_ms < 0)
+    const std::int64_t life_ms = version >= 2 ? in.i64() : kForever;
+    if (in.failed() || in.remaining() > 0 || version == 0 || complete_ms < 0 || life_ms < 0)
         return Error{ErrorCode::kCorrupt,
                      "the mirror's note in the copy is malformed. Delete the copy, and mirror again"};
-    return Note{last.offset >= 0 ? std::optional{last} : std::nullopt, complete_ms};
+    return Note{last.offset >= 0 ? std::optional{last} : std::nullopt, complete_ms, life_ms};
+}
+
+std::int64_t Note::tombstone_life_with(std::int64_t present_ms, std::int64_t absent_ms) const {
+    return absent_ms <= tombstone_life_ms ? present_ms : std::min(present_ms, tombstone_life_ms);
 }
 
 void Run::append(const Run& next) {

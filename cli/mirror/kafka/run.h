@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <limits>
 #include <optional>
 #include <string>
 
@@ -23,9 +24,17 @@ struct Anchor {
 };
 
 struct Note {
+    static constexpr std::int64_t kForever = std::numeric_limits<std::int64_t>::max();
+
     std::optional<Anchor> last;  // the copy's last record
     // The copy has all that the source had at this wall time. If it began later, this is its beginning.
     std::int64_t complete_ms = 0;
+    // The source keeps the tombstones that the copy lacks for this long.
+    std::int64_t tombstone_life_ms = kForever;
+
+    // The life to rely on if the source now promises `present_ms`, and the copy was complete `absent_ms` ago. A longer
+    // life counts only until the noted one has passed, because it brings no dropped tombstone back.
+    std::int64_t tombstone_life_with(std::int64_t present_ms, std::int64_t absent_ms) const;
 
     std::string encode() const;
     // Errors: kUnsupported for a newer layout; kCorrupt.

@@ -52,13 +52,23 @@ TEST(RunPacker, KeepsOffsetsAndTimesAcrossAnyGap) {
 }
 
 TEST(MirrorNote, HasFixedBytesAndRefusesOthers) {
-    const Note note{Anchor{258, 0x01020304}, 5};
+    const Note note{Anchor{258, 0x01020304}, 5, 6};
     const std::string bytes = note.encode();
-    EXPECT_EQ(bytes, std::string("\1\0\0\0\0\0\0\1\2\1\2\3\4\0\0\0\0\0\0\0\5", 21));
+    EXPECT_EQ(bytes, std::string("\2\0\0\0\0\0\0\1\2\1\2\3\4\0\0\0\0\0\0\0\5\0\0\0\0\0\0\0\6", 29));
+    EXPECT_EQ(Note::decode("\1" + bytes.substr(1, 20)).value(), (Note{note.last, 5, Note::kForever}));
     EXPECT_EQ(Note::decode(bytes).value(), note);
     EXPECT_EQ(Note::decode(Note{}.encode()).value(), Note{});
     for (std::size_t size = 0; size < bytes.size(); ++size) EXPECT_FALSE(Note::decode(bytes.substr(0, size)).ok());
-    EXPECT_TRUE(Note::decode("\2" + bytes).error().is(ErrorCode::kUnsupported));
+    EXPECT_TRUE(Note::decode("\3" + bytes).error().is(ErrorCode::kUnsupported));
+}
+
+TEST(MirrorNote, ALongerLifeOfTombstonesCountsOnlyInTime) {
+    const Note note{std::nullopt, 0, 100};
+    EXPECT_EQ(note.tombstone_life_with(500, 100), 500);
+    EXPECT_EQ(note.tombstone_life_with(500, 101), 100);
+    EXPECT_EQ(note.tombstone_life_with(Note::kForever, 101), 100);
+    EXPECT_EQ(note.tombstone_life_with(20, 100), 20);
+    EXPECT_EQ(note.tombstone_life_with(20, 101), 20);
 }
 
 }  // namespace

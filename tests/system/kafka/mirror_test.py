@@ -9,7 +9,7 @@ import signal
 import time
 from pathlib import Path
 
-from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions
+from confluent_kafka.admin import NewPartitions
 
 from lib import ROOT, tiers
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
@@ -103,11 +103,7 @@ class CopyTest(TwoSides):
         source.commit("moves", "orders", [30])
         source.truncate("orders", 0, 10)
         source.admin.create_partitions([NewPartitions("orders", 3)])["orders"].result()
-        change = ConfigEntry("retention.bytes", "7000000", incremental_operation=AlterConfigOpType.SET)
-        for done in source.admin.incremental_alter_configs(
-            [ConfigResource("topic", "orders", incremental_configs=[change])]
-        ).values():
-            done.result()
+        source.change("orders", "retention.bytes", "7000000")
         source.write("orders", numbered(range(50, 80), 3))
         self.wait_for_copy(mirror, "orders")
         mirror.wait_for(lambda: "tries runs on the target" in mirror.out.read_text(), "its word on the group")
@@ -322,6 +318,32 @@ class StopTest(TwoSides):
         self.leave_a_gap()
         time.sleep(TOMBSTONE_LIFE_MIN_S)
         self.assert_copy_stops(self.mirror(), "may have dropped tombstones")
+        for name, value in (("delete.retention.ms", "86400000"), ("cleanup.policy", "delete")):
+            self.source.change("orders", name, value)
+            self.assert_copy_stops(self.mirror("--finish"), "may have dropped tombstones")
+
+    @tiers.night
+    def test_a_life_of_tombstones_that_was_shortened_for_a_while(self):
+        self.copy_orders({"cleanup.policy": "compact"}).close()
+        self.leave_a_gap()
+        time.sleep(TOMBSTONE_LIFE_MIN_S)
+        for life_ms in ("1", "86400000"):
+            self.source.change("orders", "delete.retention.ms", life_ms)
+            self.assert_copy_stops(self.mirror("--finish"), "may have dropped tombstones")
+
+    @tiers.night
+    def test_a_life_of_tombstones_that_was_raised_in_time(self):
+        self.copy_orders(BRIEF_TOMBSTONES).close()
+        self.source.change("orders", "delete.retention.ms", "86400000")
+        mirror = self.mirror()
+        # The second record's note is written after the copy was complete with the new setting.
+        for number in (10, 11):
+            self.source.write("orders", numbered([number]))
+            self.wait_for_copy(mirror, "orders")
+        mirror.close()
+        self.leave_a_gap()
+        time.sleep(TOMBSTONE_LIFE_MIN_S)
+        self.done(self.run_mirror("--finish"))
 
     @tiers.night
     def test_a_gap_that_another_mirror_has_copied_in_time(self):
