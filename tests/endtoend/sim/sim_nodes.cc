@@ -369,6 +369,8 @@ Task<void> SimNodes::live(std::uint32_t node, std::shared_ptr<Process> process) 
         refusals_.push_back(served.error().detail());
         terminate(node);
     }
+    // After a failure of its journal, the real process closes nothing, even if a signal had asked it to stop.
+    const bool exits_at_once = !process->ending || (!served && process->node && process->node->disk_failed());
     if (!process->ending) {
         const Error& error = served.error();
         const bool is_disks_fault = error.is(ErrorCode::kIo) || error.is(ErrorCode::kNoSpace);
@@ -376,12 +378,12 @@ Task<void> SimNodes::live(std::uint32_t node, std::shared_ptr<Process> process) 
         MR_CHECK(is_disks_fault);
         ++(process->node->disk_failed() ? counts_.fail_stops : counts_.failed_starts);
         process->end();
-        if (machines_[node - 1].process == process) {
-            // The real process exits at once, and its supervisor starts another one.
-            const bool stays_down = machines_[node - 1].down;
-            die(node, sim::Death::kKill);
-            if (!stays_down) restart_soon(node);
-        }
+    }
+    if (exits_at_once && machines_[node - 1].process == process) {
+        // Its supervisor starts another one.
+        const bool stays_down = machines_[node - 1].down;
+        die(node, sim::Death::kKill);
+        if (!stays_down) restart_soon(node);
     }
     if (process->node) co_await process->node->close();
     co_await process->sessions.kept.close();
