@@ -26,12 +26,14 @@ constexpr std::int64_t kTombstoneLifeMinMs = 10'000;
 // The store expands each batch to check it, so that size counts too.
 std::size_t weight_of(const Run& run) { return std::max(run.bytes, run.batches.size()); }
 
-std::int64_t tombstone_life_ms(const PartitionCopy& partition, std::int64_t absent_ms) {
+std::int64_t tombstone_life_ms(const PartitionCopy& partition) {
     const TopicCopy& topic = partition.topic;
     const std::int64_t present_ms =
         topic.compacts() ? std::max(number_of(topic.settings, "delete.retention.ms"), kTombstoneLifeMinMs)
                          : Note::kForever;
-    return partition.note.value_or(Note{}).tombstone_life_with(present_ms, absent_ms);
+    // A longer life holds only for new tombstones. The older ones matter until the copy has them, unless it is empty.
+    if (!partition.note || !partition.note->last || partition.complete_ms >= topic.settings_since_ms) return present_ms;
+    return std::min(present_ms, partition.note->tombstone_life_ms);
 }
 
 std::string partition_title(const PartitionCopy& partition) {
@@ -112,7 +114,7 @@ void PartitionCopies::note_sighting(PartitionCopy& partition, const PartitionCop
     const std::int64_t start = sighting.bounds.start;
     const bool truncates = context_.copies_truncations && start > partition.start && start <= partition.end;
     const Note& note = *partition.note;
-    const std::int64_t life_ms = tombstone_life_ms(partition, wall_ms() - partition.complete_ms);
+    const std::int64_t life_ms = tombstone_life_ms(partition);
     const bool renews_note =
         note.last && (life_ms != note.tombstone_life_ms || partition.complete_ms - note.complete_ms > life_ms / 4);
     if (truncates || renews_note) hold(partition, {partition.name, partition.order, {.start = truncates ? start : 0}});
@@ -370,7 +372,7 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     const std::optional<Anchor> last_before = partition.note ? partition.note->last : std::nullopt;
     // A broker keeps a tombstone for delete.retention.ms, and all that the copy lacks is younger than complete_ms.
     const std::int64_t absent_ms = wall_ms() - partition.complete_ms;
-    const std::int64_t life_ms = tombstone_life_ms(partition, absent_ms);
+    const std::int64_t life_ms = tombstone_life_ms(partition);
     if (run.has_gap && last_before && absent_ms > life_ms) {
         free(run);
         co_return co_await refuse_gap(partition, absent_ms, life_ms);

@@ -72,6 +72,8 @@ struct TopicCopy {
     StreamName stream;
     std::uint64_t id = 0;    // of the copy; 0 until it exists
     TopicSettings settings;  // of the source
+    // The wall time at which this mirror first saw these settings.
+    std::int64_t settings_since_ms = 0;
     Progress::State state = Progress::State::kCopying;
     std::string trouble;
     std::uint64_t copied_bytes = 0;
@@ -98,6 +100,7 @@ public:
     Task<Result<bool>> lacks_records(const TopicCopy& topic, std::vector<SegmentId> segments,
                                      std::map<PartitionName, Bounds> source);
 
+    std::int64_t wall_ms() const;
     Task<void> close();
 
 private:
@@ -125,7 +128,6 @@ private:
     void give_order(PartitionCopy& partition, std::optional<std::int64_t> from);
     bool is_wanted(const PartitionCopy& partition) const { return partition.topic.runs() && !gate_.closed(); }
     Clock& clock() const { return context_.target.runtime.clock; }
-    std::int64_t wall_ms() const;
 
     const Context context_;
     const SchemaIds saw_schemas_;

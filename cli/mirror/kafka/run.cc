@@ -67,10 +67,6 @@ Result<Note> Note::decode(std::string_view bytes) {
     return Note{last.offset >= 0 ? std::optional{last} : std::nullopt, complete_ms, life_ms};
 }
 
-std::int64_t Note::tombstone_life_with(std::int64_t present_ms, std::int64_t absent_ms) const {
-    return absent_ms <= tombstone_life_ms ? present_ms : std::min(present_ms, tombstone_life_ms);
-}
-
 void Run::append(const Run& next) {
     batches.append(next.batches.view());
     end = std::max(end, next.end);

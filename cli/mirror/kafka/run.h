@@ -32,10 +32,6 @@ struct Note {
     // The source keeps the tombstones that the copy lacks for this long.
     std::int64_t tombstone_life_ms = kForever;
 
-    // The life to rely on if the source now promises `present_ms`, and the copy was complete `absent_ms` ago. A longer
-    // life counts only until the noted one has passed, because it brings no dropped tombstone back.
-    std::int64_t tombstone_life_with(std::int64_t present_ms, std::int64_t absent_ms) const;
-
     std::string encode() const;
     // Errors: kUnsupported for a newer layout; kCorrupt.
     static Result<Note> decode(std::string_view bytes);

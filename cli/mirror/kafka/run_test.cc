@@ -62,14 +62,5 @@ TEST(MirrorNote, HasFixedBytesAndRefusesOthers) {
     EXPECT_TRUE(Note::decode("\3" + bytes).error().is(ErrorCode::kUnsupported));
 }
 
-TEST(MirrorNote, ALongerLifeOfTombstonesCountsOnlyInTime) {
-    const Note note{std::nullopt, 0, 100};
-    EXPECT_EQ(note.tombstone_life_with(500, 100), 500);
-    EXPECT_EQ(note.tombstone_life_with(500, 101), 100);
-    EXPECT_EQ(note.tombstone_life_with(Note::kForever, 101), 100);
-    EXPECT_EQ(note.tombstone_life_with(20, 100), 20);
-    EXPECT_EQ(note.tombstone_life_with(20, 101), 20);
-}
-
 }  // namespace
 }  // namespace millrace::mirror

@@ -278,6 +278,7 @@ private:
         // A copy that follows itself would always look complete.
         if (source_id && source_id.mapped() == std::to_string(shape.id))
             co_return Error{ErrorCode::kInvalidArgument, "--from names the target itself. Give it the source"};
+        if (topic.id == 0 || settings != topic.settings) topic.settings_since_ms = copies_.wall_ms();
         topic.id = shape.id;
         topic.settings = std::move(settings);
         for (std::size_t index = topic.partitions.size(); index < shape.partitions.size(); ++index) {
@@ -297,8 +298,7 @@ private:
             }
         }
         const MonotonicTime at = clock().now();
-        const std::int64_t wall_ms =
-            std::chrono::duration_cast<std::chrono::milliseconds>(clock().wall_now().time_since_epoch()).count();
+        const std::int64_t wall_ms = copies_.wall_ms();
         MR_CO_TRY(const auto all, co_await ask([&](SourceCluster& cluster) { return cluster.bounds(names); }));
         for (const auto& [name, bounds] : all)
             copies_.note_sighting(topics_.at(name.topic).partitions.at(static_cast<std::size_t>(name.index)),

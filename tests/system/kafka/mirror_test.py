@@ -346,6 +346,21 @@ class StopTest(TwoSides):
         self.done(self.run_mirror("--finish"))
 
     @tiers.night
+    def test_an_empty_copy_takes_a_longer_life_of_tombstones_at_once(self):
+        self.source.create("orders", 1, BRIEF_TOMBSTONES)
+        self.leave_a_gap()
+        mirror = self.mirror()
+        self.wait_for_copy(mirror, "orders")
+        mirror.close()
+        time.sleep(TOMBSTONE_LIFE_MIN_S)
+        self.source.change("orders", "delete.retention.ms", "86400000")
+        # These records need several appends, so the copy has keys when it meets the gap.
+        self.source.write("orders", ({"key": str(key), "value": os.urandom(100_000)} for key in range(120)))
+        self.leave_a_gap()
+        self.done(self.run_mirror("--finish"))
+        self.assertEqual(self.target.read("orders"), self.source.read("orders"))
+
+    @tiers.night
     def test_a_gap_that_another_mirror_has_copied_in_time(self):
         mirror = self.copy_orders(BRIEF_TOMBSTONES)
         other = self.mirror(name="other")
