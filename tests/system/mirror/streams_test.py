@@ -384,7 +384,7 @@ class SecureMirrorTest(MirrorCase):
             self.done(cli(first, "stream", "create", stream))
             self.done(cli(first, "write", stream, stdin=b"a\nb\n"))
         self.done(cli(first, "read", ORDERS, "--group", "g", "--count", "1"))
-        mirror = ("mirror", "--from", first.controller, "--streams", "shop/*", "--finish", "--timeout", "2")
+        mirror = ("mirror", "--from", first.controller, "--streams", "shop/*", "--finish")
         self.refused(cli(second, *mirror), 1, "the source")
         mirror += ("--from-profile", str(first.secrets.profile("reader")))
         self.refused(cli(second, *mirror, user="reader"), 1, "has stopped")
