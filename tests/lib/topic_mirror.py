@@ -38,7 +38,16 @@ class Side:
             done.result()
 
     def partitions(self, topic):
-        found = self.admin.list_topics(timeout=PATIENCE_S).topics.get(topic)
+        def metadata():
+            try:
+                return self.admin.list_topics(timeout=PATIENCE_S)
+            except KafkaException as failure:
+                # After a server's restart, librdkafka may send this on the old connection, and does not repeat it.
+                if failure.args[0].code() != KafkaError._TRANSPORT:
+                    raise
+                return None
+
+        found = wait_for(metadata, f"the metadata of {self.brokers}").topics.get(topic)
         return len(found.partitions) if found else 0
 
     def setting(self, topic, name):
