@@ -58,7 +58,8 @@ def output_of(command, stdin=b"", **options):
 def kcat(brokers, *arguments, stdin=b""):
     if not shutil.which("kcat"):
         raise AssertionError("kcat is missing. Run scripts/install-tests.sh.")
-    return output_of(["kcat", "-b", brokers, *map(str, arguments)], stdin)
+    # kcat waits only five seconds for metadata by default, which a login can outlast on a busy machine.
+    return output_of(["kcat", "-b", brokers, "-m", str(PATIENCE_S // 2), *map(str, arguments)], stdin)
 
 
 def leaders(brokers, topic):

@@ -3,7 +3,6 @@
 
 import re
 import struct
-import subprocess
 from pathlib import Path
 
 from lib import tiers
@@ -116,9 +115,9 @@ class SecurityTest(KafkaCase):
         self.assertEqual(self.kcat(self.plain("shop:ann"), "-C", "-t", "t", "-e"), b"of ann\n")
         self.assertEqual(self.kcat(self.plain("bob"), "-C", "-t", "t", "-e"), b"of bob\n")
         self.assertIn(b"Topic authorization failed", self.kcat(self.plain("ann"), "-L", "-t", "t"))
-        command = ["kcat", "-b", self.brokers, *self.profile(self.plain("ann", "guess")), "-L", "-m", "2"]
-        wrong = subprocess.run(command, capture_output=True, timeout=PATIENCE_S, check=False)
-        self.assertIn(b"the user name or the password is wrong", wrong.stderr)
+        command = ["kcat", "-b", self.brokers, *self.profile(self.plain("ann", "guess")), "-L", "-m", str(PATIENCE_S)]
+        wrong = self.program("wrong", command)
+        wrong.wait_for(lambda: b"the user name or the password is wrong" in wrong.err.read_bytes(), "the refusal")
         self.assertEqual(self.secrets.leaks_in(Path(self.server.log_path).read_text()), [])
 
     # kcat cannot send a signed token.
