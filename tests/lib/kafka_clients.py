@@ -20,11 +20,11 @@ import sys
 import threading
 import time
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from lib import ROOT
-from lib.harness import PATIENCE_S
+from lib.harness import PATIENCE_S, wait_for
 from lib.kafka import JAVA, KafkaCase, class_path, installed, output_of
 
 DRIVERS = ROOT / "tests/system/kafka"
@@ -43,6 +43,21 @@ def java_classes():
     if not compiled.exists() or compiled.stat().st_mtime < source.stat().st_mtime:
         output_of(["javac", *(f"-J{flag}" for flag in JAVA[1:]), "-cp", class_path(3), "-d", classes, source])
     return classes
+
+
+def topics_of(admin):
+    """Returns librdkafka's metadata of each topic, by name."""
+
+    def metadata():
+        try:
+            return admin.list_topics(timeout=PATIENCE_S)
+        except KafkaException as failure:
+            # After a server's restart, librdkafka may send this on the old connection, and does not repeat it.
+            if failure.args[0].code() != KafkaError._TRANSPORT:
+                raise
+            return None
+
+    return wait_for(metadata, "the metadata of the topics").topics
 
 
 def command_of(client):

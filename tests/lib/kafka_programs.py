@@ -14,6 +14,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from lib import ROOT
 from lib.harness import PATIENCE_S, wait_for
 from lib.kafka import KafkaCase
+from lib.kafka_clients import topics_of
 from lib.nodes import needs_zookeeper
 
 from local_cluster.maven import libraries
@@ -154,7 +155,7 @@ class ProgramCase(KafkaCase):
         return orders
 
     def topics(self):
-        return self.admin.list_topics(timeout=PATIENCE_S).topics
+        return topics_of(self.admin)
 
     def tail(self, topic):
         tail = Tail(self.settings, topic, len(self.topics()[topic].partitions))

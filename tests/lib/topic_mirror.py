@@ -9,6 +9,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.kafka import NO_DELAY, KafkaCase
+from lib.kafka_clients import topics_of
 
 Stored = namedtuple("Stored", "offset timestamp key value headers")
 
@@ -38,16 +39,7 @@ class Side:
             done.result()
 
     def partitions(self, topic):
-        def metadata():
-            try:
-                return self.admin.list_topics(timeout=PATIENCE_S)
-            except KafkaException as failure:
-                # After a server's restart, librdkafka may send this on the old connection, and does not repeat it.
-                if failure.args[0].code() != KafkaError._TRANSPORT:
-                    raise
-                return None
-
-        found = wait_for(metadata, f"the metadata of {self.brokers}").topics.get(topic)
+        found = topics_of(self.admin).get(topic)
         return len(found.partitions) if found else 0
 
     def setting(self, topic, name):
