@@ -216,7 +216,7 @@ night_s3() {
 night_kafka_programs() {
     scripts/build.sh release millrace
     for test in compaction streams flink spark copiers streams_once flink_once iceberg; do build/schemas/bin/python -B "$system/kafka/programs/${test}_test.py"; done
-    for test in mirror move_in; do TEST_TIER=night build/schemas/bin/python -B "$system/kafka/${test}_test.py"; done
+    for test in mirror mirror_gaps move_in; do TEST_TIER=night build/schemas/bin/python -B "$system/kafka/${test}_test.py"; done
     may_skip build/schemas/bin/python -uB "$system/kafka/programs/debezium_test.py" -v
 }
 night_erasure() {

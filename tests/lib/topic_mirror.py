@@ -2,6 +2,7 @@
 """Mirrors of topics, and librdkafka's view of both sides. Needs the Python of build/schemas."""
 
 import contextlib
+import signal
 from collections import namedtuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -139,3 +140,30 @@ class TopicMirrorCase(KafkaCase):
         mirror.finish(codes=(1,))
         for word in words:
             self.assertIn(word, mirror.err.read_text())
+
+
+class TwoSides(TopicMirrorCase):
+    def setUp(self):
+        super().setUp()
+        self.start_source()
+        self.start_target()
+
+    def copy_orders(self, settings=None):
+        self.source.create("orders", 1, settings)
+        self.source.write("orders", numbered(range(10)))
+        mirror = self.mirror()
+        self.wait_for_copy(mirror, "orders")
+        self.copied = self.target.read("orders")
+        return mirror
+
+    def assert_copy_stops(self, mirror, *words):
+        self.assert_stops(mirror, *words)
+        self.assertEqual(self.target.read("orders"), self.copied)
+
+    def freeze(self, mirror):
+        mirror.process.send_signal(signal.SIGSTOP)
+        # The restart ends the request that waits at the source, which would fetch the next records.
+        self.source_server.kill()
+        self.source_server.start()
+        # The old admin client would fail its first request.
+        self.source = Side(self.source.brokers)

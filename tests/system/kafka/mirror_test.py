@@ -6,7 +6,6 @@ import os
 import re
 import shutil
 import signal
-import time
 from pathlib import Path
 
 from confluent_kafka.admin import NewPartitions
@@ -18,22 +17,13 @@ from lib.nodes import Nodes, needs_zookeeper
 from lib.rest_client import Rest
 from lib.schemas import body_of, header_of, record
 from lib.secure import Secrets, owner_of
-from lib.topic_mirror import Side, TopicMirrorCase, drain, numbered
+from lib.topic_mirror import Side, TopicMirrorCase, TwoSides, drain, numbered
 
 ODD_RECORDS = [
     {"partition": 0, "key": None, "value": b"", "timestamp": 1},
     {"partition": 0, "key": b"", "value": None, "timestamp": 2**42},
     {"partition": 0, "key": b"\xff", "value": os.urandom(400_000), "headers": [("a", b""), ("a", None), ("é", b"\0")]},
 ]
-BRIEF_TOMBSTONES = {"cleanup.policy": "compact", "delete.retention.ms": "1"}
-TOMBSTONE_LIFE_MIN_S = 10  # the shortest life that the mirror assumes
-
-
-class TwoSides(TopicMirrorCase):
-    def setUp(self):
-        super().setUp()
-        self.start_source()
-        self.start_target()
 
 
 class CopyTest(TwoSides):
@@ -157,18 +147,6 @@ class CopyTest(TwoSides):
 
 @tiers.second
 class StopTest(TwoSides):
-    def copy_orders(self, settings=None):
-        self.source.create("orders", 1, settings)
-        self.source.write("orders", numbered(range(10)))
-        mirror = self.mirror()
-        self.wait_for_copy(mirror, "orders")
-        self.copied = self.target.read("orders")
-        return mirror
-
-    def assert_copy_stops(self, mirror, *words):
-        self.assert_stops(mirror, *words)
-        self.assertEqual(self.target.read("orders"), self.copied)
-
     @tiers.first
     def test_a_topic_that_is_made_anew_never_reaches_the_copy(self):
         mirror = self.copy_orders()
@@ -272,14 +250,6 @@ class StopTest(TwoSides):
         self.done(self.run_mirror("--finish"))
         self.assertEqual(Side(self.target.brokers).read("orders"), self.source.read("orders"))
 
-    def freeze(self, mirror):
-        mirror.process.send_signal(signal.SIGSTOP)
-        # The restart ends the request that waits at the source, which would fetch the next records.
-        self.source_server.kill()
-        self.source_server.start()
-        # The old admin client would fail its first request.
-        self.source = Side(self.source.brokers)
-
     def copy_with_another_mirror(self):
         other = self.mirror(name="other")
         self.wait_for_copy(other, "orders")
@@ -302,76 +272,6 @@ class StopTest(TwoSides):
         self.source.truncate("orders", 0, 41)
         mirror.process.send_signal(signal.SIGCONT)
         self.assert_copy_stops(mirror, "starts at offset 41", "ends at 40")
-
-    def leave_a_gap(self):
-        producer = self.source.producer(**{"transactional.id": "shop"})
-        producer.init_transactions(PATIENCE_S)
-        producer.begin_transaction()
-        producer.produce("orders", key="key 1")
-        producer.flush(PATIENCE_S)
-        # To the mirror, this looks like a tombstone that is gone.
-        producer.abort_transaction(PATIENCE_S)
-
-    @tiers.night
-    def test_a_gap_after_the_life_of_tombstones(self):
-        self.copy_orders(BRIEF_TOMBSTONES).close()
-        self.leave_a_gap()
-        time.sleep(TOMBSTONE_LIFE_MIN_S)
-        self.assert_copy_stops(self.mirror(), "may have dropped tombstones")
-        for name, value in (("delete.retention.ms", "86400000"), ("cleanup.policy", "delete")):
-            self.source.change("orders", name, value)
-            self.assert_copy_stops(self.mirror("--finish"), "may have dropped tombstones")
-
-    @tiers.night
-    def test_a_life_of_tombstones_that_was_shortened_for_a_while(self):
-        self.copy_orders({"cleanup.policy": "compact"}).close()
-        self.leave_a_gap()
-        time.sleep(TOMBSTONE_LIFE_MIN_S)
-        for life_ms in ("1", "86400000"):
-            self.source.change("orders", "delete.retention.ms", life_ms)
-            self.assert_copy_stops(self.mirror("--finish"), "may have dropped tombstones")
-
-    @tiers.night
-    def test_a_life_of_tombstones_that_was_raised_in_time(self):
-        self.copy_orders(BRIEF_TOMBSTONES).close()
-        self.source.change("orders", "delete.retention.ms", "86400000")
-        mirror = self.mirror()
-        # The second record's note is written after the copy was complete with the new setting.
-        for number in (10, 11):
-            self.source.write("orders", numbered([number]))
-            self.wait_for_copy(mirror, "orders")
-        mirror.close()
-        self.leave_a_gap()
-        time.sleep(TOMBSTONE_LIFE_MIN_S)
-        self.done(self.run_mirror("--finish"))
-
-    @tiers.night
-    def test_an_empty_copy_takes_a_longer_life_of_tombstones_at_once(self):
-        self.source.create("orders", 1, BRIEF_TOMBSTONES)
-        self.leave_a_gap()
-        mirror = self.mirror()
-        self.wait_for_copy(mirror, "orders")
-        mirror.close()
-        time.sleep(TOMBSTONE_LIFE_MIN_S)
-        self.source.change("orders", "delete.retention.ms", "86400000")
-        # These records need several appends, so the copy has keys when it meets the gap.
-        self.source.write("orders", ({"key": str(key), "value": os.urandom(100_000)} for key in range(120)))
-        self.leave_a_gap()
-        self.done(self.run_mirror("--finish"))
-        self.assertEqual(self.target.read("orders"), self.source.read("orders"))
-
-    @tiers.night
-    def test_a_gap_that_another_mirror_has_copied_in_time(self):
-        mirror = self.copy_orders(BRIEF_TOMBSTONES)
-        other = self.mirror(name="other")
-        self.freeze(mirror)
-        time.sleep(TOMBSTONE_LIFE_MIN_S)
-        self.leave_a_gap()
-        self.wait_for_copy(other, "orders")
-        other.close()
-        self.source.write("orders", numbered(range(10, 20)))
-        mirror.process.send_signal(signal.SIGCONT)
-        self.wait_for_copy(mirror, "orders")
 
     def test_wrong_input_is_explained(self):
         self.source.create("orders", 1)
