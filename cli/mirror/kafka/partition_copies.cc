@@ -26,11 +26,18 @@ constexpr std::int64_t kTombstoneLifeMinMs = 10'000;
 // The store expands each batch to check it, so that size counts too.
 std::size_t weight_of(const Run& run) { return std::max(run.bytes, run.batches.size()); }
 
+// Under "compact,delete", a Millrace expires cleaned records and tombstones without moving the partition's start.
+std::int64_t record_life_ms(const TopicCopy& topic) {
+    const PartitionSettings settings = to_partition_settings(topic.settings, 0);
+    const bool expires = settings.compacts && settings.deletes && settings.retention_ms >= 0;
+    return expires ? std::max(settings.retention_ms, kTombstoneLifeMinMs) : Note::kForever;
+}
+
 std::int64_t tombstone_life_ms(const PartitionCopy& partition) {
     const TopicCopy& topic = partition.topic;
-    const std::int64_t present_ms =
-        topic.compacts() ? std::max(number_of(topic.settings, "delete.retention.ms"), kTombstoneLifeMinMs)
-                         : Note::kForever;
+    const std::int64_t present_ms = topic.compacts() ? std::clamp(number_of(topic.settings, "delete.retention.ms"),
+                                                                  kTombstoneLifeMinMs, record_life_ms(topic))
+                                                     : Note::kForever;
     // A longer life holds only for new tombstones. The older ones matter until the copy has them, unless it is empty.
     if (!partition.note || !partition.note->last || partition.complete_ms >= topic.settings_since_ms) return present_ms;
     return std::min(present_ms, partition.note->tombstone_life_ms);
@@ -116,7 +123,7 @@ void PartitionCopies::note_sighting(PartitionCopy& partition, const PartitionCop
     const Note& note = *partition.note;
     const std::int64_t life_ms = tombstone_life_ms(partition);
     const bool renews_note =
-        note.last && (life_ms != note.tombstone_life_ms || partition.complete_ms - note.complete_ms > life_ms / 4);
+        life_ms != note.tombstone_life_ms || partition.complete_ms - note.complete_ms > life_ms / 4;
     if (truncates || renews_note) hold(partition, {partition.name, partition.order, {.start = truncates ? start : 0}});
 }
 
@@ -373,7 +380,8 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     // A broker keeps a tombstone for delete.retention.ms, and all that the copy lacks is younger than complete_ms.
     const std::int64_t absent_ms = wall_ms() - partition.complete_ms;
     const std::int64_t life_ms = tombstone_life_ms(partition);
-    if (run.has_gap && last_before && absent_ms > life_ms) {
+    // An empty copy has no key that a tombstone could delete, but it can miss records that have expired.
+    if (run.has_gap && absent_ms > (last_before ? life_ms : record_life_ms(partition.topic))) {
         free(run);
         co_return co_await refuse_gap(partition, absent_ms, life_ms);
     }
@@ -411,12 +419,15 @@ Task<Result<void>> PartitionCopies::refuse_gap(PartitionCopy& partition, std::in
         MR_CO_TRY(const bool is_stored, co_await call(partition, std::move(request)));
         if (!is_stored) co_return another_mirror();
     }
+    const bool has_expired = absent_ms > record_life_ms(partition.topic);
+    const std::string loss = has_expired ? "records and tombstones that the copy lacks"
+                                         : "tombstones that the copy lacks, so deleted keys would stay";
     co_return Error{ErrorCode::kInvalidArgument,
-                    "the source may have dropped tombstones that the copy lacks, so deleted keys would stay: the "
-                    "copy's " +
-                        partition_title(partition) + " was last complete " + std::to_string(absent_ms / 1000) +
+                    "the source may have dropped " + loss + ": the copy's " + partition_title(partition) +
+                        " was last complete " + std::to_string(absent_ms / 1000) +
                         " s ago, and the source could drop them after " + std::to_string(life_ms / 1000) +
-                        " s. Delete the copy, raise the source's delete.retention.ms, and mirror again"};
+                        " s. Delete the copy, raise the source's " + (has_expired ? "retention.ms and " : "") +
+                        "delete.retention.ms, and mirror again"};
 }
 
 }  // namespace millrace::mirror

@@ -9,7 +9,7 @@ import signal
 import time
 
 from lib import tiers
-from lib.harness import PATIENCE_S
+from lib.harness import PATIENCE_S, run, wait_for
 from lib.topic_mirror import TwoSides, numbered
 
 BRIEF_TOMBSTONES = {"cleanup.policy": "compact", "delete.retention.ms": "1"}
@@ -18,11 +18,11 @@ TOMBSTONE_LIFE_MIN_S = 10  # the shortest life that the mirror assumes
 
 @tiers.night
 class GapTest(TwoSides):
-    def leave_a_gap(self):
+    def leave_a_gap(self, topic="orders"):
         producer = self.source.producer(**{"transactional.id": "shop"})
         producer.init_transactions(PATIENCE_S)
         producer.begin_transaction()
-        producer.produce("orders", key="key 1")
+        producer.produce(topic, key="key 1")
         producer.flush(PATIENCE_S)
         # To the mirror, this looks like a tombstone that is gone.
         producer.abort_transaction(PATIENCE_S)
@@ -65,11 +65,46 @@ class GapTest(TwoSides):
         mirror.close()
         time.sleep(TOMBSTONE_LIFE_MIN_S)
         self.source.change("orders", "delete.retention.ms", "86400000")
+        self.finish_a_backlog_with_a_gap()
+
+    def finish_a_backlog_with_a_gap(self):
         # These records need several appends, so the copy has keys when it meets the gap.
         self.source.write("orders", ({"key": str(key), "value": os.urandom(100_000)} for key in range(120)))
         self.leave_a_gap()
         self.done(self.run_mirror("--finish"))
         self.assertEqual(self.target.read("orders"), self.source.read("orders"))
+
+    def test_a_topic_that_was_long_empty_survives_a_short_pause(self):
+        life_s = 3 * TOMBSTONE_LIFE_MIN_S
+        self.source.create("orders", 1, BRIEF_TOMBSTONES | {"delete.retention.ms": str(1000 * life_s)})
+        mirror = self.mirror()
+        self.wait_for_copy(mirror, "orders")
+        time.sleep(life_s)
+        mirror.close()
+        self.finish_a_backlog_with_a_gap()
+
+    def test_records_and_tombstones_that_the_cleaner_has_expired(self):
+        topics = ("empty", "orders")
+        settings = {"cleanup.policy": "compact,delete", "retention.ms": "10000", "max.compaction.lag.ms": "1000"}
+        for topic in topics:
+            self.source.create(topic, 1, settings)
+        mirror = self.mirror()
+        self.leave_a_gap("empty")
+        self.source.write("orders", [{"key": "deleted", "value": "1"}])
+        for topic in topics:
+            self.wait_for_copy(mirror, topic)
+        mirror.close()
+        for topic in topics:
+            self.source.write(topic, [{"key": "deleted"}, {"key": "unread", "value": "2"}])
+
+        def all_have_expired():
+            self.done(run("storage", "erase", controller=self.source_server.controller))
+            return all(self.source.read(topic) == [[]] for topic in topics)
+
+        wait_for(all_have_expired, "the expiry", pause_s=1)
+        for topic in topics:
+            with self.subTest(topic):
+                self.refused(self.run_mirror("--finish", topics=topic), 1, "may have dropped", " retention.ms")
 
     def test_a_gap_that_another_mirror_has_copied_in_time(self):
         mirror = self.copy_orders(BRIEF_TOMBSTONES)
