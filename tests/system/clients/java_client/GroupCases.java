@@ -121,7 +121,10 @@ final class GroupCases {
         List<String> texts = new ArrayList<>();
         long begin = System.nanoTime();
         for (int turn = 0; !done.test(texts); ++turn) {
-            check(System.nanoTime() - begin < Driver.PATIENCE.toNanos(), "waited in vain, after " + texts);
+            // check() would format all events in every turn.
+            if (System.nanoTime() - begin >= Driver.PATIENCE.toNanos()) {
+                throw new AssertionError("waited in vain, after " + texts);
+            }
             Event event = readers[turn % readers.length].next(BRIEFLY);
             if (event != null) texts.add(text(event));
         }
