@@ -307,18 +307,6 @@ class SystemTest(unittest.TestCase):
         for part in parts:
             self.assertIn(part, result.err, result)
 
-    def gives_up(self, attempt, words, *parts, seconds=0.5):
-        """As refused(), for a command that retries until its --timeout and then reports what the server last said.
-
-        A busy machine may use up a short timeout before the server's first answer, so the timeout grows until then.
-        """
-        while True:
-            result = attempt(*words, "--timeout", str(seconds))
-            seconds *= 4
-            if result.code != 1 or all(part in result.err for part in parts) or seconds > PATIENCE_S / 2:
-                self.refused(result, 1, *parts)
-                return result
-
     def done(self, result):
         self.assertEqual(result.code, 0, result)
         return result

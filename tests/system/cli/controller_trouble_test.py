@@ -26,7 +26,7 @@ class ControllerTroubleTest(SystemTest):
             ["read", "s/t"],
             ["write", "s/t"],
         ):
-            self.gives_up(run, (*command, "--controller", address), address, *parts, seconds=1)
+            self.refused(run(*command, "--controller", address, "--timeout", "1"), 1, address, *parts)
 
     def test_closed_port(self):
         with socket.socket() as taken:  # bound but not listening, so the port stays reserved

@@ -70,7 +70,8 @@ class StreamTest(ShellTest):
         self.lines("write", "s/t", stdin=b"new")
         server.lose_first_object("s/t/0.#epoch.0")
 
-        failed = self.gives_up(self.cli, ("read", "s/t"), "offset 0 cannot be read", "skip the loss", seconds=2)
+        failed = self.cli("read", "s/t", "--timeout", "2")
+        self.refused(failed, 1, "offset 0 cannot be read", "skip the loss")
         self.assertNotIn("internal error", failed.err)
         self.assertEqual(self.lines("read", "s/t", "--from", "@" + self.path("here")), ["new"])
         self.assertEqual(self.lines("read", "s/t", "--since", since), ["new"])

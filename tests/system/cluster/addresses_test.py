@@ -69,7 +69,7 @@ class AddressesTest(ClusterCase):
         nodes.start()
         self.done(run("scope", "create", "s", controller=f"{inside[1]}:9090"))
         self.write_and_read(f"{inside[1]}:9090", "s/t")
-        outside = self.gives_up(nodes.run, ("read", "s/t"), ":12345")
+        outside = nodes.run("read", "s/t", "--timeout", "0.5")
         self.assertTrue(any(f"{host}:12345" in outside.err for host in advertised.values()), outside)
 
     @tiers.night

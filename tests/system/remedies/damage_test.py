@@ -47,7 +47,8 @@ class DamagedFilesTest(RemedyCase):
             server.terminate()
             damaged.write_bytes(damaged.read_bytes().replace(b"k0 0 ", b"k0 1 "))
             server.start()
-            failed = self.gives_up(self.attempt, ("read", STREAM), "at offset 0 cannot be read")
+            failed = self.attempt("read", STREAM, "--timeout", "0.5")
+            self.refused(failed, 1, "at offset 0 cannot be read")
             self.assertLessEqual(set(failed.out.splitlines()), set(self.acknowledged[STREAM]))
             server.logged(rf" error .*{damaged.name}")
             verified = self.attempt("admin", "verify", server.directory)
@@ -60,7 +61,7 @@ class DamagedFilesTest(RemedyCase):
         damage()
         section, example = ("faults.md", "Damaged files"), "2026-12-18T10:00Z"
         early = words_of(*section, "millrace read", {"logs/web": STREAM, example: too_early})
-        self.gives_up(self.attempt, early[1:], "cannot be read")
+        self.refused(self.attempt(*early[1:], "--timeout", "0.5"), 1, "cannot be read")
         self.expect(self.type(*section, "millrace read", {"logs/web": STREAM, example: after_the_loss}), newer)
         self.type(*section, "millrace group reset", {"logs/indexer": "s/indexer", example: after_the_loss})
         self.expect(self.cli("read", STREAM, "--group", "indexer"), newer)

@@ -88,8 +88,8 @@ class SecureCliTest(SecureTest):
         self.assertEqual(self.does("ann", "read s/t"), b"".join(lines))
 
     def test_the_http_port_is_named_as_the_wrong_one(self):
-        words = (self.secure_server().http, "scope", "list")
-        self.gives_up(self.secrets.run, words, "does not speak gRPC; is the port wrong?", seconds=2)
+        self.controller = self.secure_server().http
+        self.refused(self.tries("admin", "scope list --timeout 2"), 1, "does not speak gRPC; is the port wrong?")
 
     def test_limits(self):
         self.start("--limits-file", write_private(self.path("limits"), "s write=4MB/s\nfull stored=0\n"))
