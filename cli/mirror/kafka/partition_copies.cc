@@ -22,6 +22,8 @@ constexpr std::size_t kRequestBytesMax = 4 * 1024 * 1024;
 constexpr milliseconds kWitnessPause{100};
 // No broker drops a tombstone sooner, and the mirror needs some seconds to notice that a copy is complete.
 constexpr std::int64_t kTombstoneLifeMinMs = 10'000;
+// This exceeds the usual time between two readings of the settings, so a backlog with many gaps does not wait.
+constexpr std::chrono::seconds kSettingsAgeMax{15};
 
 // The store expands each batch to check it, so that size counts too.
 std::size_t weight_of(const Run& run) { return std::max(run.bytes, run.batches.size()); }
@@ -291,6 +293,7 @@ void PartitionCopies::release(Held held) {
 
 void PartitionCopies::give_order(PartitionCopy& partition, std::optional<std::int64_t> from) {
     partition.order = from ? ++last_order_ : 0;
+    partition.ordered_at = clock().now();
     orders_[partition.name] = {from, partition.order};
     partition.is_confirmed = false;
     partition.fault.reset();
@@ -376,6 +379,12 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
         partition.ready.pop_front();
     } while (!partition.ready.empty() && weight_of(run) + weight_of(partition.ready.front()) <= kRequestBytesMax);
 
+    if (run.has_gap && wall_ms() - partition.complete_ms > kTombstoneLifeMinMs)
+        co_await wait_for_recent_settings(partition);
+    if (!is_wanted(partition)) {
+        free(run);
+        co_return ok();
+    }
     const std::optional<Anchor> last_before = partition.note ? partition.note->last : std::nullopt;
     // A broker keeps a tombstone for delete.retention.ms, and all that the copy lacks is younger than complete_ms.
     const std::int64_t absent_ms = wall_ms() - partition.complete_ms;
@@ -405,6 +414,15 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     if (*stored) partition.topic.copied_bytes += run.bytes;
     partition.trouble.clear();
     co_return ok();
+}
+
+// An outage of either side also holds up the settings, and the source may have shortened the life of tombstones since.
+Task<void> PartitionCopies::wait_for_recent_settings(PartitionCopy& partition) {
+    const MonotonicTime oldest = std::max(partition.ordered_at, clock().now() - kSettingsAgeMax);
+    while (is_wanted(partition) && partition.topic.settings_asked_at < oldest) {
+        partition.topic.wants_settings = true;
+        co_await partition.changed.wait();
+    }
 }
 
 Task<Result<void>> PartitionCopies::refuse_gap(PartitionCopy& partition, std::int64_t absent_ms, std::int64_t life_ms) {

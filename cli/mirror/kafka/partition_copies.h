@@ -59,6 +59,7 @@ struct PartitionCopy {
     bool is_confirmed = false;   // the witness has compared this partition itself
     std::uint64_t asked_on = 0;  // the count of lost links when the copy was asked for its end
     Run confirmed;               // the end and the last record of all runs that have passed the witness
+    MonotonicTime ordered_at;
     std::deque<Run> ready;
     std::optional<Error> fault;  // follows the ready runs
     Signal changed;
@@ -74,6 +75,8 @@ struct TopicCopy {
     TopicSettings settings;  // of the source
     // The wall time at which this mirror first saw these settings.
     std::int64_t settings_since_ms = 0;
+    MonotonicTime settings_asked_at;
+    bool wants_settings = false;  // a partition waits for newer ones
     Progress::State state = Progress::State::kCopying;
     std::string trouble;
     std::uint64_t copied_bytes = 0;
@@ -121,6 +124,7 @@ private:
     // Both succeed only when the copy is to end.
     Task<Result<void>> follow(PartitionCopy& partition);
     Task<Result<void>> append_ready(PartitionCopy& partition);
+    Task<void> wait_for_recent_settings(PartitionCopy& partition);
     // Always fails, and stops the copy unless another mirror has kept it complete.
     Task<Result<void>> refuse_gap(PartitionCopy& partition, std::int64_t absent_ms, std::int64_t life_ms);
     Task<Result<bool>> call(PartitionCopy& partition, wire::CopyBatches request);

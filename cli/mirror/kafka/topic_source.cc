@@ -185,8 +185,8 @@ private:
                 continue;
             }
             doubted_since_.erase(topic->name);
-            if (settings_are_due || count > topic->partitions.size() || !topic->trouble.empty())
-                to_adjust.push_back(topic->name);
+            const bool is_due = std::exchange(topic->wants_settings, false) || settings_are_due;
+            if (is_due || count > topic->partitions.size() || !topic->trouble.empty()) to_adjust.push_back(topic->name);
         }
         const MonotonicTime began = clock().now();
         MR_CO_TRY_VOID(co_await adjust(std::move(to_adjust), found));
@@ -212,6 +212,7 @@ private:
 
     Task<Result<void>> adjust(std::vector<std::string> names, const SourceTopics& found) {
         if (names.empty()) co_return ok();
+        const MonotonicTime asked_at = clock().now();
         MR_CO_TRY(const auto all, co_await ask([&](SourceCluster& cluster) { return cluster.settings(names); }));
         SegmentsByTopic finished;
         const auto adjust_one = [&](const std::string& name) -> Task<Result<void>> {
@@ -220,7 +221,7 @@ private:
             Result<void> done = Error{ErrorCode::kUnavailable, "the source has not described the topic"};
             if (settings != all.end() && !settings->second) done = settings->second.error();
             if (settings != all.end() && settings->second)
-                done = co_await adjust_topic(topic, found.at(name).partitions, *settings->second, finished);
+                done = co_await adjust_topic(topic, found.at(name).partitions, *settings->second, asked_at, finished);
             if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the mirror is stopping"};
             if (!done && !client::is_worth_retry(done.error()))
                 copies_.stop(topic, Progress::State::kStopped, done.error().detail());
@@ -263,7 +264,7 @@ private:
     }
 
     Task<Result<void>> adjust_topic(TopicCopy& topic, std::int32_t partitions, TopicSettings settings,
-                                    SegmentsByTopic& finished) {
+                                    MonotonicTime asked_at, SegmentsByTopic& finished) {
         const auto source_id = settings.extract(std::string{kafka::kTopicIdSetting});
         MR_CO_TRY(const auto shape, co_await target_.adjust(topic, partitions, settings));
         if (shape.is_finished && topic.id == 0) {
@@ -281,6 +282,7 @@ private:
         if (topic.id == 0 || settings != topic.settings) topic.settings_since_ms = copies_.wall_ms();
         topic.id = shape.id;
         topic.settings = std::move(settings);
+        topic.settings_asked_at = asked_at;
         for (std::size_t index = topic.partitions.size(); index < shape.partitions.size(); ++index) {
             const PartitionName name{topic.name, static_cast<std::int32_t>(index)};
             copies_.start(topic.partitions.emplace_back(topic, name, shape.partitions[index]));

@@ -10,10 +10,11 @@ import time
 
 from lib import tiers
 from lib.harness import PATIENCE_S, run, wait_for
-from lib.topic_mirror import TwoSides, numbered
+from lib.topic_mirror import Side, TwoSides, numbered
 
 BRIEF_TOMBSTONES = {"cleanup.policy": "compact", "delete.retention.ms": "1"}
 TOMBSTONE_LIFE_MIN_S = 10  # the shortest life that the mirror assumes
+SETTINGS_EVERY_S = 10
 
 
 @tiers.night
@@ -94,6 +95,12 @@ class GapTest(TwoSides):
         for topic in topics:
             self.wait_for_copy(mirror, topic)
         mirror.close()
+        self.write_and_let_expire(*topics)
+        for topic in topics:
+            with self.subTest(topic):
+                self.refused(self.run_mirror("--finish", topics=topic), 1, "may have dropped", " retention.ms")
+
+    def write_and_let_expire(self, *topics):
         for topic in topics:
             self.source.write(topic, [{"key": "deleted"}, {"key": "unread", "value": "2"}])
 
@@ -102,9 +109,29 @@ class GapTest(TwoSides):
             return all(self.source.read(topic) == [[]] for topic in topics)
 
         wait_for(all_have_expired, "the expiry", pause_s=1)
-        for topic in topics:
-            with self.subTest(topic):
-                self.refused(self.run_mirror("--finish", topics=topic), 1, "may have dropped", " retention.ms")
+
+    def test_a_retention_that_was_shortened_while_the_target_was_down(self):
+        self.source.create("orders", 1, {"cleanup.policy": "compact,delete", "max.compaction.lag.ms": "1000"})
+        self.source.write("orders", [{"key": "deleted", "value": "1"}])
+        mirror = self.mirror()
+        self.wait_for_copy(mirror, "orders")
+        self.target_server.kill()
+        # Meanwhile the mirror reads the old settings once more, and then waits for the target.
+        time.sleep(SETTINGS_EVERY_S + 3)
+        self.source.change("orders", "retention.ms", "10000")
+        self.write_and_let_expire("orders")
+        self.target_server.start()
+        self.assert_stops(mirror, "may have dropped records and tombstones")
+
+    def test_a_gap_after_an_outage_of_the_target_within_the_life_of_tombstones(self):
+        mirror = self.copy_orders({"cleanup.policy": "compact"})
+        self.target_server.kill()
+        time.sleep(2 * TOMBSTONE_LIFE_MIN_S)
+        self.leave_a_gap()
+        self.source.write("orders", numbered(range(10, 20)))
+        self.target_server.start()
+        self.target = Side(self.target.brokers)
+        self.wait_for_copy(mirror, "orders")
 
     def test_a_gap_that_another_mirror_has_copied_in_time(self):
         mirror = self.copy_orders(BRIEF_TOMBSTONES)
