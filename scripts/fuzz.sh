@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # fuzz.sh MINUTES [ENTRY...]: builds the libFuzzer programs of tests/fuzz (address and undefined-behaviour
-# sanitizers) and runs each for MINUTES, from the kept corpus and from what earlier runs found. A finding
+# sanitizers) and runs each for MINUTES on a core of its own, from the kept corpus and from what earlier runs found. A finding
 # is written to build/fuzz/findings and ends with exit code 1; keep it below tests/fuzz/corpus when it is mended.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
@@ -12,7 +12,7 @@ minutes=${1:-}
 shift
 build=$root/build/fuzz
 cmake --preset asan -S "$root" -B "$build" -DMILLRACE_FUZZ=ON >/dev/null
-ninja -C "$build" millrace_fuzzers
+ninja -j "$(nproc)" -C "$build" millrace_fuzzers
 entries=("$@")
 if ((${#entries[@]} == 0)); then
     for program in "$build"/tests/fuzz/millrace_fuzz_*; do
@@ -20,11 +20,11 @@ if ((${#entries[@]} == 0)); then
     done
 fi
 mkdir -p "$logs" "$build/findings"
-failed=0
 for entry in "${entries[@]}"; do
-    program=$build/tests/fuzz/millrace_fuzz_$entry
-    [[ -x $program ]] || die "fuzz.sh: there is no fuzzer '$entry'."
-    log=$logs/fuzz-$entry.log
+    [[ -x $build/tests/fuzz/millrace_fuzz_$entry ]] || die "fuzz.sh: there is no fuzzer '$entry'."
+done
+fuzz() {
+    local entry=$1 program=$build/tests/fuzz/millrace_fuzz_$1 log=$logs/fuzz-$1.log
     mkdir -p "$build/corpus/$entry"
     if "$program" -max_total_time=$((60 * minutes)) -max_len=8192 -rss_limit_mb=1024 -malloc_limit_mb=64 -timeout=10 -print_final_stats=1 \
         -artifact_prefix="$build/findings/$entry-" "$build/corpus/$entry" "$root/tests/fuzz/corpus/$entry" >"$log" 2>&1; then
@@ -33,7 +33,10 @@ for entry in "${entries[@]}"; do
     else
         tail -n 30 "$log" >&2
         say "$entry: FINDING (log: $log, input in $build/findings)"
-        failed=1
+        return 1
     fi
-done
-exit "$failed"
+}
+export -f fuzz say
+export root build logs minutes
+# shellcheck disable=SC2016 # the inner shell expands $0
+printf '%s\n' "${entries[@]}" | xargs -P "$(nproc)" -n 1 bash -c 'fuzz "$0"' || exit 1
