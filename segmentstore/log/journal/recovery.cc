@@ -544,9 +544,10 @@ private:
                 const Result<void> torn =
                     co_await judge_bad_batch(window, found, offset, before + 1, batch.error().detail());
                 if (torn) break;
-                MR_CO_TRY_VOID(tolerate(torn));
-                // The damaged batch was durable, and so were all before it.
+                if (!variant_.salvage || !is_about_bytes(torn.error())) co_return torn;
+                // The damaged batch was durable, and so were all before it. Its loss cannot excuse a gap among those.
                 MR_CO_TRY_VOID(apply_through(before));
+                MR_CO_TRY_VOID(tolerate(torn));
                 lost_in_newest_ = true;
                 MR_CO_TRY(const auto next, co_await find_next_batch(window, found, offset, before));
                 if (!next) co_return torn;
