@@ -126,12 +126,14 @@ class GapTest(TwoSides):
     def test_a_gap_after_an_outage_of_the_target_within_the_life_of_tombstones(self):
         mirror = self.copy_orders({"cleanup.policy": "compact"})
         self.target_server.kill()
+        # Only a copy that has been behind for longer than the shortest life waits for new settings.
         time.sleep(2 * TOMBSTONE_LIFE_MIN_S)
         self.leave_a_gap()
         self.source.write("orders", numbered(range(10, 20)))
         self.target_server.start()
         self.target = Side(self.target.brokers)
         self.wait_for_copy(mirror, "orders")
+        self.assertEqual(self.target.read("orders")[0][-1], self.source.read("orders")[0][-1])
 
     def test_a_gap_that_another_mirror_has_copied_in_time(self):
         mirror = self.copy_orders(BRIEF_TOMBSTONES)
