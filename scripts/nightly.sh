@@ -5,7 +5,8 @@
 #   sanitizers  the C++ tests in the address-sanitizer build, the slow simulations with ten seeds, and those that meet threads with the thread sanitizer
 #   loops       the system tests with three event loops, and some of them with the thread sanitizer
 #   model       the model of the ledger client, with its rules intact and with each one broken
-#   seeds       simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload and 20,000 of the cluster
+#   seeds       simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload
+#   cluster_seeds  the next 18,000 seeds of the simulated cluster
 #   images      100,000 journal directories as crashes and bad disks leave them
 #   fuzz        each fuzzer for two minutes; the codec against Kafka's client, at length
 #   arm         the checksum tests on an emulated ARM processor
@@ -44,7 +45,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds images fuzz arm kills cluster partitions remedies zones failover calm memory soak large java java_client flink kafka kafka_programs s3 erasure epochs security console http schemas mirror upgrade compose kubernetes machines)
+all=(tests sanitizers loops model seeds cluster_seeds images fuzz arm kills cluster partitions remedies zones failover calm memory soak large java java_client flink kafka kafka_programs s3 erasure epochs security console http schemas mirror upgrade compose kubernetes machines)
 resumes=false
 [[ ${1:-} != --resume ]] || { resumes=true && shift; }
 parts=("$@")
@@ -102,14 +103,14 @@ night_model() {
 }
 night_seeds() {
     scripts/seeds.sh 2000
-    # The next run overwrites these counts, and only this one has covered every workload.
+    # The next part overwrites these counts, and only this one has covered every workload.
     cp "$logs/probes.txt" "$logs/probes-of-all-workloads.txt"
-    MILLRACE_FIRST_SEED=$((${MILLRACE_FIRST_SEED:-1} + 2000)) scripts/seeds.sh 18000 cluster
     scripts/build.sh release millrace_container_compaction_test
     build/release/segmentstore/container/millrace_container_compaction_test --gtest_also_run_disabled_tests --gtest_filter='*AYearOfSensors'
     scripts/build.sh release millrace
     COMPACTION_WINDOWS=400 python3 -B "$system/server/compaction_test.py"
 }
+night_cluster_seeds() { MILLRACE_FIRST_SEED=$((${MILLRACE_FIRST_SEED:-1} + 2000)) scripts/seeds.sh 18000 cluster; }
 night_images() { scripts/crash_images.sh 100000; }
 night_fuzz() {
     scripts/fuzz.sh 2

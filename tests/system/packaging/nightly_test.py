@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """scripts/nightly.sh remembers a part only if it really passed. Stand-ins replace the build and the parts' tests."""
 
+import os
 import shutil
 import subprocess
 import unittest
@@ -61,6 +62,18 @@ class NightlyTest(SystemTest):
                 self.nightly("--resume", "cluster", "partitions", "compose"),
                 (0, "== nightly: all passed, except the skipped: cluster partitions compose"),
             )
+
+    def test_the_seeds_of_the_cluster_follow_those_of_all_workloads(self):
+        seeds = self.root / "scripts/seeds.sh"
+        seeds.write_text('#!/bin/sh\necho "${MILLRACE_FIRST_SEED:-1} $*" >>ran\ntouch build/logs/probes.txt\n')
+        seeds.chmod(0o755)
+        compaction = self.root / "build/release/segmentstore/container/millrace_container_compaction_test"
+        compaction.parent.mkdir(parents=True)
+        compaction.symlink_to(shutil.which("true"))
+        self.stand_in("server/compaction_test.py", "")
+        self.assertEqual(self.nightly("seeds", "cluster_seeds"), (0, "== nightly: all passed"))
+        first = int(os.environ.get("MILLRACE_FIRST_SEED", "1"))
+        self.assertEqual((self.root / "ran").read_text(), f"{first} 2000\n{first + 2000} 18000 cluster\n")
 
     def test_the_upgrade_starts_from_each_release_that_had_a_cluster(self):
         (self.root / "tests").mkdir()
