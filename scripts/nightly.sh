@@ -5,8 +5,9 @@
 #   sanitizers  the C++ tests in the address-sanitizer build, the slow simulations with ten seeds, and those that meet threads with the thread sanitizer
 #   loops       the system tests with three event loops, and some of them with the thread sanitizer
 #   model       the model of the ledger client, with its rules intact and with each one broken
-#   seeds       simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload
+#   workloads   simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload
 #   cluster_seeds  the next 18,000 seeds of the simulated cluster
+#   seeds       workloads and cluster_seeds
 #   images      100,000 journal directories as crashes and bad disks leave them
 #   fuzz        each fuzzer for two minutes; the codec against Kafka's client, at length
 #   arm         the checksum tests on an emulated ARM processor
@@ -45,10 +46,13 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests sanitizers loops model seeds cluster_seeds images fuzz arm kills cluster partitions remedies zones failover calm memory soak large java java_client flink kafka kafka_programs s3 erasure epochs security console http schemas mirror upgrade compose kubernetes machines)
+all=(tests sanitizers loops model workloads cluster_seeds images fuzz arm kills cluster partitions remedies zones failover calm memory soak large java java_client flink kafka kafka_programs s3 erasure epochs security console http schemas mirror upgrade compose kubernetes machines)
 resumes=false
 [[ ${1:-} != --resume ]] || { resumes=true && shift; }
-parts=("$@")
+parts=()
+for part in "$@"; do
+    if [[ $part == seeds ]]; then parts+=(workloads cluster_seeds); else parts+=("$part"); fi
+done
 ((${#parts[@]} > 0)) || parts=("${all[@]}")
 all+=(million sanitizers_full)
 for part in "${parts[@]}"; do
@@ -101,7 +105,7 @@ night_model() {
     scripts/build.sh release millrace_ledger_model
     ctest --test-dir build/release/tests/model --output-on-failure --no-tests=error -j "$(nproc)"
 }
-night_seeds() {
+night_workloads() {
     scripts/seeds.sh 2000
     # The next part overwrites these counts, and only this one has covered every workload.
     cp "$logs/probes.txt" "$logs/probes-of-all-workloads.txt"

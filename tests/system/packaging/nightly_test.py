@@ -71,7 +71,7 @@ class NightlyTest(SystemTest):
         compaction.parent.mkdir(parents=True)
         compaction.symlink_to(shutil.which("true"))
         self.stand_in("server/compaction_test.py", "")
-        self.assertEqual(self.nightly("seeds", "cluster_seeds"), (0, "== nightly: all passed"))
+        self.assertEqual(self.nightly("seeds"), (0, "== nightly: all passed"))
         first = int(os.environ.get("MILLRACE_FIRST_SEED", "1"))
         self.assertEqual((self.root / "ran").read_text(), f"{first} 2000\n{first + 2000} 18000 cluster\n")
 
