@@ -367,10 +367,9 @@ TABLES = speed() | costs() | peers() | details() | peer_details() | report_kafka
 # The README's facts. The figures of one fact must come from one run.
 HEADLINES = [
     Text(
-        "Kafka's own producer writes about **{} million synced records a second** of 100 B to three nodes; "
-        "to Kafka, {} million unsynced ones.",
+        "Kafka's own producer writes about **{} synced records a second** of 100 B to three nodes; "
+        "to Kafka, {} unsynced ones.",
         *(report_kafka.cluster(f"{report_kafka.PLAIN.title}, records/s: {system}") for system in report_kafka.BOTH),
-        scale=1e-6,
     ),
     Text(
         "After `kill -9` of a node, that producer pauses for **{} s**; with Kafka's defaults, for {} s.",
