@@ -212,6 +212,7 @@ night_kafka() {
     npm install --prefix build/kafka-clients --loglevel=error --no-audit --no-fund --ignore-scripts kafkajs@2.2.4
     export TEST_TIER=night JAVA_CLIENT_BUILD=$root/build/release/java-client
     for test in records security streams tools failover elastic elastic_clients oracle; do build/schemas/bin/python -B "$system/kafka/${test}_test.py"; done
+    python3 -B "$system/cluster/cluster_script_test.py" -k kafka
 }
 
 night_s3() {
@@ -295,6 +296,10 @@ night_upgrade() {
         python3 -B "$system/cluster/idle_test.py" RollTest
         /usr/bin/python3 -B "$system/mirror/streams_test.py" OlderSourceTest
     done
+    # This is the last release without topics, and without the guard against copies of a cluster.
+    export OLDER_MILLRACE=$root/build/older-74d68e0/build/release/bin/millrace
+    TEST_TIER=night python3 -B "$system/cluster/copies_test.py" -k released
+    build/schemas/bin/python -B "$system/kafka/our_records_test.py" -k released
     # This is the last release that kept every epoch.
     OLDER_MILLRACE=$root/build/older-a318d55/build/release/bin/millrace HISTORY_EPOCHS=7000 \
         python3 -B "$system/server/history_test.py" HistoryTest ClusterHistoryTest

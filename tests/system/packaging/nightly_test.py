@@ -85,7 +85,12 @@ class NightlyTest(SystemTest):
         for test in ("cluster/idle_test.py", "mirror/streams_test.py", "server/history_test.py"):
             self.stand_in(test, "")
         self.stand_in("cluster/moves_test.py", "import os; print(os.environ['OLDER_MILLRACE'], file=open('ran', 'a'))")
+        (self.root / "build/schemas/bin").mkdir(parents=True)
+        (self.root / "build/schemas/bin/python").symlink_to(shutil.which("python3"))
+        for test in ("cluster/copies_test.py", "kafka/our_records_test.py"):
+            self.stand_in(test, "import os; print(os.environ['OLDER_MILLRACE'], file=open('mixed', 'a'))")
         self.assertEqual(self.nightly("upgrade"), (0, "== nightly: all passed"))
+        self.assertEqual((self.root / "mixed").read_text(), 2 * f"{programs[0]}\n")
         self.assertCountEqual(map(Path, (self.root / "ran").read_text().splitlines()), programs)
         self.stand_in("cluster/moves_test.py", "import os; assert '74d68e0' not in os.environ['OLDER_MILLRACE']")
         self.assertEqual(self.nightly("upgrade"), (1, "== nightly: failed: upgrade"))
