@@ -182,14 +182,26 @@ class LongClusterTest(ErasureCase, ClusterCase):
         nodes = self.start()
         self.data.delete()
         nodes.kill(2)
+        self.refused(self.run_command("storage", "erase"), 1, "node 2 is stopped")
+        self.assertEqual({path for path in self.traces() if not path.startswith(nodes[2].directory)}, set())
+        nodes.launch(2)
+        nodes[2].wait_until_ready()
+        self.cli("storage", "erase")
+        self.check_erased()
+
+    def test_a_command_whose_time_is_up_names_the_silent_node_and_can_be_repeated(self):
+        # One node of two is no majority, so it cannot evict the other before the command asks.
+        nodes = self.start(count=2, session_s=40)
+        self.data.delete()
+        follower = 2 if nodes.status()["leader"] == 1 else 1
+        nodes.kill(follower)
         self.refused(
             self.run_command("storage", "erase", "--timeout-seconds", "1"),
             1,
             "time is up",
-            "node 2",
+            f"node {follower} has not answered",
         )
-        nodes.launch(2)
-        nodes[2].wait_until_ready()
+        nodes.restart(follower)
         self.cli("storage", "erase")
         self.check_erased()
 
