@@ -185,7 +185,7 @@ night_large() {
     TEST_TIER=night python3 -B "$system/cli/atomic_write_test.py"
 }
 night_java() {
-    scripts/build.sh release millrace millrace_check_history
+    scripts/build.sh release millrace millrace_check_history millrace_format_peer
     export CHECK_HISTORY=$root/build/release/tests/history/millrace_check_history JAVA_CASES_BUILD=$root/build/release/java
     JAVA_CASES_EVENTS=100000 JAVA_CASES_KILLS=5 JAVA_CASES_STOP=40 python3 -B "$system/clients/java_test.py"
     python3 -B "$system/clients/cluster_clients_test.py"
