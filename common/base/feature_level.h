@@ -14,8 +14,9 @@ namespace millrace {
 inline constexpr std::uint32_t kSecondLevel = 2;
 inline constexpr std::uint32_t kThirdLevel = 3;
 inline constexpr std::uint32_t kFourthLevel = 4;
+inline constexpr std::uint32_t kFifthLevel = 5;
 inline constexpr std::uint32_t kOldestLevel = kSecondLevel;
-inline constexpr std::uint32_t kNewestLevel = kFourthLevel;
+inline constexpr std::uint32_t kNewestLevel = kFifthLevel;
 
 // A record, frame or rule that the nodes of an older version would not understand.
 struct Feature {
@@ -61,6 +62,13 @@ inline constexpr Feature kTopics{kFourthLevel};
 inline constexpr Feature kBookmarks{kFourthLevel};
 // Copies of streams and topics that keep the positions of their source, and schema ids that an import chooses.
 inline constexpr Feature kMirrors{kFourthLevel};
+
+// Retention and truncations cut each partition of a topic at an offset.
+inline constexpr Feature kOffsetCuts{kFifthLevel};
+// The records and rules that limit a loss to the damaged bytes, and let an operator accept it.
+inline constexpr Feature kContainedDamage{kFifthLevel};
+// Scopes, streams and tables remember the request that created them.
+inline constexpr Feature kCreateIds{kFifthLevel};
 
 }  // namespace feature
 
