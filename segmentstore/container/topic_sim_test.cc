@@ -9,6 +9,7 @@
 #include <deque>
 #include <map>
 
+#include "segmentstore/container/testing/log_history.h"
 #include "segmentstore/container/testing/topic_machine.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
@@ -37,7 +38,7 @@ public:
     std::string run(int steps = 500) {
         for (; steps > 0 && violation_.empty(); --steps) step();
         check();
-        return violation_;
+        return violation_.empty() ? machine_.history.replay_problem(machine_.world, *machine_.container) : violation_;
     }
 
     std::map<std::string, int> counts;

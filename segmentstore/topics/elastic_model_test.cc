@@ -4,7 +4,8 @@
 // and stream clients see the committed ones in the segments of their keys.
 // Method: a seed mixes batches, retries, events, both kinds of transaction, the steps of scales and rolls, truncations,
 // erasures, shelves and crashes. Some seeds use a compacted topic, or a mirror's copy. All reads are compared with
-// plain lists.
+// plain lists, and the final state with a replay of the whole log. A *mix* gives each kind of step a random weight,
+// often 0, because some faults need a long run of a few kinds. It also takes long-term storage away.
 #include <gtest/gtest.h>
 
 #include <cmath>
@@ -44,15 +45,38 @@ public:
         create_next();
     }
 
+    ElasticModel& mixed() {
+        const auto draw = [this](bool applies, std::int64_t weight_max, const std::function<void()>& one) {
+            if (applies && !one_in(3)) mix_.insert(mix_.end(), static_cast<std::size_t>(between(1, weight_max)), one);
+        };
+        const bool is_own = kind_ != kCopy;
+        mix_.emplace_back([=, this] { is_own ? transact() : copy(); });
+        draw(is_own, 30, [this] { transact(); });
+        // Other transactions stay open meanwhile.
+        draw(is_own, 12, [this] { transact(senders_.back()); });
+        draw(is_own, 3, [this] { produce(senders_.front()); });
+        draw(is_own, 3, [this] { write_events(); });
+        draw(kind_ == kScaling, 6, [this] { scale(); });
+        draw(true, 3, [this] { truncate(); });
+        draw(true, 2, [this] { delete_records(); });
+        draw(true, 2, [this] { delete_before(between(std::max(start_, end_ - 3), end_)); });
+        draw(true, 3, [this] { erase(); });
+        draw(true, 1, [this] { rig_.make_cold(); });
+        draw(true, 2, [this] { clean_without_storage(); });
+        return *this;
+    }
+
     // Returns the first violation, or nothing.
     std::string run() {
         for (int steps = 0; steps < 90 && violation_.empty(); ++steps) {
-            step();
+            mix_.empty() ? step() : any_of(mix_)();
             rig_.world.run_for(one_in(12) ? 20min : 3ms);
             if (one_in(20)) check(false);
         }
         if (violation_.empty()) check(true);
         if (violation_.empty()) erase();
+        if (violation_.empty()) violation_ = rig_.history.replay_problem(rig_.world, *rig_.container);
+        ::testing::Test::RecordProperty("digest", std::to_string(rig_.world.digest()));
         return violation_;
     }
 
@@ -126,7 +150,10 @@ private:
         if (choice < 20) return produce(senders_.front());
         if (choice < 28) return write_events();
         if (choice < 50 && kind_ == kScaling) return scale();
-        Sender& sender = senders_[random_.between(1, senders_.size())];
+        transact();
+    }
+    void transact() { transact(senders_[random_.between(1, senders_.size())]); }
+    void transact(Sender& sender) {
         if (one_in(8)) return send_late(sender);
         if (!sender.horizon) begin(sender);
         one_in(3) ? end(sender) : produce(sender);
@@ -358,9 +385,18 @@ private:
         start_ = rig_.partition().start.number();
         expect(start_ >= lowest && (start_ <= highest || part.deleted), "a cut gives a wrong start", position);
     }
+    bool clean() { return rig_.try_clean() || expect(false, rig_.cleaner->erasure_obstacle()); }
+    // No snapshot covers the cleaner's operations, so the next owner replays them.
+    void clean_without_storage() {
+        rig_.storage.away(true);
+        rig_.cleaner->erase();
+        rig_.world.run_for(2s);
+        const std::string problem = rig_.history.replay_problem(rig_.world, store());
+        if (expect(problem.empty(), problem) && one_in(2)) rig_.crash();
+        rig_.storage.away(false);
+    }
     void learn_cleanings() {
-        if (kind_ != kCompacted) return;
-        rig_.clean();
+        if (kind_ != kCompacted || !clean()) return;
         parts_[0].start = frames_of(*rig_.find(ElasticRig::kName)).start.event.number();
     }
     void truncate() {
@@ -381,9 +417,9 @@ private:
         rig_.truncate_in(cut.name, position);
         note_cut(cut, position);
     }
-    void delete_records() {
+    void delete_records() { delete_before(between(start_, (start_ + end_) / 2)); }
+    void delete_before(std::int64_t offset) {
         learn_cleanings();
-        const std::int64_t offset = between(start_, (start_ + end_) / 2);
         const Position found =
             rig_.world.run([&] { return Partitions::position_of(rig_.container, ElasticRig::kName, offset); });
         expect(found.status == Status::kOk && !found.segments.empty(), "an offset has no position", offset);
@@ -403,7 +439,8 @@ private:
     }
 
     void erase() {
-        rig_.erase();
+        if (!clean()) return;
+        rig_.erase_dead_bytes();
         const std::string files = rig_.files();
         for (const Part& part : parts_) {
             for (const Event& event : part.events) {
@@ -546,7 +583,8 @@ private:
     std::deque<Part> plans_;                                       // the present scale has yet to create these...
     std::vector<std::size_t> leaving_;                             // ...and to seal these
     std::vector<Sender> senders_{{{10}}, {{11}}, {{12}}, {{13}}};  // the first one has no transactions
-    std::set<std::int64_t> cut_commits_;  // the cleaner drops a commit that a truncation has cut into
+    std::set<std::int64_t> cut_commits_;      // the cleaner drops a commit that a truncation has cut into
+    std::vector<std::function<void()>> mix_;  // has each kind of step as often as its weight
     std::int32_t epoch_ = 0;
     std::int64_t start_ = 0;
     std::int64_t end_ = 0;
@@ -557,6 +595,8 @@ private:
 class ElasticModelTest : public sim::SeededTest {};
 
 TEST_P(ElasticModelTest, AgreesWithPlainLists) { EXPECT_EQ(ElasticModel{seed()}.run(), ""); }
+
+TEST_P(ElasticModelTest, AgreesWithThemInAnyMix) { EXPECT_EQ(ElasticModel{seed()}.mixed().run(), ""); }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, ElasticModelTest, sim::seeds(24), sim::seed_name);
 

@@ -44,6 +44,7 @@ public:
         }
         if (violation_.empty()) check_reads(true);
         if (violation_.empty()) erase();
+        if (violation_.empty()) violation_ = rig_.history.replay_problem(rig_.world, *rig_.container);
         return violation_;
     }
 

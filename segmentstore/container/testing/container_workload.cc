@@ -86,6 +86,8 @@ std::string ContainerWorkload::run() {
                                    [](const auto& c) { return c->stopped() || c->committed(c->admitted()); });
             };
             if (!world_.run_until(all_committed, 1min)) violation("what was admitted is never committed");
+            for (std::uint32_t number = 0; peace && number < kContainers; ++number)
+                violation(histories_[number].replay_problem(world_, *life->containers[number]));
             end(life);
             if (world_.random().one_in(2))
                 node_->crash();
@@ -168,7 +170,7 @@ Task<bool> ContainerWorkload::open(LifePtr life) {
         container_options.storage = life->storage.get();
         container_options.tiering = tiering_;
         life->containers.push_back(std::make_unique<Container>(
-            runtime.executor, runtime.clock, *life->logs.back(), life->credits, *life->cache,
+            runtime.executor, runtime.clock, histories_[i].record(*life->logs.back()), life->credits, *life->cache,
             std::move(container_options), [life = life.get()](Error) { life->failed = true; }));
         const auto recovered = co_await life->containers.back()->recover();
         if (!recovered) {

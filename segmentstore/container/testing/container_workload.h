@@ -14,6 +14,7 @@
 
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/testing/container_client.h"
+#include "segmentstore/container/testing/log_history.h"
 #include "segmentstore/container/testing/tiering_gaps.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/storage/file/file_storage.h"
@@ -99,6 +100,7 @@ private:
     std::uint32_t pause_one_in_ = 10;
     std::uint64_t eio_one_in_ = 0;
 
+    LogHistory histories_[kContainers];
     ContainerModel models_[kContainers];
     Judge judges_[kContainers] = {{*this, models_[0]}, {*this, models_[1]}};
     ContainerClient::Supply supply_;

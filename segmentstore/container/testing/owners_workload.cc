@@ -170,8 +170,9 @@ Task<void> OwnersWorkload::open(OwnerPtr owner) {
     options.id = kContainer;
     options.storage = owner->storage.get();
     options.tiering = tiering_;
-    owner->container = std::make_unique<Container>(owner->runtime.executor, owner->runtime.clock, *owner->log,
-                                                   owner->credits, owner->cache, std::move(options), nullptr);
+    owner->container =
+        std::make_unique<Container>(owner->runtime.executor, owner->runtime.clock, history_.record(*owner->log),
+                                    owner->credits, owner->cache, std::move(options), nullptr);
     const auto recovered = co_await owner->container->recover();
     if (!recovered) {
         // Recovery may fail if the process died or the storage was unavailable.
@@ -413,6 +414,7 @@ void OwnersWorkload::finish(OwnerPtr owner) {
     if (const std::string left = garbage(*owner); !left.empty())
         violation("object " + left + " is of no use and stays");
     if (tiering_.level) must_erase(owner);
+    violation(history_.replay_problem(world_, *owner->container));
     end(owner);
     // Recover once more from the final state.
     if (const OwnerPtr last = open_on(other(owner->node), false)) end(last);

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "segmentstore/container/testing/container_client.h"
+#include "segmentstore/container/testing/log_history.h"
 #include "segmentstore/container/testing/tiering_gaps.h"
 #include "segmentstore/log/testing/shared_log.h"
 #include "segmentstore/storage/testing/shared_storage.h"
@@ -82,6 +83,7 @@ private:
     std::uint64_t pause_one_in_ = 10;
     bool clocks_jump_ = false;
     std::optional<log::SharedLog> log_;
+    LogHistory history_;
     std::optional<storage::SharedStorage> storage_;
     ContainerClient::Supply supply_;
     std::vector<OwnerPtr> owners_;  // the owners that have not ended yet

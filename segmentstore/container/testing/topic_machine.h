@@ -8,6 +8,7 @@
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/testing/fake_log.h"
 #include "segmentstore/container/testing/fake_storage.h"
+#include "segmentstore/container/testing/log_history.h"
 #include "segmentstore/container/testing/topic_frames.h"
 #include "segmentstore/container/transient.h"
 #include "tests/sim/node_clock.h"
@@ -100,6 +101,7 @@ public:
     const std::shared_ptr<sim::MachineTime> time = std::make_shared<sim::MachineTime>();
     sim::NodeClock clock{world.clock(), 1.0, time};
     log::FakeLogDisk disk;
+    LogHistory history;
     storage::FakeStorage storage;
     AdmissionCredits credits{64 << 20};
     DataCache cache{4 << 20};
@@ -112,7 +114,8 @@ private:
     Result<void> open() {
         log = std::make_unique<log::FakeLog>(disk);
         options.log_refusing = [this] { return log->refusing(); };
-        container = std::make_unique<Container>(world.executor(), clock, *log, credits, cache, options, nullptr);
+        container = std::make_unique<Container>(world.executor(), clock, history.record(*log), credits, cache, options,
+                                                nullptr);
         return world.run([this]() -> Task<Result<void>> {
             const Result<void> recovered = co_await container->recover();
             replayed = container->committed();

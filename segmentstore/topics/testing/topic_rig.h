@@ -9,6 +9,7 @@
 
 #include "segmentstore/container/testing/fake_log.h"
 #include "segmentstore/container/testing/fake_storage.h"
+#include "segmentstore/container/testing/log_history.h"
 #include "segmentstore/topics/cleaner.h"
 #include "segmentstore/topics/cuts.h"
 #include "segmentstore/topics/event_reads.h"
@@ -36,8 +37,8 @@ public:
         cache = caches_.emplace_back(std::make_unique<container::DataCache>(cache_bytes)).get();
         log = std::make_unique<log::FakeLog>(disk);
         const container::ContainerOptions options{.id = ContainerId{3}, .storage = &storage, .tiering = tiering};
-        container = std::make_shared<container::Container>(world.executor(), world.clock(), *log, credits, *cache,
-                                                           options, nullptr);
+        container = std::make_shared<container::Container>(world.executor(), world.clock(), history.record(*log),
+                                                           credits, *cache, options, nullptr);
         world.run([this] { return container->recover(); }).value();
         shared.reset(new CleanerShared{node_.runtime(), credits, cache->pace(), cleaning});
         cleaner = std::make_unique<Cleaner>(*shared, *container);
@@ -95,13 +96,17 @@ public:
     }
     void truncate_at(std::int64_t position) { commit(container->truncate_topic(*segment(), cut_at(position))); }
 
-    void clean() {
+    bool try_clean() {
         cleaner->erase();
-        MR_CHECK(world.run_until([this] { return cleaner->erasure_obstacle().empty(); }, 24h));
+        return world.run_until([this] { return cleaner->erasure_obstacle().empty(); }, 24h);
     }
+    void clean() { MR_CHECK(try_clean()); }
     // Does what `millrace storage erase` does.
     void erase() {
         clean();
+        erase_dead_bytes();
+    }
+    void erase_dead_bytes() {
         MR_CHECK(world.run([this] { return container->wait_settled(container->fact(container->admitted())); }));
         wait_for(container->erase_now());
     }
@@ -146,6 +151,7 @@ public:
     container::TieringOptions tiering{.level = [] { return kNewestLevel; }, .grace = 1s};
     CleanerOptions cleaning;
     log::FakeLogDisk disk;
+    container::LogHistory history;
     storage::FakeStorage storage;
     container::AdmissionCredits credits{64 * 1024 * 1024};
     container::DataCache* cache = nullptr;
