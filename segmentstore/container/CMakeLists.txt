@@ -2,7 +2,7 @@
 #
 # container: one container's segments, operation order, commit, reads, replay, on one durable log.
 millrace_library(container
-  SOURCES container.cc container_batches.cc container_fronts.cc container_merges.cc container_topics.cc
+  SOURCES acceptance.cc container.cc container_batches.cc container_fronts.cc container_merges.cc container_topics.cc
     container_transactions.cc digest_loader.cc extent_loader.cc
     load_meter.cc log_writer.cc ownership.cc reader.cc recall.cc replay.cc settlement.cc
   USES state tiering storage log telemetry model runtime base)

@@ -10,6 +10,7 @@
 #include "common/model/store_attributes.h"
 #include "common/runtime/assert_on.h"
 #include "common/runtime/mutant.h"
+#include "common/telemetry/log.h"
 #include "segmentstore/container/replay.h"
 #include "segmentstore/container/transient.h"
 #include "segmentstore/state/topic_change.h"
@@ -180,13 +181,7 @@ Outcome Container::create_named(std::string_view name, const ScalePolicy& policy
     if (const auto refused = refusal()) return {*refused, Lsn{}};
     const SegmentKey key{next(admitted_).number()};
     const auto segment = table_.add(std::string{name}, key, policy);
-    const Lsn lsn =
-        admit(OperationType::kCreateSegment, segment, CreateSegment{key, segment->name, policy, topic}, {}, 0);
-    if (topic) {
-        segment->topic = std::make_shared<TopicSegment>();
-        admit_topic_change({.type = OperationType::kCreateSegment, .creation = std::move(*topic)});
-    }
-    return {Status::kOk, done(lsn)};
+    return {Status::kOk, done(admit(segment, CreateSegment{key, segment->name, policy, std::move(topic)}))};
 }
 
 Outcome Container::seal(std::string_view name) {
@@ -198,11 +193,7 @@ Outcome Container::seal(std::string_view name) {
     if (const auto refused = refusal()) return {*refused, Lsn{}};
     if (segment->topic && !end_transactions_in(*segment)) return {Status::kConditionFailed, Lsn{}};
     if (segment->topic) admit_due_indexes(segment, true);
-    segment->admitted.sealed = true;
-    const Lsn lsn =
-        admit(OperationType::kSealSegment, segment, SealSegment{segment->key, segment->admitted.length}, {}, 0);
-    if (segment->topic) admit_topic_change({.type = OperationType::kSealSegment});
-    return {Status::kOk, done(lsn)};
+    return {Status::kOk, done(admit(segment, SealSegment{segment->key, segment->admitted.length}))};
 }
 
 Outcome Container::remove(std::string_view name) {
@@ -211,12 +202,8 @@ Outcome Container::remove(std::string_view name) {
     if (!segment) return {absence(name), fact(Lsn{})};
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(segment->admitted.newest)};
     if (const auto refused = refusal()) return {*refused, Lsn{}};
-    segment->admitted.deleted = true;
-    const Lsn lsn = admit(OperationType::kDeleteSegment, segment, DeleteSegment{segment->key}, {}, 0);
-    if (segment->topic) {
-        admit_topic_change({.type = OperationType::kDeleteSegment});
-        remove_front(*segment, segment->topic->admitted.front);
-    }
+    const Lsn lsn = admit(segment, DeleteSegment{segment->key});
+    if (segment->topic) remove_front(*segment, segment->topic->admitted.front);
     return {Status::kOk, done(lsn)};
 }
 
@@ -339,7 +326,8 @@ AppendOutcome Container::append(const WriterHandle& handle, const EventNumbers& 
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(newest), 0};
     if (segment->admitted.sealed) return {Status::kSealed, fact(newest), 0};
     // A reused event number means that the event is already stored.
-    if (events.first <= record->second.value) return {Status::kInvalidEventNumber, fact(newest), 0};
+    if (std::min(events.first, events.last) <= record->second.value)
+        return {Status::kInvalidEventNumber, fact(newest), 0};
     // The writer sets up again, and then learns the reason.
     if (is_copy(segment->policy) != is_mirror(handle.writer_) && !is_transient(segment->name) &&
         !MR_MUTANT("mirror.copy_takes_any_writer")) {
@@ -359,11 +347,7 @@ AppendOutcome Container::append(const WriterHandle& handle, const EventNumbers& 
     if (const auto refused = refusal()) return {*refused, Lsn{}, 0};
 
     const std::int64_t offset = segment->admitted.length;
-    segment->admitted.length += static_cast<std::int64_t>(data_bytes);
-    record->second.value = events.last;
-    const Lsn lsn =
-        admit(OperationType::kAppend, segment, Append{segment->key, offset, handle.writer_, events.last, events.count},
-              pieces, events.count);
+    const Lsn lsn = admit(segment, Append{segment->key, offset, handle.writer_, events.last, events.count}, pieces);
     return {Status::kOk, done(lsn), segment->admitted.length};
 }
 
@@ -381,10 +365,7 @@ TruncateOutcome Container::truncate(std::string_view name, std::int64_t offset) 
     if (offset < start || offset > highest) return {Status::kTruncated, fact(newest), start};
     if (offset == start) return {Status::kOk, fact(newest), start};
     if (const auto refused = refusal()) return {*refused, Lsn{}, start};
-    segment->admitted.start_offset = offset;
-    segment->admitted.length = std::max(segment->admitted.length, offset);
-    const Lsn lsn = admit(OperationType::kTruncateSegment, segment, TruncateSegment{segment->key, offset}, {}, 0);
-    return {Status::kOk, done(lsn), offset};
+    return {Status::kOk, done(admit(segment, TruncateSegment{segment->key, offset})), offset};
 }
 
 AttributeOutcome Container::attribute(std::string_view name, AttributeId id) const {
@@ -414,8 +395,7 @@ AttributeOutcome Container::set_attribute(std::string_view name, AttributeId id,
     if (segment->admitted.sealed) return {Status::kSealed, fact(segment->admitted.newest), present};
     if (present != expected) return {Status::kConditionFailed, fact(segment->admitted.newest), present};
     if (const auto refused = refusal()) return {*refused, Lsn{}, present};
-    segment->attributes[id].value = value;
-    const Lsn lsn = admit(OperationType::kSetAttribute, segment, SetAttribute{segment->key, id, value}, {}, 0);
+    const Lsn lsn = admit(segment, SetAttribute{segment->key, id, value});
     segment->attributes[id].set_at = lsn;
     return {Status::kOk, done(lsn), value};
 }
@@ -445,50 +425,39 @@ void Container::release(WriterHandle& handle) {
     handle = {};
 }
 
-Lsn Container::admit(OperationType type, const std::shared_ptr<Segment>& segment, Operation::What what,
-                     std::span<const Bytes> data, std::int32_t event_count) {
+Lsn Container::admit(const std::shared_ptr<Segment>& segment, Operation::What what, std::span<const Bytes> data,
+                     Operands operands) {
     const MonotonicTime now = clock_.now();
     Operation operation{wall_ms(now), std::move(what)};
     admitted_ = next(admitted_);
-    if (segment) {
-        if (segment->committed.sealed) table_.take_back(segment->key, operation.wall_ms);
-        segment->admitted.newest = admitted_;
-        segment->admitted.last_modified_ms = operation.wall_ms;
-    }
-
-    parts_.clear();
-    const std::size_t pieces_before = table_.pieces.size();
-    const std::size_t bytes = writer_->add(admitted_, operation, data, parts_, table_.pieces);
+    if (segment && segment->committed.sealed) table_.take_back(segment->key, operation.wall_ms);
 
     PendingOperation& pending = pending_.emplace_back();
     pending.lsn = admitted_;
     pending.segment = segment;
-    pending.type = type;
-    pending.event_count = event_count;
-    pending.pieces = table_.pieces.size() - pieces_before;
     pending.admitted_at = now;
-    pending.wall_ms = operation.wall_ms;
-    if (type == OperationType::kAppend) {
-        for (const Bytes& piece : data) pending.data_bytes += piece.size();
-        const auto& append = std::get<Append>(operation.what);
+    for (const Bytes& piece : data) pending.data_bytes += piece.size();
+    const Result<void> accepted = accept_operation(operation, admitted_, operands, table_, pending);
+    // A stop costs one restart. In the log, the operation would halt the container at every start, on every node.
+    if (!accepted) MR_LOG_ERROR("a replay would refuse this operation", {"reason", accepted.error().to_string()});
+    MR_CHECK(accepted.ok());
+    if (pending.topic) on_admitted(pending, admitted_);
+
+    parts_.clear();
+    const std::size_t pieces_before = table_.pieces.size();
+    pending.bytes = writer_->add(admitted_, operation, data, parts_, table_.pieces);
+    pending.pieces = table_.pieces.size() - pieces_before;
+    if (const auto* append = std::get_if<Append>(&operation.what)) {
         extents_.clear();
-        append_extents(append, parts_, extents_);
+        append_extents(*append, parts_, extents_);
         pending.extents = extents_.size();
         for (const Extent& extent : extents_) table_.extents.push_back(extent);
-        pending.attribute = append.writer;
-        pending.value = append.event_number;
-    } else if (const auto* truncate = std::get_if<TruncateSegment>(&operation.what)) {
-        pending.start_offset = truncate->start_offset;
-    } else if (const auto* set = std::get_if<SetAttribute>(&operation.what)) {
-        pending.attribute = set->attribute;
-        pending.value = set->value;
-    } else if (auto* merging = std::get_if<MergeSegment>(&operation.what)) {
-        pending.merge = std::make_unique<MergeSegment>(std::move(*merging));
+        pending.event_count = append->event_count;
+    } else if (pending.merge) {
         pending.merge_entry = parts_.front().entry;
     } else if (!segment) {
         pending.of_storage = std::make_unique<Operation>(std::move(operation));
     }
-    pending.bytes = bytes;
     credits_.take(pending.bytes);
     uncommitted_bytes_ += pending.bytes;
     return admitted_;
@@ -585,7 +554,7 @@ void Container::on_failed(Error error) {
     if (report_failure_) report_failure_(std::move(error).while_doing("container " + to_string(options_.id)));
 }
 
-Task<Result<void>> Container::commit(OperationType type, Operation::What what) {
+Task<Result<void>> Container::commit(OperationType, Operation::What what) {
     const Error closed{ErrorCode::kClosed, "the container stopped"};
     if (const auto refused = refusal()) {
         co_return *refused == Status::kFull
@@ -593,7 +562,7 @@ Task<Result<void>> Container::commit(OperationType type, Operation::What what) {
                     "the log has no room for appends: a disk is full, or long-term storage lags behind"}
             : closed;
     }
-    const Lsn lsn = admit(type, nullptr, std::move(what), {}, 0);
+    const Lsn lsn = admit(nullptr, std::move(what));
     if (!co_await settlement_.wait_settled(lsn)) co_return closed;
     co_return ok();
 }

@@ -31,6 +31,7 @@
 #include "common/model/ids.h"
 #include "common/runtime/clock.h"
 #include "common/runtime/gate.h"
+#include "segmentstore/container/acceptance.h"
 #include "segmentstore/container/admission.h"
 #include "segmentstore/container/digest_loader.h"
 #include "segmentstore/container/load_meter.h"
@@ -312,15 +313,15 @@ private:
     }
     Outcome create_named(std::string_view name, const ScalePolicy& policy, std::optional<TopicCreation> topic = {});
     std::int64_t wall_ms(MonotonicTime now);
-    Lsn admit(OperationType type, const std::shared_ptr<Segment>& segment, Operation::What what,
-              std::span<const Bytes> data, std::int32_t event_count);
+    // Changes the admitted state, and queues the operation. REQUIRES: accept_operation() takes it.
+    Lsn admit(const std::shared_ptr<Segment>& segment, Operation::What what, std::span<const Bytes> data = {},
+              Operands operands = {});
 
     // Defined in container_topics.cc.
     std::optional<TopicCreation> inherited_topic(std::string_view name) const;
     // Returns null if the segment is deleted.
     std::shared_ptr<Segment> admitted_segment(const Segment& segment) const;
-    // Applies the operation that was just admitted to the admitted state of its topic.
-    void admit_topic_change(TopicChange change);
+    void on_admitted(const TableChange& change, Lsn lsn);
     Lsn admit_frames(const std::shared_ptr<Segment>& segment, WriterId writer, std::int64_t event_number,
                      std::span<const Bytes> pieces, ScannedFrames frames, bool joined = false);
     void admit_own_frame(const std::shared_ptr<Segment>& segment, ByteView frame);

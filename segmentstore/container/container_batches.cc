@@ -162,9 +162,7 @@ std::optional<Lsn> Container::admit_partition_change(const Partition& partition,
         segment = table_.find(partition.segments.back());
     if (!segment) return std::nullopt;
     change.number = partition.changes + 1;
-    const Lsn lsn = admit(OperationType::kChangePartition, segment, ChangePartition{segment->key, change}, {}, 0);
-    admit_topic_change({.type = OperationType::kChangePartition, .partition = std::move(change)});
-    return lsn;
+    return admit(segment, ChangePartition{segment->key, std::move(change)});
 }
 
 CopyOutcome Container::copy_batches(std::string_view name, const CopiedBatches& copied) {

@@ -70,10 +70,7 @@ TruncateOutcome Container::truncate_topic(const Segment& wanted, const TopicCut&
 Lsn Container::admit_cut(const std::shared_ptr<Segment>& segment, TopicTruncation truncation) {
     const SegmentKey old_front = segment->topic->admitted.front;
     truncation.number = segment->topic->admitted.truncations + 1;
-    segment->admitted.start_offset = truncation.cut.frame.stored.number();
-    const Lsn lsn = admit(OperationType::kTruncateSegment, segment,
-                          TruncateSegment{segment->key, segment->admitted.start_offset, truncation}, {}, 0);
-    admit_topic_change({.type = OperationType::kTruncateSegment, .truncation = truncation});
+    const Lsn lsn = admit(segment, TruncateSegment{segment->key, truncation.cut.frame.stored.number(), truncation});
     if (truncation.front != old_front) remove_front(*segment, old_front);
     return lsn;
 }
@@ -103,9 +100,10 @@ AppendOutcome Container::append_to_front(const Segment& wanted, std::span<const 
     Result<ScannedFrames> frames = scan_frames(pieces);
     if (!frames || !has_role(*front, TopicRole::kFront)) return invalid;
     const SegmentFrames& state = front->topic->admitted;
+    if (!check_append(*frames, state, table_.topics().admitted)) return invalid;
     TopicPlace place = state.end;
     for (const FrameHead& head : frames->heads) {
-        if (head.type == TopicFrame::kIndex || !check_frame_at(place, head)) return invalid;
+        if (head.type == TopicFrame::kIndex) return invalid;
         place = place_after(place, head);
     }
     if (std::cmp_greater(place.stored - state.end.stored, kMaxOperationBytes - kAppendHeadBytes)) return invalid;

@@ -93,20 +93,15 @@ MergeOutcome Container::merge(std::string_view target_name, std::string_view sou
     if (const auto refused = refusal()) return {*refused, Lsn{}};
 
     if (target->topic && source->admitted.length > 0) admit_own_frame(target, due_stamp(*target, true).view());
-    for (const auto& [id, value] : *attributes) target->attributes[id].value = value;
     const std::int64_t stored_at = target->admitted.length;
-    target->admitted.length += source->admitted.length;
     target->merge_depth = std::max(target->merge_depth, static_cast<std::uint8_t>(source->merge_depth + 1));
     table_.take_back(source->key, wall_ms(clock_.now()));
     source->admitted.deleted = true;
     MergeSegment operation{
         target->key, stored_at, source->key, source->admitted.length, {attributes->begin(), attributes->end()}};
-    source->admitted.newest = admit(OperationType::kMergeSegment, target, std::move(operation), {}, 0);
+    source->admitted.newest = admit(target, std::move(operation), {}, {.source = source.get()});
     for (const auto& [id, value] : *attributes) target->attributes[id].set_at = source->admitted.newest;
-    if (target->topic) {
-        admit_topic_change({.type = OperationType::kMergeSegment, .source = &source->topic->admitted});
-        admit_due_indexes(target, false);
-    }
+    if (target->topic) admit_due_indexes(target, false);
     return {Status::kOk, done(source->admitted.newest), admitted_visible_length(*target)};
 }
 

@@ -98,10 +98,7 @@ Outcome Container::configure_partition(std::string_view name, const PartitionSet
     if (settings.version <= topics.admitted.find(segment->topic->admitted.partition)->spec.settings.version)
         return {Status::kOk, fact(topics.newest)};
     if (const auto refused = refusal()) return {*refused, Lsn{}};
-    const Lsn lsn =
-        admit(OperationType::kConfigurePartition, segment, ConfigurePartition{segment->key, settings}, {}, 0);
-    admit_topic_change({.type = OperationType::kConfigurePartition, .settings = settings});
-    return {Status::kOk, done(lsn)};
+    return {Status::kOk, done(admit(segment, ConfigurePartition{segment->key, settings}))};
 }
 
 AttributeOutcome Container::partition_offset(const Segment& segment, AttributeId id) const {
@@ -131,7 +128,7 @@ AppendOutcome Container::append_events(const WriterHandle& handle, const EventNu
         (is_large && segment->admitted.length + static_cast<std::int64_t>(bytes) > kMaxTransientBytes)) {
         return {Status::kInvalidArgument, Lsn{}, 0};
     }
-    Result<ScannedFrames> frames = is_large ? scan_large_events(pieces, state.unfinished) : scan_frames(pieces);
+    Result<ScannedFrames> frames = scan_append(pieces, state);
     if (const char* problem = events_problem(frames, state.role, table_.topics().admitted.find_relative(segment->name)))
         return {.status = Status::kInvalidArgument, .depends_on = Lsn{}, .problem = problem};
     if (const auto refused = refusal()) return {*refused, Lsn{}, 0};
@@ -162,12 +159,10 @@ ByteBuffer Container::due_stamp(const Segment& segment, bool needs_time) {
     return stamp;
 }
 
-void Container::admit_topic_change(TopicChange change) {
-    PendingOperation& pending = pending_.back();
-    Segment& segment = *pending.segment;
+void Container::on_admitted(const TableChange& change, Lsn lsn) {
+    const Segment& segment = *change.segment;
     TopicTable& topics = table_.topics();
-    apply_topic_change(change, pending.wall_ms, {segment.key, segment.name, segment.topic->admitted}, topics.admitted);
-    topics.newest = pending.lsn;
+    topics.newest = lsn;
     using enum OperationType;
     if (change.type == kCreateSegment || change.type == kSealSegment || change.type == kDeleteSegment) {
         const std::string& name = segment.topic->admitted.partition;
@@ -177,7 +172,6 @@ void Container::admit_topic_change(TopicChange change) {
         else if (const auto memo = topics.memos.find(name); memo != topics.memos.end())
             memo->second.layouts.clear();
     }
-    pending.topic = std::make_shared<TopicChange>(std::move(change));
 }
 
 Lsn Container::admit_frames(const std::shared_ptr<Segment>& segment, WriterId writer, std::int64_t event_number,
@@ -186,16 +180,13 @@ Lsn Container::admit_frames(const std::shared_ptr<Segment>& segment, WriterId wr
     const std::int64_t offset = segment->admitted.length;
     std::int32_t records = 0;
     for (const FrameHead& head : frames.heads) {
-        segment->admitted.length += head.stored_bytes;
         // A front holds copies, which are no new load.
         if (state.role != TopicRole::kFront) records += head.records;
     }
-    segment->attributes[writer].value = event_number;
     const bool is_index = !frames.heads.empty() && frames.heads.front().type == TopicFrame::kIndex;
     const std::size_t marks = state.marks.size();
-    const Lsn lsn = admit(OperationType::kAppend, segment,
-                          Append{segment->key, offset, writer, event_number, records, joined}, pieces, records);
-    admit_topic_change({.type = OperationType::kAppend, .frames = std::move(frames)});
+    const Lsn lsn = admit(segment, Append{segment->key, offset, writer, event_number, records, joined}, pieces,
+                          {.frames = &frames});
     // After joined appends, the caller adds the indexes.
     if (!is_index && !joined && state.marks.size() != marks) admit_due_indexes(segment, false);
     return lsn;

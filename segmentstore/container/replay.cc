@@ -4,10 +4,10 @@
 #include <deque>
 #include <utility>
 
-#include "common/model/copy.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/container/acceptance.h"
 #include "segmentstore/state/topic_change.h"
 
 namespace millrace::container {
@@ -33,19 +33,6 @@ Result<void> check_follows(const Segment& segment, const char* what, std::int64_
     if (offset == end || (segment.extents.empty() && offset > end)) return ok();
     return replay_mismatch(segment, std::string{what} + " at offset " + std::to_string(offset) +
                                         ", the log continues at " + std::to_string(end));
-}
-
-// Before anything is admitted, the admitted state is the committed one.
-void admit_committed(Segment& segment, const TableChange& change, Lsn lsn) {
-    const Segment::Committed& committed = segment.committed;
-    segment.admitted = {committed.length,  committed.start_offset,     committed.sealed,
-                        committed.deleted, committed.last_modified_ms, lsn};
-    if (change.merge) {
-        for (const auto& [id, value] : change.merge->attributes) segment.attributes[id].value = value;
-    }
-    if (change.type != OperationType::kAppend && change.type != OperationType::kSetAttribute) return;
-    Attribute& attribute = segment.attributes[change.attribute];
-    attribute.value = attribute.committed;
 }
 
 }  // namespace
@@ -135,40 +122,43 @@ Result<void> Replay::apply(ReplayedOperation& operation) {
     if (lsn <= snapshot_) return locate(operation);
     MR_TRY(TableChange change, check(operation, lsn));
     table_.apply(change, lsn);
-    if (change.segment) admit_committed(*change.segment, change, lsn);
     return ok();
 }
 
 Result<TableChange> Replay::check(ReplayedOperation& operation, Lsn lsn) {
     Operation& decoded = operation.decoded.operation;
     TableChange change;
-    change.wall_ms = decoded.wall_ms;
     change.bytes = log_bytes(operation);
-    MR_TRY_VOID(std::visit([&](const auto& what) { return check(what, lsn, change); }, decoded.what));
-    if (change.segment) MR_TRY_VOID(check_topic(operation, change));
-    if (const auto* append = std::get_if<Append>(&decoded.what)) {
-        change.data_bytes = operation.data_bytes;
-        change.extents = queue_extents(*append, operation);
+    change.data_bytes = operation.data_bytes;
+    MR_TRY(change.segment, subject_of(decoded.what));
+    std::shared_ptr<Segment> source;
+    if (const auto* merge = std::get_if<MergeSegment>(&decoded.what)) {
+        MR_TRY(source, find(merge->source));
     }
+    const auto* const append = std::get_if<Append>(&decoded.what);
+    Result<ScannedFrames> frames = ScannedFrames{};
+    if (append != nullptr && change.segment->topic)
+        frames = scan_append({&operation.data, 1}, change.segment->topic->admitted);
+    if (!frames) return std::move(frames).error().while_doing("segment '" + change.segment->name + "'");
+    MR_TRY_VOID(accept_operation(decoded, lsn, {source.get(), &*frames}, table_, change));
+    if (append != nullptr) change.extents = queue_extents(*append, operation);
     if (change.merge) change.merge_entry = operation.parts.front().entry;
     if (!change.segment) change.of_storage = std::make_unique<Operation>(std::move(decoded));
     return change;
 }
 
-Result<void> Replay::check_topic(const ReplayedOperation& operation, TableChange& change) {
-    Segment& segment = *change.segment;
-    const Operation::What& what = operation.decoded.operation.what;
-    const std::shared_ptr<Segment> source = change.merge ? table_.find(change.merge->source) : nullptr;
-    const SegmentFrames* const merged = source && source->topic ? &source->topic->admitted : nullptr;
-    if (!segment.topic && merged == nullptr && !is_topic_operation(what)) return ok();
-    Partitions& partitions = table_.topics().admitted;
-    Result<TopicChange> read =
-        read_topic_change(what, operation.data, segment.topic ? &segment.topic->admitted : nullptr, merged, partitions);
-    if (!read) return std::move(read).error().while_doing("segment '" + segment.name + "'");
-    if (!segment.topic) segment.topic = std::make_shared<TopicSegment>();
-    apply_topic_change(*read, change.wall_ms, {segment.key, segment.name, segment.topic->admitted}, partitions);
-    change.topic = std::make_shared<TopicChange>(std::move(*read));
-    return ok();
+Result<std::shared_ptr<Segment>> Replay::subject_of(const Operation::What& what) {
+    if (const auto* create = std::get_if<CreateSegment>(&what)) {
+        if (table_.find(create->name))
+            return Error{ErrorCode::kCorrupt, "it creates segment '" + create->name + "', which exists"};
+        return table_.add(create->name, create->segment, create->policy);
+    }
+    if (const auto* merge = std::get_if<MergeSegment>(&what)) return find(merge->target);
+    const auto named = [&](const auto& one) -> Result<std::shared_ptr<Segment>> {
+        if constexpr (requires { one.segment; }) return find(one.segment);
+        return std::shared_ptr<Segment>{};
+    };
+    return std::visit(named, what);
 }
 
 std::size_t Replay::queue_extents(const Append& append, const ReplayedOperation& operation) {
@@ -183,123 +173,6 @@ Result<std::shared_ptr<Segment>> Replay::find(SegmentKey key) const {
     if (!found || found->merged)
         return Error{ErrorCode::kCorrupt, "it names segment " + to_string(key) + ", which does not exist"};
     return found;
-}
-
-Result<void> Replay::check(const CreateSegment& create, Lsn lsn, TableChange& change) {
-    change.type = OperationType::kCreateSegment;
-    if (create.segment.number() != lsn.number()) {
-        return Error{ErrorCode::kCorrupt, "it creates segment " + to_string(create.segment) + " at LSN " +
-                                              to_string(lsn) + "; operations are missing or duplicated"};
-    }
-    if (table_.find(create.name)) {
-        return Error{ErrorCode::kCorrupt, "it creates segment '" + create.name + "', which exists"};
-    }
-    change.segment = table_.add(create.name, create.segment, create.policy);
-    return ok();
-}
-
-Result<void> Replay::check(const Append& append, Lsn, TableChange& change) {
-    change.type = OperationType::kAppend;
-    MR_TRY(change.segment, find(append.segment));
-    const Segment& segment = *change.segment;
-    if (segment.committed.sealed) return replay_mismatch(segment, "an append after its seal");
-    if (append.offset != segment.committed.length) {
-        return replay_mismatch(segment, "an append at offset " + std::to_string(append.offset) + ", its length is " +
-                                            std::to_string(segment.committed.length));
-    }
-    const auto writer = segment.attributes.find(append.writer);
-    const std::int64_t last = writer == segment.attributes.end() ? kNoEventNumber : writer->second.value;
-    if (append.event_number <= last && !(segment.topic && append.writer == topic_writer())) {
-        return replay_mismatch(segment, "event " + std::to_string(append.event_number) + " of writer " +
-                                            append.writer.to_string() + " after event " + std::to_string(last));
-    }
-    change.attribute = append.writer;
-    change.value = append.event_number;
-    return ok();
-}
-
-Result<void> Replay::check(const SealSegment& seal, Lsn, TableChange& change) {
-    change.type = OperationType::kSealSegment;
-    MR_TRY(change.segment, find(seal.segment));
-    const Segment& segment = *change.segment;
-    if (segment.committed.sealed) return replay_mismatch(segment, "sealed twice");
-    if (seal.length != segment.committed.length) {
-        return replay_mismatch(segment, "sealed at length " + std::to_string(seal.length) + ", its length is " +
-                                            std::to_string(segment.committed.length));
-    }
-    return ok();
-}
-
-Result<void> Replay::check(const DeleteSegment& remove, Lsn, TableChange& change) {
-    change.type = OperationType::kDeleteSegment;
-    MR_TRY(change.segment, find(remove.segment));
-    return ok();
-}
-
-Result<void> Replay::check(const TruncateSegment& truncate, Lsn, TableChange& change) {
-    change.type = OperationType::kTruncateSegment;
-    MR_TRY(change.segment, find(truncate.segment));
-    const Segment::Committed& committed = change.segment->committed;
-    const bool may_skip = is_copy(change.segment->policy) && committed.length == 0;
-    const std::int64_t highest = may_skip ? kCopyStartMax : committed.length;
-    const bool moves = truncate.start_offset > committed.start_offset && truncate.start_offset <= highest;
-    if (!moves && !truncate.topic) {
-        return replay_mismatch(*change.segment, "truncated to offset " + std::to_string(truncate.start_offset) +
-                                                    ", it has " + std::to_string(committed.start_offset) + " to " +
-                                                    std::to_string(committed.length));
-    }
-    change.start_offset = truncate.start_offset;
-    return ok();
-}
-
-Result<void> Replay::check(const SetAttribute& set, Lsn, TableChange& change) {
-    change.type = OperationType::kSetAttribute;
-    MR_TRY(change.segment, find(set.segment));
-    if (change.segment->committed.sealed) return replay_mismatch(*change.segment, "an attribute set after its seal");
-    change.attribute = set.attribute;
-    change.value = set.value;
-    return ok();
-}
-
-Result<void> Replay::check(const MergeSegment& merge, Lsn, TableChange& change) {
-    change.type = OperationType::kMergeSegment;
-    MR_TRY(change.segment, find(merge.target));
-    MR_TRY(const std::shared_ptr<Segment> source, find(merge.source));
-    const Segment& target = *change.segment;
-    if (target.committed.sealed) return replay_mismatch(target, "a merge after its seal");
-    if (source == change.segment || merge.offset != target.committed.length ||
-        merge.length != source->committed.length || source->committed.start_offset != 0) {
-        return replay_mismatch(target, "a merge of " + std::to_string(merge.length) + " bytes of '" + source->name +
-                                           "' at offset " + std::to_string(merge.offset) +
-                                           " does not fit the two segments");
-    }
-    change.merge = std::make_unique<MergeSegment>(merge);
-    return ok();
-}
-
-Result<void> Replay::check(const ConfigurePartition& configure, Lsn, TableChange& change) {
-    change.type = OperationType::kConfigurePartition;
-    MR_TRY(change.segment, find(configure.segment));
-    return ok();
-}
-
-Result<void> Replay::check(const ChangePartition& changing, Lsn, TableChange& change) {
-    change.type = OperationType::kChangePartition;
-    MR_TRY(change.segment, find(changing.segment));
-    return ok();
-}
-
-Result<void> Replay::check(const ObjectPlanned&, Lsn, TableChange& change) {
-    change.type = OperationType::kObjectPlanned;
-    return ok();
-}
-
-Result<void> Replay::check(const WindowTiered& tiered, Lsn lsn, TableChange& change) {
-    change.type = OperationType::kWindowTiered;
-    if (tiered.cursor.index < table_.cursor().index || tiered.cursor.lsn >= lsn) {
-        return Error{ErrorCode::kCorrupt, "it moves the log's cursor to entry " + to_string(tiered.cursor.index)};
-    }
-    return ok();
 }
 
 // The snapshot already includes this operation's effect, but not the log location of an append's bytes.

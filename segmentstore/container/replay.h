@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Rebuilds a container's state from its log. Admission checked every logged operation, so one that contradicts the
-// state means corruption: replay fails with kCorrupt, and the container does not start. Valid operations go through
-// SegmentTable::apply(), like any committed operation.
-// Thread rule: the container's executor.
+// Rebuilds a container's state from its log. Admission has applied the same rules (acceptance.h), so an operation that
+// breaks them means corruption: replay fails with kCorrupt, and the container does not start. Valid operations go
+// through SegmentTable::apply(), like any committed operation. Thread rule: the container's executor.
 #pragma once
 
 #include <functional>
@@ -48,19 +47,8 @@ private:
     Result<void> locate(ReplayedOperation& operation);
     // Validates the operation against the state and returns the change to apply.
     Result<TableChange> check(ReplayedOperation& operation, Lsn lsn);
-    Result<void> check(const CreateSegment& create, Lsn lsn, TableChange& change);
-    Result<void> check(const Append& append, Lsn lsn, TableChange& change);
-    Result<void> check(const SealSegment& seal, Lsn lsn, TableChange& change);
-    Result<void> check(const DeleteSegment& remove, Lsn lsn, TableChange& change);
-    Result<void> check(const TruncateSegment& truncate, Lsn lsn, TableChange& change);
-    Result<void> check(const SetAttribute& set, Lsn lsn, TableChange& change);
-    Result<void> check(const MergeSegment& merge, Lsn lsn, TableChange& change);
-    Result<void> check(const ObjectPlanned& planned, Lsn lsn, TableChange& change);
-    Result<void> check(const WindowTiered& tiered, Lsn lsn, TableChange& change);
-    Result<void> check(const ConfigurePartition& configure, Lsn lsn, TableChange& change);
-    Result<void> check(const ChangePartition& changing, Lsn lsn, TableChange& change);
-    // Also brings the topic's admitted state up to date.
-    Result<void> check_topic(const ReplayedOperation& operation, TableChange& change);
+    // Finds or adds the segment that the operation changes. Returns null if it concerns long-term storage.
+    Result<std::shared_ptr<Segment>> subject_of(const Operation::What& what);
     Result<std::shared_ptr<Segment>> find(SegmentKey key) const;
     // Adds the append's extents to the table's queue and returns their number.
     std::size_t queue_extents(const Append& append, const ReplayedOperation& operation);

@@ -383,10 +383,17 @@ TEST(TopicWorkloadTest, ReachesWhatItIsMeantToReach) {
         EXPECT_GT(counts[what], 2) << what;
 }
 
+TEST(TopicWorkloadDeathTest, AdmissionStopsAtAnOperationThatAReplayWouldRefuse) {
+    const auto run_with_mistake = [] {
+        const sim::ScopedMutant mutant{"topics.stamp_only_for_time"};
+        for (std::uint64_t seed = 1; seed <= 10; ++seed) TopicWorkload{seed}.run();
+    };
+    EXPECT_DEATH(run_with_mistake(), "check failed: accepted");
+}
+
 TEST(TopicWorkloadTest, FindsEachPlantedMistake) {
-    for (const char* mistake :
-         {"topics.snapshot_without_producers", "topics.snapshot_admitted_partitions", "topics.stamp_only_for_time",
-          "topics.unused_fronts_stay", "topics.merged_events_have_no_time"}) {
+    for (const char* mistake : {"topics.snapshot_without_producers", "topics.snapshot_admitted_partitions",
+                                "topics.unused_fronts_stay", "topics.merged_events_have_no_time"}) {
         const sim::ScopedMutant mutant{mistake};
         std::uint64_t seed = 1;
         while (seed <= 10 && TopicWorkload{seed}.run().empty()) ++seed;

@@ -92,8 +92,11 @@ TEST_F(Topic, AStreamClientCannotForgeAFrameOrWriteBytes) {
         }
     }
     EXPECT_EQ(container->admitted(), before);
-    const sim::ScopedMutant mutant{"topics.clients_append_any_frame"};
-    EXPECT_EQ(append(transaction, stamp.view()).status, Status::kOk);
+    const auto forge = [&] {
+        const sim::ScopedMutant mutant{"topics.clients_append_any_frame"};
+        append(transaction, stamp.view());
+    };
+    EXPECT_DEATH(forge(), "check failed: accepted");
 }
 
 TEST_F(Topic, ConditionsSeeksAndTheLoadUseEventPositions) {

@@ -25,24 +25,6 @@ Result<TopicChange> read_creation(const CreateSegment& create, const Partitions&
     return TopicChange{.type = OperationType::kCreateSegment, .creation = creation};
 }
 
-Result<TopicChange> read_append(const Bytes& data, const SegmentFrames& frames, const Partitions& partitions) {
-    const bool is_large = frames.role == TopicRole::kLargeEvent;
-    MR_TRY(ScannedFrames scanned,
-           is_large ? scan_large_events({&data, 1}, frames.unfinished) : scan_frames({&data, 1}));
-    const RecordOffset free = first_free_offset(frames, partitions);
-    TopicPlace place = frames.end;
-    for (const FrameHead& head : scanned.heads) {
-        MR_TRY_VOID(check_frame_at(place, head));
-        if (head.offset && frames.role == TopicRole::kTransaction)
-            return topic_mismatch("a transaction names an offset");
-        if (head.piece == Piece::kLater ? place_after(place, head).offset > free
-                                        : head.offsets > 0 && first_offset(place, head) < free)
-            return topic_mismatch("an append repeats offset " + to_string(first_offset(place, head)));
-        place = place_after(place, head);
-    }
-    return TopicChange{.type = OperationType::kAppend, .frames = std::move(scanned)};
-}
-
 Result<TopicChange> read_partition_change(const PartitionChange& change, const Partition& partition) {
     const bool is_open = partition.transactions.contains(change.transaction.producer);
     if (change.number != partition.changes + 1 || (change.kind != PartitionChange::Kind::kRaise && is_open) ||
@@ -76,11 +58,43 @@ bool is_topic_operation(const Operation::What& what) {
            std::holds_alternative<ConfigurePartition>(what) || std::holds_alternative<ChangePartition>(what);
 }
 
+Result<ScannedFrames> scan_append(std::span<const Bytes> pieces, const SegmentFrames& frames) {
+    return frames.role == TopicRole::kLargeEvent ? scan_large_events(pieces, frames.unfinished) : scan_frames(pieces);
+}
+
+Result<void> check_append(const ScannedFrames& appended, const SegmentFrames& frames, const Partitions& partitions) {
+    const RecordOffset free = first_free_offset(frames, partitions);
+    TopicPlace place = frames.end;
+    for (const FrameHead& head : appended.heads) {
+        MR_TRY_VOID(check_frame_at(place, head));
+        if (head.offset && frames.role == TopicRole::kTransaction)
+            return topic_mismatch("a transaction names an offset");
+        // In a partition, the first piece of a batch has taken the offsets of all. A front has only its own piece.
+        const bool has_offsets = head.piece == Piece::kLater && frames.role == TopicRole::kPartition;
+        if (has_offsets ? place_after(place, head).offset > free : head.offsets > 0 && first_offset(place, head) < free)
+            return topic_mismatch("an append repeats offset " + to_string(first_offset(place, head)));
+        place = place_after(place, head);
+    }
+    return ok();
+}
+
 Result<TopicChange> read_topic_change(const Operation::What& what, const Bytes& data, const SegmentFrames* frames,
                                       const SegmentFrames* source, const Partitions& partitions) {
+    ScannedFrames appended;
+    if (frames != nullptr && std::holds_alternative<Append>(what)) {
+        MR_TRY(appended, scan_append({&data, 1}, *frames));
+    }
+    return check_topic_change(what, std::move(appended), frames, source, partitions);
+}
+
+Result<TopicChange> check_topic_change(const Operation::What& what, ScannedFrames appended, const SegmentFrames* frames,
+                                       const SegmentFrames* source, const Partitions& partitions) {
     if (const auto* create = std::get_if<CreateSegment>(&what)) return read_creation(*create, partitions);
     if (frames == nullptr) return topic_mismatch("it is not a topic's segment");
-    if (std::holds_alternative<Append>(what)) return read_append(data, *frames, partitions);
+    if (std::holds_alternative<Append>(what)) {
+        MR_TRY_VOID(check_append(appended, *frames, partitions));
+        return TopicChange{.type = OperationType::kAppend, .frames = std::move(appended)};
+    }
     if (std::holds_alternative<MergeSegment>(what)) {
         if (const char* problem = topic_merge_problem(frames, source)) return topic_mismatch(problem);
         if (source->end.offset > RecordOffset{0} && frames->end.offset < first_free_offset(*frames, partitions))

@@ -48,13 +48,20 @@ const char* topic_merge_problem(const SegmentFrames* target, const SegmentFrames
 // Whether the operation has a form that only topics use.
 bool is_topic_operation(const Operation::What& what);
 
-// Makes the change of an operation from a log, and checks it against the state. `data` belongs to an append, and
-// `source` to a merge. Null stands for a segment that is new, or belongs to another stream. Errors: kCorrupt,
-// kUnsupported.
+// Parses the data of an append to the segment. Errors: kCorrupt, kUnsupported.
+Result<ScannedFrames> scan_append(std::span<const Bytes> pieces, const SegmentFrames& frames);
+// The part of check_topic_change() for an append.
+Result<void> check_append(const ScannedFrames& appended, const SegmentFrames& frames, const Partitions& partitions);
+
+// Makes the change of an operation, and checks it against the state. `appended` belongs to an append, and `source` to a
+// merge. Null stands for a segment that is new, or belongs to another stream. Errors: kCorrupt.
+Result<TopicChange> check_topic_change(const Operation::What& what, ScannedFrames appended, const SegmentFrames* frames,
+                                       const SegmentFrames* source, const Partitions& partitions);
+// Combines scan_append() and check_topic_change().
 Result<TopicChange> read_topic_change(const Operation::What& what, const Bytes& data, const SegmentFrames* frames,
                                       const SegmentFrames* source, const Partitions& partitions);
 
-// REQUIRES: the container has admitted the change on this state, or read_topic_change() has checked it.
+// REQUIRES: check_topic_change() has made the change on this state.
 void apply_topic_change(const TopicChange& change, std::int64_t wall_ms, TopicTarget target, Partitions& partitions);
 
 // See SegmentTable::topics().

@@ -307,6 +307,33 @@ TEST(KafkaTransactionsErasure, DropsTruncatedRecordsBehindABatchThatCommitsLater
     EXPECT_EQ(events_after_two_cuts(), "");
 }
 
+TEST(KafkaTransactionsErasure, AFrontWithALaterPieceCanBeReplayed) {
+    ElasticRig rig;
+    rig.start_with(2);
+    TestRecords records;
+    for (int key = 0; key < 20; ++key) records.push_back({std::to_string(key), "value"});
+    for (const std::int64_t producer : {1, 2}) {
+        rig.commit(rig.container->begin_transaction(kPartition, {producer, 0, 1}, INT32_MAX));
+        rig.commit(rig.offer(ElasticRig::batch_of(
+            records, {.transactional = true, .producer_id = producer, .producer_epoch = 0, .base_sequence = 0})));
+    }
+    for (const std::int64_t producer : {1, 2})
+        rig.commit(rig.container->end_transaction(kPartition, {producer, 0, 1}, true));
+    for (const std::int32_t number : {0, 1}) rig.truncate_in(ElasticRig::name_of(number, 0), 1);
+    rig.clean();
+    EXPECT_EQ(rig.container->counts().segments, 4u) << "each segment has a front";
+    EXPECT_EQ(rig.history.replay_problem(rig.world, *rig.container), "");
+}
+
+TEST(CopiedSegments, ASkipBehindAnUncommittedChangeOfThePolicyCanBeReplayed) {
+    TopicRig rig;
+    rig.open();
+    rig.commit(rig.container->create("copy", {.scale_type = kCopyScaleType}));
+    ASSERT_EQ(rig.container->set_policy("copy", {}).status, Stored::kOk);
+    rig.commit(rig.container->truncate("copy", 1000));
+    EXPECT_EQ(rig.history.replay_problem(rig.world, *rig.container), "");
+}
+
 TEST(CopiedBatches, NeedACopyAndOffsetsAboveItsEnd) {
     ElasticRig rig;
     rig.open();

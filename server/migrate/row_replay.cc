@@ -212,7 +212,7 @@ bool RowReplay::apply(const container::TruncateSegment& truncate) {
     const container::SegmentFrames* const frames = truncate.topic ? topics_.find(row->key) : nullptr;
     if (frames != nullptr ? truncate.topic->number <= frames->truncations : truncate.start_offset <= row->start_offset)
         return is_included();
-    const std::int64_t highest = is_copy(row->policy) && row->length == 0 ? kCopyStartMax : row->length;
+    const std::int64_t highest = row->length == 0 ? kCopyStartMax : row->length;
     if (truncate.start_offset > highest || row->merged || !fits_topic(row->key)) return false;
     change(*row);
     row->length = std::max(row->length, truncate.start_offset);
