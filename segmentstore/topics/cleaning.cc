@@ -45,7 +45,8 @@ public:
             MR_CO_TRY(until, co_await find_place(tail_, start_.event + -1));
             FrameHead head;
             while (!tail_.head(until, head)) MR_CO_TRY_VOID(co_await tail_.load());
-            if (head.type == TopicFrame::kEnd) cut_commit_ = {head.producer.id, head.begun_at, until.event};
+            if (head.type == TopicFrame::kEnd)
+                cut_commit_ = {head.producer.id, head.begun_at, *head.offset, until.event};
             until = container::place_after(until, head);
         }
         if (until.event == start_.event && until.offset < start_.offset && frames_of(*segment_).has_transactions) {
@@ -84,6 +85,7 @@ private:
     struct CutCommit {
         std::int64_t producer = 0;
         RecordOffset begun_at;
+        RecordOffset ended_at;
         EventPosition next;  // of the records of its next batch
     };
 
@@ -126,7 +128,7 @@ private:
     }
     bool is_of_cut_commit(const FrameHead& head) const {
         return cut_commit_ && head.is_transactional() && head.producer.id == cut_commit_->producer &&
-               *head.offset >= cut_commit_->begun_at;
+               *head.offset >= cut_commit_->begun_at && *head.offset < cut_commit_->ended_at;
     }
 
     // Notes the keys of the records that no cleaning has seen, and returns the place where it stopped.

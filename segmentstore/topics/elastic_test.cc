@@ -230,6 +230,22 @@ TEST_F(KafkaTransactions, AHigherNumberAbortsTheOpenOne) {
     EXPECT_TRUE(partition().transactions.empty());
 }
 
+TEST_F(KafkaTransactions, ACleaningTellsAProducersCutCommitFromItsNextAbort) {
+    commit(begin({1, 0, 1}));
+    commit(offer(pending_batch(1, 0, "open")));
+    for (const std::int32_t number : {1, 2}) {
+        commit(begin({2, 0, number}));
+        commit(offer(pending_batch(2, number - 1, "secret")));
+        end({2, 0, number}, number == 1);
+    }
+    const std::int64_t last = partition().end.number();
+    ASSERT_EQ(world.run([&] { return Partitions::truncate(container, kName, last); }).status, Status::kOk);
+    end({1, 0, 1}, true);
+    ASSERT_TRUE(try_clean()) << cleaner->trouble();
+    erase_dead_bytes();
+    EXPECT_EQ(files().find("secret"), std::string::npos);
+}
+
 TEST_F(KafkaTransactions, AreBoundedAndKeepTheirProducers) {
     for (std::int64_t producer = 0; producer < 1000; ++producer) ASSERT_EQ(begin({producer, 0, 1}).status, Stored::kOk);
     EXPECT_EQ(begin({1000, 0, 1}).check, TransactionCheck::kTooMany);
