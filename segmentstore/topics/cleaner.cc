@@ -104,7 +104,6 @@ Task<void> Cleaner::run() {
             rounds_.restart(clock.now());
             raise(Urgency::kRound);
         }
-        abort_forgotten();
         const std::vector<SegmentHandle> segments = candidates();
         std::map<container::SegmentKey, Note> notes;
         for (const SegmentHandle& segment : segments) notes[segment->key] = std::move(notes_[segment->key]);
@@ -118,30 +117,6 @@ Task<void> Cleaner::run() {
         if (!has_work_ && !gate_.closed()) co_await work_.wait_until(clock, next);
         has_work_ = false;
     }
-}
-
-// The coordinator ends a transaction at its timeout, so this happens only if it has lost its state. An abort could tear
-// a commit whose coordinator is only away, hence the long wait. The wall clock alone is not trusted.
-void Cleaner::abort_forgotten() {
-    const MonotonicTime now = shared_.runtime.clock.now();
-    std::map<WatchedKey, MonotonicTime> watched;
-    for (const auto& [name, partition] : container_.partitions().all()) {
-        for (const auto& [producer, open] : partition.transactions) {
-            WatchedKey key{name, producer, open.name.number};
-            const auto known = watched_.find(key);
-            const MonotonicTime since = known == watched_.end() ? now : known->second;
-            watched.emplace(std::move(key), since);
-            // The coordinator counts only the time that it runs, so an outage must not use up the timeout.
-            const bool is_overdue = in_ms(now - since) >= open.timeout_ms + in_ms(kWatchedMin);
-            const std::int64_t age_ms = std::max(in_ms(now - since), is_overdue ? wall_ms() - open.begun_ms : 0);
-            if (age_ms < open.timeout_ms + in_ms(kForgottenAfter) || MR_MUTANT("topics.forgotten_transaction_hangs"))
-                continue;
-            if (container_.end_transaction(name, open.name, false).status != container::Status::kOk) continue;
-            MR_LOG_WARN("a partition aborts a Kafka transaction that its coordinator has not ended",
-                        {"partition", name}, {"producer", std::to_string(producer)});
-        }
-    }
-    watched_ = std::move(watched);
 }
 
 Task<void> Cleaner::serve(SegmentHandle segment) {

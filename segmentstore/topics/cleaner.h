@@ -11,7 +11,6 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <tuple>
 
 #include "common/runtime/gate.h"
 #include "segmentstore/log/erasure_timer.h"
@@ -22,11 +21,6 @@ namespace millrace::topics {
 
 class Cleaner {
 public:
-    // A partition aborts a transaction this long after its timeout, once this owner has watched it for that timeout and
-    // kWatchedMin.
-    static constexpr std::chrono::hours kForgottenAfter{24};
-    static constexpr std::chrono::hours kWatchedMin{1};
-
     // REQUIRES: the container has recovered.
     Cleaner(CleanerShared& shared, container::Container& container);
     ~Cleaner();
@@ -57,7 +51,6 @@ private:
     std::vector<SegmentHandle> candidates() const;
     void raise(Urgency urgency);
     Task<void> run();
-    void abort_forgotten();
     Task<void> serve(SegmentHandle segment);
     Task<Result<void>> clean(SegmentHandle segment, Urgency urgency);
     // The position up to which the tail should be cleaned now; the segment's start if it should stay.
@@ -72,9 +65,7 @@ private:
     container::Container& container_;
     log::ErasureTimer rounds_;
     std::map<container::SegmentKey, Note> notes_;
-    using WatchedKey = std::tuple<std::string, std::int64_t, std::int64_t>;  // partition, producer, number
-    std::map<WatchedKey, MonotonicTime> watched_;  // since when each open transaction is known
-    bool has_work_ = false;                        // whether the next check must not wait
+    bool has_work_ = false;  // whether the next check must not wait
     Signal work_;
     Gate gate_;
 };

@@ -279,28 +279,12 @@ TEST_F(KafkaTransactions, TheSealOfTheStreamRefusesNewOnesAndWaitsForTheOthers) 
     EXPECT_EQ(all_events(), as_events(TestRecords{{.value = "1"}, {.value = "2"}}));
 }
 
-TEST_F(KafkaTransactions, OneThatItsCoordinatorHasForgottenEndsADayAfterItsTimeout) {
-    const auto hangs = [this](std::int64_t producer) {
-        commit(begin({producer, 0, 1}));
-        for (int hours = 0; hours < 28; hours += 2) {
-            EXPECT_TRUE(partition().transactions.contains(producer) || hours > 24) << hours;
-            crash();
-            world.run_for(2h);
-        }
-        return partition().transactions.contains(producer);
-    };
-    EXPECT_FALSE(hangs(1));
-    const sim::ScopedMutant mutant{"topics.forgotten_transaction_hangs"};
-    EXPECT_TRUE(hangs(2));
-}
-
-TEST_F(KafkaTransactions, AnOutageDoesNotUseUpATimeout) {
-    commit(container->begin_transaction(kName, {1, 0, 1}, 5 * 3'600'000));
-    close();
-    world.run_for(48h);
-    open();
-    world.run_for(4h);
+TEST_F(KafkaTransactions, ACommitArrivesWholeAfterAWeekWithoutItsCoordinator) {
+    commit(begin({1, 0, 1}));
+    commit(offer(pending_batch(1, 0, "decided")));
+    world.run_for(7 * 24h);
     EXPECT_EQ(end({1, 0, 1}, true).check, TransactionCheck::kDone);
+    EXPECT_EQ(all_events(), as_events(TestRecords{{.value = "decided"}}));
 }
 
 TEST(KafkaTransactionsErasure, DropsTruncatedRecordsBehindABatchThatCommitsLater) {

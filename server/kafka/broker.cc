@@ -6,6 +6,7 @@
 
 #include "segmentstore/topics/partition_gauges.h"
 #include "server/kafka/errands.h"
+#include "server/kafka/forgotten_transactions.h"
 #include "server/kafka/group_admin.h"
 #include "server/kafka/session.h"
 #include "server/kafka/shared.h"
@@ -41,7 +42,8 @@ bool Loop::evict_one() {
 Broker::Broker(Runtime runtime, Options options)
     : shared_{std::make_unique<Shared>(std::move(runtime), std::move(options))},
       local_groups_{std::make_unique<LocalGroups>(*shared_)},
-      group_admin_{std::make_unique<GroupAdmin>(*shared_, *local_groups_)} {}
+      group_admin_{std::make_unique<GroupAdmin>(*shared_, *local_groups_)},
+      forgotten_{std::make_unique<ForgottenTransactions>(*shared_, *local_groups_, *group_admin_)} {}
 
 Broker::~Broker() = default;
 
@@ -57,6 +59,7 @@ segmentstore::Port Broker::port(Endpoint listen) {
                     factories.push_back(std::move(loop));
                 }
                 local_groups_->start();
+                forgotten_->start();
                 return factories;
             }};
 }
@@ -70,6 +73,7 @@ segmentstore::StepServer Broker::transaction_steps() { return std::bind_front(se
 std::string Broker::trouble() const { return local_groups_->damage(); }
 
 Task<void> Broker::close() {
+    co_await forgotten_->close();
     co_await local_groups_->close();
     co_await shared_->preludes.close();
     co_await shared_->topics.close();

@@ -14,6 +14,7 @@
 
 namespace millrace::kafka::port {
 
+class ForgottenTransactions;
 class GroupAdmin;
 class LocalGroups;
 struct Shared;
@@ -38,6 +39,7 @@ private:
     const std::unique_ptr<Shared> shared_;
     const std::unique_ptr<LocalGroups> local_groups_;
     const std::unique_ptr<GroupAdmin> group_admin_;
+    const std::unique_ptr<ForgottenTransactions> forgotten_;
 };
 
 // Registers this room's metrics before their first use.

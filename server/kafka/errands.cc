@@ -121,7 +121,8 @@ Task<Code> step_group(Visit& visit, const Errand& errand, std::size_t place) {
     co_return failure ? failure.code : code;
 }
 
-// Any loop.
+}  // namespace
+
 Task<std::vector<Code>> perform_errand(Shared& shared, const Errand& errand) {
     struct Job {
         Loop* loop;
@@ -154,8 +155,6 @@ Task<std::vector<Code>> perform_errand(Shared& shared, const Errand& errand) {
     (void)co_await for_each_at_once(co_await this_executor(), jobs.size(), run, kErrandJobsMax);
     co_return codes;
 }
-
-}  // namespace
 
 Task<Result<Bytes>> serve_errand(Shared& shared, Bytes bytes) {
     MR_CO_TRY(const Errand errand, groups::decode_errand(bytes));

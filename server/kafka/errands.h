@@ -50,6 +50,8 @@ private:
     Gate gate_;
 };
 
+// Performs an errand on this node, and returns a code for each part. Any loop.
+Task<std::vector<Code>> perform_errand(Shared& shared, const groups::Errand& errand);
 // Performs another node's errand on this one, and returns an i16 code for each part. Any loop. Errors: as
 // groups::decode_errand().
 Task<Result<Bytes>> serve_errand(Shared& shared, Bytes bytes);

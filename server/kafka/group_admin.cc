@@ -75,12 +75,14 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
     if (!request.ParseFromString(call.body) || !Request::Action_IsValid(request.action()) ||
         !Request::Place_IsValid(request.to()))
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a KafkaGroupsRequest"};
-    const bool lists = request.action() == Request::LIST || request.action() == Request::LIST_TRANSACTIONS;
+    const bool lists = request.action() == Request::LIST || request.action() == Request::LIST_TRANSACTIONS ||
+                       request.action() == Request::FIND_UNENDED;
     if (!lists || !request.scope().empty()) MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
     if (request.group().size() > groups::kGroupIdBytesMax)
         co_return Error{ErrorCode::kInvalidArgument, "a Kafka group's id has at most 1,024 bytes"};
     caller.scope = request.scope();
-    const bool is_internal = request.forwarded() || request.action() == Request::FIND_TIME;
+    const bool is_internal =
+        request.forwarded() || request.action() == Request::FIND_TIME || request.action() == Request::FIND_UNENDED;
     if (is_internal && caller.identity && !caller.identity->node)
         co_return refuse_group_call(caller, "", "only a node may forward a call");
     const auto serve = request.action() == Request::LIST_TRANSACTIONS   ? &GroupAdmin::list_transactions
@@ -97,7 +99,7 @@ GroupAdmin::Answer GroupAdmin::ask_node(const ClusterMap& cluster, const Cluster
     if (node.id == cluster.self) co_return co_await local_.answer(std::move(request));
     request.set_forwarded(true);
     const bool only_shows = request.action() == Request::LIST || request.action() == Request::DESCRIBE ||
-                            request.action() == Request::LIST_TRANSACTIONS;
+                            request.action() == Request::LIST_TRANSACTIONS || request.action() == Request::FIND_UNENDED;
     const std::unique_ptr<rpc::Channel> channel = shared_.options.channel(node.controller);
     Result<std::string> bytes =
         co_await channel->call(std::string{proto::kKafkaGroupsMethod}, request.SerializeAsString(),

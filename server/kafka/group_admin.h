@@ -17,6 +17,8 @@ public:
     GroupAdmin(Shared& shared, LocalGroups& local) : shared_{shared}, local_{local} {}
 
     Task<Result<std::string>> handle(rpc::Request request);
+    // Joins the answers of all nodes. A failure becomes a trouble.
+    Task<records::KafkaGroups> ask_all(records::KafkaGroupsRequest request);
 
 private:
     using Request = records::KafkaGroupsRequest;
@@ -24,8 +26,6 @@ private:
 
     Answer ask_node(const ClusterMap& cluster, const ClusterMap::Node& node, Request request);
     Answer ask_owner(Request request);
-    // Joins the answers of all nodes. A failure becomes a trouble.
-    Task<records::KafkaGroups> ask_all(Request request);
     Answer list(const Caller& caller, Request request);
     Answer serve_group(const Caller& caller, Request request);
     Answer copy_offsets(Request request);

@@ -275,6 +275,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     if (shared_.loops.empty()) co_return unavailable_groups({});
     if (request.action() == GroupsRequest::FIND_TIME) co_return co_await find_time(std::move(request));
     if (request.action() == GroupsRequest::LIST_TRANSACTIONS) co_return co_await list_transactions(request.scope());
+    if (request.action() == GroupsRequest::FIND_UNENDED) co_return co_await find_unended();
     if (request.action() == GroupsRequest::ABORT_TRANSACTION)
         co_return co_await abort_transaction({request.scope(), request.group(), true});
     std::set<Orphan> orphans;

@@ -36,6 +36,7 @@ public:
     Task<Result<records::KafkaGroups>> answer(records::KafkaGroupsRequest request);
     // Returns a topic with the offsets of its partitions. Errors: kNotFound; others are transient.
     Task<Result<records::Topic>> describe_topic(std::string scope, std::string name, Deadline deadline);
+    Task<Failure> on_loop(Loop& loop, std::function<Task<Failure>(Visit&)> work);
 
     // As of the last sweep; empty if no container's groups are lost or damaged.
     const std::string& damage() const { return damage_; }
@@ -46,7 +47,6 @@ private:
     // The scope, the group and the id of a deleted topic.
     using Orphan = std::tuple<std::string, std::string, std::uint64_t>;
 
-    Task<Failure> on_loop(Loop& loop, std::function<Task<Failure>(Visit&)> work);
     // `step` returns the group's answer.
     Task<Result<void>> run(groups::GroupKey key, RequestKind kind,
                            std::function<Code(groups::Group&, const groups::Context&)> step);
@@ -60,6 +60,7 @@ private:
 
     Task<records::KafkaGroups> list_transactions(std::string scope);
     Task<Result<records::KafkaGroups>> abort_transaction(groups::GroupKey key);
+    Task<records::KafkaGroups> find_unended();
     Task<void> count_transactions();
     static void publish_transactions(std::size_t open, groups::Time oldest);
 

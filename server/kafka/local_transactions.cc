@@ -61,6 +61,30 @@ Task<records::KafkaGroups> LocalGroups::list_transactions(std::string scope) {
     co_return all;
 }
 
+// The reply names its containers, because one that moves or has halted is missing from the answers of all nodes.
+Task<records::KafkaGroups> LocalGroups::find_unended() {
+    records::KafkaGroups all;
+    const Loop& any = *shared_.loops.front();
+    for (std::uint32_t number = 0; number < any.shard.containers().size(); ++number) {
+        records::KafkaGroups own;
+        own.add_containers(number);
+        const auto ask = [&own](groups::Coordinator& one) {
+            return one.visit_ids("", [&own](const groups::GroupKey&, const groups::TransactionalId& id) {
+                if (!id.is_busy()) return;
+                records::KafkaTransaction& record = *own.add_transactions();
+                record.set_producer_id(id.head().producer.id);
+                record.set_number(id.head().number);
+            });
+        };
+        const ContainerId place{number};
+        const Failure failure = co_await on_loop(any.home_of(place), [&](Visit& visit) {
+            return ask_coordinator(visit, place, RequestKind::kOther, 0, ask);
+        });
+        if (!failure) all.MergeFrom(own);
+    }
+    co_return all;
+}
+
 Task<Result<records::KafkaGroups>> LocalGroups::abort_transaction(groups::GroupKey key) {
     const Loop& any = *shared_.loops.front();
     groups::Attempt attempt;

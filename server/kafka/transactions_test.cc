@@ -5,6 +5,7 @@
 #include <numeric>
 
 #include "common/base/base64.h"
+#include "common/kafka/groups/change.h"
 #include "common/telemetry/metrics.h"
 #include "common/wire/transaction_steps.h"
 #include "proto/controller/kafka_groups.h"
@@ -106,6 +107,22 @@ protected:
     }
     DescribeTransactionsResponse::State described(Client& client, const std::string& id = "id") {
         return call<DescribeTransactionsResponse>(client, DescribeTransactionsRequest{{id}}).transaction_states.at(0);
+    }
+    // Speaks as another node does, but has no token.
+    wire::Message send_steps(const Bytes& errand) {
+        const auto send = [&]() -> Task<Result<wire::Message>> {
+            const Runtime runtime = client_node_.runtime();
+            MR_CO_TRY(auto stream,
+                      co_await runtime.network.connect({"server", 12345}, Deadline::after(runtime.clock, 1s)));
+            transport::Connection connection{runtime, std::move(stream), {}};
+            ByteBuffer frame;
+            wire::encode(wire::TransactionSteps{1, "", errand}, frame);
+            connection.send(std::move(frame));
+            const auto frames = co_await connection.receive();
+            co_await connection.close();
+            co_return wire::decode(frames.value().at(0));
+        };
+        return world_.run(send).value();
     }
     Values listed(Client& client, const ListTransactionsRequest& request = {}) {
         Values ids;
@@ -376,20 +393,36 @@ TEST_P(KafkaTransactions, AnIdItsTopicsAndItsGroupsNeedPermission) {
     EXPECT_TRUE(operate(Action::ABORT_TRANSACTION, "id", "bob").error().is(ErrorCode::kPermissionDenied));
 
     // The data port takes a step only with a node's token.
-    const auto step_without_token = [this]() -> Task<Result<wire::Message>> {
-        const Runtime runtime = client_node_.runtime();
-        MR_CO_TRY(auto stream, co_await runtime.network.connect({"server", 12345}, Deadline::after(runtime.clock, 1s)));
-        transport::Connection connection{runtime, std::move(stream), {}};
-        ByteBuffer frame;
-        wire::encode(wire::TransactionSteps{1, "", {}}, frame);
-        connection.send(std::move(frame));
-        const auto frames = co_await connection.receive();
-        co_await connection.close();
-        co_return wire::decode(frames.value().at(0));
-    };
-    EXPECT_TRUE(std::holds_alternative<wire::AuthTokenCheckFailed>(world_.run(step_without_token).value()));
+    EXPECT_TRUE(std::holds_alternative<wire::AuthTokenCheckFailed>(send_steps({})));
     EXPECT_EQ(end(ann, one, true), Code::kNone);
     expect_done(root, {"1"});
+}
+
+TEST_P(KafkaTransactions, APartAbortsOnlyWhatEveryCoordinatorDenies) {
+    asks_as_operator_ = true;
+    Client& client = begin_with_topics();
+    Transactor slow = started(client, "slow", 3'600'000);
+    work(client, slow, 1);
+    // No coordinator has sent this begin.
+    Transactor lost = started(client, "lost");
+    const groups::Errand begin{groups::Act::kBegin,
+                               {described(client, "lost").producer_id, 0},
+                               1,
+                               1min,
+                               "kafka",
+                               {{"out", 0, "kafka/out/0.#epoch.0"}, {.name = "g"}}};
+    ASSERT_TRUE(std::holds_alternative<wire::SegmentRead>(send_steps(groups::encode_errand(begin))));
+    ASSERT_EQ(write(client, lost, "out", 0, "lost"), Code::kNone);
+    ASSERT_EQ(send_offset(client, lost, 9), Code::kNone);
+
+    const ContainerId coordinator = groups::container_of_group({"kafka", "slow", true}, kContainers);
+    for (const bool serves : {false, true}) {
+        store().serve(coordinator, serves);
+        world_.run_for(11min);
+    }
+    Client& later = connect();
+    EXPECT_EQ(end(later, slow, true), Code::kNone);
+    expect_done(later, {"1"});
 }
 
 // A transactional producer would never find its coordinator again.

@@ -59,6 +59,7 @@ public:
     // Whether an open transaction has an offset for the partition.
     bool is_unstable(PartitionKey partition) const;
     bool has_open_transaction() const;
+    const std::map<std::int64_t, Pending>& pending() const { return pending_; }
 
     // Nothing expires before due(). Call tick() then.
     Time due() const { return std::min(members_.due(), check_at_); }

@@ -12,8 +12,6 @@ namespace {
 
 // The number of an ended transaction must outlast the begin of a coordinator that was paused.
 constexpr Time kEndedLife = std::chrono::days{1};
-// Only a transaction that its coordinator does not know stays open this long.
-constexpr Time kOpenLife = std::chrono::days{7};
 // A recovery may have taken the transaction from its coordinator. Otherwise that ends it at once.
 constexpr Time kRecoveredLife = std::chrono::minutes{5};
 
@@ -134,8 +132,7 @@ void Group::expire_pending(const Context& context) {
     for (const auto& [producer, pending] : pending_) {
         const bool is_orphan =
             pending.is_open && pending.recoveries != context.recoveries && context.now >= resumed_at_ + kRecoveredLife;
-        if (is_orphan || context.now >= pending.since + (pending.is_open ? kOpenLife : kEndedLife))
-            old.push_back(producer);
+        if (is_orphan || (!pending.is_open && context.now >= pending.since + kEndedLife)) old.push_back(producer);
     }
     for (const std::int64_t producer : old) set_pending(producer, std::nullopt);
 }

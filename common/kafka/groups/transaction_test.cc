@@ -352,17 +352,15 @@ TEST_F(PendingOffsetsTest, AFullGroupRefusesBeginsAndOffsetsButNoEnd) {
     EXPECT_EQ(offset(), 5);
 }
 
-TEST_F(PendingOffsetsTest, ATransactionWithoutACoordinatorDoesNotStay) {
-    for (const bool is_recovered : {false, true}) {
-        EXPECT_EQ(perform(Act::kBegin, 1), Code::kNone);
-        EXPECT_EQ(commit_later(5), Code::kNone);
-        tick_after(48h);
-        recoveries += is_recovered ? 1 : 0;
-        tick_after(1min);
-        EXPECT_TRUE(group.is_unstable({1, 0}));
-        tick_after(is_recovered ? Time{kExpiryCheckEvery} : Time{5 * 24h});
-        EXPECT_FALSE(group.exists());
-    }
+TEST_F(PendingOffsetsTest, ATransactionWaitsForItsCoordinatorUntilARecovery) {
+    EXPECT_EQ(perform(Act::kBegin, 1), Code::kNone);
+    EXPECT_EQ(commit_later(5), Code::kNone);
+    tick_after(30 * 24h);
+    ++recoveries;
+    tick_after(1min);
+    EXPECT_TRUE(group.is_unstable({1, 0}));
+    tick_after(kExpiryCheckEvery);
+    EXPECT_FALSE(group.exists());
 }
 
 // The simulation meets these cases too rarely.
