@@ -346,8 +346,9 @@ Task<Result<void>> StreamStore::update_with(StreamName name, StoredStream was, r
                                             std::vector<Operation> operations) {
     const BucketedPath path = stream_path(name);
     const BucketedPath listed = intent_path(name);
-    const bool frees =
-        now.has_truncate() || now.has_seal() || now.has_remove() || (now.has_update() && has_retention(now));
+    // A compacted topic needs another policy before it allows a truncation.
+    const bool may_delete = has_retention(now) || (now.update().new_settings() && check_truncatable(now).ok());
+    const bool frees = now.has_truncate() || now.has_seal() || now.has_remove() || (now.has_update() && may_delete);
     const Purpose purpose =
         intent == Intent::kBegins && !frees && !is_roll(now) ? Purpose::kOrdinary : Purpose::kMakesRoom;
     std::string value = stored(now);

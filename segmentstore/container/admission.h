@@ -67,9 +67,9 @@ public:
     static constexpr std::size_t kReserveBytes = 16 * 1024 * 1024;
     bool reserve_available() const { return memory_takes(kReserveBytes) && log_takes(2); }
     // Admits small operations that eventually free space, such as deletions. They may use all but the last part of the
-    // log, which tiering needs in order to free anything.
-    bool available_to_free() const {
-        const auto has_room = [this, all = all_taken()](const Limit& limit) {
+    // log, which tiering needs in order to free anything. A larger one says how many `bytes` must be free.
+    bool available_to_free(std::size_t bytes = 0) const {
+        const auto has_room = [this, all = all_taken() + bytes](const Limit& limit) {
             if (!limit.reserve) return room_of(limit) > all + std::min(limit.kept_back / 4, kForTiering);
             return room_of(limit) + (claimed_ ? limit.claimed_reserve : limit.reserve()) > all + kForTiering;
         };

@@ -198,13 +198,15 @@ public:
     // Takes whole frames of any type but an index, whose offsets rise.
     AppendOutcome append_to_front(const Segment& front, std::span<const Bytes> pieces);
     // Seals the front, and waits until long-term storage has all of it. Otherwise a backup could hold the switch and
-    // neither copy of the records. Returns kOk, kNoSuchSegment, kFull or kStopped.
-    Task<Status> finish_front(std::shared_ptr<const Segment> front);
+    // neither copy of the records. Returns kOk, kNoSuchSegment, kFull or kStopped; kConditionFailed once `gives_up`
+    // holds.
+    Task<Status> finish_front(std::shared_ptr<const Segment> front, std::function<bool()> gives_up = nullptr);
     // Gives the segment this front, or none, moves its start to `cut`, and deletes the old front.
     // kConditionFailed: the start is no longer `expected`, or the segment has a newer front. kInvalidArgument:
-    // finish_front() has not succeeded, or the cut lies outside the segment.
+    // finish_front() has not succeeded, or the cut lies outside the segment. `log_suffices` allows a front on which
+    // finish_front() has given up.
     Outcome switch_front(const Segment& segment, const Segment* front, const TopicCut& expected, const TopicCut& cut,
-                         const FrontTimes& times = {});
+                         const FrontTimes& times = {}, bool log_suffices = false);
 
     // Starts a read. Reading has separate steps so that the caller controls waiting and memory use.
     ReadCursor open_read(std::string_view name, std::int64_t offset) const { return reader_.open(name, offset); }
@@ -278,7 +280,8 @@ public:
     // Call this after the cache's budget has shrunk, which can make a window due.
     void review_tiering() { mover_.wake(); }
     // Sets whether a disk is low on space. If so, the mover reclaims deleted data without waiting for the next window.
-    void space_is_short(bool is_short) { mover_.set_space_short(is_short); }
+    void space_is_short(bool is_short) { mover_.set_space_short(is_space_short_ = is_short); }
+    bool is_space_short() const { return is_space_short_; }
     // Describes why tiering is stalled: the last attempt failed, or the current one has made no progress for
     // TieringOptions::stuck_after. Empty if tiering is healthy.
     std::string tiering_trouble() const { return mover_.trouble(); }
@@ -404,6 +407,7 @@ private:
     Counts counts_;
     MonotonicTime full_since_;  // while full(): when the log stopped making progress
     std::optional<Clock::TimerId> give_up_timer_;
+    bool is_space_short_ = false;
     bool stopped_ = false;   // the container admits nothing more
     bool failed_ = false;    // the failure was reported
     bool troubled_ = false;  // the value last reported to the credits

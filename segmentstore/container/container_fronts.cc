@@ -112,7 +112,7 @@ AppendOutcome Container::append_to_front(const Segment& wanted, std::span<const 
             place.event.number()};
 }
 
-Task<Status> Container::finish_front(std::shared_ptr<const Segment> front) {
+Task<Status> Container::finish_front(std::shared_ptr<const Segment> front, std::function<bool()> gives_up) {
     const auto pass = gate_.enter();
     if (!pass) co_return Status::kStopped;
     if (front->admitted.deleted) co_return Status::kNoSuchSegment;
@@ -125,13 +125,14 @@ Task<Status> Container::finish_front(std::shared_ptr<const Segment> front) {
     if (!is_stored()) mover_.tier_now();
     while (!front->admitted.deleted && !is_stored()) {
         if (settlement_.ended()) co_return Status::kStopped;
+        if (gives_up && gives_up()) co_return Status::kConditionFailed;
         co_await settlement_.pause(kFrontTieredPoll);
     }
     co_return front->admitted.deleted ? Status::kNoSuchSegment : Status::kOk;
 }
 
 Outcome Container::switch_front(const Segment& wanted, const Segment* front, const TopicCut& expected,
-                                const TopicCut& cut, const FrontTimes& times) {
+                                const TopicCut& cut, const FrontTimes& times, bool log_suffices) {
     if (stopped_) return {};
     const std::shared_ptr<Segment> segment = admitted_segment(wanted);
     if (!segment || (front != nullptr && front->admitted.deleted)) return {Status::kNoSuchSegment, fact(admitted_)};
@@ -141,7 +142,7 @@ Outcome Container::switch_front(const Segment& wanted, const Segment* front, con
         return {Status::kConditionFailed, fact(segment->admitted.newest)};
     const auto is_finished = [&] {
         return front->name == front_name(segment->key, front->key) && front->committed.sealed &&
-               (options_.storage == nullptr || front->tiered.end() >= front->committed.length);
+               (log_suffices || options_.storage == nullptr || front->tiered.end() >= front->committed.length);
     };
     if ((front != nullptr && !is_finished()) || !state.may_cut(cut) ||
         cut.offset > table_.topics().admitted.find(state.partition)->end) {

@@ -81,6 +81,10 @@ void Cleaner::erase() {
     work_.notify_all();
 }
 
+bool Cleaner::is_erasing() const {
+    return std::ranges::any_of(notes_, [](const auto& one) { return one.second.urgency == Urgency::kNow; });
+}
+
 std::string Cleaner::erasure_obstacle() const {
     if (container_.stopped()) return "it has stopped";
     for (const auto& [key, note] : notes_) {
@@ -94,6 +98,9 @@ std::string Cleaner::trouble() const {
     for (const auto& [key, note] : notes_) {
         if (!note.failure.empty()) return "container " + to_string(container_.id()) + ": " + note.failure;
     }
+    const bool works = !shared_.queue.empty() && shared_.queue.front() == this;
+    if (works && container_.is_space_short() && shared_.credits.log_short() && !is_erasing())
+        return "the cleaning of a topic waits for room. Run 'millrace storage erase', which may use the reserve";
     return "";
 }
 

@@ -29,6 +29,7 @@ public:
     // Starts to drop all records that are truncated, replaced or deleted by now, as far as each topic's compaction lag
     // allows. Their bytes then count as deleted data of the container.
     void erase();
+    bool is_erasing() const;
     // Explains why erase() has not finished; empty once it has.
     std::string erasure_obstacle() const;
     // Describes a partition whose last cleaning has failed. Empty if there is none.

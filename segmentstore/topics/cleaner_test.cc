@@ -217,6 +217,49 @@ TEST_F(CleanerTest, ReportsAFullDiskAndGoesOnAfterIt) {
     EXPECT_THAT(offsets(), ElementsAre(1, 2));
 }
 
+class CleanerOnFullDisk : public CleanerTest {
+protected:
+    // Writes 20 records of 100 kB to so many keys. Afterwards the log has only its reserve, and the storage nothing.
+    void fill(int keys, std::uint64_t reserve) {
+        start({.compacts = true});
+        storage.room(0);
+        for (int number = 0; number < 20; ++number)
+            produce({{std::to_string(number % keys), std::string(100'000, 'v')}});
+        credits.limit_log([] { return 0; }, 0, [reserve] { return reserve; });
+        container->space_is_short(true);
+        world.run_for(5min);
+        EXPECT_THAT(cleaner->trouble(), HasSubstr("millrace storage erase"));
+        EXPECT_EQ(offsets().size(), 20u);
+        cleaner->erase();
+        world.run_for(30s);
+    }
+    void expect_refusal() {
+        EXPECT_THAT(cleaner->erasure_obstacle(), HasSubstr("cleanup.policy"));
+        EXPECT_LT(files().size(), 2'050'000u) << "the reserve is untouched";
+        EXPECT_EQ(offsets().size(), 20u);
+    }
+};
+
+TEST_F(CleanerOnFullDisk, AnErasureCleansWithinTheReserve) {
+    fill(2, 16 << 20);
+    EXPECT_EQ(cleaner->erasure_obstacle(), "");
+    crash();
+    EXPECT_THAT(offsets(), ElementsAre(18, 19));
+    storage.room(300'000);
+    make_cold();
+    EXPECT_THAT(offsets(), ElementsAre(18, 19));
+}
+
+TEST_F(CleanerOnFullDisk, RefusesAFrontThatFreesLittle) {
+    fill(15, 16 << 20);
+    expect_refusal();
+}
+
+TEST_F(CleanerOnFullDisk, LeavesAPartOfTheReserveToDeletions) {
+    fill(2, 2 << 20);
+    expect_refusal();
+}
+
 TEST_F(CleanerTest, DividesABatchThatExpandsToTheLimit) {
     start({.compacts = true});
     TestRecords records{{"0", "replaced"}};

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "segmentstore/container/topic_outcomes.h"
+#include "segmentstore/topics/cleaner.h"
 
 namespace millrace::topics {
 
@@ -12,6 +13,17 @@ namespace {
 
 // Some conditions of the throttle end without a notification.
 constexpr std::chrono::milliseconds kCreditsPoll{250};
+// The most that a front takes of the log's reserve, and the least that it leaves to deletions.
+constexpr std::size_t kFrontInReserveMax = 8 * 1024 * 1024;
+constexpr std::size_t kLeftToDeletions = 1024 * 1024;
+// An urgent cleaning gives tiering this long for its own attempt.
+constexpr std::chrono::seconds kTieringAttempt{3};
+
+Error no_room_for_front() {
+    return {ErrorCode::kNoSpace,
+            "the disk is full, and too many of its records stay to clean it within the reserve. Free other space, or "
+            "add 'delete' to its cleanup.policy and delete its oldest records"};
+}
 
 }  // namespace
 
@@ -24,6 +36,7 @@ FrontWriter::~FrontWriter() {
 }
 
 ByteBuffer& FrontWriter::buffer_for(std::size_t bytes) {
+    bytes_ += static_cast<std::int64_t>(bytes);
     if (appends_.empty() || appends_.back().size() + bytes > kAppendBytes) appends_.emplace_back();
     return appends_.back();
 }
@@ -57,12 +70,48 @@ Task<Result<void>> FrontWriter::settle(container::Status status, container::Depe
     co_return Error{ErrorCode::kInternal, "the container has refused the new front"};
 }
 
+bool FrontWriter::is_urgent() const {
+    return container_.is_space_short() && !shared_.queue.empty() && shared_.queue.front()->is_erasing();
+}
+
+Task<Result<bool>> FrontWriter::wait_for_room(bool is_complete) {
+    Clock& clock = shared_.runtime.clock;
+    while (!shared_.credits.available() && !container_.refusal()) {
+        if (is_urgent() && shared_.credits.log_short()) {
+            // A front that fails halfway would use up the reserve for nothing.
+            std::size_t bytes = 0;
+            for (const ByteBuffer& one : appends_) bytes += one.size();
+            if (bytes > kFrontInReserveMax || !shared_.credits.available_to_free(bytes + kLeftToDeletions) ||
+                (is_complete && !gains_space()))
+                co_return no_room_for_front();
+            co_return is_complete;
+        }
+        co_await shared_.credits.changed().wait_until(clock, clock.now() + kCreditsPoll);
+    }
+    co_return true;
+}
+
+// Tiering moves the log in order, so a full storage gets the front only after the switch has freed space.
+Task<Result<bool>> FrontWriter::store() {
+    const MonotonicTime tried_by = shared_.runtime.clock.now() + kTieringAttempt;
+    const auto gives_up = [&] {
+        return is_urgent() && shared_.runtime.clock.now() >= tried_by && !container_.tiering_trouble().empty() &&
+               (gains_space() || shared_.credits.log_short());
+    };
+    const container::Status finished = co_await container_.finish_front(front_, gives_up);
+    if (finished == container::Status::kConditionFailed) {
+        if (!gains_space()) co_return no_room_for_front();
+        co_return false;
+    }
+    MR_CO_TRY_VOID(co_await settle(finished, {}));
+    co_return true;
+}
+
 // One append at a time leaves most of the log to the clients.
 Task<Result<void>> FrontWriter::write(std::size_t kept) {
-    Clock& clock = shared_.runtime.clock;
     while (appends_.size() > kept) {
-        while (!shared_.credits.available() && !container_.refusal())
-            co_await shared_.credits.changed().wait_until(clock, clock.now() + kCreditsPoll);
+        MR_CO_TRY(const bool may_write, co_await wait_for_room(kept == 0));
+        if (!may_write) break;
         if (!front_) {
             container::FrontOutcome created = container_.create_front(*segment_, begin_);
             front_ = std::move(created.front);
@@ -80,15 +129,18 @@ Task<Result<void>> FrontWriter::write(std::size_t kept) {
 
 Task<Result<void>> FrontWriter::finish(TopicCut expected, TopicCut cut, EventPosition skipped_until) {
     times_.skipped_until = skipped_until;
+    const SegmentHandle old = front_of(container_, *segment_);
+    replaced_bytes_ = cut.frame.stored - expected.frame.stored + (old ? old->live_bytes() : 0);
     MR_CO_TRY_VOID(co_await write(0));
+    bool is_stored = true;
     if (front_) {
-        const container::Status finished = co_await container_.finish_front(front_);
-        MR_CO_TRY_VOID(co_await settle(finished, {}));
+        MR_CO_TRY(is_stored, co_await store());
     }
     // A user who has turned compaction off must not lose records to a cleaning that began before.
     if (!segment_->committed.deleted && partition_of(container_, *segment_).spec.settings != settings_)
         co_return Error{ErrorCode::kNotFound, "the topic's settings have changed during the cleaning"};
-    const container::Outcome switched = container_.switch_front(*segment_, front_.get(), expected, cut, times_);
+    const container::Outcome switched =
+        container_.switch_front(*segment_, front_.get(), expected, cut, times_, !is_stored);
     if (switched.status == container::Status::kOk) front_ = nullptr;
     co_return co_await settle(switched.status, switched.depends_on);
 }

@@ -40,6 +40,14 @@ private:
     static constexpr std::size_t kAppendBytes = 1024 * 1024;
 
     ByteBuffer& buffer_for(std::size_t bytes);
+    // Whether an operator waits for this cleaning on a full disk. See docs/internals/decisions/cleaner.md.
+    bool is_urgent() const;
+    // Whether the front takes at most half of the bytes that the switch frees.
+    bool gains_space() const { return 2 * bytes_ <= replaced_bytes_; }
+    // Returns false if the front must be complete before any of it is written.
+    Task<Result<bool>> wait_for_room(bool is_complete);
+    // Returns whether long-term storage has the front. Otherwise only the log has it.
+    Task<Result<bool>> store();
     // Appends all but the last `kept` buffers.
     Task<Result<void>> write(std::size_t kept);
     Task<Result<void>> settle(container::Status status, container::Dependency depends_on);
@@ -51,6 +59,8 @@ private:
     const PartitionSettings settings_ = partition_of(container_, *segment_).spec.settings;
     SegmentHandle front_;  // null before the first append, and after the switch
     std::deque<ByteBuffer> appends_;
+    std::int64_t bytes_ = 0;
+    std::int64_t replaced_bytes_ = 0;  // set by finish()
     std::int64_t event_bytes_ = 0;
     std::int64_t stamp_ms_ = container::kNoTimestamp;
     container::FrontTimes times_;

@@ -11,6 +11,7 @@ import unittest
 
 from lib import ROOT, tiers
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
+from lib.kafka import KafkaCase, kcat
 from lib.nodes import ClusterCase
 from lib.raw_frames import DATA_APPENDED, Connection, append_block, event
 
@@ -108,6 +109,48 @@ class OnSmallDisk(SystemTest):
         self.cli("write", "s/c", self.path("lines"), "--key-field", "1")
         self.cli("storage", "flush")
         self.serving_again()
+
+
+@tiers.second
+class CompactedTopicTest(KafkaCase, OnSmallDisk):
+    def fill(self, keys):
+        """Writes to so many keys in turn, until the disk is full."""
+        self.disk("128m")
+        self.at = self.kafka_server(*SMALL, name="disk/data")
+        self.create_topic("state", 1, "--set", "cleanup.policy=compact")
+        with open(self.path("updates"), "wb") as out:
+            out.write(b"cold:written once\n")
+            out.writelines(b"%d:%09999d\n" % (number % keys, number) for number in range(15_000))
+        with subprocess.Popen(["kcat", "-b", self.brokers, "-P", "-t", "state", "-K:", "-l", out.name]) as producer:
+            try:
+                wait_for(lambda: "the journal has no room" in str(self.health()), "a full disk")
+            finally:
+                producer.kill()
+        self.fill_up()
+
+    def records(self):
+        lines = kcat(self.brokers, "-C", "-t", "state", "-e", "-K:").splitlines()
+        return [line.split(b":") for line in lines]
+
+    def test_an_erasure_cleans_it(self):
+        self.fill(keys=50)
+        self.at.kill()
+        self.at.start()
+        newest = dict(self.records())
+        self.cli("storage", "erase")
+        self.serving_again()
+        kcat(self.brokers, "-P", "-t", "state", "-K:", stdin=b"later:fits\n")
+        self.at.kill()
+        self.at.start()
+        self.assertEqual(dict(self.records()), newest | {b"later": b"fits"})
+        self.assertEqual(len(self.records()), 52)
+
+    def test_it_can_become_one_that_deletes(self):
+        self.fill(keys=15_000)
+        self.cli("stream", "update", "kafka/state", "--set", "cleanup.policy=compact,delete")
+        self.cli("stream", "truncate", "kafka/state", "--at", "tail")
+        kcat(self.brokers, "-P", "-t", "state", "-K:", stdin=b"later:fits\n")
+        self.assertEqual(self.records()[-1], [b"later", b"fits"])
 
 
 @tiers.second
