@@ -18,7 +18,7 @@
 
 namespace millrace::segmentstore {
 
-inline constexpr std::uint32_t kStoreFormat = 6;
+inline constexpr std::uint32_t kStoreFormat = 7;
 
 struct StoreFormat {
     std::uint32_t containers = 0;
