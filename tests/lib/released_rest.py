@@ -3,6 +3,7 @@
 
 import math
 
+from lib.released_kafka import begin_transaction
 from lib.rest_client import Rest, operations
 from lib.schemas import use_every_route
 
@@ -85,17 +86,41 @@ def breaks_between(released, current):
     return breaks
 
 
-def call_every_route(released, address):
+def use_routes_of_topics(rest, broker):
+    """Calls the routes that came with 65bf9c0, except the plain GET routes and those of the registry."""
+    (event,) = rest("getNewestEvents", scope="old", stream="auto", limit=1)["events"]
+    whole = rest("getEvent", status=200, scope="old", stream="auto", segment=event["segment"], offset=event["offset"])
+    assert len(whole) == event["size"], whole
+    rest("updatePolicies", {"retention": {"type": "none"}}, scope="old", stream="auto")
+    rest("resetGroup", {"to": "tail"}, 200, scope="old", group="indexer")
+    rest("deleteBookmark", status=204, scope="old", bookmark="archiver")
+    group = {"scope": "kafka", "group": "billing"}
+    assert rest("getKafkaGroup", status=200, **group)["lag_records"] > 0
+    assert rest("resetKafkaGroup", {"to": "tail"}, 200, **group)["lag_records"] == 0
+    rest("deleteKafkaGroup", status=204, **group)
+    begin_transaction(broker, "stuck")
+    assert "stuck" in [one["id"] for one in rest("listKafkaTransactions")["transactions"]]
+    rest("abortKafkaTransaction", {}, 204, scope="kafka", id="stuck")
+    rest("createTopic", {"name": "new", "partitions": 1}, 201, scope="kafka")
+    rest("setPartitions", {"partitions": 2}, 204, scope="kafka", stream="new")
+    rest("changeTopicSettings", {"settings": {"retention.ms": "86400000"}}, 204, scope="kafka", stream="new")
+
+
+def call_every_route(released, address, broker):
     """Checks each reply against the released file, and returns the operations that it did not call.
 
     The server must hold the release's stream old/keyed, its reader group old/indexer, and the table old/prices.
+    With topics, it must also hold the bookmark old/archiver and the Kafka group billing.
     """
     rest = Rest(address, described=operations(released, strict=False))
-    names = {"scope": "old", "stream": "keyed", "group": "indexer", "table": "prices"}
+    names = {"scope": "old", "stream": "keyed", "group": "indexer", "table": "prices", "bookmark": "archiver"}
+    special = ("followStream", "getEvent", "getKafkaGroup")
     for name, (method, path, _) in rest.described.items():
-        if method == "GET" and name != "followStream" and not path.startswith("/registry/"):
+        if method == "GET" and name not in special and not path.startswith("/registry/"):
             query = {"from": 0, "to": 2**42} if name == "getScalingEvents" else {}
             rest(name, status=200, **{key: value for key, value in names.items() if f"{{{key}}}" in path}, **query)
+    if "createTopic" in rest.described:
+        use_routes_of_topics(rest, broker)
     rest("deleteReaderGroup", status=204, scope="old", group="indexer")
 
     stream = {"scope": "new", "stream": "s"}

@@ -12,7 +12,8 @@ import unittest
 
 from lib import ROOT
 from lib.bookies import HAS_ZOOKEEPER
-from lib.harness import MILLRACE, Result, Server, SystemTest, bytes_below, run, wait_for
+from lib.harness import MILLRACE, Result, Server, SystemTest, bytes_below, reserve_port, run, wait_for
+from lib.kafka import NO_DELAY, kcat
 from lib.releases import (
     FIRST_RELEASE,
     RELEASES,
@@ -27,7 +28,7 @@ from lib.releases import (
 
 CLUSTER_ARCHIVE = "cluster.tar.xz"
 # The feature level of each release's cluster.
-LEVELS = {"a318d55": 2, "74d68e0": 3}
+LEVELS = {"a318d55": 2, "74d68e0": 3, "65bf9c0": 4}
 NEW_EVENTS = [b"written by today's version %d" % number for number in range(100)]
 
 
@@ -58,13 +59,16 @@ def count_and_digest(items):
 class DataCase(SystemTest):
     """The checks that a server's directory and a cluster's directory share."""
 
-    controller = None
+    controller = brokers = None
 
     def cli(self, *arguments, stdin=b""):
         return self.done(run(*arguments, controller=self.controller, stdin=stdin)).out
 
     def lines_of(self, command):
-        return self.cli(*command.split()).split(b"\n")[:-1]
+        first, *others = command.split()
+        # kcat notices the end of a partition only after an empty fetch.
+        printed = kcat(self.brokers, "-Xfetch.wait.max.ms=10", *others) if first == "kcat" else self.cli(first, *others)
+        return printed.split(b"\n")[:-1]
 
     def events_of(self, stream, *options):
         return split_events(self.cli("read", stream, "--framing", "length", *options))
@@ -78,6 +82,10 @@ class DataCase(SystemTest):
     def assert_prints(self, expected, command):
         printed = count_and_digest(self.lines_of(command))
         self.assertEqual(printed, (expected["lines"], expected["sha256_of_sorted"]), command)
+
+    def assert_has_released_records(self, expected, command):
+        released = [line for line in self.lines_of(command) if not line.endswith(tuple(NEW_EVENTS))]
+        self.assertEqual(count_and_digest(released), (expected["lines"], expected["sha256_of_sorted"]), command)
 
     def unpack(self, archive):
         return unpack(archive, self.directory)
@@ -112,13 +120,19 @@ class DataCase(SystemTest):
             if "--group" in command:
                 # The first run has moved the group to the end of the released events.
                 self.assertEqual(self.lines_of(command), NEW_EVENTS, command)
+            elif "--bookmark" in command or command.startswith("kcat -G"):
+                self.assertEqual(self.lines_of(command), [], command)
+            elif command.startswith("kcat"):
+                self.assert_has_released_records(output, command)
             elif not command.startswith("read "):
                 self.assert_prints(output, command)
 
 
 class DataTest(DataCase):
     def serve(self, data, *options):
-        self.server_ = Server(data, *options)
+        port = reserve_port()
+        self.brokers = f"127.0.0.1:{port}"
+        self.server_ = Server(data, "--kafka-port", str(port), *NO_DELAY, *options)
         self.addCleanup(self.server_.close)
         self.controller = self.server_.start().controller
 
@@ -156,13 +170,14 @@ class DataTest(DataCase):
                 archive = os.path.join(os.path.dirname(path), "standalone.tar.xz")
                 self.serve_as_released(archive, self.unpack(archive))
                 self.assertEqual(breaks_between(released, self.server_.get("/api/v1/openapi.yaml")[1]), [])
-                self.assertEqual(call_every_route(released, self.server_.http), set(), "routes without a call")
+                uncalled = call_every_route(released, self.server_.http, self.brokers)
+                self.assertEqual(uncalled, set(), "routes without a call")
                 self.assertEqual(self.server_.terminate(), 0)
 
     def test_the_comparison_of_rest_routes_finds_breaks(self):
         from lib.released_rest import breaks_between
 
-        released = text_of(*os.path.split(files_of_releases("openapi.yaml")[0]))
+        released = text_of(*os.path.split(min(files_of_releases("openapi.yaml"), key=os.path.getsize)))
         for old, new in (
             ("  /ping:", "  /pong:"),
             ("name: filter_value", "name: filter_text"),
@@ -303,7 +318,7 @@ class ClusterCase(DataCase):
     def script(self, command, directory):
         done = subprocess.run(
             [os.path.join(ROOT, "scripts", "cluster.sh"), command, directory],
-            env={**os.environ, "MILLRACE": os.path.abspath(MILLRACE)},
+            env={**os.environ, "MILLRACE": os.path.abspath(MILLRACE), "MILLRACE_KAFKA_GROUP_DELAY_SECONDS": "0"},
             capture_output=True,
             text=True,
         )
@@ -311,7 +326,8 @@ class ClusterCase(DataCase):
 
     def start(self, directory):
         """The cluster keeps the ports and the options that its cluster.json names."""
-        self.controller = self.script("start", directory).strip().removeprefix("ready controllers=")
+        ready = dict(re.findall(r"(\w+)=(\S+)", self.script("start", directory)))
+        self.controller, self.brokers = ready["controllers"], ready.get("kafka")
         self.cli("cluster", "wait-healthy", "--timeout-seconds", "100")
 
 
@@ -343,6 +359,9 @@ class ClusterDataTest(ClusterCase):
         self.assertEqual(*self.levels())
         self.cli("storage", "flush")
         self.assertEqual({stream: count_and_digest(self.events_of(stream)) for stream in before}, before)
+        for command, output in expectations_of(archive)["commands"].items():
+            if command.startswith("kcat -C"):
+                self.assert_has_released_records(output, command)
 
     def test_cluster_directories_open_whole_and_go_on(self):
         for archive in files_of_releases(CLUSTER_ARCHIVE):
