@@ -134,7 +134,7 @@ class KafkaCase(SystemTest):
         self.brokers, self.controller = f"127.0.0.1:{port}", server.controller
         return server
 
-    def kafka_cluster(self, *options, name="cluster", **settings):
+    def kafka_cluster(self, *options, name="cluster", executable=None, **settings):
         """Returns running Nodes. Needs nodes.needs_zookeeper."""
         options = ("--kafka-port", str(KAFKA_PORT), *options)
         if self.secrets:
@@ -144,6 +144,8 @@ class KafkaCase(SystemTest):
         self.addCleanup(nodes.close)
         self.brokers = ",".join(f"{host}:{KAFKA_PORT}" for host in nodes.hosts.values())
         self.controller = nodes.controllers
+        for node in nodes.nodes.values():
+            node.executable = executable or node.executable
         return nodes.start()
 
     def real_broker(self, more=None):

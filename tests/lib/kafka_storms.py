@@ -199,6 +199,10 @@ class StormCase(ProgramCase):
             self.strike(self.freeze_node, third)
             for fault in self.instance_faults():
                 self.strike(fault)
+        self.end_storm()
+
+    def end_storm(self):
+        """Stops the orders, and waits until the program has committed the last one."""
         self.struck_at = time.monotonic()
         self.orders.finish()
         self.supervise(lambda: self.has_output(self.orders.count), "the last order")
