@@ -55,7 +55,10 @@ void add_read_command(CLI::App& root, CommandLine& line) {
                     "With --decode: give all events the fields of this version of the stream's schema")
         ->type_name("N|latest")
         ->needs(decode);
-    add_dialect_option(*read, arguments->dialect, "With --decode: the JSON to print")->needs(decode);
+    add_dialect_option(*read, arguments->decoding.dialect, "With --decode: the JSON to print")->needs(decode);
+    read->add_flag("--strip-length", arguments->decoding.strips_length,
+                   "With --decode: drop the length that 0.4.0 put before values of the Avro schema \"bytes\"")
+        ->needs(decode);
     CLI::Option* group = add_text_option(*read, "-g,--group", arguments->group,
                                          "Share the stream with the other readers of this group, and continue at the "
                                          "group's position; a missing group is created at --from")

@@ -39,7 +39,7 @@ Result<void> DecodedEvents::learn(schema::EventDecoder& decoder, const std::stri
 Result<void> DecodedEvents::append(std::string& text, const Event& event, const StreamName* stream) {
     const bool is_other = stream != nullptr && *stream != stream_;
     schema::EventDecoder& decoder =
-        is_other ? of_other_streams_.try_emplace(stream->scope, nullptr, dialect_).first->second : decoder_;
+        is_other ? of_other_streams_.try_emplace(stream->scope, nullptr, options_).first->second : decoder_;
     const std::string_view payload = as_text(event.payload);
     if (const auto id = decoder.missing(payload))
         MR_TRY_VOID(learn(decoder, (is_other ? *stream : stream_).scope, *id));
@@ -68,6 +68,11 @@ Result<void> DecodedEvents::append(std::string& text, const Event& event, const 
 
 void DecodedEvents::report() const {
     if (undecoded_ > 0) remark(line_, counted(undecoded_, "event") + " did not decode; their lines give the reasons");
+    std::uint64_t kept = decoder_.kept_lengths();
+    for (const auto& [scope, decoder] : of_other_streams_) kept += decoder.kept_lengths();
+    if (kept == 0) return;
+    remark(line_, "the value begins with its own length in " + counted(kept, "event") +
+                      " of the schema \"bytes\". For events that Millrace 0.4.0 encoded, add --strip-length");
 }
 
 }  // namespace millrace::cli

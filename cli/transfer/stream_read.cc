@@ -232,7 +232,7 @@ int read_command(const CommandLine& line, const ReadArguments& arguments) {
         reader = fetch_stream_schema(line, span->stream, *version);
         if (!reader) return fail(line, reader.error());
     }
-    DecodedEvents decoded{line, span->stream, reader->parsed, arguments.dialect,
+    DecodedEvents decoded{line, span->stream, reader->parsed, arguments.decoding,
                           format_of(line, arguments) == EventFormat::kJson};
     const int code = read_span(line, arguments, *span, &decoded);
     decoded.report();

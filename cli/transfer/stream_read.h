@@ -8,7 +8,7 @@
 #include <string>
 
 #include "cli/command.h"
-#include "common/schema/schema.h"
+#include "common/schema/events.h"
 
 namespace millrace::cli {
 
@@ -27,7 +27,7 @@ struct ReadArguments {
     std::optional<std::string> bookmark;
     bool decode = false;
     std::optional<std::string> schema_version;
-    schema::Dialect dialect = schema::Dialect::kPlain;
+    schema::DecodeOptions decoding;
 };
 
 // Takes SCOPE/BOOKMARK, or BOOKMARK if there is a default scope.

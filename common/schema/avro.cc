@@ -65,6 +65,8 @@ public:
         return std::move(decoded).error().while_doing("its event would not decode");
     }
 
+    bool omits_length() const override { return lacks_length(*root_); }
+
     Result<Decoder> key_decoder() const override { return decoder_in(*this, avro::Style::kUnnamed); }
 
     bool may_take_member(std::string_view key) const override {

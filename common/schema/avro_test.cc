@@ -50,7 +50,7 @@ struct Codec {
     }
 
     std::string text_of(const std::string& event, Dialect dialect = Dialect::kPlain, bool as_line = false) const {
-        EventDecoder decoder{reader, dialect};
+        EventDecoder decoder{reader, {dialect}};
         decoder.learn(1, source);
         std::string text;
         const Result<void> done = as_line ? decoder.decode_line(event, text) : decoder.decode(event, text);

@@ -2,11 +2,19 @@
 #include "common/schema/events.h"
 
 #include "common/base/text.h"
+#include "common/schema/scalars.h"
 
 namespace millrace::schema {
 namespace {
 
 constexpr std::string_view kWrapperKey = "value";
+
+// Returns the rest of a body that begins with the length of that rest.
+std::optional<std::string_view> after_length(std::string_view body) {
+    std::int64_t length = 0;
+    if (!take_zigzag(body, length) || length != std::ssize(body)) return std::nullopt;
+    return body;
+}
 
 }  // namespace
 
@@ -66,8 +74,8 @@ void EventDecoder::learn(SchemaId id, const Result<Source>& source) {
         for (const Source::Import& import : source->imports) weight += import.text.size();
         MR_TRY(const auto writer, Schema::parse(*source));
         const std::shared_ptr<const Schema>& shape = reader_ ? reader_ : writer;
-        MR_TRY(Decoder decoder, shape->decoder_for(*writer, dialect_));
-        return Learned{std::move(decoder), shape};
+        MR_TRY(Decoder decoder, shape->decoder_for(*writer, options_.dialect));
+        return Learned{std::move(decoder), shape, writer->omits_length()};
     };
     Result<Learned> decoder = make();
     last_ = nullptr;
@@ -81,7 +89,15 @@ Result<void> EventDecoder::decode(std::string_view event, std::string& out) {
     if (decoder == nullptr) return Error{ErrorCode::kNotFound, "the schema " + std::to_string(*id) + " is not loaded"};
     if (!*decoder) return decoder->error();
     const std::size_t before = out.size();
-    Result<void> decoded = (*decoder)->decoder(event.substr(kSchemaHeaderBytes), out);
+    std::string_view body = event.substr(kSchemaHeaderBytes);
+    if (const auto rest = (*decoder)->omits_length ? after_length(body) : std::nullopt) {
+        if (options_.strips_length) {
+            body = *rest;
+        } else {
+            ++kept_lengths_;
+        }
+    }
+    Result<void> decoded = (*decoder)->decoder(body, out);
     if (!decoded) out.resize(before);
     return decoded;
 }
@@ -89,7 +105,7 @@ Result<void> EventDecoder::decode(std::string_view event, std::string& out) {
 Result<void> EventDecoder::decode_line(std::string_view event, std::string& out) {
     const std::size_t start = out.size();
     MR_TRY_VOID(decode(event, out));
-    if (dialect_ == Dialect::kNative || out[start] == '{' || (*last_)->shape->describes_members()) return ok();
+    if (options_.dialect == Dialect::kNative || out[start] == '{' || (*last_)->shape->describes_members()) return ok();
     const std::string opening = "{\"" + std::string{kWrapperKey} + "\":";
     if (const Schema& shape = *(*last_)->shape; shape.may_take_member(kWrapperKey)) {
         const Result<Json> wrapper = Json::parse(opening + out.substr(start) + '}');

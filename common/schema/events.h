@@ -45,14 +45,23 @@ private:
     Dialect dialect_;
 };
 
+struct DecodeOptions {
+    Dialect dialect = Dialect::kPlain;
+    // 0.4.0 put a length before each value of the Avro schema "bytes". A later value may begin with the same bytes, so
+    // only the user can say that they are no part of it.
+    bool strips_length = false;
+
+    auto operator<=>(const DecodeOptions&) const = default;
+};
+
 // Remembers the schemas that were used last. For each event:
 //   if (auto id = decoder.missing(event)) decoder.learn(*id, <the registry's answer>);
 //   decoder.decode(event, out);
 class EventDecoder {
 public:
     // With a `reader`, all values get its fields. Without one, each has those of its own schema.
-    explicit EventDecoder(std::shared_ptr<const Schema> reader = nullptr, Dialect dialect = Dialect::kPlain)
-        : reader_{std::move(reader)}, dialect_{dialect} {}
+    explicit EventDecoder(std::shared_ptr<const Schema> reader = nullptr, DecodeOptions options = {})
+        : reader_{std::move(reader)}, options_{options} {}
 
     std::optional<SchemaId> missing(std::string_view event);
     // An error becomes the answer for all events with this id, so do not pass one that a retry could cure.
@@ -62,6 +71,8 @@ public:
     // Like decode(), for programs that want an object in each line. In the plain dialect, any other value becomes
     // {"value": ...}, unless the schema also has such an object.
     Result<void> decode_line(std::string_view event, std::string& out);
+    // How many events so far would have had another value with `strips_length`.
+    std::uint64_t kept_lengths() const { return kept_lengths_; }
 
 private:
     // Counts bytes of source text. A parsed schema takes up to a hundred times as much.
@@ -70,11 +81,13 @@ private:
     struct Learned {
         Decoder decoder;
         std::shared_ptr<const Schema> shape;  // the schema whose fields the values get
+        bool omits_length = false;
     };
     const Result<Learned>* find(SchemaId id);
 
     const std::shared_ptr<const Schema> reader_;
-    const Dialect dialect_;
+    const DecodeOptions options_;
+    std::uint64_t kept_lengths_ = 0;
     Recent<SchemaId, Result<Learned>> decoders_{kKeptBytes};
     // Most events have the same schema as the one before.
     SchemaId last_id_ = 0;

@@ -80,6 +80,8 @@ public:
     virtual bool may_take_member(std::string_view /*key*/) const { return true; }
     // Whether the schema has rules for an event's members, so that an object that breaks them is no wrapper.
     virtual bool describes_members() const { return false; }
+    // Whether a body is the value's bytes alone, without the length that Avro's encoding puts first.
+    virtual bool omits_length() const { return false; }
     // Like decoder_for(*this), but prints no name of a union's branch. Lifetime: the schema outlives the decoder.
     virtual Result<Decoder> key_decoder() const { return decoder_for(*this); }
 

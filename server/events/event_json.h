@@ -10,7 +10,7 @@
 
 #include "common/base/bytes.h"
 #include "common/model/segment_name.h"
-#include "common/schema/schema.h"
+#include "common/schema/events.h"
 #include "server/events/field_filter.h"
 
 namespace millrace::server::events {
@@ -41,7 +41,7 @@ struct EventView {
     std::size_t bytes_max = kBytesMax;
     bool decodes = false;
     std::string contains{};
-    schema::Dialect dialect = schema::Dialect::kPlain;
+    schema::DecodeOptions decoding{};
     std::optional<FieldFilter> where{};
     std::string key{};
 

@@ -42,7 +42,7 @@ struct Session {
     Appender appender{client};
     Tails tails{client};
     // Take `decoding` first. A decoder is replaced now and then, because it remembers that a schema was missing.
-    std::map<schema::Dialect, std::shared_ptr<schema::EventDecoder>> decoders;
+    std::map<schema::DecodeOptions, std::shared_ptr<schema::EventDecoder>> decoders;
     Permits decoding{1};
     Permits parsing{2};  // so that its batches do not fill the queue that all sessions share
     Gate users;

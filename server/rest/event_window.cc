@@ -114,8 +114,8 @@ WindowEvents events_in(const EventWindow& window, const EventChoice& choice, Dec
     return found;
 }
 
-Task<Result<void>> decode_window_events(Call& call, std::vector<Json>& events) {
-    schema::EventDecoder decoder;
+Task<Result<void>> decode_window_events(Call& call, schema::DecodeOptions options, std::vector<Json>& events) {
+    schema::EventDecoder decoder{nullptr, options};
     for (Json& event : events) {
         if (!event.contains("whole")) continue;
         const std::string whole = event["whole"].get<std::string>();

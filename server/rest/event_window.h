@@ -36,6 +36,8 @@ struct EventWindow {
 
 // Lets a filter see the decoded text of events.
 struct DecodingFilter {
+    explicit DecodingFilter(schema::DecodeOptions options) : decoder{nullptr, options} {}
+
     // The ids that the caller may read. Many other binary events begin like one with a schema.
     std::set<schema::SchemaId> ids;
     schema::EventDecoder decoder;
@@ -46,6 +48,7 @@ struct EventChoice {
     std::size_t shown_bytes = 0;
     bool decodes = false;
     std::string contains{};
+    schema::DecodeOptions decoding{};
     std::optional<events::FieldFilter> where{};
     std::optional<SegmentId> segment{};
     std::string key{};
@@ -65,7 +68,7 @@ std::vector<std::size_t> starts_in(const EventWindow& window);
 // `filter` may be null. With one, the search also stops after a limited amount of decoding.
 WindowEvents events_in(const EventWindow& window, const EventChoice& choice, DecodingFilter* filter);
 // Completes the events of a choice that decodes.
-Task<Result<void>> decode_window_events(Call& call, std::vector<Json>& events);
+Task<Result<void>> decode_window_events(Call& call, schema::DecodeOptions options, std::vector<Json>& events);
 
 // A truncation can remove a segment or its bytes at any time.
 inline bool is_truncated_away(const Error& error) {

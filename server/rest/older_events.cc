@@ -80,7 +80,7 @@ public:
             }
             enqueue(cursor);
         }
-        co_return co_await decode_window_events(call_, events_);
+        co_return co_await decode_window_events(call_, choice_.decoding, events_);
     }
 
     Answer reply() {
@@ -168,7 +168,7 @@ private:
         records::SchemaRequest request;
         request.set_action(records::SchemaRequest::LIST_SCHEMAS);
         MR_CO_TRY(const records::SchemaReply reply, co_await ask_registry(call_, std::move(request)));
-        if (!reply.versions().empty()) filter_ = std::make_unique<DecodingFilter>();
+        if (!reply.versions().empty()) filter_ = std::make_unique<DecodingFilter>(choice_.decoding);
         for (const records::SchemaReply::Version& version : reply.versions()) filter_->ids.insert(version.id());
         co_return ok();
     }
@@ -253,8 +253,12 @@ Result<EventChoice> event_choice(const Call& call, std::string contains) {
     MR_TRY(const std::int64_t limit, call.number("limit", 1, 100, 20));
     MR_TRY(const std::int64_t shown_bytes, call.number("max_bytes", 0, 65'536, 4096));
     MR_TRY(const bool decodes, flag_in(call, "decode"));
-    return EventChoice{static_cast<std::size_t>(limit), static_cast<std::size_t>(shown_bytes), decodes,
-                       std::move(contains)};
+    MR_TRY(const bool strips_length, strips_length_in(call, decodes));
+    return EventChoice{static_cast<std::size_t>(limit),
+                       static_cast<std::size_t>(shown_bytes),
+                       decodes,
+                       std::move(contains),
+                       {.strips_length = strips_length}};
 }
 
 }  // namespace

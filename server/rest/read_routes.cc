@@ -46,13 +46,14 @@ Result<EventView> view_of(const Call& call) {
     MR_TRY(const std::int64_t bytes_max, call.number("max_bytes", 0, EventView::kBytesMax, EventView::kBytesMax));
     MR_TRY(const bool decodes, flag_in(call, "decode"));
     MR_TRY(const schema::Dialect dialect, dialect_in(call, decodes, "decode=true"));
+    MR_TRY(const bool strips_length, strips_length_in(call, decodes));
     MR_TRY(auto where, events::FieldFilter::parse(call.text("where")));
     MR_TRY(std::string key, key_in(call));
     return EventView{std::array{kText, kJson, kBase64}.at(format),
                      static_cast<std::size_t>(bytes_max),
                      decodes,
                      call.text("contains"),
-                     dialect,
+                     {dialect, strips_length},
                      std::move(where),
                      std::move(key)};
 }
@@ -106,9 +107,9 @@ Task<Result<std::string>> shown(Call& call, const EventView& view, const StoredE
     } else if (view.decodes_this(event)) {
         events::Session& session = call.transfer->lease.session;
         const Permits::Permit turn = co_await session.decoding.take();
-        std::shared_ptr<schema::EventDecoder> decoder = session.decoders[view.dialect];
+        std::shared_ptr<schema::EventDecoder> decoder = session.decoders[view.decoding];
         if (!decoder)
-            session.decoders[view.dialect] = decoder = std::make_shared<schema::EventDecoder>(nullptr, view.dialect);
+            session.decoders[view.decoding] = decoder = std::make_shared<schema::EventDecoder>(nullptr, view.decoding);
         MR_CO_TRY(decoded, co_await decode_event(call, *decoder, as_text(event.data)));
     }
     const auto show = [&] { return view.show(event, decoded.json, decoded.fault); };
@@ -425,7 +426,7 @@ private:
 Answer read_page(Call& call) {
     MR_CO_TRY_VOID(check_transfer(call, Permission::kRead,
                                   {"from", "limit", "format", "decode", "dialect", "max_bytes", "contains", "where",
-                                   "segment", "key", "key_base64"}));
+                                   "segment", "key", "key_base64", "strip_length"}));
     MR_CO_TRY(const EventView view, view_of(call));
     MR_CO_TRY(const std::int64_t limit, call.number("limit", 1, 10'000, 100));
     MR_CO_TRY(Start start, start_of(call, "head"));
@@ -436,7 +437,7 @@ Answer read_page(Call& call) {
 Answer follow_stream(Call& call) {
     MR_CO_TRY_VOID(check_transfer(call, Permission::kRead,
                                   {"from", "batch", "format", "decode", "dialect", "max_bytes", "contains", "where",
-                                   "access_token", "key", "key_base64"}));
+                                   "access_token", "key", "key_base64", "strip_length"}));
     MR_CO_TRY(EventView view, view_of(call));
     MR_CO_TRY(const bool batches, flag_in(call, "batch"));
     Start start{std::exchange(call.transfer->last_event_id, {}), ""};

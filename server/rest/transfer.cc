@@ -62,6 +62,12 @@ Result<schema::Dialect> dialect_in(const Call& call, bool applies, const std::st
     return index == 0 ? schema::Dialect::kPlain : schema::Dialect::kNative;
 }
 
+Result<bool> strips_length_in(const Call& call, bool decodes) {
+    MR_TRY(const bool strips, flag_in(call, "strip_length"));
+    if (strips && !decodes) return bad_input("strip_length has no effect without decode=true");
+    return strips;
+}
+
 HttpResponse keep_event_source_trying(HttpResponse response, const std::string& last_event_id) {
     if (response.status != 429 && response.status < 500) return response;
     return {.content_type = std::string{kEventStreamType},

@@ -45,6 +45,8 @@ Result<std::optional<SegmentId>> segment_in(const Call& call);
 Result<std::string> key_in(const Call& call);
 // `applies`: the request encodes or decodes, which the parameter `needs` asks for.
 Result<schema::Dialect> dialect_in(const Call& call, bool applies, const std::string& needs);
+// The parameter `strip_length`, which only a request that decodes may have.
+Result<bool> strips_length_in(const Call& call, bool decodes);
 
 // An EventSource gives up for good at any status but 200. So this turns a refusal that will pass into a short stream.
 HttpResponse keep_event_source_trying(HttpResponse response, const std::string& last_event_id);

@@ -13,10 +13,11 @@
 namespace millrace::server::rest {
 
 Answer get_event(Call& call) {
-    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead, {"segment", "offset", "decode"}));
+    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead, {"segment", "offset", "decode", "strip_length"}));
     MR_CO_TRY(const std::int64_t id, call.number("segment", 0, kAnyNumber, std::nullopt));
     MR_CO_TRY(const std::int64_t offset, call.number("offset", 0, kAnyNumber, std::nullopt));
     MR_CO_TRY(const bool decodes, flag_in(call, "decode"));
+    MR_CO_TRY(const bool strips_length, strips_length_in(call, decodes));
     const StreamName stream = call.stream();
     const SegmentId segment{id};
     const Error none{ErrorCode::kNotFound, "no event begins at offset " + std::to_string(offset) + " of segment " +
@@ -50,7 +51,7 @@ Answer get_event(Call& call) {
     }
     if (!decodes) co_return HttpResponse{.content_type = "application/octet-stream", .body = std::move(event)};
     if (!schema::schema_id_of(event)) co_return error_reply(422, "the event names no schema");
-    schema::EventDecoder decoder;
+    schema::EventDecoder decoder{nullptr, {.strips_length = strips_length}};
     MR_CO_TRY(DecodedEvent decoded, co_await decode_event(call, decoder, event));
     if (!decoded.fault.empty()) co_return error_reply(422, "the event does not decode: " + decoded.fault);
     co_return json_text_reply(std::move(decoded.json));

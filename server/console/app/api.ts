@@ -347,8 +347,15 @@ export const api = {
     const at = events.map((event) => `${event.segment}:${event.offset}`).join();
     return (await get<{ times_ms: (number | null)[] }>(`${own(name)}/event-times`, { at })).times_ms;
   },
-  wholeEvent: (name: StreamName, { segment, offset }: StoredEvent, decoded: boolean) =>
-    download(withQuery(`${own(name)}/event`, { segment, offset, decode: String(decoded) })),
+  wholeEvent: (name: StreamName, { segment, offset }: StoredEvent, decoded: boolean, stripsLength: boolean) =>
+    download(
+      withQuery(`${own(name)}/event`, {
+        segment,
+        offset,
+        decode: String(decoded),
+        strip_length: String(decoded && stripsLength),
+      }),
+    ),
   tags: async (name: StreamName) => (await get<{ tags: string[] }>(pravega(name))).tags,
   group: (name: GroupName) =>
     get<{ time_ms: number; group: Group; segments: SegmentLag[]; recent: PastLag[] }>(ofGroup(name), {

@@ -20,8 +20,8 @@ export interface EventList {
 export const keyOfEvent = (event: StoredEvent) => `${event.segment} ${event.offset}`;
 export const listFrom = (next: string): EventList => ({ events: [], next, isComplete: false });
 
-/** The parameters that choose events. An empty one chooses all. */
-export type Filter = Record<"contains" | "where" | "key" | "key_base64" | "segment", string>;
+/** The parameters that choose and decode events. An empty one chooses all. */
+export type Filter = Record<"contains" | "where" | "key" | "key_base64" | "segment" | "strip_length", string>;
 
 export class EventLoader {
   constructor(

@@ -56,6 +56,10 @@ export function eventsPanel(
   const keyHint = h("p", { class: "hint" }, "A routing key chooses the segment, but only a topic stores it.");
   const searches = () => filter.value !== "" || key.value !== "" || where.value.trim() !== "";
   const follow = h("input", { type: "checkbox", name: "follow", checked: true });
+  const strip = h("input", { type: "checkbox", name: "strip_length", checked: remembered("strip_length") === "true" });
+  const stripChoice = h("label", { class: "choice" }, strip, "Strip length");
+  stripChoice.title = 'Millrace 0.4.0 put a length before each value of the Avro schema "bytes"';
+  stripChoice.hidden = !strip.checked;
   // The address has an instant, so that it means the same in every zone.
   time.value = dateTime(Date.parse(remembered("time")) || Date.now() - 300_000).replace(" ", "T");
   filter.value = remembered("contains");
@@ -96,7 +100,7 @@ export function eventsPanel(
 
   const sourceOf = (event: StoredEvent) => ({
     fileName: `${name.scope}-${name.stream}-${segmentName(event.segment)}-${event.offset}`,
-    load: (decoded: boolean) => api.wholeEvent(name, event, decoded),
+    load: (decoded: boolean) => api.wholeEvent(name, event, decoded, strip.checked),
   });
 
   function mark(event: StoredEvent): HTMLElement | false {
@@ -122,6 +126,7 @@ export function eventsPanel(
   function show(): void {
     const { events, next, skipped = 0 } = list;
     keyHint.hidden = isTopic() || events.some((event) => event.timestamp !== undefined);
+    if (events.some(mayBeBytes)) stripChoice.hidden = false;
     key.hidden = !keyHint.hidden && key.value === "";
     render(
       content,
@@ -151,6 +156,7 @@ export function eventsPanel(
       where: where.value.trim(),
       ...keyFilter(key.value),
       segment: segment.value,
+      strip_length: String(strip.checked),
     });
     poll(own.signal, {
       get everyMs() {
@@ -185,6 +191,7 @@ export function eventsPanel(
     remember("contains", filter.value);
     remember("where", where.value);
     remember("key", key.value);
+    remember("strip_length", strip.checked ? "true" : "");
     payloads.closeAll();
     list = firstList();
     show();
@@ -193,6 +200,7 @@ export function eventsPanel(
 
   let typing: number | undefined;
   segment.changed = () => go([]);
+  strip.onchange = () => go(trail);
   filter.oninput =
     where.oninput =
     key.oninput =
@@ -229,6 +237,7 @@ export function eventsPanel(
     filter,
     where,
     payloads.format.element,
+    stripChoice,
     h("label", { class: "choice" }, follow, "Follow"),
   ];
   return h(
@@ -244,6 +253,11 @@ export function eventsPanel(
     content,
     keyHint,
   );
+}
+
+/** Bytes decode to a JSON string. The list does not decode a large event. */
+function mayBeBytes(event: StoredEvent): boolean {
+  return event.schema_id !== undefined && (event.decoded?.startsWith('"') ?? true);
 }
 
 function stamp(ms: number): HTMLElement {

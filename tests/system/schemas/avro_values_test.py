@@ -4,6 +4,8 @@
 Run it with build/schemas/bin/python.
 """
 
+import base64
+import contextlib
 import decimal
 import io
 import json
@@ -19,6 +21,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 
 from lib import tiers
 from lib.avro_maker import LOGICAL, PRIMITIVES, Maker, kind_of, row_of
+from lib.http_events import Stream
 from lib.schemas import SchemaTest, header_of, record
 
 NATIVE = ("--json-dialect", "native")
@@ -102,6 +105,39 @@ class OracleTest(SchemaTest):
         self.assertEqual(self.decoded(), [{"value": "aGVsbG8="}, {"value": "BGFi"}])
         self.write_values(self.decoded())
         self.assertEqual([AvroDeserializer(client)(event, context) for event in self.events()], 2 * values)
+
+    def test_an_option_reads_bytes_that_have_their_length(self):
+        """0.4.0 wrote Avro's own encoding. The last two events are newer, and do not begin with their length."""
+        older, newer = [b"", b"hello", b"\x04ab", b"x" * 63, b"y" * 64, b"z" * 300], [b"", b"\x04abc"]
+        bodies = [io.BytesIO() for _ in older]
+        for body, value in zip(bodies, older, strict=True):
+            fastavro.schemaless_writer(body, "bytes", value)
+        stored = [body.getvalue() for body in bodies] + newer
+        header = header_of(self.register({"type": "bytes"})["id"])
+        self.write_events([header + body for body in stored])
+        stream = Stream(self.rest, "t", scope="s")
+        for strips, values in ((False, stored), (True, older + newer)):
+            wanted = [base64.b64encode(value).decode() for value in values]
+            for how in ((), ("--schema-version", "1"), ("--group", str(strips))):
+                done = self.done(self.cli("read", "s/t", "--decode", *how, *["--strip-length"] * strips))
+                self.assertEqual([json.loads(line)["value"] for line in done.out.splitlines()], wanted)
+                self.assertEqual("its own length in 6 events" in done.err, not strips, done.err)
+            query = {"decode": "true", "strip_length": strips}
+            lists = [stream.events(**query)]
+            lists += [stream(name, **query)["events"][::-1] for name in ("getOlderEvents", "getNewestEvents")]
+            with contextlib.closing(stream.follow(**query, **{"from": "head"})) as follower:
+                lists.append([follower.event() for _ in wanted])
+            for events in lists:
+                self.assertEqual([json.loads(event["decoded"]) for event in events], wanted)
+            (found,) = stream("getOlderEvents", contains=wanted[1], **query)["events"]
+            self.assertEqual(stream("getEvent", segment=found["segment"], offset=found["offset"], **query), wanted[1])
+        self.refused(self.cli("read", "s/t", "--strip-length"), 2, "--decode")
+        stream.page(status=400, strip_length="true")
+
+    def test_that_option_leaves_the_length_of_other_schemas(self):
+        self.register({"type": "string"})
+        self.write_values(["hello"])
+        self.assertEqual(self.decoded("--strip-length"), [{"value": "hello"}])
 
 
 def logical(base, name, **others):

@@ -455,6 +455,18 @@ class ConsoleTest(InBrowser, ShellTest):
             config = field(1, field(1, "s") + field(2, name)) + field(2, field(4, segments))
             self.assertEqual(calls.call("createStream", config).status, OK)
 
+    @tiers.second
+    def test_a_switch_strips_the_length_of_bytes(self):
+        self.lines("schema", "register", "s/t", "-", "--type", "avro", stdin=b'"bytes"')
+        self.lines("write", "s/t", "--schema", stdin=b'"BGFi"')
+        self.visit("console/#/streams/s/t?tab=events")
+        self.see_lines(['"BGFi"'])
+        browser.find("//input[@name='strip_length']").click()
+        self.see_lines(['"YWI="'])
+        browser.fill(start="Oldest")
+        browser.driver.refresh()
+        self.see_lines(['"YWI="'])
+
     def test_schemas_decode_events_and_stay_text(self):
         self.visit("console/#/streams/s/t?tab=schema")
         browser.see("No schema")
