@@ -131,8 +131,7 @@ Result<std::unique_ptr<Client>> connect(const CommandLine& line) { return Client
 Result<StreamName> parse_stream_name(const CommandLine& line, const std::string& text) {
     Result<StreamName> name = StreamName::parse(text);
     const std::size_t slash = text.find('/');
-    // A leading '_' marks the system's own streams.
-    if (name || slash == std::string::npos || text[slash + 1] == '_') return name;
+    if (name || slash == std::string::npos) return name;
     const std::string topic = text.substr(slash + 1);
     Result<StreamName> stream = StreamName::parse(text.substr(0, slash + 1) + stream_of_topic(topic));
     if (!stream) return name;

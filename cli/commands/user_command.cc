@@ -30,11 +30,15 @@ struct UserArguments {
 };
 using UserAction = int (*)(const CommandLine&, const UserArguments&);
 
-Result<std::vector<auth::Role>> roles_of(const UserArguments& arguments) {
+// An older file may have rules that can match nothing, and `revoke` must be able to name them.
+Result<std::vector<auth::Role>> roles_of(const UserArguments& arguments, bool granting) {
     std::vector<auth::Role> roles;
-    const auto add = [&roles](const char* flag, const std::vector<std::string>& values, auto make) -> Result<void> {
+    const auto add = [&](const char* flag, const std::vector<std::string>& values, auto make) -> Result<void> {
         for (const std::string& value : values) {
             Result<auth::Role> role = make(value);
+            if (role && granting) {
+                if (const Result<void> matches = auth::check_can_match(role->main); !matches) role = matches.error();
+            }
             if (!role) return std::move(role).error().while_doing(std::string{flag} + " '" + value + "'");
             roles.push_back(std::move(*role));
         }
@@ -120,7 +124,7 @@ void remark_if_no_administrator(const CommandLine& line, const auth::Users& user
 }
 
 int add_user(const CommandLine& line, const UserArguments& arguments) {
-    const auto roles = roles_of(arguments);
+    const auto roles = roles_of(arguments, true);
     if (!roles) return fail_usage(line, roles.error());
     // A new file in a secrets directory would keep the server from making its administrator there.
     const bool may_create = !arguments.place.users_file->text.empty();
@@ -201,7 +205,7 @@ int list_users(const CommandLine& line, const UserArguments& arguments) {
 }
 
 int change_user_rules(const CommandLine& line, const UserArguments& arguments, bool granting) {
-    const auto roles = roles_of(arguments);
+    const auto roles = roles_of(arguments, granting);
     if (!roles) return fail_usage(line, roles.error());
     if (roles->empty())
         return fail_usage(line, {ErrorCode::kInvalidArgument,
@@ -221,7 +225,7 @@ int change_user_rules(const CommandLine& line, const UserArguments& arguments, b
     const auth::User& user = *after->find(*arguments.name);
     if (!granting) {
         for (const auth::Role& role : *roles) {
-            const Permission left = auth::permission_on(user.rules, role.main.pattern);
+            const Permission left = auth::permission_on(user.rules, role.main.as_resource());
             if (role.main.permission != Permission::kNone && left >= role.main.permission)
                 remark(line, "another rule still gives " + std::string{auth::permission_name(left)} + " on " +
                                  role.main.pattern);

@@ -55,6 +55,64 @@ TEST(Rules, DotOpensNoOtherScopeButStillRestricts) {
     EXPECT_EQ(under("prn::/scope:a.*,NONE;prn::*,READ", scope_resource("ab")), kNone);
 }
 
+TEST(Rules, NameATopicAsItsUsersDo) {
+    const std::string topic = stream_resource("k", "pay.roll");
+    for (const std::string pattern : {"prn::/scope:k/stream:pay_roll", "prn::/scope:*/stream:pay_*", "prn::*_roll"}) {
+        EXPECT_EQ(under(pattern + ",NONE;prn::*,READ", topic), kNone) << pattern;
+        EXPECT_EQ(under(pattern + ",READ", topic), kRead) << pattern;
+        for (const std::string& other : {stream_resource("k", "pay-roll"), scope_resource("pay.roll"),
+                                         reader_group_resource("k", "pay.roll"), table_resource("k", "pay.roll")})
+            EXPECT_EQ(under(pattern + ",READ", other), kNone) << pattern << " " << other;
+    }
+    EXPECT_EQ(under("prn::/scope:k/stream:_*,READ", stream_resource("k", ".schemas")), kRead);
+    EXPECT_EQ(under("prn::/scope:k/stream:_*,READ", topic), kNone);
+}
+
+TEST(Rules, NameAKafkaGroupAsItsUsersDo) {
+    for (const std::string id : {"a:b/5%", "a%3Ab%2F5%25", "a%3ab%2f5%25", "a:*", "a%*"})
+        EXPECT_EQ(under(reader_group_resource("k", id) + ",READ", reader_group_resource("k", "a%3ab%2f5%25")), kRead)
+            << id;
+    EXPECT_EQ(under("prn::/scope:*/stream:x,READ", reader_group_resource("k", "g%2fstream%3ax")), kNone);
+}
+
+TEST(Rules, ThatCanMatchNothingLoadWithAWarning) {
+    const auto warnings = [](const std::string& pattern) {
+        return Users::parse("u::prn::" + pattern + ",NONE").value().warnings().size();
+    };
+    for (const char* live : {"*", "/", "/*", "*a_b", "/scope:a", "/scope:a/.*", "/scope:_system/*", "/scope:a*b/str*",
+                             "/scope:a/stream:_b_c", "/scope:a/reader-group:b:c@d", "/scope:a/key-value-table:b_c"})
+        EXPECT_EQ(warnings(live), 0U) << live;
+    for (const char* dead :
+         {"", "scope:a", "/scope:", "/scope:a/", "/Scope:a", "/scope:a_b/*", "/stream:x", "/scope:a/x",
+          "/scope:a/topic:x", "*/topic:*", "/scope:a/group:*", "/scope:a/stream:", "/scope:a/stream:x/*",
+          "/scope:a/stream:x@y", "/scope:a/stream:_RGg", "/scope:a/stream:_MARKx", "/scope:a/stream:t_kvtable"})
+        EXPECT_EQ(warnings(dead), 1U) << dead;
+}
+
+TEST(Rules, SayHowTheirEffectHasChanged) {
+    const auto change = [](const std::string& inside) {
+        const Rules rules = rules_of("prn::/scope:" + inside + ";prn::/scope:k,READ");
+        return changed_effect(rules.front(), rules);
+    };
+    EXPECT_THAT(change("k/stream:a_b,READ"), HasSubstr("topics of this name"));
+    EXPECT_THAT(change("k/*_b,NONE"), HasSubstr("topics of this name"));
+    EXPECT_THAT(change("k/reader-group:a:b,NONE"), HasSubstr("Kafka groups"));
+    EXPECT_THAT(change("k/stream:a.b,NONE"), HasSubstr("schemas"));
+    EXPECT_THAT(change("*/stream:a*,NONE"), HasSubstr("schemas"));
+    for (const char* same : {"k/*,READ", "k/stream:ab,NONE", "other/stream:a.b,NONE", "k/reader-group:a_b%2f,NONE",
+                             "_schemaregistry,READ_UPDATE", "_schemaregistry/*,READ_UPDATE"})
+        EXPECT_EQ(change(same), "") << same;
+}
+
+TEST(Roles, TakeBothSpellingsOfATopicForOneName) {
+    Rules rules = rules_of("prn::/scope:k/stream:a.b,READ");
+    grant(rules, Role::on_streams("k/a_b", kReadUpdate).value());
+    EXPECT_EQ(permission_on(rules, stream_resource("k", "a.b")), kReadUpdate);
+    rules = rules_of("prn::/scope:k/*,READ;prn::/scope:k/stream:a_*x,NONE");
+    grant(rules, Role::on_streams("k/a.b*", kReadUpdate).value());
+    EXPECT_EQ(permission_on(rules, stream_resource("k", "a.bx")), kNone);
+}
+
 TEST(Rules, ManyStarsEnd) {
     std::string pattern = "prn::";
     for (int i = 0; i < 200; ++i) pattern += "*a";

@@ -14,19 +14,23 @@ Result<void> check_name_pattern(std::string_view what, std::string_view pattern)
     if (what == "scope" && pattern == kRegistryScope) return ok();
     std::string name{pattern};
     std::ranges::replace(name, '*', 'x');
+    if (what == "stream") std::ranges::replace(name, '_', '.');  // it may be a topic
     return check_user_name(what, name);
 }
 
 // Whether `wide` matches every resource that `narrow` matches.
 bool covers(const Rule& wide, const Rule& narrow) {
-    return permission_on({Rule{wide.pattern, Permission::kRead}}, narrow.pattern) == Permission::kRead;
+    return permission_on({Rule{wide.pattern, Permission::kRead}}, narrow.as_resource()) == Permission::kRead;
 }
 
 // Whether some resource matches both rules.
 bool overlap(const Rule& one, const Rule& other) {
     if (covers(one, other) || covers(other, one)) return true;
-    const std::string_view a = one.pattern;
-    const std::string_view b = other.pattern;
+    std::string a = one.as_resource();
+    std::string b = other.as_resource();
+    // Behind a star, any part of a pattern may name a topic.
+    std::ranges::replace(a, '_', '.');
+    std::ranges::replace(b, '_', '.');
     if (a.find('*') == a.npos || b.find('*') == b.npos) return false;
     // The stars can absorb everything else, so only the text before the first and after the last one must agree.
     const std::size_t head = std::min(a.find('*'), b.find('*'));
@@ -40,7 +44,8 @@ void insert_rule(Rules& rules, const Rule& rule) {
         rules.insert(rules.begin(), rule);
         return;
     }
-    if (std::ranges::find(rules, rule) != rules.end() && permission_on(rules, rule.pattern) >= rule.permission) return;
+    if (std::ranges::find(rules, rule) != rules.end() && permission_on(rules, rule.as_resource()) >= rule.permission)
+        return;
     std::erase(rules, rule);
     const auto is_weaker = [&rule](const Rule& other) { return other.permission < rule.permission; };
     const auto hiding =

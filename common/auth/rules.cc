@@ -2,6 +2,8 @@
 #include "common/auth/rules.h"
 
 #include <algorithm>
+#include <bit>
+#include <cctype>
 
 #include "common/auth/text.h"
 #include "common/base/text.h"
@@ -10,6 +12,30 @@ namespace millrace::auth {
 namespace {
 
 constexpr std::size_t kMaxPatternBytes = 1024;
+constexpr std::string_view kBeforeStream = "/stream:";
+constexpr std::string_view kBeforeGroup = "/reader-group:";
+
+// Returns the place behind `label`, or the end of the text.
+std::size_t name_start(std::string_view text, std::string_view label) {
+    const std::size_t at = text.find(label);
+    return at == std::string_view::npos ? text.size() : at + label.size();
+}
+
+// A resource has escapes in the id of a Kafka group, so that the id cannot imitate another resource.
+std::string with_escaped_group(std::string_view pattern) {
+    std::string escaped{pattern.substr(0, name_start(pattern, kBeforeGroup))};
+    const auto is_hex = [pattern](std::size_t at) { return at < pattern.size() && std::isxdigit(pattern[at]) != 0; };
+    for (std::size_t at = escaped.size(); at < pattern.size(); ++at) {
+        const char c = pattern[at];
+        if (c == '%' && is_hex(at + 1) && is_hex(at + 2)) {
+            for (const char part : pattern.substr(at, 3)) escaped += static_cast<char>(std::tolower(part));
+            at += 2;
+        } else {
+            escaped += c == '/' ? "%2f" : c == ':' ? "%3a" : c == '%' ? "%25" : pattern.substr(at, 1);
+        }
+    }
+    return escaped;
+}
 
 // Pravega reads a pattern as a regular expression, so there a dot matches any character.
 enum class Dots : std::uint8_t { kLiteral, kAnyCharacter };
@@ -27,11 +53,15 @@ bool pattern_matches(std::string_view pattern, std::string_view resource, Dots d
     std::size_t r = 0;
     std::size_t after_star = std::string_view::npos;
     std::size_t star_reaches = 0;
+    // A topic's stream has '.' for each '_' of the topic's name.
+    const auto spells_topic = [&] {
+        return pattern[p] == '_' && resource[r] == '.' && r >= name_start(resource, kBeforeStream);
+    };
     while (r < resource.size()) {
         if (p < pattern.size() && pattern[p] == '*') {
             after_star = ++p;
             star_reaches = r;
-        } else if (p < pattern.size() && character_matches(pattern, p, resource[r], dots)) {
+        } else if (p < pattern.size() && (character_matches(pattern, p, resource[r], dots) || spells_topic())) {
             ++p;
             ++r;
         } else if (after_star != std::string_view::npos) {
@@ -44,10 +74,58 @@ bool pattern_matches(std::string_view pattern, std::string_view resource, Dots d
     return pattern.find_first_not_of('*', p) == std::string_view::npos;
 }
 
-Permission first_match(const Rules& rules, std::string_view resource, Dots dots) {
-    for (const Rule& rule : rules)
-        if (pattern_matches(rule.pattern, resource, dots)) return rule.permission;
-    return Permission::kNone;
+std::optional<Permission> first_match(const Rules& rules, std::string_view resource, Dots dots) {
+    const bool has_escapes = resource.find('%') != std::string_view::npos;
+    for (const Rule& rule : rules) {
+        if (pattern_matches(rule.pattern, resource, dots) ||
+            (has_escapes && pattern_matches(with_escaped_group(rule.pattern), resource, dots)))
+            return rule.permission;
+    }
+    return std::nullopt;
+}
+
+// In the form of a resource, a capital stands for the name of a scope (S), stream (X), table (T) or group (G).
+bool fits_name(char capital, char c) {
+    if (capital == 'G') return c != '/' && c != ':';
+    return std::isalnum(c) != 0 || c == '.' || c == '-' || (c == '_' && capital != 'S') || (c == '#' && capital == 'T');
+}
+
+// Whether the pattern matches some resource of this form. REQUIRES: the form has fewer than 63 characters.
+bool fits_form(std::string_view pattern, std::string_view form, Dots dots) {
+    const std::uint64_t end = std::uint64_t{1} << form.size();
+    std::uint64_t places = 1;  // bit i: the pattern so far can stand for the first i characters of the form
+    for (std::size_t p = 0; p < pattern.size() && places != 0; ++p) {
+        if (pattern[p] == '*') {
+            places = 2 * end - (std::uint64_t{1} << std::countr_zero(places));
+            continue;
+        }
+        const auto is_in_name = [&](char wanted) { return std::isupper(wanted) != 0 && fits_name(wanted, pattern[p]); };
+        std::uint64_t next = 0;
+        for (; places != 0; places &= places - 1) {
+            const auto i = static_cast<std::size_t>(std::countr_zero(places));
+            if (i > 0 && is_in_name(form[i - 1])) next |= std::uint64_t{1} << i;
+            if (i < form.size() && (is_in_name(form[i]) || character_matches(pattern, p, form[i], dots)))
+                next |= std::uint64_t{2} << i;
+        }
+        places = next;
+    }
+    return (places & end) != 0;
+}
+
+// `inside` is the form of what follows the scope's name.
+bool fits_in_scope(const Rule& rule, std::string_view inside) {
+    const std::string pattern = with_escaped_group(rule.pattern);
+    const Dots dots = rule.permission == Permission::kNone ? Dots::kAnyCharacter : Dots::kLiteral;
+    return fits_form(pattern, scope_resource("S").append(inside), dots) ||
+           fits_form(pattern, scope_resource("_S").append(inside), dots);
+}
+
+// Whether the user may have more permission on the scope of the rule's streams than the rule gives.
+bool is_below_its_scope(const Rule& rule, const Rules& rules) {
+    const std::string scope = rule.pattern.substr(0, rule.pattern.find('/', root_resource().size()));
+    if (scope.find('*') == std::string::npos) return permission_on(rules, scope) > rule.permission;
+    return std::ranges::any_of(
+        rules, [&](const Rule& other) { return other.permission > rule.permission && fits_in_scope(other, ""); });
 }
 
 }  // namespace
@@ -86,10 +164,50 @@ Result<Rule> Rule::parse(std::string_view text) {
 
 std::string Rule::to_string() const { return pattern + "," + std::string{permission_name(permission)}; }
 
+std::string Rule::as_resource() const {
+    std::string resource = with_escaped_group(pattern);
+    std::replace(resource.begin() + static_cast<std::ptrdiff_t>(name_start(resource, kBeforeStream)), resource.end(),
+                 '_', '.');
+    return resource;
+}
+
 // With Pravega's reading alone, a rule for the scope "a.b" would open the scope "a-b". With the literal reading alone,
 // a restricting rule could cover less than it did in Pravega. The lower of both results avoids both faults.
+std::optional<Permission> stated_permission(const Rules& rules, std::string_view resource) {
+    const std::optional<Permission> wide = first_match(rules, resource, Dots::kAnyCharacter);
+    if (wide == Permission::kNone) return wide;
+    return std::min(first_match(rules, resource, Dots::kLiteral), wide);
+}
+
 Permission permission_on(const Rules& rules, std::string_view resource) {
-    return std::min(first_match(rules, resource, Dots::kLiteral), first_match(rules, resource, Dots::kAnyCharacter));
+    return stated_permission(rules, resource).value_or(Permission::kNone);
+}
+
+Result<void> check_can_match(const Rule& rule) {
+    const std::string_view stream = std::string_view{rule.pattern}.substr(name_start(rule.pattern, kBeforeStream));
+    if (stream.starts_with("_RG") || stream.starts_with("_MARK") || stream.ends_with("_kvtable")) {
+        return malformed(
+            "an internal stream follows the rule of its reader group, stream or table, so name that. For a topic of "
+            "this name, write '.' for each '_'");
+    }
+    for (const std::string_view inside : {"/stream:X", "", "/reader-group:G", "/key-value-table:T"})
+        if (fits_in_scope(rule, inside)) return ok();
+    if (pattern_matches(rule.pattern, root_resource(), Dots::kLiteral)) return ok();
+    return malformed(
+        "the pattern can match nothing. A resource is 'prn::/' or 'prn::/scope:S', which may go on with '/stream:X' "
+        "(also for a topic), '/reader-group:G' or '/key-value-table:T'. A scope's name consists of A-Z a-z 0-9 . -");
+}
+
+std::string changed_effect(const Rule& rule, const Rules& rules) {
+    if (with_escaped_group(rule.pattern) != rule.pattern && fits_in_scope(rule, "/reader-group:G"))
+        return "it also applies to the Kafka groups whose ids have these characters";
+    const std::string_view name = std::string_view{rule.pattern}.substr(rule.pattern.find_last_of("/:") + 1);
+    if (name.find_first_of("._*") == std::string_view::npos || !fits_in_scope(rule, "/stream:X")) return {};
+    if (name.find('_') != std::string_view::npos)
+        return "it also applies to the topics of this name, and to streams that have '.' for its '_'";
+    if (rule.permission != Permission::kReadUpdate && is_below_its_scope(rule, rules))
+        return "it also limits the schemas of its topics that have '_' in their names";
+    return {};
 }
 
 }  // namespace millrace::auth

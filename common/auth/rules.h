@@ -4,6 +4,7 @@
 // Values and pure functions; any thread.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -35,11 +36,20 @@ struct Rule {
     // Parses "<pattern>,<permission>". kInvalidArgument says what is wrong.
     static Result<Rule> parse(std::string_view text);
     std::string to_string() const;
+    // The pattern with its last name as resources spell it: a topic as its stream, and a group's id with escapes.
+    std::string as_resource() const;
     bool operator==(const Rule&) const = default;
 };
 using Rules = std::vector<Rule>;
 
 // Returns the permission of the first rule that matches the whole resource, or kNone.
 Permission permission_on(const Rules& rules, std::string_view resource);
+// The same, but empty if no rule matches.
+std::optional<Permission> stated_permission(const Rules& rules, std::string_view resource);
+
+// kInvalidArgument says why the rule cannot match what it names.
+Result<void> check_can_match(const Rule& rule);
+// Says what `rule`, one of a user's `rules`, covers that it did not cover up to version 0.5. Empty if nothing.
+std::string changed_effect(const Rule& rule, const Rules& rules);
 
 }  // namespace millrace::auth

@@ -41,6 +41,8 @@ Result<User> parse_user(const ContentLines& line, std::vector<std::string>& warn
         if (!rule) return std::move(rule).error().while_doing("rule " + std::to_string(number));
         if (user.rules.size() == kMaxRulesPerUser)
             return Error{ErrorCode::kTooLarge, "a user must not have more than 1,000 rules"};
+        if (const Result<void> matches = check_can_match(*rule); !matches)
+            add_warning(warnings, line.place() + ": rule " + std::to_string(number) + ": " + matches.error().detail());
         user.rules.push_back(std::move(*rule));
     }
     return user;

@@ -14,10 +14,13 @@ std::string name_in_subject(const std::string& subject) {
     return subject.substr(0, schema::stream_of_subject(stream_of_topic(subject)).size());
 }
 
-// The subjects of a topic with '_' in its name follow the rules of its stream, and those of the scope too.
+// The subjects of a topic with '_' in its name follow the rules of its stream, or else those of the scope.
 bool counts_as_scope(const Caller& caller, const std::string& scope, const std::string& name, Permission on_scope) {
-    return name.empty() ||
-           (name.find('_') != std::string::npos && caller.permission_on(Object::of_scope(scope)) >= on_scope);
+    if (name.empty()) return true;
+    if (name.find('_') == std::string::npos || caller.permission_on(Object::of_scope(scope)) < on_scope) return false;
+    const auto& user = caller.identity().user;
+    return !user || auth::stated_permission(user->rules, auth::stream_resource(scope, stream_of_topic(name)))
+                            .value_or(on_scope) >= on_scope;
 }
 
 // A name of "" stands for the scope.

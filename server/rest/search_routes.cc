@@ -64,9 +64,9 @@ Task<Result<std::vector<Name>>> with_granted(Call& call, Result<std::vector<Name
         const std::size_t at = rule.pattern.find(middle);
         if (!rule.pattern.starts_with(start) || at == std::string::npos) continue;
         const std::string scope = rule.pattern.substr(start.size(), at - start.size());
-        const std::string name = rule.pattern.substr(at + middle.size());
+        const std::string name = rule.as_resource().substr(at + middle.size());
         if (check_user_name("scope", scope) && check_user_name(kind, name) && (wanted.empty() || wanted == scope) &&
-            call.caller->may(Permission::kRead, rule.pattern) &&
+            call.caller->may(Permission::kRead, rule.as_resource()) &&
             !call.caller->may(Permission::kRead, auth::scope_resource(scope))) {
             granted.push_back({scope, name});
         }

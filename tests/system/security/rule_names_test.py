@@ -1,0 +1,81 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A rule applies to a topic by the name that Kafka's clients use."""
+
+from pathlib import Path
+
+from lib import tiers
+from lib.harness import Result, run
+from lib.kafka import KafkaCase, kcat
+from lib.secure import Secrets
+
+DENIAL = "prn::/scope:kafka/stream:pay_roll,NONE"
+MISTAKE = "prn::/scope:kafka/topic:orders,NONE"
+
+
+class RuleNamesTest(KafkaCase):
+    def setUp(self) -> None:
+        super().setUp()
+        self.secrets = Secrets(self.path("secrets"))
+
+    def user(self, *arguments: str) -> Result:
+        return run("user", *arguments, "--users-file", str(self.secrets.users))
+
+    def act(self, user: str, *arguments: str) -> Result:
+        return self.secrets.run(self.controller, *arguments, user=user)
+
+    def kcat(self, user: str, *arguments: str) -> bytes:
+        login = {"sasl.mechanism": "PLAIN", "sasl.username": user, "sasl.password": self.secrets.passwords[user]}
+        settings = {"security.protocol": "sasl_ssl", "ssl.ca.location": self.secrets.pem, **login}
+        return kcat(self.brokers, "-F", self.properties("kcat.conf", settings), *arguments)
+
+    def test_a_denial_hides_the_records_and_the_schema(self) -> None:
+        self.secrets.add_user("ann", "")
+        self.done(self.user("grant", "ann", "--rule", DENIAL, "--read", "kafka"))
+        server = self.kafka_server()
+        schema = Path(self.path("text.avsc"))
+        schema.write_text('"string"')
+        for topic in ("pay_roll", "web_orders"):
+            self.create_topic(topic, 1)
+            self.cli("write", f"kafka/{topic}", stdin=b"one\n")
+            self.cli("schema", "register", f"kafka/{topic}", schema)
+
+        self.assertEqual(self.kcat("ann", "-C", "-t", "web_orders", "-e"), b"one\n")
+        self.assertIn(b"Topic authorization failed", self.kcat("ann", "-L", "-t", "pay_roll"))
+        self.assertIn("needs READ", self.act("ann", "read", "kafka/pay.roll").err)
+        status, _ = self.secrets.get(server.http, "/v1/scopes/kafka/streams/pay.roll", self.secrets.basic("ann"))
+        self.assertEqual(status, 403)
+        self.assertIn("needs READ", self.act("ann", "schema", "show", "kafka", "--subject", "pay_roll-value").err)
+        subjects = self.done(self.act("ann", "schema", "list", "kafka")).out
+        self.assertIn(b"web_orders-value", subjects)
+        self.assertNotIn(b"pay_roll", subjects)
+
+    @tiers.second
+    def test_a_role_and_a_command_take_the_name_of_a_topic(self) -> None:
+        self.secrets.add_user("ann", "")
+        self.done(self.user("grant", "ann", "--read", "kafka/_all_schemas"))
+        self.kafka_server()
+        self.create_topic("_all_schemas", 1)
+        self.cli("write", "kafka/_all_schemas", stdin=b"one\n")
+        self.assertEqual(self.kcat("ann", "-C", "-t", "_all_schemas", "-e"), b"one\n")
+        self.assertEqual(self.done(self.act("ann", "read", "kafka/_all_schemas")).out, b"one\n")
+        self.refused(self.act("admin", "read", "kafka/_MARKx"), 2, "no topic has this name")
+
+    @tiers.second
+    def test_an_old_file_loads_and_the_log_names_each_changed_rule(self) -> None:
+        # More than the log's rate limit lets through.
+        changed = [f"prn::/scope:kafka/stream:topic_{number},READ" for number in range(300)]
+        self.secrets.add_user("ann", ";".join([MISTAKE, "prn::/scope:kafka/stream:plain,READ", *changed]))
+        server = self.kafka_server()
+        self.assertEqual(server.terminate(), 0)
+        log = Path(server.log_path).read_text()
+        self.assertEqual([rule for rule in changed if rule not in log], [])
+        self.assertEqual(log.count("a rule covers more"), len(changed))
+        self.assertIn("rule 1: the pattern can match nothing", log)
+
+        self.done(self.user("revoke", "ann", "--rule", MISTAKE))
+        self.refused(self.user("grant", "ann", "--rule", MISTAKE), 2, "can match nothing")
+        self.refused(self.user("add", "bob", "--no-password", "--rule", MISTAKE), 2, "can match nothing")
+
+
+if __name__ == "__main__":
+    tiers.main()
