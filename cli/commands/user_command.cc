@@ -10,6 +10,7 @@
 #include "cli/render/text_table.h"
 #include "cli/settings_options.h"
 #include "common/auth/roles.h"
+#include "common/base/text.h"
 #include "server/frontend/json_text.h"
 #include "server/settings/users_file_settings.h"
 
@@ -24,6 +25,7 @@ struct UserArguments {
     std::optional<std::string> password_file;
     bool generate = false;
     bool no_password = false;
+    std::vector<std::string> logins;
 
     std::vector<std::string> read, write, read_table, write_table, rules;
     bool admin = false;
@@ -57,6 +59,21 @@ Result<std::vector<auth::Role>> roles_of(const UserArguments& arguments, bool gr
     }));
     if (arguments.admin) roles.push_back(Role::administrator());
     return roles;
+}
+
+Result<std::optional<auth::LoginMethods>> logins_of(const UserArguments& arguments) {
+    std::optional<auth::LoginMethods> methods;
+    for (const std::string& name : arguments.logins) {
+        Result<auth::LoginMethod> method = auth::parse_login_method(name);
+        if (!method) return std::move(method).error().while_doing("--login '" + name + "'");
+        (methods ? *methods : methods.emplace()).insert(*method);
+    }
+    return methods;
+}
+
+std::string logins_as_text(const auth::User& user) {
+    const auth::LoginMethods usable = user.usable_logins();
+    return usable.empty() ? "none" : join(auth::login_method_names(usable), ",");
 }
 
 struct NewPassword {
@@ -95,7 +112,10 @@ Result<auth::Users> change_user(const UserArguments& arguments,
 nlohmann::ordered_json user_as_json(const auth::User& user) {
     auto rules = nlohmann::ordered_json::array();
     for (const auth::Rule& rule : user.rules) rules.push_back(rule.to_string());
-    return {{"user", user.name}, {"has_password", user.password.has_value()}, {"rules", std::move(rules)}};
+    return {{"user", user.name},
+            {"has_password", user.password.has_value()},
+            {"rules", std::move(rules)},
+            {"login", auth::login_method_names(user.usable_logins())}};
 }
 
 // A generated password is the only text on stdout, so that a script can send it to a file.
@@ -126,6 +146,8 @@ void remark_if_no_administrator(const CommandLine& line, const auth::Users& user
 int add_user(const CommandLine& line, const UserArguments& arguments) {
     const auto roles = roles_of(arguments, true);
     if (!roles) return fail_usage(line, roles.error());
+    const auto logins = logins_of(arguments);
+    if (!logins) return fail_usage(line, logins.error());
     // A new file in a secrets directory would keep the server from making its administrator there.
     const bool may_create = !arguments.place.users_file->text.empty();
     const Error exists{ErrorCode::kAlreadyExists,
@@ -141,7 +163,7 @@ int add_user(const CommandLine& line, const UserArguments& arguments) {
 
     const auto password = new_password_of(line, arguments);
     if (!password) return fail_usage(line, password.error());
-    auth::User user{*arguments.name, password->hash, {}};
+    auth::User user{*arguments.name, password->hash, {}, *logins};
     for (const auth::Role& role : *roles) auth::grant(user.rules, role);
     const auto after = edit_users_file(arguments.path, may_create, [&](const UsersFile& file) -> Result<std::string> {
         if (file.users.find(user.name)) return exists;
@@ -164,11 +186,27 @@ int set_user_password(const CommandLine& line, const UserArguments& arguments) {
         return ok();
     });
     if (!after) return fail(line, after.error());
+    if (password->hash && !after->find(*arguments.name)->may_log_in_with(auth::LoginMethod::kPassword))
+        remark(line, "this user may not log in with a password; 'millrace user login' changes that");
     if (*arguments.name == "admin" && arguments.place.secrets_path())
         remark(line, "admin.profile uses the file admin.password, which still holds the old password");
     return report_user(line, *after->find(*arguments.name),
                        "password of user " + *arguments.name + (password->hash ? " changed" : " removed"),
                        password->generated);
+}
+
+int set_user_logins(const CommandLine& line, const UserArguments& arguments) {
+    const auto logins = logins_of(arguments);
+    if (!logins) return fail_usage(line, logins.error());
+    const auto after = change_user(arguments, [&](auth::User& user) {
+        user.logins = *logins;
+        return ok();
+    });
+    if (!after) return fail(line, after.error());
+    const auth::User& user = *after->find(*arguments.name);
+    if (!user.password && user.may_log_in_with(auth::LoginMethod::kPassword))
+        remark(line, "this user has no password; 'millrace user passwd' sets one");
+    return report_user(line, user, "user " + user.name + " now has these login methods: " + logins_as_text(user));
 }
 
 int remove_user(const CommandLine& line, const UserArguments& arguments) {
@@ -190,14 +228,18 @@ int list_users(const CommandLine& line, const UserArguments& arguments) {
     }
     for (const std::string& warning : file->users.warnings()) remark(line, warning);
     auto json = nlohmann::ordered_json::array();
-    std::vector<std::vector<std::string>> rows{{"USER", "PASSWORD", "RULES"}};
+    std::vector<std::vector<std::string>> rows{{"USER", "PASSWORD", "RULES", "LOGIN"}};
     for (const auto& [name, user] : file->users.all()) {
         if (arguments.name && name != *arguments.name) continue;
         json.push_back(user_as_json(*user));
         const bool weak = user->password && user->password->rounds < auth::kDefaultHashRounds;
-        rows.push_back({name, weak ? "weak hash" : user->password ? "yes" : "no", "-"});
+        rows.push_back({name,
+                        weak             ? "weak hash"
+                        : user->password ? "yes"
+                                         : "no",
+                        "-", user->logins || name == auth::kFirstUser ? logins_as_text(*user) : "any"});
         for (std::size_t i = 0; i < user->rules.size(); ++i) {
-            if (i > 0) rows.emplace_back(3);
+            if (i > 0) rows.emplace_back(4);
             rows.back()[2] = user->rules[i].to_string();
         }
     }
@@ -247,6 +289,10 @@ int run_user_action(const CommandLine& line, UserArguments& arguments, UserActio
     const auto path = arguments.place.users_path();
     if (!path) return fail_usage(line, path.error());
     arguments.path = *path;
+    // A user who may not use a password needs no prompt for one.
+    if (!arguments.logins.empty() && std::ranges::count(arguments.logins, "password") == 0 && !arguments.generate &&
+        !arguments.password_file)
+        arguments.no_password = true;
     if (arguments.name) {
         // A client sends NAME:PASSWORD, so only a token or a certificate can show a name with a colon.
         const bool sets_password = (action == add_user || action == set_user_password) && !arguments.no_password;
@@ -297,6 +343,15 @@ void add_user_commands(CLI::App& root, CommandLine& line) {
         CLI::App* command = user->add_subcommand(name, about);
         add_text_option(*command, "NAME", arguments->name, "The user's name")->required(action != list_users);
         if (action == add_user || action == set_user_password) add_password_options(*command, *arguments);
+        if (action == add_user || action == set_user_logins) {
+            command
+                ->add_option("--login", arguments->logins,
+                             "Allow only these, separated by commas: password, token, certificate, foreign-certificate")
+                ->type_name("METHODS")
+                ->delimiter(',')
+                ->allow_extra_args(false)
+                ->required(action == set_user_logins);
+        }
         if (action == add_user || action == grant_to_user || action == revoke_from_user)
             add_role_options(*command, *arguments);
         for (const config::SettingBase* setting : arguments->place.all()) add_setting_flag(*command, line, *setting);
@@ -316,6 +371,8 @@ void add_user_commands(CLI::App& root, CommandLine& line) {
     add_command("passwd", "Change or remove a user's password", set_user_password,
                 "  millrace user passwd ann --data-dir data\n"
                 "  millrace user passwd ann --password-file ann.password --config /etc/millrace.conf");
+    add_command("login", "Choose how a user may log in", set_user_logins,
+                "  millrace user login ann --login password,certificate --data-dir data");
     add_command("grant", "Give a user more permissions", grant_to_user,
                 "  millrace user grant ann --read logs --write logs/audit --data-dir data\n"
                 "  millrace user grant ann --rule 'prn::/scope:logs/stream:secret*,NONE' --data-dir data");

@@ -50,6 +50,14 @@ Error throttled_error() {
             "too many attempts to authenticate from this address have failed; try again later"};
 }
 
+// REQUIRES: the caller has proved the user's name with `method`.
+Result<Identity> logged_in(std::shared_ptr<const User> user, LoginMethod method, std::optional<WallTime> expires = {}) {
+    if (user->may_log_in_with(method)) return Identity{false, std::move(user), expires};
+    return unauthenticated("user '" + user->name + "' may not log in with the method '" +
+                           std::string{login_method_name(method)} +
+                           "'. The operator chooses the methods with 'millrace user login'");
+}
+
 // `user` goes into the log, so it must be a name that the users file or a verified signature vouches for.
 Result<Identity> recorded(const MethodMetrics& method, std::string_view user, const Credentials& credentials,
                           Result<Identity> result) {
@@ -131,7 +139,7 @@ public:
 private:
     static Result<Identity> identity_of(const PasswordChecker::Outcome& outcome) {
         using enum PasswordChecker::Verdict;
-        if (outcome.verdict == kRight && outcome.user) return Identity{false, outcome.user, std::nullopt};
+        if (outcome.verdict == kRight && outcome.user) return logged_in(outcome.user, LoginMethod::kPassword);
         if (outcome.verdict == kThrottled) return throttled_error();
         if (outcome.verdict == kBusy)
             return Error{ErrorCode::kUnavailable, "the server cannot check another password now; try again later"};
@@ -144,8 +152,10 @@ private:
                             unauthenticated("the server requires a user and password, a bearer token or a client "
                                             "certificate, and the call has none"));
         const auto user = users_.find(credentials.certificate_name);
+        const auto method =
+            credentials.certificate_is_own ? LoginMethod::kCertificate : LoginMethod::kForeignCertificate;
         return recorded(metrics_.certificate, credentials.certificate_name, credentials,
-                        user ? Result<Identity>{Identity{false, user, std::nullopt}}
+                        user ? logged_in(user, method)
                              : unauthenticated("the certificate's common name is not a user of this server"));
     }
 
@@ -185,12 +195,10 @@ private:
         const auto claims = claims_of(token, credentials.peer);
         if (!claims) return recorded(metrics_.bearer, "", credentials, claims.error());
         const auto user = users_.find(claims->subject);
-        Result<Identity> result = Identity{false, user, claims->expires};
-        if (const auto in_time = claims->check_time(runtime_.clock.wall_now()); !in_time)
-            result = in_time.error();
-        else if (!user)
-            result = unauthenticated("the token's subject ('" + options_.bearer.user_claim +
-                                     "') is not a user of this server");
+        Result<Identity> result = user ? logged_in(user, LoginMethod::kToken, claims->expires)
+                                       : unauthenticated("the token's subject ('" + options_.bearer.user_claim +
+                                                         "') is not a user of this server");
+        if (const auto in_time = claims->check_time(runtime_.clock.wall_now()); !in_time) result = in_time.error();
         return recorded(metrics_.bearer, claims->subject, credentials, std::move(result));
     }
 

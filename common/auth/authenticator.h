@@ -25,6 +25,7 @@ struct Credentials {
     std::string authorization;     // the header's value: "Basic ...", "Bearer ..." or "Node ..."; may be empty
     std::string certificate_name;  // the common name of a verified client certificate; may be empty
     std::string peer;              // address and port, as gRPC ("ipv4:1.2.3.4:5") or Endpoint::to_string() writes them
+    bool certificate_is_own = false;  // see tls::peer_is_own()
 };
 
 // Describes the caller of one call. Do not keep it for later calls, because the user may be removed.

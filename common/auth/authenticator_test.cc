@@ -415,6 +415,14 @@ TEST_F(Auth, TokensOfKubernetesAndKeycloakLogIn) {
     EXPECT_EQ(subject("", {}, "application/logout+JWT"), "refused");
     EXPECT_EQ(subject(R"(,"email":"a@b","email_verified":true)", {"", "", "email"}), "a@b");
     EXPECT_EQ(subject(R"(,"email":"a@b","email_verified":false)", {"", "", "email"}), "refused");
+    const std::string email = R"(,"email":"a@b")";
+    for (const char* proof : {R"(,"email_verified":"true")", R"(,"xms_edov":true)"})
+        EXPECT_EQ(subject(email + proof, {"", "", "email"}), "a@b") << proof;
+    for (const char* doubt : {"", R"(,"xms_edov":false)", R"(,"email_verified":"false")", R"(,"email_verified":null)",
+                              R"(,"email_verified":true,"xms_edov":false)"})
+        EXPECT_EQ(subject(email + doubt, {"", "", "email"}), "refused") << doubt;
+    EXPECT_EQ(subject(email + R"(,"preferred_username":"a@b","email_verified":false)", by_name), "refused");
+    EXPECT_EQ(subject(email + ann + R"(,"email_verified":false)", by_name), "ann");
 
     EXPECT_NE(ask_bearer(provider.sign(pod + R"(,"typ":"ID"})")), "refused");
     EXPECT_THAT(logged, HasSubstr("ID token"));

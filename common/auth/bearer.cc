@@ -220,6 +220,16 @@ TokenUse use_of(const nlohmann::json& header, const nlohmann::json& claims) {
     return use;
 }
 
+// Empty if the token does not say. Entra has a claim of its own, and some providers send text.
+std::optional<bool> is_email_verified(const nlohmann::json& claims) {
+    std::optional<bool> verified;
+    for (const char* name : {"email_verified", "xms_edov"}) {
+        if (const auto claim = claims.find(name); claim != claims.end())
+            verified = verified.value_or(true) && (*claim == true || *claim == "true");
+    }
+    return verified;
+}
+
 Result<BearerClaims> checked_claims(const nlohmann::json& header, std::string_view payload,
                                     const BearerPolicy& policy) {
     const auto claims = decode_json_object(payload);
@@ -238,9 +248,10 @@ Result<BearerClaims> checked_claims(const nlohmann::json& header, std::string_vi
     const std::string_view subject = text_member(*claims, policy.user_claim.c_str());
     if (subject.empty() || subject.size() > 255)
         return unauthenticated("the token has no subject ('" + policy.user_claim + "') of 1 to 255 bytes");
-    // Many providers let people enter any address.
-    if (policy.user_claim == "email" && claims->value("email_verified", nlohmann::json(true)) != true)
-        return unauthenticated("the token's 'email' is not verified");
+    // Many providers let people enter any address, and some copy it into other claims. Only "sub" is their own choice.
+    if (policy.user_claim != "sub" && subject == text_member(*claims, "email") &&
+        !is_email_verified(*claims).value_or(policy.user_claim != "email"))
+        return unauthenticated("the token's 'email' is not verified: 'email_verified' or 'xms_edov' must be true");
     return BearerClaims{std::string{subject}, not_before.value_or(WallTime{}), *expires, use == TokenUse::kIdentity};
 }
 

@@ -2,6 +2,7 @@
 #include "common/auth/users.h"
 
 #include <algorithm>
+#include <array>
 
 #include "common/auth/text.h"
 #include "common/base/lines.h"
@@ -11,6 +12,8 @@ namespace millrace::auth {
 namespace {
 
 constexpr std::size_t kMaxWarnings = 10;
+constexpr std::string_view kLoginEntry = "login=";
+constexpr std::array<std::string_view, 4> kLoginMethodNames{"password", "token", "certificate", "foreign-certificate"};
 
 void add_warning(std::vector<std::string>& warnings, std::string text) {
     if (warnings.size() < kMaxWarnings) warnings.push_back(std::move(text));
@@ -30,6 +33,16 @@ Result<User> parse_user(const ContentLines& line, std::vector<std::string>& warn
     for (std::size_t number = 1; !rest.empty(); ++number) {
         const std::string_view text = trimmed(take_until(rest, ';'));
         if (text.empty()) continue;
+        if (text.starts_with(kLoginEntry)) {
+            user.logins.emplace();
+            for (const std::string_view name : split(text.substr(kLoginEntry.size()), "+")) {
+                if (const Result<LoginMethod> method = parse_login_method(trimmed(name)))
+                    user.logins->insert(*method);
+                else
+                    add_warning(warnings, line.place() + ": " + method.error().detail() + "; join several with '+'");
+            }
+            continue;
+        }
         // Pravega 0.13 passes over these two kinds of entries, so files in use may have them.
         if (!text.starts_with("prn") || text.find(',') == std::string_view::npos) {
             if (warnings.size() < kMaxWarnings)
@@ -71,9 +84,40 @@ std::optional<std::string> with_line_replaced(std::string_view text, std::string
 
 }  // namespace
 
+std::string_view login_method_name(LoginMethod method) {
+    return kLoginMethodNames.at(static_cast<std::size_t>(method));
+}
+
+std::vector<std::string> login_method_names(const LoginMethods& methods) {
+    std::vector<std::string> names;
+    for (const LoginMethod method : methods) names.emplace_back(login_method_name(method));
+    return names;
+}
+
+Result<LoginMethod> parse_login_method(std::string_view text) {
+    for (std::size_t i = 0; i < kLoginMethodNames.size(); ++i)
+        if (text == kLoginMethodNames[i]) return static_cast<LoginMethod>(i);
+    return malformed("a login method is 'password', 'token', 'certificate' or 'foreign-certificate'");
+}
+
+bool User::may_log_in_with(LoginMethod method) const {
+    if (logins) return logins->contains(method);
+    // No operator chose this name, so a provider or another authority may have given it to a stranger.
+    return name != kFirstUser || method == LoginMethod::kPassword || method == LoginMethod::kCertificate;
+}
+
+LoginMethods User::usable_logins() const {
+    LoginMethods usable;
+    for (std::size_t i = 0; i < kLoginMethodNames.size(); ++i)
+        if (const auto method = static_cast<LoginMethod>(i); may_log_in_with(method)) usable.insert(method);
+    if (!password) usable.erase(LoginMethod::kPassword);
+    return usable;
+}
+
 std::string User::to_line() const {
     std::string line = name + ":" + (password ? password->to_string() : "") + ":";
     for (const Rule& rule : rules) line += rule.to_string() + ";";
+    if (logins) line += std::string{kLoginEntry} + join(login_method_names(*logins), "+") + ";";
     return line;
 }
 

@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,12 +25,28 @@ inline constexpr std::size_t kMaxUsers = 100'000;
 inline constexpr std::size_t kMaxRulesPerUser = 1000;
 inline constexpr std::size_t kMaxLoginNameBytes = 255;
 
+// The user that a server makes by itself.
+inline constexpr std::string_view kFirstUser = "admin";
+
+// A certificate is foreign unless the authority that Millrace made for this installation has signed it.
+enum class LoginMethod : std::uint8_t { kPassword, kToken, kCertificate, kForeignCertificate };
+using LoginMethods = std::set<LoginMethod>;
+
+std::string_view login_method_name(LoginMethod method);
+std::vector<std::string> login_method_names(const LoginMethods& methods);
+// kInvalidArgument lists the names, and does not quote the text.
+Result<LoginMethod> parse_login_method(std::string_view text);
+
 struct User {
     std::string name;
     // Empty for a user who shows only bearer tokens or a certificate.
     std::optional<PasswordHash> password;
     Rules rules;
+    std::optional<LoginMethods> logins{};  // unset if the file does not say
 
+    bool may_log_in_with(LoginMethod method) const;
+    // The methods that can succeed, so kPassword only if there is a password.
+    LoginMethods usable_logins() const;
     // The user's line of the file, without a line end.
     std::string to_line() const;
 };

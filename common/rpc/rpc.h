@@ -82,6 +82,7 @@ struct Request {
     std::string peer;
     // The common name in the caller's TLS certificate, which the server has verified. Empty if the caller showed none.
     std::string certificate_name{};
+    bool certificate_is_own = false;  // see tls::peer_is_own()
 };
 
 // Returns the serialized reply, or an error that becomes a status (status_of(), status_text()). A reply above

@@ -101,6 +101,10 @@ Result<std::shared_ptr<const Context>> Context::make(Pems pems, const Files& fil
     }
     MR_TRY_VOID(use_identity(*context, files, now));
     MR_TRY_VOID(use_authorities(*context, files, now));
+    if (!context->pems.own_authorities.empty()) {
+        MR_TRY(context->own_authorities,
+               read_certificates(context->pems.own_authorities, "the server's own authority"));
+    }
     return std::shared_ptr<const Context>{std::move(context)};
 }
 

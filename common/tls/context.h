@@ -5,6 +5,7 @@
 
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "common/tls/credentials.h"
 #include "common/tls/x509.h"
@@ -23,6 +24,7 @@ public:
     Pems pems;
     Files names;
     CertificatePtr previous_certificate;
+    std::vector<CertificatePtr> own_authorities;
     Owned<SSL_CTX, SSL_CTX_free> library;
     std::optional<CertificateFacts> certificate;  // the one in our chain that expires first
     std::optional<CertificateFacts> authority;    // the one that expires last; nothing if we trust the system's

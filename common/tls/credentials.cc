@@ -72,7 +72,7 @@ Result<std::shared_ptr<Credentials>> Credentials::from_pems(Pems pems, WallTime 
 Result<bool> Credentials::replace(Pems pems, WallTime now, const Files& names) {
     const std::shared_ptr<const Context> old = context();
     if (pems.certificate == old->pems.certificate && pems.key == old->pems.key &&
-        pems.authorities == old->pems.authorities) {
+        pems.authorities == old->pems.authorities && pems.own_authorities == old->pems.own_authorities) {
         return note(false);
     }
     // A file that is being rewritten is empty for a moment. That must not turn into trust in the system's authorities.

@@ -27,6 +27,7 @@ struct Pems {
     std::string certificate{};
     std::string key{};
     std::string authorities{};
+    std::string own_authorities{};  // adds no trust; see peer_is_own()
 };
 
 struct Expiry {

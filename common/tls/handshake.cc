@@ -98,6 +98,7 @@ public:
         STACK_OF(X509)* const shown = X509_STORE_CTX_get0_untrusted(check);
         while (serves() && sk_X509_num(shown) > 1) X509_free(sk_X509_pop(shown));
         name_ = facts.common_name;
+        session_.set_peer_is_own(ends_at_own_authority(X509_STORE_CTX_get0_chain(check)));
         verified_ = true;
         return true;
     }
@@ -132,6 +133,13 @@ public:
 private:
     bool serves() const { return host_.empty(); }
     const std::vector<std::string>& names() const { return serves() ? options_.client_names : options_.server_names; }
+
+    bool ends_at_own_authority(const STACK_OF(X509) * chain) const {
+        const X509* const last = sk_X509_value(chain, sk_X509_num(chain) - 1);
+        const std::shared_ptr<const Context> context = options_.credentials->context();
+        return std::ranges::any_of(context->own_authorities,
+                                   [last](const CertificatePtr& own) { return X509_cmp(own.get(), last) == 0; });
+    }
 
     bool accept_own(X509_STORE_CTX* check) {
         verified_ = options_.credentials->context()->is_own(X509_STORE_CTX_get0_cert(check));

@@ -28,6 +28,8 @@ std::unique_ptr<Network> make_network(Runtime runtime, Options options);
 // The common name in the peer's verified certificate. Empty if the peer showed none, or if the stream is not one that
 // make_network()'s connect() or accept() returned.
 std::string peer_name(const ByteStream& stream);
+// Whether that certificate leads to one of Pems::own_authorities.
+bool peer_is_own(const ByteStream& stream);
 
 // Whether these first bytes from a peer begin a TLS record. A TLS listener answers plain text with such a record,
 // except that it answers HTTP/1 with an explanation in HTTP. Needs at least 3 bytes.

@@ -38,7 +38,7 @@ public:
     std::string peer() const override { return session_->inner().peer(); }
 
     const std::string& name() const { return name_; }
-    Session& session() { return *session_; }
+    Session& session() const { return *session_; }
 
 private:
     const std::shared_ptr<Session> session_;
@@ -360,6 +360,11 @@ std::unique_ptr<ByteStream> make_stream(std::shared_ptr<Session> session, std::s
 bool move_stream(ByteStream& stream, const Executor& loop, MoveStream move_plain) {
     auto* const ours = dynamic_cast<Stream*>(&stream);
     return ours != nullptr ? ours->session().move_to(loop, move_plain) : move_plain(stream, loop);
+}
+
+bool peer_is_own(const ByteStream& stream) {
+    const auto* const ours = dynamic_cast<const Stream*>(&stream);
+    return ours != nullptr && ours->session().peer_is_own();
 }
 
 std::string peer_name(const ByteStream& stream) {

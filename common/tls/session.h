@@ -24,11 +24,13 @@ public:
     Session(Executor executor, std::unique_ptr<ByteStream> inner, std::string peer);
 
     const std::string& peer() const { return peer_; }
+    bool peer_is_own() const { return peer_is_own_; }
     ByteStream& inner() { return *inner_; }
 
     // For the handshake.
     void attach(SslPtr ssl);
     void detach() { ssl_.reset(); }
+    void set_peer_is_own(bool is_own) { peer_is_own_ = is_own; }
     SSL* ssl() { return ssl_.get(); }
     // Waits for at least `count` unread bytes, and returns all that there are. kUnavailable if the stream ends first.
     Task<Result<ByteView>> peek(std::size_t count);
@@ -66,6 +68,7 @@ private:
     const std::unique_ptr<ByteStream> inner_;
     const std::string peer_;
     SslPtr ssl_;
+    bool peer_is_own_ = false;
 
     ByteBuffer in_;
     ByteView unread_;  // ciphertext in `in_`, or during read_some() in the caller's memory

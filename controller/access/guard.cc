@@ -69,7 +69,7 @@ public:
             co_return co_await self->run(*row, std::move(request), "");
         }
         auth::Credentials credentials{std::exchange(request.metadata[kAuthorization], {}), request.certificate_name,
-                                      request.peer};
+                                      request.peer, request.certificate_is_own};
         Result<auth::Identity> identity = co_await self->authenticator_.authenticate(std::move(credentials));
         // The authenticator has logged the failure.
         if (!identity) co_return self->counted(std::move(identity).error());

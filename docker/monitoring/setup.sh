@@ -28,6 +28,7 @@ else
     change=(add "$user" --rule 'prn::/,READ')
     ! grep -q "^$user:" "$MILLRACE_SECRETS_DIR/users" || change=(passwd "$user")
     millrace user "${change[@]}" <"$prometheus/password"
+    millrace user login "$user" --login password
 fi
 
 make_password "$grafana/admin.password"

@@ -25,7 +25,7 @@ public:
             const std::shared_ptr<Login> login = best_login();
             const auth::Credentials& shown = login->credentials;
             metadata["authorization"] = shown.authorization;
-            rpc::Request request{method, body, metadata, shown.peer, shown.certificate_name};
+            rpc::Request request{method, body, metadata, shown.peer, shown.certificate_name, shown.certificate_is_own};
             Result<std::string> reply = co_await calls_.call(std::move(request));
             // One request's outdated credentials must not fail the others.
             if (reply || !reply.error().is(ErrorCode::kUnauthenticated)) co_return reply;

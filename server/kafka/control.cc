@@ -41,7 +41,8 @@ Task<Result<std::string>> Control::send(std::string_view method, std::string bod
         if (gate_.closed() || gate_.inside() >= kCallsMax || deadline.passed(main_.clock))
             co_return Error{ErrorCode::kUnavailable, "the controller is busy; try again"};
         if (!user) user = options_.authenticator != nullptr ? options_.node_credentials() : auth::Credentials{};
-        rpc::Request request{std::string{method}, std::move(body), {}, user->peer, user->certificate_name};
+        rpc::Request request{std::string{method}, std::move(body),        {},
+                             user->peer,          user->certificate_name, user->certificate_is_own};
         if (!user->authorization.empty()) request.metadata["authorization"] = user->authorization;
         const auto reply = std::make_shared<OneShot<Reply>>();
         gate_.spawn(main_.executor, [this, reply, request = std::move(request)]() mutable -> Task<void> {

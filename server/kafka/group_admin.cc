@@ -67,7 +67,7 @@ Result<void> need_for_group_call(const Caller& caller, Permission permission, co
 }  // namespace
 
 Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
-    Caller caller{"", {call.metadata["authorization"], call.certificate_name, call.peer}};
+    Caller caller{"", {call.metadata["authorization"], call.certificate_name, call.peer, call.certificate_is_own}};
     if (auth::Authenticator* const authenticator = shared_.options.authenticator) {
         MR_CO_TRY(caller.identity, co_await authenticator->authenticate(caller.credentials));
     }

@@ -67,9 +67,11 @@ Login::~Login() {
 
 Task<Result<std::shared_ptr<const Caller>>> Login::caller() {
     if (awaits_token()) co_return refused(bad_login("the client has not finished its SASL login"));
-    if (!caller_)
-        MR_CO_TRY_VOID(
-            co_await log_in({options_.scope, {"", tls::peer_name(connection_.stream()), connection_.peer()}}));
+    if (!caller_) {
+        const ByteStream& stream = connection_.stream();
+        MR_CO_TRY_VOID(co_await log_in(
+            {options_.scope, {"", tls::peer_name(stream), connection_.peer(), tls::peer_is_own(stream)}}));
+    }
     co_return caller_;
 }
 

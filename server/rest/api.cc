@@ -77,8 +77,12 @@ public:
     Task<Result<std::string>> call(std::string method, std::string body, Deadline, rpc::Metadata metadata) override {
         if (job_.reply) co_return Error{ErrorCode::kClosed, "the HTTP request has ended"};
         metadata["authorization"] = job_.credentials.authorization;
-        rpc::Request request{std::move(method), std::move(body), std::move(metadata), job_.credentials.peer,
-                             job_.credentials.certificate_name};
+        rpc::Request request{std::move(method),
+                             std::move(body),
+                             std::move(metadata),
+                             job_.credentials.peer,
+                             job_.credentials.certificate_name,
+                             job_.credentials.certificate_is_own};
         co_return co_await calls_.call(std::move(request));
     }
     Task<void> close() override { co_return; }

@@ -49,7 +49,7 @@ private:
         if (!has(kCaKey)) {
             // The random part tells the authorities of two installations apart in messages.
             MR_TRY(const tls::KeyPair authority,
-                   tls::make_authority("Millrace CA " + auth::generate_password().substr(0, 8), now));
+                   tls::make_authority(kAuthorityPrefix + auth::generate_password().substr(0, 8), now));
             MR_TRY_VOID(stage(directory_, kCa, authority.certificate, Readers::kEverybody));
             MR_TRY_VOID(add(kCaKey, authority.key));
         }
@@ -71,7 +71,8 @@ private:
         }
         if (!has(kAdminPassword)) MR_TRY_VOID(add(kAdminPassword, auth::generate_password() + "\n"));
         MR_TRY(const std::string password, read_password(path_in(directory_, kAdminPassword)));
-        const auth::User admin{"admin", auth::PasswordHash::of(password), {{"prn::*", Permission::kReadUpdate}}};
+        const auth::User admin{
+            std::string{auth::kFirstUser}, auth::PasswordHash::of(password), {{"prn::*", Permission::kReadUpdate}}};
         return add(kUsers, admin.to_line() + "\n");
     }
 

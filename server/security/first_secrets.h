@@ -12,6 +12,9 @@
 
 namespace millrace::server::secrets {
 
+// Begins the common name of each authority that Millrace makes.
+inline constexpr const char* kAuthorityPrefix = "Millrace CA ";
+
 struct Wanted {
     bool authority = true;  // ca.pem and ca.key, unless the directory has node.pem
     bool users = true;      // users, admin.password and admin.profile

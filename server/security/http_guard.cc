@@ -56,7 +56,8 @@ Task<std::optional<HttpResponse>> guard_page(std::shared_ptr<PageGuard> guard, t
 }  // namespace
 
 auth::Credentials credentials_of(const telemetry::HttpRequest& request) {
-    return {request.authorization, tls::peer_name(*request.stream), request.stream->peer()};
+    return {request.authorization, tls::peer_name(*request.stream), request.stream->peer(),
+            tls::peer_is_own(*request.stream)};
 }
 
 Result<void> check_metrics_reader(const auth::Identity& caller, const std::string& peer) {

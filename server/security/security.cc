@@ -190,9 +190,10 @@ Task<Result<void>> Security::start_tls() {
         source.hosts = with_loopback(hosts);
     }
     if (!settings_.tls_ca->empty()) source.authorities.push_back(*settings_.tls_ca);
-    // A server that takes its certificate from the directory must also trust the nodes that do the same.
-    if ((!is_given || source.authorities.empty()) && co_await has(secrets::kCa)) {
-        source.authorities.push_back(secrets::path_in(directory_, secrets::kCa));
+    if (co_await has(secrets::kCa)) {
+        source.own_authorities = secrets::path_in(directory_, secrets::kCa);
+        // A server that takes its certificate from the directory must also trust the nodes that do the same.
+        if (!is_given || source.authorities.empty()) source.authorities.push_back(source.own_authorities);
     }
     if (node_host_ && source.authorities.empty()) {
         co_return Error{ErrorCode::kInvalidArgument, "a node needs --tls-ca, to verify the other nodes"};

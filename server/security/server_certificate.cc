@@ -5,7 +5,9 @@
 #include <utility>
 
 #include "common/base/lines.h"
+#include "common/base/text.h"
 #include "common/telemetry/log.h"
+#include "server/security/first_secrets.h"
 
 namespace millrace::server {
 namespace {
@@ -26,16 +28,26 @@ Task<Result<std::string>> read_pem_file(Disk& disk, std::string path) {
 }
 
 // Keeps only the certificates, because the same file may hold the key.
-std::string certificates_in(const std::string& pem) {
+std::vector<std::string> certificates_in(const std::string& pem) {
     static constexpr std::string_view kEnd = "-----END CERTIFICATE-----";
-    std::string kept;
+    std::vector<std::string> kept;
     for (std::size_t at = 0; (at = pem.find("-----BEGIN CERTIFICATE-----", at)) != std::string::npos;) {
         const std::size_t end = pem.find(kEnd, at);
         if (end == std::string::npos) break;
-        kept += pem.substr(at, end + kEnd.size() - at) + "\n";
+        kept.push_back(pem.substr(at, end + kEnd.size() - at) + "\n");
         at = end;
     }
     return kept;
+}
+
+// An operator may have added a company's authority to the same file.
+std::string made_by_millrace(const std::string& authorities) {
+    std::string own;
+    for (const std::string& one : certificates_in(authorities)) {
+        const Result<tls::CertificateFacts> facts = tls::describe(one);
+        if (facts && facts->common_name.starts_with(secrets::kAuthorityPrefix)) own += one;
+    }
+    return own;
 }
 
 }  // namespace
@@ -66,6 +78,11 @@ Task<Result<tls::Pems>> ServerCertificate::read_files() {
         }
         files.authorities += text + "\n";
     }
+    if (!source_.own_authorities.empty()) {
+        // If the server trusts this file, the loop above has reported its faults.
+        const Result<std::string> own = co_await read_pem_file(runtime_.remote_disk, source_.own_authorities);
+        if (own) files.own_authorities = *own;
+    }
     co_return files;
 }
 
@@ -82,11 +99,12 @@ Task<Result<void>> ServerCertificate::refresh() {
 Result<void> ServerCertificate::apply(const tls::Pems& files) {
     const WallTime now = runtime_.clock.wall_now();
     const bool is_due = source_.issues && (now >= renew_at_ || now < valid_from_);
-    const bool is_same =
-        files.certificate == files_.certificate && files.key == files_.key && files.authorities == files_.authorities;
+    const bool is_same = files.certificate == files_.certificate && files.key == files_.key &&
+                         files.authorities == files_.authorities && files.own_authorities == files_.own_authorities;
     if (is_same && !is_due) return ok();
 
     tls::Pems pems = files;
+    pems.own_authorities = made_by_millrace(files.own_authorities);
     if (source_.issues) {
         Result<tls::KeyPair> issued =
             tls::issue({files.certificate, files.key},
@@ -122,7 +140,8 @@ Result<void> ServerCertificate::apply(const tls::Pems& files) {
         credentials_ = std::move(checked);
     }
     files_ = files;
-    in_force_ = {.certificate = certificates_in(pems.certificate), .authorities = std::move(pems.authorities)};
+    in_force_ = {.certificate = join(certificates_in(pems.certificate), ""),
+                 .authorities = std::move(pems.authorities)};
     valid_from_ = facts.not_before;
     renew_at_ = now + std::max<WallTime::duration>((facts.not_after - now) / 2, kRenewalPauseMin);
     std::string hosts;

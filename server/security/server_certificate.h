@@ -24,6 +24,7 @@ struct CertificateSource {
     std::vector<std::string> node_names{};   // an issued certificate gets the first
     // If set, other nodes connect to this host, and the certificate must be one that they accept.
     std::optional<std::string> node_host{};
+    std::string own_authorities{};  // the path of the secrets directory's ca.pem, if it has one
 };
 
 // "[::1]" -> "::1"

@@ -122,12 +122,14 @@ class Authority:
 class Secrets(Authority):
     """A secrets directory from `millrace secrets init`, with an issuer of bearer tokens beside it."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, admin_takes_tokens=True):
         made = run("secrets", "init", str(directory))
         if made.code != 0:
             raise AssertionError(made)
         super().__init__(directory)
         self.users = self.directory / "users"
+        if admin_takes_tokens:
+            write_private(self.users, f"{self.users.read_text().rstrip()}login=password+token+certificate;\n")
         self.passwords = {"admin": (self.directory / "admin.password").read_text().strip()}
         self.token_key = re.search(rb"(?m)^[^#\s].*", (self.directory / "token.key").read_bytes())[0]
         self.issuer_key, public_key = self.directory / "issuer.key", self.directory / "issuer.pem"

@@ -220,6 +220,7 @@ public:
             }
             request.peer = in_library_notation(connection->peer());
             request.certificate_name = tls::peer_name(*connection);
+            request.certificate_is_own = tls::peer_is_own(*connection);
         }
         spawn(runtime_.executor,
               [this, call = std::move(call), request = std::move(request),

@@ -122,7 +122,7 @@ protected:
     explicit GuardFixture(Permission to_use_groups = Permission::kRead) {
         MR_CHECK(tokens_.load_keys(auth::generate_token_key()).ok());
         authenticator_.set_bearer_keys(auth::BearerKeys::parse(kProviderKey).value());
-        set_user("admin", "prn::*,READ_UPDATE");
+        set_user("admin", "prn::*,READ_UPDATE;login=password+token+foreign-certificate");
         auto port = std::make_unique<Port>();
         port_ = port.get();
         guard_ = guard_calls(std::move(port), authenticator_, tokens_, {to_use_groups, admit()});
