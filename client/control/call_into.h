@@ -8,17 +8,7 @@
 #include "client/control/controller_client.h"
 #include "proto/controller/methods.h"
 
-namespace io::pravega::controller::stream::api::grpc::v1 {
-class StreamConfig;
-}  // namespace io::pravega::controller::stream::api::grpc::v1
-
 namespace millrace::client {
-
-// Judges the answer that a stream exists. Returns true if an earlier attempt of `request` has probably made it: that
-// attempt's fate is unknown, and the stream has the requested policies. The protocol offers no proof.
-Task<Result<bool>> made_stream(ControllerClient& controller,
-                               const io::pravega::controller::stream::api::grpc::v1::StreamConfig& request,
-                               Fate before);
 
 // Returns whether an earlier attempt may have taken effect. The messages live in the caller's coroutine frame.
 inline Task<Result<Fate>> call_into(ControllerClient& controller, std::string name, CallTimeouts call_timeouts,

@@ -6,9 +6,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/control/call_into.h"
 #include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
+#include "proto/controller/create_id.h"
 #include "proto/controller/methods.h"
 #include "proto/controller/refusal_reason.h"
 
@@ -139,16 +139,6 @@ Error refused(std::string_view what, int status) {
 
 }  // namespace
 
-Task<Result<bool>> made_stream(ControllerClient& controller, const pb::StreamConfig& request, Fate before) {
-    if (before == Fate::kNotApplied) co_return false;
-    const Result<StreamKind> found =
-        co_await controller.kind({request.streaminfo().scope(), request.streaminfo().stream()});
-    if (!found) co_return refusal(found.error(), before);
-    const StreamConfig wanted = config_of(request);
-    co_return found->topic.empty() && found->config.min_segments == wanted.min_segments &&
-        found->config.scaling == wanted.scaling && found->config.retention == wanted.retention;
-}
-
 std::string serialized_config(const StreamConfig& config) {
     pb::StreamConfig message;
     put_config(config, message);
@@ -195,11 +185,6 @@ Task<std::invoke_result_t<Judge, const Reply&>> ControllerClient::change(std::op
         co_return refusal(no_such_stream(*about), answer.error().fate());
     }
     MR_CO_TRY(const Reply reply, parsed<Reply>(answer->body, controllers_.answered_last(), name));
-    if constexpr (std::is_same_v<Reply, pb::CreateScopeStatus>) {
-        if (reply.status() == Reply::SCOPE_EXISTS && answer->before == Fate::kUnknown) co_return true;
-    } else if constexpr (std::is_same_v<Reply, pb::CreateStreamStatus>) {
-        if (reply.status() == Reply::STREAM_EXISTS) co_return co_await made_stream(*this, request, answer->before);
-    }
     auto result = judge(reply);
     if (!result) co_return refusal(std::move(result).error(), answer->before);
     co_return result;
@@ -216,6 +201,7 @@ Task<Result<Reply>> ControllerClient::ask_about(StreamName stream, std::string_v
 Task<Result<bool>> ControllerClient::create_scope(std::string scope) {
     pb::ScopeInfo request;
     request.set_scope(scope);
+    proto::set_create_id(request, new_create_id());
     co_return co_await change<pb::CreateScopeStatus>(
         std::nullopt, "createScope", std::move(request), [&](const pb::CreateScopeStatus& reply) -> Result<bool> {
             switch (reply.status()) {
@@ -268,11 +254,14 @@ Task<Result<bool>> ControllerClient::create_stream(StreamName stream, StreamConf
     pb::StreamConfig request;
     *request.mutable_streaminfo() = info_of(stream);
     put_config(config, request);
+    proto::set_create_id(request, new_create_id());
     co_return co_await change<pb::CreateStreamStatus>(
         std::nullopt, "createStream", std::move(request), [&](const pb::CreateStreamStatus& reply) -> Result<bool> {
             switch (reply.status()) {
                 case pb::CreateStreamStatus::SUCCESS:
                     return true;
+                case pb::CreateStreamStatus::STREAM_EXISTS:
+                    return false;
                 case pb::CreateStreamStatus::SCOPE_NOT_FOUND:
                     return no_such_scope(stream.scope);
                 case pb::CreateStreamStatus::INVALID_STREAM_NAME:

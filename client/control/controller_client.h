@@ -112,6 +112,8 @@ public:
     Task<Result<std::string>> call(std::string method, std::string body);
 
     Controllers& controllers() { return controllers_; }
+    // For proto::set_create_id().
+    std::uint64_t new_create_id() { return runtime_.random.next(); }
 
     Task<void> close() { return controllers_.close(); }
 

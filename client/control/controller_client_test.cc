@@ -119,7 +119,8 @@ TEST_F(ControllerClientTest, AnErrorHasTheFateOfAllAttempts) {
     EXPECT_TRUE(remove_after(lost, reply_with<pb::DeleteStreamStatus>(pb::DeleteStreamStatus::SUCCESS)).ok());
 }
 
-TEST_F(ControllerClientTest, ACreateWhoseReplyWasLostSucceeds) {
+// Pravega and older versions give this answer to every repeat.
+TEST_F(ControllerClientTest, ACreateWhoseReplyWasLostClaimsNothingThatExists) {
     using Replies = std::vector<Result<std::string>>;
     const auto created = [&](const Replies& replies, auto create) {
         calls = 0;
@@ -127,35 +128,12 @@ TEST_F(ControllerClientTest, ACreateWhoseReplyWasLostSucceeds) {
         return world.run(create).value();
     };
     const Error lost{ErrorCode::kTimedOut, "no answer in time", Fate::kUnknown};
-    const Error never_left{ErrorCode::kUnavailable, "connection refused"};
-
-    const auto scope = [&] { return controller.create_scope("s"); };
-    const std::string has_scope = reply_with<pb::CreateScopeStatus>(pb::CreateScopeStatus::SCOPE_EXISTS);
-    EXPECT_TRUE(created({lost, has_scope}, scope));
-    EXPECT_FALSE(created({never_left, has_scope}, scope));
-
-    const std::string has_stream = reply_with<pb::CreateStreamStatus>(pb::CreateStreamStatus::STREAM_EXISTS);
-    pb::StreamConfig stored;
-    stored.mutable_scalingpolicy()->set_minnumsegments(3);
-    const auto of = [&](int segments) {
-        return [&, segments] { return controller.create_stream(stream, {.min_segments = segments}); };
-    };
-    EXPECT_TRUE(created({lost, has_stream, stored.SerializeAsString()}, of(3)));
-    EXPECT_FALSE(created({lost, has_stream, stored.SerializeAsString()}, of(4)));
-    EXPECT_FALSE(created({never_left, has_stream}, of(3)));
-
-    const auto table = [&] { return table::create_table(controller, {"s", "t"}, {.partitions = 1}); };
-    const auto has_table = reply_with<pb::CreateKeyValueTableStatus>(pb::CreateKeyValueTableStatus::TABLE_EXISTS);
-    pb::SegmentRanges ranges;
-    ranges.add_segmentranges()->set_maxkey(1);
-    const auto with_keys_of = [](int bytes) {
-        pb::KeyValueTableConfigResponse reply;
-        reply.mutable_config()->set_primarykeylength(bytes);
-        return reply.SerializeAsString();
-    };
-    EXPECT_TRUE(created({lost, has_table, ranges.SerializeAsString(), with_keys_of(64)}, table));
-    EXPECT_FALSE(created({lost, has_table, ranges.SerializeAsString(), with_keys_of(8)}, table));
-    EXPECT_FALSE(created({never_left, has_table}, table));
+    EXPECT_FALSE(created({lost, reply_with<pb::CreateScopeStatus>(pb::CreateScopeStatus::SCOPE_EXISTS)},
+                         [&] { return controller.create_scope("s"); }));
+    EXPECT_FALSE(created({lost, reply_with<pb::CreateStreamStatus>(pb::CreateStreamStatus::STREAM_EXISTS)},
+                         [&] { return controller.create_stream(stream, {}); }));
+    EXPECT_FALSE(created({lost, reply_with<pb::CreateKeyValueTableStatus>(pb::CreateKeyValueTableStatus::TABLE_EXISTS)},
+                         [&] { return table::create_table(controller, {"s", "t"}, {.partitions = 1}); }));
 }
 
 TEST_F(ControllerClientTest, TurnsStatusesIntoResults) {

@@ -6,6 +6,7 @@
 #include "client/control/call_into.h"
 #include "common/base/error_reasons.h"
 #include "proto/controller/controller.pb.h"
+#include "proto/controller/create_id.h"
 
 namespace millrace::client::table {
 
@@ -39,17 +40,11 @@ Task<Result<bool>> create_table(ControllerClient& controller, TableName name, Ta
     request.set_partitioncount(config.partitions);
     request.set_primarykeylength(config.primary_key_bytes);
     request.set_secondarykeylength(config.secondary_key_bytes);
+    proto::set_create_id(request, controller.new_create_id());
     Reply reply;
-    MR_CO_TRY(const Fate earlier,
-              co_await call_into(controller, "createKeyValueTable", controller.for_workflow(), request, reply));
+    MR_CO_TRY_VOID(co_await call_into(controller, "createKeyValueTable", controller.for_workflow(), request, reply));
     if (reply.status() == Reply::SUCCESS) co_return true;
-    if (reply.status() == Reply::TABLE_EXISTS) {
-        if (earlier == Fate::kNotApplied) co_return false;
-        // An attempt whose reply was lost has probably made the table.
-        Result<Layout> found = co_await fetch_layout(controller, name);
-        if (!found) co_return std::move(found).error().with_unknown_fate();
-        co_return found->config == config;
-    }
+    if (reply.status() == Reply::TABLE_EXISTS) co_return false;
     if (reply.status() == Reply::SCOPE_NOT_FOUND) co_return does_not_exist(Missing::Kind::kScope, name.scope);
     co_return controller_failed("create table " + name.to_string());
 }

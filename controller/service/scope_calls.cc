@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "common/telemetry/log.h"
+#include "proto/controller/create_id.h"
 
 namespace millrace::controller::service {
 
@@ -32,9 +33,17 @@ Task<Result<pb::CreateScopeStatus>> Service::create_scope(pb::ScopeInfo request)
     records::ScopeRecord record;
     record.set_created_ms(now_ms());
     record.set_nonce(runtime_.random.next());
+    const std::uint64_t id = proto::create_id(request);
+    if (store_.allows(feature::kCreateIds)) record.set_request(id);
     const Result<void> created = co_await store_.create_scope(request.scope(), record);
     if (!created && !created.error().is(ErrorCode::kAlreadyExists)) co_return created.error();
-    reply.set_status(created ? pb::CreateScopeStatus::SUCCESS : pb::CreateScopeStatus::SCOPE_EXISTS);
+    bool is_own = created.ok();
+    if (!created && id != 0) {
+        const Result<records::ScopeRecord> found = co_await store_.scope(request.scope());
+        if (!found && !found.error().is(ErrorCode::kNotFound)) co_return found.error();
+        is_own = found && found->request() == id;
+    }
+    reply.set_status(is_own ? pb::CreateScopeStatus::SUCCESS : pb::CreateScopeStatus::SCOPE_EXISTS);
     if (created) MR_LOG_INFO("scope created", {"scope", request.scope()});
     co_return reply;
 }

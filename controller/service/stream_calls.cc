@@ -9,6 +9,7 @@
 #include "controller/store/topics.h"
 #include "controller/stream/companions.h"
 #include "proto/controller/copy_calls.h"
+#include "proto/controller/create_id.h"
 #include "proto/controller/refusal_reason.h"
 
 namespace millrace::controller::service {
@@ -40,7 +41,9 @@ Task<Result<pb::CreateStreamStatus>> Service::create_stream(pb::StreamConfig req
     }
 
     const Deadline deadline = workflow_deadline();
-    const StreamRecord record = new_stream(config);
+    StreamRecord record = new_stream(config);
+    const std::uint64_t id = proto::create_id(request);
+    if (store_.allows(feature::kCreateIds)) record.set_request(id);
 
     std::optional<Error> last;
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
@@ -63,7 +66,8 @@ Task<Result<pb::CreateStreamStatus>> Service::create_stream(pb::StreamConfig req
         }
         if (stored->record.state() != StreamRecord::CREATING && !stored->record.has_remove() &&
             !stored->record.topic().deleting()) {
-            co_return answer(pb::CreateStreamStatus::STREAM_EXISTS);
+            const bool is_own = id != 0 && stored->record.request() == id;
+            co_return answer(is_own ? pb::CreateStreamStatus::SUCCESS : pb::CreateStreamStatus::STREAM_EXISTS);
         }
         // Wait for the running workflow: a creation must finish before the stream is reported to exist, and a deletion
         // must finish before the name is free.

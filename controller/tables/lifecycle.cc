@@ -41,7 +41,7 @@ Lifecycle::Lifecycle(Runtime runtime, TableStore& store, segments::Segments& seg
 Task<Result<bool>> Lifecycle::create(StreamName name, records::KeyValueTableRecord config, Deadline deadline) {
     for (int race = 0; race < kRacesMax; ++race) {
         MR_CO_TRY(const auto existing, co_await find(name, deadline));
-        if (existing) co_return false;
+        if (existing) co_return config.request() != 0 && existing->record.request() == config.request();
         const Result<bool> begun = co_await store_.begin_creation(name, config);
         if (!begun && begun.error().fate() == Fate::kUnknown) jobs_.start(name.to_string());
         if (!begun) co_return begun;

@@ -17,7 +17,7 @@ class Lifecycle {
 public:
     Lifecycle(Runtime runtime, TableStore& store, segments::Segments& segments);
 
-    // Returns false if the table already exists. Errors: kNotFound if the scope does not exist.
+    // Returns false if another request has created the table. Errors: kNotFound if the scope does not exist.
     Task<Result<bool>> create(StreamName name, records::KeyValueTableRecord config, Deadline deadline);
     // Waits while the table is being created or deleted, so that clients never see an incomplete table.
     Task<Result<std::optional<StoredTable>>> find(StreamName name, Deadline deadline);

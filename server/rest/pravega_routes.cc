@@ -8,6 +8,7 @@
 #include "client/streams/stream_admin.h"
 #include "common/base/text.h"
 #include "common/runtime/at_once.h"
+#include "proto/controller/create_id.h"
 #include "server/frontend/json_text.h"
 #include "server/rest/pravega_config.h"
 #include "server/rest/routes.h"
@@ -102,15 +103,12 @@ Answer create_stream(Call& call) {
     MR_CO_TRY(const std::string name, text_in(call.body, "streamName"));
     MR_CO_TRY_VOID(check_user_name("stream", name));
     const StreamName stream{call.scope(), name};
-    MR_CO_TRY(const pb::StreamConfig config, read_stream_request(stream, call.body));
+    MR_CO_TRY(pb::StreamConfig config, read_stream_request(stream, call.body));
     client::ControllerClient& controller = call.client.controller;
+    proto::set_create_id(config, controller.new_create_id());
     pb::CreateStreamStatus reply;
     const auto called = co_await client::call_into(controller, "createStream", controller.normally(), config, reply);
     if (!called) co_return called.error();
-    if (reply.status() == pb::CreateStreamStatus::STREAM_EXISTS) {
-        MR_CO_TRY(const bool is_own, co_await client::made_stream(controller, config, *called));
-        if (is_own) reply.set_status(pb::CreateStreamStatus::SUCCESS);
-    }
     switch (reply.status()) {
         case pb::CreateStreamStatus::SUCCESS:
             co_return json_reply(stream_property(stream, config), 201);

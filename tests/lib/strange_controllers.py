@@ -7,6 +7,8 @@ import socket
 import struct
 import threading
 
+from lib.harness import wait_for
+
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, SETTINGS = 0, 1, 4
 END_STREAM, END_HEADERS, ACK = 1, 4, 1
@@ -145,6 +147,7 @@ class LosesFirstCall(DiesInACall):
     """Disconnects instead of forwarding the first request to a real controller, and forwards all later ones."""
 
     has_lost = False
+    delivers = False
 
     def serve(self, connection):
         behind = socket.create_connection(self.controller)
@@ -156,5 +159,22 @@ class LosesFirstCall(DiesInACall):
             if kind == DATA and flags & END_STREAM and not self.has_lost:
                 self.has_lost = True
                 connection.shutdown(socket.SHUT_RDWR)
+                if self.delivers:
+                    behind.sendall(whole)
                 return
             behind.sendall(whole)
+
+
+class LosesFirstReply(LosesFirstCall):
+    """Forwards the first request too, and holds the repeat back until `has_taken_effect` returns true."""
+
+    delivers = True
+
+    def __init__(self, controller, has_taken_effect):
+        self.has_taken_effect = has_taken_effect
+        super().__init__(controller)
+
+    def serve(self, connection):
+        if self.has_lost:
+            wait_for(self.has_taken_effect, "the first request to take effect")
+        super().serve(connection)

@@ -90,8 +90,8 @@ public:
     virtual ~StreamManager() = default;
 
     // Returns true if this call created the scope, false if it already existed. kInvalidArgument: illegal name.
-    // If a reply was lost and the retry finds the scope, or a stream with the same policies, the call counts as its
-    // creator. So do not use the result as a lock.
+    // A create never returns true for another call's scope, stream or table. After a lost reply it can return false for
+    // its own, but only with Pravega or a Millrace below feature level 5.
     virtual Result<bool> create_scope(const std::string& scope) = 0;
     virtual Result<std::vector<std::string>> list_scopes() = 0;  // sorted
     // Errors: kNotFound, kFailedPrecondition (the scope is not empty).

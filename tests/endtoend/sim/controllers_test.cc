@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Three controllers divide retention and watermarks among themselves, and take over from each other.
+#include "client/control/call_into.h"
 #include "client/writer/time_notes.h"
 #include "common/load/load_report.h"
 #include "controller/retention/retention_metrics.h"
 #include "controller/time/watermark_metrics.h"
+#include "proto/controller/controller.pb.h"
+#include "proto/controller/create_id.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 
 namespace millrace::testing {
@@ -113,6 +116,45 @@ TEST_F(Controllers, IdleStreamsAreNotCheckedUntilTheyGrowOrChangeOrComeOfAge) {
         ASSERT_TRUE(world_.run([&] { return admin_->update_configuration(name, config); }).ok());
     world_.run_for(65s);
     EXPECT_EQ(emptied(), kStreams);
+}
+
+TEST_F(Controllers, RecognizeARepeatedCreateAfterARestartFromTheFifthLevel) {
+    namespace api = io::pravega::controller::stream::api::grpc::v1;
+    start_with({});
+    // Returns how many of a scope, a stream and a table count as created.
+    const auto create = [this](const std::string& name, std::uint64_t id) {
+        const auto call = [&](const char* method, auto request, auto reply) {
+            proto::set_create_id(request, id);
+            client::ControllerClient& to = client_->controller;
+            EXPECT_TRUE(world_.run([&] { return call_into(to, method, to.for_workflow(), request, reply); }).ok());
+            return reply.status() == decltype(reply)::SUCCESS ? 1 : 0;
+        };
+        api::ScopeInfo scope;
+        scope.set_scope(name);
+        api::StreamConfig stream;
+        stream.mutable_streaminfo()->set_scope("s");
+        stream.mutable_streaminfo()->set_stream(name);
+        stream.mutable_scalingpolicy()->set_minnumsegments(1);
+        api::KeyValueTableConfig table;
+        table.set_scope("s");
+        table.set_kvtname(name);
+        table.set_partitioncount(1);
+        table.set_primarykeylength(8);
+        return call("createScope", scope, api::CreateScopeStatus{}) +
+               call("createStream", stream, api::CreateStreamStatus{}) +
+               call("createKeyValueTable", table, api::CreateKeyValueTableStatus{});
+    };
+    set_level(kFourthLevel);
+    restart_all();
+    EXPECT_EQ(create("old", 7), 3);
+    set_level(kFifthLevel);
+    world_.run_for(2s);
+    EXPECT_EQ(create("new", 7), 3);
+    restart_all();
+    EXPECT_EQ(create("new", 7), 3);
+    EXPECT_EQ(create("new", 8), 0);
+    EXPECT_EQ(create("old", 7), 0);
+    EXPECT_EQ(create("old", 0), 0);
 }
 
 TEST_F(Controllers, EachWatermarkIsWrittenOnce) {

@@ -7,7 +7,7 @@ import unittest
 from lib.harness import SystemTest, reserve_port, run, wait_for
 from lib.namespaces import in_own_network
 from lib.secure import write_private
-from lib.strange_controllers import DiesInACall, LosesFirstCall, Mute, OtherVersion, Web
+from lib.strange_controllers import DiesInACall, LosesFirstCall, LosesFirstReply, Mute, OtherVersion, Web
 
 HOW_TO_GO_ON = "Check that the server runs, and that --controller has its address."
 START_ONE = "'millrace standalone --data-dir DIR' starts a server"
@@ -101,6 +101,17 @@ class ControllerTroubleTest(SystemTest):
         result = run("scope", "list", "--controller", address, "--timeout", "1")
         self.refused(result, 1, address)
         self.assertNotIn("taken effect", result.err)
+
+    def test_a_repeated_create_claims_only_what_it_made(self):
+        real = self.server().controller
+        for kind, name, where in (
+            ("scope", "made", ()),
+            ("stream", "made/made", ("made",)),
+            ("table", "made/made", ("made",)),
+        ):
+            proxy = LosesFirstReply(real, lambda: b"made" in run(kind, "list", *where, controller=real).out)
+            self.done(run(kind, "create", name, controller=self.strange(proxy)))
+            self.refused(run(kind, "create", name, controller=self.strange(LosesFirstCall(real))), 1, "exists already")
 
     def test_a_repeated_create_does_not_claim_a_topic(self):
         server = self.server()

@@ -33,6 +33,7 @@ from lib.loads import KEYS, STREAM, Feeder, Reader, add_event, scale
 from lib.nodes import NUMBERS, ClusterCase, needs_zookeeper
 from lib.releases import files_of_releases, java_breaks, java_surface
 from lib.secure import Authority, SecureTest, write_private
+from lib.strange_controllers import LosesFirstCall, LosesFirstReply
 from local_cluster.maven import libraries
 
 BUILD = os.environ.get("JAVA_CLIENT_BUILD", os.path.join(ROOT, "build", "java-client"))
@@ -154,6 +155,20 @@ class ReleasedTest(unittest.TestCase):
         now = java_surface(f"{BUILD}/classes/io/millrace")
         for path in files_of_releases("java-client.txt"):
             self.assertEqual(java_breaks(Path(path).read_text(), now), [], path)
+
+
+class CreateTest(JavaTest):
+    def test_a_repeat_claims_only_what_it_made(self):
+        real = self.server().controller
+        for call, name, listing in (
+            ("createScope", "made", ("scope", "list")),
+            ("createStream", "made/made", ("stream", "list", "made")),
+        ):
+            own = LosesFirstReply(real, lambda: b"made" in run(*listing, controller=real).out)
+            for proxy, created in ((own, "true"), (LosesFirstCall(real), "false")):
+                self.addCleanup(proxy.close)
+                self.connect(proxy.address)
+                self.assertEqual(self.java.do(call, name), created)
 
 
 class LostObjectTest(JavaTest):

@@ -8,6 +8,7 @@ import io.millrace.EventWriter;
 import io.millrace.MillraceClient;
 import io.millrace.MillraceException;
 import io.millrace.SegmentId;
+import io.millrace.StreamConfig;
 import io.millrace.StreamName;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -65,6 +66,12 @@ public final class Driver {
                         .writerMemory(1 << 20)
                         .readerMemory(1 << 20);
                 client = MillraceClient.create(options);
+            }
+            case "createScope" -> {
+                return String.valueOf(client.streams().createScope(words[1]));
+            }
+            case "createStream" -> {
+                return String.valueOf(client.streams().create(StreamName.parse(words[1]), StreamConfig.of(1)));
             }
             case "case" -> Cases.class.getDeclaredMethod(words[1]).invoke(new Cases(client, words[1]));
             case "group" ->

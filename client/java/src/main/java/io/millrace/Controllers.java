@@ -17,7 +17,6 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
-import java.util.function.BiFunction;
 import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
@@ -98,15 +97,9 @@ final class Controllers {
     /** {@code judge} converts the reply, or throws. Its errors say whether an earlier attempt may have taken effect. */
     <R, T> CompletableFuture<T> call(
             String method, MessageLite request, Parser<R> parser, Patience patience, Function<R, T> judge) {
-        return callInDoubt(method, request, parser, patience, (reply, inDoubt) -> judge.apply(reply));
-    }
-
-    /** Also tells {@code judge} whether an earlier attempt may have taken effect. */
-    <R, T> CompletableFuture<T> callInDoubt(
-            String method, MessageLite request, Parser<R> parser, Patience patience, BiFunction<R, Boolean, T> judge) {
         Call call = new Call(method, request.toByteArray(), patience);
         call.next();
-        CompletableFuture<T> judged = call.result.thenApply(reply -> judge.apply(parse(parser, reply), call.inDoubt));
+        CompletableFuture<T> judged = call.result.thenApply(reply -> judge.apply(parse(parser, reply)));
         return judged.exceptionally(failure -> {
             MillraceException error = MillraceException.of(failure);
             throw error.withEffect(patience.changes && (call.inDoubt || error.mayHaveTakenEffect()));

@@ -1,14 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
+import com.google.protobuf.CodedOutputStream;
+import com.google.protobuf.MessageLite;
 import io.millrace.MillraceException.Code;
 import io.millrace.proto.Pb;
+import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
+import java.util.UUID;
 
 /** Converts between the client's types and the controller's messages. Any thread. */
 final class Messages {
+    private static final int CREATE_ID_FIELD = 1004;
+
     private Messages() {}
 
     static Pb.ScopeInfo scope(String name) {
@@ -96,6 +103,18 @@ final class Messages {
                     retention.getRetentionMax()));
         }
         return config;
+    }
+
+    /** Adds a random id, by which the controller recognizes a repeat. Pravega skips the field. */
+    static MessageLite withCreateId(MessageLite request) {
+        long id = UUID.randomUUID().getLeastSignificantBits();
+        byte[] field = new byte[CodedOutputStream.computeFixed64Size(CREATE_ID_FIELD, id)];
+        try {
+            CodedOutputStream.newInstance(field).writeFixed64(CREATE_ID_FIELD, id);
+            return request.toBuilder().mergeFrom(field).build();
+        } catch (IOException impossible) {
+            throw new UncheckedIOException(impossible);
+        }
     }
 
     /** Throws unless a reply's status means success. All calls use the same names for their statuses. */

@@ -40,12 +40,11 @@ public final class Streams {
     /** Creates a scope, which is a namespace of streams. Returns false if it exists already. */
     public boolean createScope(String scope) {
         StreamName.checkForUser("scope", scope);
-        Creation creation = create(
+        return create(
                 "createScope",
                 Messages.scope(scope),
                 Pb.CreateScopeStatus.parser(),
                 reply -> Messages.succeeded(reply.getStatus(), "create scope " + scope, ""));
-        return creation.made() || creation.inDoubt();
     }
 
     /** Deletes an empty scope. */
@@ -89,18 +88,17 @@ public final class Streams {
     }
 
     /**
-     * Creates a stream in an existing scope. Returns false if it exists already, with whatever configuration. If a
-     * reply was lost, any stream with this configuration counts as created, so the result is no lock.
+     * Creates a stream in an existing scope. Returns false if it exists already, with whatever configuration. True
+     * means that this call created it. Only Pravega, or a Millrace below feature level 5, can answer false for this
+     * call's own stream, after a lost reply.
      */
     public boolean create(StreamName stream, StreamConfig config) {
         StreamName.checkForUser("stream", stream.stream());
-        Creation creation = create(
+        return create(
                 "createStream",
                 Messages.config(Pb.StreamConfig.getDefaultInstance(), stream, config),
                 Pb.CreateStreamStatus.parser(),
                 reply -> Messages.succeeded(reply.getStatus(), "create stream " + stream, ""));
-        // An attempt whose reply was lost has probably made a stream that has this configuration.
-        return creation.made() || (creation.inDoubt() && config(stream).equals(config));
     }
 
     /** Returns the stream's policies. */
@@ -304,15 +302,8 @@ public final class Streams {
         return core.loop.await(() -> controllers.call(method, request, parser, controllers.normally, judge));
     }
 
-    private record Creation(boolean made, boolean inDoubt) {}
-
-    private <R> Creation create(String method, MessageLite request, Parser<R> parser, Function<R, Boolean> judge) {
-        return core.loop.await(() -> controllers.callInDoubt(
-                method,
-                request,
-                parser,
-                controllers.forWorkflow,
-                (reply, inDoubt) -> new Creation(judge.apply(reply), inDoubt)));
+    private <R> boolean create(String method, MessageLite request, Parser<R> parser, Function<R, Boolean> judge) {
+        return change(method, Messages.withCreateId(request), parser, judge);
     }
 
     private <R, T> T change(String method, MessageLite request, Parser<R> parser, Function<R, T> judge) {

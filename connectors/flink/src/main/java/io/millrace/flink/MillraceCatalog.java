@@ -145,10 +145,7 @@ final class MillraceCatalog extends TablesOnlyCatalog {
         Settings.ofStream(options.set(MillraceOptions.STREAM, stream.toString()));
         int segments =
                 resolved.getDistribution().flatMap(by -> by.getBucketCount()).orElse(1);
-        var policies = StreamPolicies.of(segments, table.getOptions());
-        // After a lost reply, create() also claims an older stream that has these policies.
-        if (streams().list(stream.scope()).contains(stream.stream())
-                || !streams().create(stream, policies)) {
+        if (!streams().create(stream, StreamPolicies.of(segments, table.getOptions()))) {
             if (ifNotExists) return;
             throw new CatalogException("stream " + stream + " exists, but has no schema, so it is not a table. Choose"
                     + " another name, or give the stream a schema with 'millrace schema register'");
