@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "common/model/segment_name.h"
+#include "common/runtime/at_once.h"
+#include "controller/segments/requests.h"
 
 namespace millrace::controller {
 
@@ -55,6 +57,36 @@ Task<Result<T>> StoreLinks::route(std::string segment, Deadline deadline,
     co_return Error{ErrorCode::kWrongHost,
                     "container " + to_string(container) + " of segment " + segment + " is unavailable: " + reason,
                     Fate::kUnknown};
+}
+
+Task<Result<segments::Tickets>> StoreLinks::tickets(std::vector<std::string> names, Deadline deadline) {
+    segments::Tickets all;
+    if (!allows(view_.state().settings.level, feature::kCreationTickets)) co_return all;
+    std::vector<std::vector<std::string>> by_container(view_.state().containers());
+    for (std::string& name : names) {
+        const ContainerId container = container_of(name, view_.state().containers());
+        by_container[container.number()].push_back(std::move(name));
+    }
+    std::erase_if(by_container, [](const auto& together) { return together.empty(); });
+    const auto take = [&](std::vector<std::string> together) -> Task<Result<void>> {
+        const wire::GetSegmentAttribute request{0, together.front(), wire::ticket_attribute(), ""};
+        const auto call = [&](Segments& store) { return store.ask(request.segment, request, deadline); };
+        MR_CO_TRY(const wire::Message reply,
+                  co_await route<wire::Message>(request.segment, deadline, call, Attempts::kOne));
+        const auto* const ticket = std::get_if<wire::SegmentAttribute>(&reply);
+        if (ticket == nullptr) co_return segments::refusal("creating segment " + request.segment, reply);
+        for (std::string& name : together) all.emplace(std::move(name), ticket->value);
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(std::move(by_container), std::cref(take)));
+    co_return all;
+}
+
+Task<Result<wire::Message>> StoreLinks::create_table(wire::CreateTableSegment request, wire::CreationTicket ticket,
+                                                     Deadline deadline) {
+    return route<wire::Message>(
+        request.segment, deadline, [=](Segments& store) { return store.create_table(request, ticket, deadline); },
+        Attempts::kOne);
 }
 
 // The workflow must read its stream again before another attempt: the segment may have come and gone meanwhile.

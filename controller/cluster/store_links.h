@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A controller's connections to the segment stores of a cluster. Each call goes to the store that serves the segment's
-// container, and follows the container when it moves. Only create() and appends make a single attempt.
+// container, and follows the container when it moves. Only creations and appends make a single attempt.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction; the view outlives it.
 #pragma once
 
@@ -23,6 +23,9 @@ public:
 
     StoreLinks(Runtime runtime, cluster::View& view, metadata::SessionId session, segments::TokenSource token);
 
+    Task<Result<segments::Tickets>> tickets(std::vector<std::string> names, Deadline deadline) override;
+    Task<Result<wire::Message>> create_table(wire::CreateTableSegment request, wire::CreationTicket ticket,
+                                             Deadline deadline) override;
     Task<Result<void>> create(std::string segment, segments::CreateOptions options, Deadline deadline) override;
     Task<Result<void>> seal(std::string segment, Deadline deadline) override;
     Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) override;

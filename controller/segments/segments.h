@@ -6,13 +6,16 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "common/base/result.h"
 #include "common/model/topic.h"
 #include "common/runtime/deadline.h"
 #include "common/runtime/task.h"
+#include "common/wire/creation_ticket.h"
 #include "common/wire/messages.h"
 
 namespace millrace::controller::segments {
@@ -22,8 +25,11 @@ struct CreateOptions {
     std::int32_t target_rate = 0;
     std::int64_t rollover_bytes = 0;           // 0 lets the store choose
     std::optional<PartitionSpec> partition{};  // for a topic's segment
+    wire::CreationTicket ticket{};
     bool operator==(const CreateOptions&) const = default;
 };
+
+using Tickets = std::map<std::string, wire::CreationTicket>;  // by segment
 
 // Errors: kUnavailable and kTimedOut (fate unknown; retry), kWrongHost (retry), kClosed, kUnauthenticated, kNotFound
 // (no such segment; never from create and remove), kInternal (with the store's message).
@@ -31,6 +37,15 @@ class Segments {
 public:
     virtual ~Segments() = default;
 
+    // A creation with a ticket fails with kWrongHost if the segment may have been deleted since this call. So take the
+    // tickets, confirm that the metadata still wants the segments, and then create them. Empty outside a cluster, and
+    // below feature::kCreationTickets.
+    virtual Task<Result<Tickets>> tickets(std::vector<std::string> /*segments*/, Deadline) { co_return Tickets{}; }
+    // Returns the store's reply, like ask().
+    virtual Task<Result<wire::Message>> create_table(wire::CreateTableSegment request, wire::CreationTicket,
+                                                     Deadline deadline) {
+        return ask(request.segment, request, deadline);
+    }
     virtual Task<Result<void>> create(std::string segment, CreateOptions options, Deadline deadline) = 0;
     // kInUse: a Kafka transaction still writes to the segment; retry.
     virtual Task<Result<void>> seal(std::string segment, Deadline deadline) = 0;

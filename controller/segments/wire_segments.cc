@@ -23,12 +23,13 @@ Error no_longer(const Endpoint& store) {
     return {ErrorCode::kClosed, "calls to the segment store " + store.to_string() + " are closed", Fate::kUnknown};
 }
 
-// For the requests of common/wire/partitions.h, which are no wire::Message.
-auto encoder_of(auto& request) {
-    return [&request](wire::RequestId id, std::string token, ByteBuffer& frame) {
+// For requests with a ticket, and those of common/wire/partitions.h, which are no wire::Message.
+auto encoder_of(auto& request, wire::CreationTicket ticket = {}) {
+    return [&request, ticket](wire::RequestId id, std::string token, ByteBuffer& frame) {
         request.request_id = id;
         request.delegation_token = std::move(token);
         wire::encode(request, frame);
+        wire::append_ticket(ticket, frame);
         return id;
     };
 }
@@ -59,11 +60,19 @@ Task<Result<void>> WireSegments::create(std::string segment, CreateOptions optio
                                           options.partition.value_or(PartitionSpec{}),
                                           options.scale_type,
                                           options.target_rate};
-    auto call = options.partition ? exchange(encoder_of(of_topic), deadline) : ask(std::move(request), deadline);
+    auto call = options.partition ? exchange(encoder_of(of_topic, options.ticket), deadline)
+                                  : exchange(encoder_of(request, options.ticket), deadline);
     MR_CO_TRY(const wire::Message reply, co_await std::move(call));
     if (std::holds_alternative<wire::SegmentCreated>(reply)) co_return ok();
     if (std::holds_alternative<wire::SegmentAlreadyExists>(reply)) co_return ok();
     co_return refusal("creating segment " + segment, reply);
+}
+
+Task<Result<wire::Message>> WireSegments::create_table(wire::CreateTableSegment request, wire::CreationTicket ticket,
+                                                       Deadline deadline) {
+    MR_CO_TRY(wire::Message reply, co_await exchange(encoder_of(request, ticket), deadline));
+    if (std::holds_alternative<wire::WrongHost>(reply)) co_return refusal("segment " + request.segment, reply);
+    co_return reply;
 }
 
 Task<Result<void>> WireSegments::seal(std::string segment, Deadline deadline) {

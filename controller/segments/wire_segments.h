@@ -36,6 +36,8 @@ public:
     ~WireSegments() override;
 
     Task<Result<void>> create(std::string segment, CreateOptions options, Deadline deadline) override;
+    Task<Result<wire::Message>> create_table(wire::CreateTableSegment request, wire::CreationTicket ticket,
+                                             Deadline deadline) override;
     Task<Result<void>> seal(std::string segment, Deadline deadline) override;
     Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) override;
     Task<Result<void>> remove(std::string segment, Deadline deadline) override;

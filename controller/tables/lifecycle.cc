@@ -19,6 +19,14 @@ Error contended(const StreamName& name) {
             Fate::kUnknown};
 }
 
+std::vector<std::string> segment_names_of(const StoredTable& table) {
+    std::vector<std::string> names;
+    for (const stream::Segment& partition : partitions_of(table)) {
+        names.push_back(segment_name({table.name.scope, table.name.stream + "_kvtable"}, partition.id));
+    }
+    return names;
+}
+
 }  // namespace
 
 std::vector<stream::Segment> partitions_of(const StoredTable& table) {
@@ -87,25 +95,24 @@ Task<Result<std::optional<StoredTable>>> Lifecycle::reload(StoredTable table) {
     co_return current;
 }
 
-template <class Done, class DoneBefore, class Request>
-Task<Result<void>> Lifecycle::ask_partitions(StoredTable table, Request request) {
-    std::vector<std::string> names;
-    for (const stream::Segment& partition : partitions_of(table)) {
-        names.push_back(segment_name({table.name.scope, table.name.stream + "_kvtable"}, partition.id));
-    }
+template <class Done, class DoneBefore, class Call>
+Task<Result<void>> Lifecycle::ask_partitions(StoredTable table, Call call) {
     const auto ask = [&](std::string segment) -> Task<Result<void>> {
-        Request own = request;
-        own.segment = segment;
         MR_CO_TRY(const wire::Message reply,
-                  co_await segments_.ask(segment, own, Deadline::after(runtime_.clock, kPartitionCallTimeout)));
+                  co_await call(segment, Deadline::after(runtime_.clock, kPartitionCallTimeout)));
         if (std::holds_alternative<Done>(reply) || std::holds_alternative<DoneBefore>(reply)) co_return ok();
         co_return segments::refusal("table segment " + segment, reply);
     };
-    co_return co_await for_each_at_once(std::move(names), std::cref(ask));
+    co_return co_await for_each_at_once(segment_names_of(table), std::cref(ask));
 }
 
 Task<Result<void>> Lifecycle::delete_segments(StoredTable table) {
-    return ask_partitions<wire::SegmentDeleted, wire::NoSuchSegment>(std::move(table), wire::DeleteTableSegment{});
+    const auto call = [this](const std::string& segment, Deadline deadline) {
+        wire::DeleteTableSegment request;
+        request.segment = segment;
+        return segments_.ask(segment, std::move(request), deadline);
+    };
+    return ask_partitions<wire::SegmentDeleted, wire::NoSuchSegment>(std::move(table), call);
 }
 
 Task<Result<void>> Lifecycle::finish_change(StreamName name) {
@@ -118,11 +125,21 @@ Task<Result<void>> Lifecycle::finish_change(StreamName name) {
 }
 
 Task<Result<bool>> Lifecycle::finish_creation(StoredTable table) {
-    wire::CreateTableSegment request;
-    request.key_length = table.record.primary_key_bytes() + table.record.secondary_key_bytes();
-    request.rollover_size_bytes = table.record.rollover_bytes();
-    const Result<void> created =
-        co_await ask_partitions<wire::SegmentCreated, wire::SegmentAlreadyExists>(table, request);
+    MR_CO_TRY(auto tickets, co_await segments_.tickets(segment_names_of(table),
+                                                       Deadline::after(runtime_.clock, kPartitionCallTimeout)));
+    if (!tickets.empty()) {
+        // The tickets cover later deletions. Any earlier one has changed the record.
+        MR_CO_TRY(const auto still, co_await reload(table));
+        if (!still || still->record.deleting()) co_return false;
+    }
+    const auto call = [&](const std::string& segment, Deadline deadline) {
+        wire::CreateTableSegment request;
+        request.segment = segment;
+        request.key_length = table.record.primary_key_bytes() + table.record.secondary_key_bytes();
+        request.rollover_size_bytes = table.record.rollover_bytes();
+        return segments_.create_table(std::move(request), tickets[segment], deadline);
+    };
+    const Result<void> created = co_await ask_partitions<wire::SegmentCreated, wire::SegmentAlreadyExists>(table, call);
     // Another controller may have deleted the table meanwhile. In that case this call has just recreated its segments.
     MR_CO_TRY(const auto current, co_await reload(table));
     if (!current || current->record.deleting()) {

@@ -35,8 +35,9 @@ private:
     Task<Result<bool>> finish_deletion(StoredTable table);
     // Returns nothing if the table was deleted, even if a new table now has its name.
     Task<Result<std::optional<StoredTable>>> reload(StoredTable table);
-    template <class Done, class DoneBefore, class Request>
-    Task<Result<void>> ask_partitions(StoredTable table, Request request);
+    // `call` takes a segment and a deadline, and returns the store's reply.
+    template <class Done, class DoneBefore, class Call>
+    Task<Result<void>> ask_partitions(StoredTable table, Call call);
     Task<Result<void>> delete_segments(StoredTable table);
 
     Runtime runtime_;

@@ -104,7 +104,16 @@ Task<Result<Progress>> Steps::create(StreamName name, store::StoredStream stream
 Task<Result<void>> Steps::create_and_update(StreamName name, std::vector<stream::Segment> segments,
                                             store::StoredStream was, StreamRecord now, Intent intent) {
     const metadata::ChangeId created = was.created;
-    Result<void> done = co_await create_segments(name, segments, was.record);
+    MR_CO_TRY(auto tickets, co_await segments_.tickets(names_of(name, ids_of(segments)),
+                                                       Deadline::after(runtime_.clock, kSegmentCallTimeout)));
+    if (!tickets.empty()) {
+        // The tickets cover later deletions. Any earlier one has changed the record.
+        const Result<store::StoredStream> still = co_await store_.load(name);
+        if (!still && !still.error().is(ErrorCode::kNotFound)) co_return still.error();
+        if (!still || still->created != created || still->version != was.version)
+            co_return Error{ErrorCode::kVersionMismatch, "stream '" + name.to_string() + "' has changed meanwhile"};
+    }
+    Result<void> done = co_await create_segments(name, segments, was.record, std::move(tickets));
     if (done) done = co_await store_.update(name, std::move(was), std::move(now), intent);
     if (!done) (void)co_await delete_strays(name, created, std::move(segments));
     co_return done;
@@ -276,16 +285,17 @@ Task<Result<bool>> Steps::remove_companion(StreamName name, StreamName owner, me
 }
 
 Task<Result<void>> Steps::create_segments(StreamName name, std::vector<stream::Segment> segments,
-                                          const StreamRecord& record) {
+                                          const StreamRecord& record, segments::Tickets tickets) {
     std::map<std::string, std::optional<PartitionSpec>> partitions;  // by segment
     if (record.has_topic() || record.has_partitioning()) {
         const store::PartitionIndex index{record.has_partitioning() ? record.partitioning().topic() : record.topic()};
         for (const stream::Segment& one : segments) partitions[segment_name(name, one.id)] = index.spec_of(one);
     }
-    SegmentCall call = [this, &record, &partitions](std::string segment, Deadline deadline) {
+    SegmentCall call = [this, &record, &partitions, &tickets](std::string segment, Deadline deadline) {
         segments::CreateOptions options = options_of(record.config());
         if (record.has_copy()) options.scale_type = kCopyScaleType;
         if (!partitions.empty()) options.partition = partitions.at(segment);
+        options.ticket = tickets[segment];
         return segments_.create(std::move(segment), std::move(options), deadline);
     };
     std::vector<SegmentId> ids = ids_of(segments);

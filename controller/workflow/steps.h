@@ -93,7 +93,7 @@ private:
                                      std::vector<stream::Segment> segments);
 
     Task<Result<void>> create_segments(StreamName name, std::vector<stream::Segment> segments,
-                                       const records::StreamRecord& record);
+                                       const records::StreamRecord& record, segments::Tickets tickets);
     Task<Result<void>> begin_copies(StreamName name, std::vector<SegmentId> ids, const records::StreamRecord& record);
     Task<Result<void>> update_partitions(StreamName name, const records::StreamRecord& record);
     Task<Result<void>> set_policies(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config);

@@ -59,6 +59,25 @@ TEST_F(SessionTest, AUsersDeletionBlocksNoCreation) {
     take_one<wire::NoSuchSegment>(c);
 }
 
+TEST(DeletedNames, ATicketHoldsOnlyWhileAllLaterDeletionsAreKnown) {
+    const std::string name = "s/t/0.#epoch.0";
+    const OwnerEpoch epoch{3};
+    DeletedNames names;
+    names.add(name);
+    const std::int64_t first = names.ticket(epoch);
+    EXPECT_TRUE(names.vouches_for(name, first, epoch));
+    EXPECT_FALSE(names.vouches_for(name, first, OwnerEpoch{4}));
+    names.add(name);
+    names.free_all();
+    const std::int64_t second = names.ticket(epoch);
+    for (std::size_t i = 0; i <= DeletedNames::kRemembered; ++i) {
+        ASSERT_FALSE(names.vouches_for(name, first, epoch)) << i;
+        ASSERT_TRUE(names.vouches_for(name, second, epoch)) << i;
+        names.add("s/other/0.#epoch.0");
+    }
+    EXPECT_FALSE(names.vouches_for(name, second, epoch));
+}
+
 TEST(DeletedNames, ForgetsTheOldestName) {
     const auto name = [](std::size_t number) { return "s/t/" + std::to_string(number) + ".#epoch.0"; };
     DeletedNames names;

@@ -15,7 +15,7 @@ namespace {
 
 std::vector<container::AttributeId> attributes_of(const wire::Message& message) {
     if (const auto* get = std::get_if<wire::GetSegmentAttribute>(&message);
-        get && !figure_of_attribute(get->attribute_id))
+        get && !figure_of_attribute(get->attribute_id) && get->attribute_id != wire::ticket_attribute())
         return {{get->attribute_id.bytes}};
     if (const auto* update = std::get_if<wire::UpdateSegmentAttribute>(&message)) return {{update->attribute_id.bytes}};
     std::vector<container::AttributeId> ids;
@@ -119,6 +119,7 @@ void Handler::take(PartitionRequest request) {
     HeldRequests::Subject subject{kind == RequestKind::kAdds ? "" : request.asked().segment};
     auto answer = [this, held = std::move(request)](Hindrance why) {
         if (refuse(held.asked(), held.permit, held.place, message_for(why))) return;
+        if (refuse_outdated(held.asked(), held.ticket)) return;
         std::visit(
             [&]<class M>(const M& message) {
                 if constexpr (std::is_same_v<M, wire::CopyBatches>)
@@ -143,6 +144,14 @@ bool Handler::refuse(const Asked& asked, const Permit& permit, ContainerId place
     return true;
 }
 
+bool Handler::refuse_outdated(const Asked& asked, wire::CreationTicket ticket) {
+    if (!ticket || !shared_.deleted) return false;
+    if (shared_.deleted->vouches_for(asked.segment, *ticket, shared_.container_for(asked.segment)->epoch()))
+        return false;
+    replies_.send(wrong_host(asked, "the segment may have been deleted since the request got its ticket"));
+    return true;
+}
+
 void Handler::serve(Request& request, const char* refusal) {
     std::visit(
         [&]<class M>(M& message) {
@@ -158,7 +167,10 @@ template <class M>
 void Handler::serve(M& message, const Request& request, const char* refusal) {
     const Permit& permit = request.permit;
     const Asked asked{message.request_id, concerned(message)};
-    if (refuse(asked, permit, request.place, refusal)) return;
+    if (refuse(asked, permit, request.place, refusal) || refuse_outdated(asked, request.ticket)) return;
+    if constexpr (std::is_same_v<M, wire::DeleteTableSegment>) {
+        if (shared_.deleted && !permit.is_users) shared_.deleted->add(message.segment);
+    }
     if constexpr (std::is_same_v<M, wire::TruncateSegment>) {
         if (topics_.take_truncation(message)) return;
     }
@@ -187,6 +199,8 @@ void Handler::serve(M& message, const Request& request, const char* refusal) {
 // The upload of a large event begins with this request, which can be a transaction's first use of the segment.
 void Handler::get_attribute(wire::GetSegmentAttribute message, const Permit& permit) {
     const ContainerHandle& container = shared_.container_for(message.segment);
+    if (shared_.deleted && !permit.is_users && message.attribute_id == wire::ticket_attribute())
+        return replies_.send(wire::SegmentAttribute{message.request_id, shared_.deleted->ticket(container->epoch())});
     if (!permit.may_create || shared_.first_uses == nullptr || !shared_.first_uses->is_candidate(message.segment) ||
         container->info(message.segment).status != container::Status::kNoSuchSegment)
         return segments_.on(std::move(message));

@@ -11,6 +11,7 @@
 
 #include "common/model/ids.h"
 #include "common/wire/append_assembler.h"
+#include "common/wire/creation_ticket.h"
 #include "common/wire/messages.h"
 #include "common/wire/records.h"
 #include "segmentstore/container/outcomes.h"
@@ -42,6 +43,7 @@ struct Request {
     Permit permit;
     wire::Message message;
     wire::ReadForm form = wire::ReadForm::kEvents;  // of a read
+    wire::CreationTicket ticket{};
 };
 
 // The most bytes that the reply to a read may have.

@@ -59,7 +59,7 @@ void SegmentRequests::on(wire::CreateSegment message) {
     container::Outcome outcome{container::Status::kFull, {}};
     // A copy may repeat the names of a deleted stream, and so may its rolls after the finish. Only their hashes are
     // known.
-    if (is_copy(policy) && shared_.deleted && shared_.deleted->contains(message.segment)) shared_.deleted.emplace();
+    if (is_copy(policy) && shared_.deleted && shared_.deleted->contains(message.segment)) shared_.deleted->free_all();
     if (shared_.deleted && shared_.deleted->contains(message.segment)) {
         MR_PROBE("store.late_creation");
         // If the deletion failed, the segment still exists.

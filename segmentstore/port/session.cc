@@ -119,13 +119,16 @@ Task<Result<void>> Session::room_for_replies() {
 template <class M>
 Session::Next Session::decode_and_admit(const transport::FrameView& frame, const Bytes& memory) {
     MR_TRY(M message, wire::decode_as<M>(frame.payload, memory));
-    return admit(std::move(message));
+    if constexpr (std::is_same_v<M, wire::CreateSegment> || std::is_same_v<M, wire::CreateTableSegment>)
+        return admit(message, wire::ReadForm::kEvents, wire::ticket_behind(message, frame.payload));
+    else
+        return admit(std::move(message));
 }
 
 // Like the creation of any segment, these requests need the token of a node or an administrator. A mirror needs a
 // writer's.
 template <class M>
-Session::Next Session::admit_for_partition(Result<M> message) {
+Session::Next Session::admit_for_partition(Result<M> message, wire::CreationTicket ticket) {
     if (!message) return std::move(message).error();
     constexpr bool kIsCopy = std::is_same_v<M, wire::CopyBatches>;
     const Result<Permit> permit = permit_for(kIsCopy ? wire::FrameType::kSetupAppend : wire::FrameType::kCreateSegment,
@@ -138,7 +141,7 @@ Session::Next Session::admit_for_partition(Result<M> message) {
     limits::Cost cost;
     if constexpr (kIsCopy) cost.written = message->batches.size();
     const std::size_t bytes = sizeof(PartitionRequest) + message->segment.size() + kMaxTopicNameBytes + cost.written;
-    PartitionRequest request{place, bytes, *permit, std::move(*message)};
+    PartitionRequest request{place, bytes, *permit, std::move(*message), ticket};
     HandlerCall call{request.kind(), place, bytes, nullptr};
     call.run = [request = std::move(request)](RequestHandler& handler) mutable {
         Handler::of(handler).take(std::move(request));
@@ -160,8 +163,12 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
         }
         return ok();
     }
-    if (frame.type == wire::CreatePartitionSegment::kType)
-        return admit_for_partition(wire::decode_create_partition_segment(frame.payload));
+    if (frame.type == wire::CreateSegment::kType) return decode_and_admit<wire::CreateSegment>(frame, memory);
+    if (frame.type == wire::CreateTableSegment::kType) return decode_and_admit<wire::CreateTableSegment>(frame, memory);
+    if (frame.type == wire::CreatePartitionSegment::kType) {
+        const auto create = wire::decode_create_partition_segment(frame.payload);
+        return admit_for_partition(create, create ? wire::ticket_behind(*create, frame.payload) : std::nullopt);
+    }
     if (frame.type == wire::UpdatePartition::kType)
         return admit_for_partition(wire::decode_update_partition(frame.payload));
     if (frame.type == wire::FrameType::kReadSegment) {
@@ -216,7 +223,8 @@ std::size_t extra_bytes(const wire::MergeSegmentsBatch& message) {
 }  // namespace
 
 template <class M>
-Session::Next Session::admit(M message, [[maybe_unused]] wire::ReadForm form) {
+Session::Next Session::admit(M message, [[maybe_unused]] wire::ReadForm form,
+                             [[maybe_unused]] wire::CreationTicket ticket) {
     constexpr Access access = access_of(M::kType);
     if constexpr (kIsSegmentRequest<M>) {
         static_assert(access.permission != Permission::kNone);
@@ -239,7 +247,7 @@ Session::Next Session::admit(M message, [[maybe_unused]] wire::ReadForm form) {
         const ContainerId place = shared_.containers.container_of(segment);
         const std::size_t bytes =
             sizeof(Request) + segment.size() + message.delegation_token.size() + extra_bytes(message);
-        submit({M::kType, place, bytes, *permit, std::move(message), form}, cost);
+        submit({M::kType, place, bytes, *permit, std::move(message), form, ticket}, cost);
         return ok();
     } else {
         // Requests about the whole store are not offered. They would need a check of their own here.

@@ -62,11 +62,11 @@ private:
     Next handle(const transport::FrameView& frame, const Bytes& memory);
     // Passes a message on if the sender has permission (access.h), and refuses it otherwise.
     template <class M>
-    Next admit(M message, wire::ReadForm form = wire::ReadForm::kEvents);
+    Next admit(M message, wire::ReadForm form = wire::ReadForm::kEvents, wire::CreationTicket ticket = {});
     template <class M>
     Next decode_and_admit(const transport::FrameView& frame, const Bytes& memory);
     template <class M>
-    Next admit_for_partition(Result<M> message);
+    Next admit_for_partition(Result<M> message, wire::CreationTicket ticket = {});
     void submit(Request request, const limits::Cost& cost);
     // Passes a call to its container's handler once the rates of the permit's scope allow it.
     void pass_on_when_paid(const Permit& permit, const limits::Cost& cost, HandlerCall call);

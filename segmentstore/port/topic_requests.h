@@ -11,6 +11,7 @@
 #include "common/base/unique_function.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/permits.h"
+#include "common/wire/creation_ticket.h"
 #include "common/wire/partition_copies.h"
 #include "common/wire/partitions.h"
 #include "segmentstore/port/replies.h"
@@ -31,6 +32,7 @@ struct PartitionRequest {
     std::size_t bytes = 0;
     Permit permit;
     std::variant<wire::CreatePartitionSegment, wire::UpdatePartition, wire::CopyBatches> message;
+    wire::CreationTicket ticket{};
 };
 
 class TopicRequests {
