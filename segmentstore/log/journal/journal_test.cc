@@ -8,9 +8,11 @@
 #include <algorithm>
 
 #include "common/base/crc32c.h"
+#include "segmentstore/log/journal/batch.h"
 #include "segmentstore/log/journal/format.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/log/journal/journal_file.h"
+#include "segmentstore/log/journal/recovery.h"
 #include "tests/sim/world.h"
 
 namespace millrace::log {
@@ -876,6 +878,46 @@ TEST_F(ManyFilesTest, AnOlderCopyOfAFileIsNoticed) {
     // The header is valid, but the batches at the end are not written yet.
     node.disk().overwrite(path(2), 600 * 1024, filled(424 * 1024, 0).view());
     expect_corrupt({path(2), "newer file proves"});
+}
+
+// Raises the indexes of the file's entries from `index` on, and repairs all checksums.
+Task<void> skip_an_index(Disk& disk, std::string path, std::uint64_t index) {
+    const auto file = (co_await disk.open(path, {OpenMode::kCreate, false})).value();
+    ByteBuffer bytes = filled((co_await file->size()).value(), 0);
+    EXPECT_TRUE((co_await file->read_at(0, bytes.mutable_view())).ok());
+    const std::uint64_t salt = decode_file_header(bytes.view().first(kBlockBytes))->salt;
+    std::uint32_t previous_crc = 0;
+    for (std::size_t at = kBlockBytes; auto header = decode_batch_header(bytes.view().subspan(at), salt);) {
+        std::vector<DecodedRecord> records = decode_records(*header, bytes.view().subspan(at)).value();
+        BatchBuilder builder;
+        builder.start(records.size(), header->records_bytes - records.size() * RecordHeader::kBytes);
+        for (DecodedRecord& record : records) {
+            if (record.header.type == RecordType::kEntry && record.header.index >= index) ++record.header.index;
+            builder.add(record.header, record.body);
+        }
+        header->previous_crc = previous_crc;
+        EXPECT_TRUE((co_await file->write_and_sync(at, builder.finish(*header, salt))).ok());
+        previous_crc = header->header_crc;
+        at += header->padded_bytes;
+    }
+}
+
+TEST_F(JournalTest, DamageInOneFileExcusesNoGapInALaterOne) {
+    for (int start = 0; start < 2; ++start) {
+        ASSERT_TRUE(open_log().ok());
+        for (int entry = 0; entry < 4; ++entry) ASSERT_TRUE(append(100, 'a').ok());
+    }
+    close();
+    const auto salvage = [&] {
+        return world.run([&] { return recover(node.runtime(), options.directory, {.salvage = true}); });
+    };
+    ASSERT_TRUE(world.run([&] { return node.runtime().disk.remove(path(1)); }).ok());
+    const Result<Recovered> salvaged = salvage();
+    ASSERT_TRUE(salvaged.ok());
+    world.run([&] { return skip_an_index(node.runtime().disk, path(salvaged->files.back().item.file_seq), 6); });
+    const Result<Recovered> refused = salvage();
+    ASSERT_FALSE(refused.ok());
+    EXPECT_NE(refused.error().detail().find("continues with entry 7 instead of 6"), std::string::npos);
 }
 
 TEST_F(JournalTest, ANewerFormatIsRefusedByName) {

@@ -328,6 +328,7 @@ private:
                 MR_TRY(const auto states, decode_log_states(record.body));
                 if (!take_states(states, gap))
                     return damaged(found.path, offset, "the state of the logs does not follow from the older files");
+                skipped_in_file_ = false;
                 // The earlier batch numbers were used, even if recovery later drops this batch.
                 last_batch_ = std::max(last_batch_, batch.header.batch_seq - 1);
             }
@@ -424,7 +425,7 @@ private:
     Result<void> apply(const FoundFile& found, FileUse& use, const RecordHeader& record, ByteView body,
                        std::uint64_t body_offset) {
         if (!is_of_log(record)) return ok();
-        if (!out_.salvaged.empty()) bridge_gap(out_.logs[record.log], record);
+        if (skipped_in_file_) bridge_gap(out_.logs[record.log], record);
         MR_TRY_VOID(check_follows(found, ends_of(record.log), record, body_offset));
         RecoveredLog& log = out_.logs[record.log];
         if (record.type == RecordType::kEntry) {
@@ -483,6 +484,7 @@ private:
                 if (!is_about_bytes(batch.error())) co_return std::move(batch).error();
                 MR_CO_TRY_VOID(tolerate(
                     damaged(found.path, offset, batch.error().detail() + "; a newer file proves that it was durable")));
+                skipped_in_file_ = true;
                 MR_CO_TRY(const auto next, co_await find_next_batch(window, found, offset, last_batch_));
                 place = next.value_or(BatchPlace{item.end, {}, 0});
                 if (place.offset >= item.end) last_batch_ = item.last_batch;
@@ -548,7 +550,7 @@ private:
                 // The damaged batch was durable, and so were all before it. Its loss cannot excuse a gap among those.
                 MR_CO_TRY_VOID(apply_through(before));
                 MR_CO_TRY_VOID(tolerate(torn));
-                lost_in_newest_ = true;
+                lost_in_newest_ = skipped_in_file_ = true;
                 MR_CO_TRY(const auto next, co_await find_next_batch(window, found, offset, before));
                 if (!next) co_return torn;
                 offset = next->offset;
@@ -631,6 +633,8 @@ private:
     std::uint64_t last_read_ = 0;
     std::map<std::uint64_t, Error> unreadable_;  // files with a damaged header, which salvage skips
     bool lost_in_newest_ = false;
+    // A file begins with the state of every log, so only a batch that was skipped since then excuses a gap.
+    bool skipped_in_file_ = false;
 };
 
 }  // namespace
