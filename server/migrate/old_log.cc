@@ -23,6 +23,8 @@ using Phase = RowReplay::Phase;
 constexpr std::size_t kJointsTried = 4;
 constexpr std::size_t kWaysTried = 64;
 
+constexpr const char* kReportRefusal = "keep the directories and a copy of the storage, and report this as a bug";
+
 struct OtherWay {
     std::uint32_t stretch;
     std::size_t way;
@@ -123,8 +125,9 @@ Task<Result<std::unique_ptr<OldLog::Trial>>> OldLog::attempt(const RowReplay& st
 }
 
 // An entry that does not fit shows a gap, or a wrong join before it.
-Task<Result<std::unique_ptr<OldLog::Trial>>> OldLog::best_attempt(const RowReplay& start, std::uint32_t first) const {
-    MR_CO_TRY(std::unique_ptr<Trial> best, co_await attempt(start, first, {}));
+Task<Result<std::unique_ptr<OldLog::Trial>>> OldLog::best_attempt(const RowReplay& start, std::uint32_t first,
+                                                                  Choices likeliest) const {
+    MR_CO_TRY(std::unique_ptr<Trial> best, co_await attempt(start, first, std::move(likeliest)));
     for (bool improved = !MR_MUTANT("recover.first_join_is_final"); improved;) {
         improved = false;
         const Link stop = best->stop;
@@ -142,6 +145,18 @@ Task<Result<std::unique_ptr<OldLog::Trial>>> OldLog::best_attempt(const RowRepla
     co_return std::move(best);
 }
 
+// A refusal may show a wrong join, so the replay passes it only if no other join avoids it.
+Task<Result<std::unique_ptr<OldLog::Trial>>> OldLog::attempt_past_refusals(RowReplay start, std::uint32_t first) const {
+    MR_CO_TRY(std::unique_ptr<Trial> strict, co_await best_attempt(start, first));
+    if (strict->rows.refusal().empty() || strict->rows.phase() == Phase::kBefore ||
+        MR_MUTANT("recover.refusal_ends_the_log"))
+        co_return std::move(strict);
+    start.isolate_refusals();
+    MR_CO_TRY(std::unique_ptr<Trial> further, co_await best_attempt(start, first, strict->choices));
+    further->unbroken_ms = strict->unbroken_ms;
+    co_return std::move(further);
+}
+
 Task<Result<OldLog::Replayed>> OldLog::replay(container::Snapshot& snapshot, std::optional<storage::ObjectName> name,
                                               Commits& commits) {
     if (stretches_.empty()) co_return Replayed{LogCoverage::kNone, "the directories have no ledger of its log"};
@@ -154,7 +169,7 @@ Task<Result<OldLog::Replayed>> OldLog::replay(container::Snapshot& snapshot, std
         const RowReplay start{snapshot, id, Phase::kBefore};
         // Bookies remove old ledgers in any order, so the ledgers before the plan may have gaps.
         for (std::uint32_t first = 0; first < stretches_.size() && !is_connected;) {
-            MR_CO_TRY(trial, co_await best_attempt(start, first));
+            MR_CO_TRY(trial, co_await attempt_past_refusals(start, first));
             is_connected = trial->rows.phase() != Phase::kBefore;
             first = std::max(first + 1, trial->stop.stretch);
         }
@@ -164,7 +179,7 @@ Task<Result<OldLog::Replayed>> OldLog::replay(container::Snapshot& snapshot, std
         const auto is_earlier = [&id](const Stretch& one) { return one.epoch < id.epoch; };
         const auto first = static_cast<std::uint32_t>(std::ranges::count_if(stretches_, is_earlier));
         const RowReplay start{snapshot, id, has_plan ? Phase::kAround : Phase::kAfter};
-        MR_CO_TRY(trial, co_await best_attempt(start, first));
+        MR_CO_TRY(trial, co_await attempt_past_refusals(start, first));
         const std::vector<Link>& links = trial->chain.links;
         is_connected = !has_plan && (links.empty() || begins_epoch(stretches_[links.front().stretch].entries.front()));
     }
@@ -177,15 +192,32 @@ Task<Result<OldLog::Replayed>> OldLog::replay(container::Snapshot& snapshot, std
     co_return replayed;
 }
 
+std::string OldLog::explain_stop(const Trial& trial, bool is_connected) const {
+    std::size_t behind = 0;
+    for (const Stretch& stretch : std::span{stretches_}.subspan(trial.stop.stretch)) behind += stretch.entries.size();
+    const std::string loss =
+        ", so the last " + counted(behind - trial.stop.entry, "entry", "entries") + " cannot be used. ";
+    if (trial.stop.stretch == trial.chain.end || !is_connected)
+        return "its log has a gap in these directories" + loss + "Another node's directory may close the gap";
+    // A whole ledger can be missing unnoticed, but no entry inside a stretch.
+    if (trial.stop.stretch > std::max(trial.decisive, trial.chain.links.front().stretch)) {
+        return "an entry of its log does not follow from the earlier ones" + loss +
+               "Another node's directory may have a ledger that lies between. If none does, " + kReportRefusal;
+    }
+    return "this version refuses an intact entry of its log" + loss + "No entry is missing, so " + kReportRefusal;
+}
+
 OldLog::Replayed OldLog::judge(const Trial& trial, bool is_connected) const {
     const std::span<const Stretch> all{stretches_};
-    if (trial.stop.stretch < all.size()) {
-        std::size_t behind = 0;
-        for (const Stretch& stretch : all.subspan(trial.stop.stretch)) behind += stretch.entries.size();
-        return {LogCoverage::kNone, "its log has a gap in these directories, so the last " +
-                                        counted(behind - trial.stop.entry, "entry", "entries") +
-                                        " cannot be used. Another node's directory may close the gap"};
+    std::vector<std::string> losses;
+    if (!trial.rows.refusal().empty()) {
+        std::string text = "this version refuses an operation of its log (" + trial.rows.refusal() + ")";
+        for (const std::string& name : trial.rows.ended_partitions())
+            text += "; the partition of segment " + name + " loses its later changes";
+        losses.push_back(text + ". If you have named all directories, " + kReportRefusal);
     }
+    if (trial.stop.stretch < all.size()) losses.push_back(explain_stop(trial, is_connected));
+    if (!losses.empty()) return {LogCoverage::kNone, join(losses, "; ")};
     if (!is_connected) {
         return {LogCoverage::kNone,
                 "the directories lack the part of its log that follows the snapshot, so changes may be missing"};

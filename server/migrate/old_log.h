@@ -43,7 +43,10 @@ private:
 
     Task<Result<Bytes>> read(Link link) const;
     Task<Result<std::unique_ptr<Trial>>> attempt(const RowReplay& start, std::uint32_t first, Choices choices) const;
-    Task<Result<std::unique_ptr<Trial>>> best_attempt(const RowReplay& start, std::uint32_t first) const;
+    Task<Result<std::unique_ptr<Trial>>> best_attempt(const RowReplay& start, std::uint32_t first,
+                                                      Choices likeliest = {}) const;
+    Task<Result<std::unique_ptr<Trial>>> attempt_past_refusals(RowReplay start, std::uint32_t first) const;
+    std::string explain_stop(const Trial& trial, bool is_connected) const;
     Replayed judge(const Trial& trial, bool is_connected) const;
 
     std::vector<Stretch> stretches_;

@@ -121,6 +121,13 @@ TEST_F(OldLogTest, ALogEndsAtItsFirstGapUnlessAnotherDiskClosesIt) {
     expect_events("ab", "recover.replay_past_a_gap");
 }
 
+TEST_F(OldLogTest, AnEntryThatDoesNotFitInsideOneLedgerIsNoGap) {
+    append("abc");
+    std::swap(written_[2], written_[3]);
+    add_ledger(0);
+    EXPECT_THAT(recovered().salvaged.findings.at(0).text, HasSubstr("refuses an intact entry"));
+}
+
 TEST_F(OldLogTest, AGapThatNoOperationShowsDoesNotCountAsComplete) {
     create(kSecond);
     append("a");

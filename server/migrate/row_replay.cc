@@ -53,6 +53,26 @@ void close_extents(SnapshotSegment& row) {
     row.extents.resize(kept);
 }
 
+// The segments that an operation changes or begins to use.
+std::vector<SegmentKey> subjects_of(const container::Operation::What& what) {
+    if (const auto* merge = std::get_if<container::MergeSegment>(&what)) return {merge->target, merge->source};
+    const auto* const truncate = std::get_if<container::TruncateSegment>(&what);
+    if (truncate != nullptr && truncate->topic && truncate->topic->front != SegmentKey{})
+        return {truncate->segment, truncate->topic->front};
+    const auto segment_of = [](const auto& one) -> std::vector<SegmentKey> {
+        if constexpr (requires { one.segment; }) return {one.segment};
+        return {};
+    };
+    return std::visit(segment_of, what);
+}
+
+// The partition to which the operation adds a segment, or an empty name.
+std::string grown_partition(const container::Operation::What& what) {
+    const auto* const create = std::get_if<container::CreateSegment>(&what);
+    if (create == nullptr || !create->topic || create->topic->role != container::TopicRole::kPartition) return "";
+    return container::partition_name(create->name, create->topic->spec);
+}
+
 }  // namespace
 
 std::string transaction_of(const std::string& segment) {
@@ -87,10 +107,35 @@ bool RowReplay::apply(const container::ReplayedOperation& operation) {
     operation_ = &operation;
     topic_change_.reset();
     const bool was_counting = lsn_.has_value();
-    if (!std::visit([this](const auto& what) { return apply(what); }, operation.decoded.operation.what)) return false;
+    const container::Operation::What& what = operation.decoded.operation.what;
+    is_refused_ = isolates_ && concerns_ended(what);
+    if (is_refused_ || !std::visit([this](const auto& one) { return apply(one); }, what)) {
+        if (!is_refused_ || !isolates_) return false;
+        end_subjects(what);
+    }
     if (was_counting) lsn_ = next(*lsn_);
     if (phase_ != Phase::kBefore) newest_ms_ = operation_ms_;
     return true;
+}
+
+bool RowReplay::concerns_ended(const container::Operation::What& what) const {
+    return ended_partitions_.contains(grown_partition(what)) ||
+           std::ranges::any_of(subjects_of(what), [this](SegmentKey key) { return ended_segments_.contains(key); });
+}
+
+// A partition's segments share offsets and transactions, so they end together. Their fronts must not be deleted.
+void RowReplay::end_subjects(const container::Operation::What& what) {
+    std::vector<std::string> names{grown_partition(what)};
+    for (const SegmentKey key : subjects_of(what)) {
+        ended_segments_.insert(key);
+        const container::SegmentFrames* const frames = topics_.find(key);
+        if (frames != nullptr && frames->role == container::TopicRole::kPartition) names.push_back(frames->partition);
+    }
+    for (const std::string& name : names) {
+        const container::Partition* const partition = topics_.partitions.find(name);
+        if (name.empty() || !ended_partitions_.insert(name).second || partition == nullptr) continue;
+        for (const SegmentKey key : partition->segments) ended_segments_.insert({key, topics_.find(key)->front});
+    }
 }
 
 RowReplay::Row* RowReplay::find(SegmentKey key) {
@@ -110,6 +155,9 @@ bool RowReplay::fits_topic(SegmentKey key, SegmentKey source) {
     if (frames == nullptr && merged == nullptr && !is_topic_operation(what)) return true;
     Result<container::TopicChange> read = read_topic_change(what, operation_->data, frames, merged, topics_.partitions);
     if (read) topic_change_ = std::move(*read);
+    is_refused_ = !read;
+    if (!read && refusal_.empty())
+        refusal_ = (rows_.contains(key) ? "segment '" + rows_.at(key).name + "': " : "") + read.error().detail();
     return read.ok();
 }
 

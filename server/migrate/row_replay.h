@@ -47,6 +47,12 @@ public:
     // Returns false, and changes no row, if the operation cannot follow the earlier ones.
     bool apply(const container::ReplayedOperation& operation);
     Phase phase() const { return phase_; }
+    // Why a rule of topics has first refused an operation that follows its segment's bytes; empty if none has.
+    const std::string& refusal() const { return refusal_; }
+    // From now on, such an operation only ends the replay of its partition, and apply() succeeds.
+    void isolate_refusals() { isolates_ = true; }
+    // The partitions whose replay has ended so.
+    const std::set<std::string>& ended_partitions() const { return ended_partitions_; }
 
     // Returns the state, without merged sources. A row's tiered bytes are those that the storage or the log has, up to
     // the first that both lack. `is_whole`: the replay has seen all committed operations.
@@ -64,6 +70,8 @@ private:
     bool is_deleted(container::SegmentKey key) const;
     // Checks the operation against the segment's topic, if it has one, and prepares its part in change().
     bool fits_topic(container::SegmentKey key, container::SegmentKey source = {});
+    bool concerns_ended(const container::Operation::What& what) const;
+    void end_subjects(const container::Operation::What& what);
     void note_growth(Row& row);
     // Call this for an operation that the snapshot lacks.
     void change(Row& row);
@@ -101,6 +109,11 @@ private:
     container::SnapshotTopics topics_;
     const container::ReplayedOperation* operation_ = nullptr;  // only during apply()
     std::optional<container::TopicChange> topic_change_;
+    std::string refusal_;
+    bool is_refused_ = false;  // the present operation
+    bool isolates_ = false;
+    std::set<std::string> ended_partitions_;
+    std::set<container::SegmentKey> ended_segments_;
 };
 
 }  // namespace millrace::migrate

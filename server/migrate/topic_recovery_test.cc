@@ -138,6 +138,29 @@ TEST_P(TopicRecoveryFromLog, HasExactlyTheCommittedState) {
 
 INSTANTIATE_TEST_SUITE_P(Steps, TopicRecoveryFromLog, ::testing::Values(1, 3, 4, 5, 8, 10, 99));
 
+TEST_F(TopicRecovery, ARefusedOperationEndsOnlyItsPartition) {
+    produce(2, 10);
+    owner().raise_start(name, RecordOffset{1});
+    settle();
+    const std::size_t first_change = written_.size() - 1;
+    owner().raise_start(name, RecordOffset{2});
+    settle();
+    // The second change now has a number that the rules of topics refuse.
+    written_[first_change] = written_.back();
+    produce(1, 10);
+    append("ab");
+    append_event(other);
+    add_ledger(0);
+    const Recovered result = recovered();
+    EXPECT_EQ(listed(result, name), (std::vector{batch(1), batch(2)}));
+    EXPECT_EQ(partition(result).end.number(), 4 + kRecoveryOffsetGap);
+    EXPECT_EQ(listed(result, other).size(), 1u);
+    const std::string& said = result.salvaged.findings.at(0).text;
+    EXPECT_NE(said.find("does not fit its partition); the partition of segment " + name), std::string::npos) << said;
+    EXPECT_EQ(said.find("gap"), std::string::npos) << said;
+    expect_events("ab", "recover.refusal_ends_the_log");
+}
+
 TEST_F(TopicRecovery, WithoutTheLogCutsAtATieredFrameAndSkipsOffsets) {
     produce(4);
     owner().seal(other);
