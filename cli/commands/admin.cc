@@ -167,6 +167,7 @@ Task<Result<void>> objects_table(Runtime, StoreView& view, const AdminArguments&
         const container::Container* container = view.container(id);
         if (container == nullptr) continue;
         MR_CO_TRY(const auto names, co_await view.storage().list(id));
+        const Result<container::Anchor> anchor = container::decode_anchor(view.log(id)->anchor());
         tiering::History history{view.storage(), id};
         MR_CO_TRY(const auto all, co_await history.objects(container->objects().objects()));
         for (const storage::ObjectName& name : names) {
@@ -184,7 +185,7 @@ Task<Result<void>> objects_table(Runtime, StoreView& view, const AdminArguments&
             const bool is_member = known != nullptr && container->objects().find(object) == nullptr;
             const std::uint64_t live = is_member ? looked->footer.extents.size() : known ? known->live_extents : 0;
             table.row({name.to_string(), std::string{kKinds[static_cast<std::size_t>(looked->kind)]}, looked->bytes,
-                       looked->footer.extents.size(), live, state_of(known, container->anchored_snapshot() == object)});
+                       looked->footer.extents.size(), live, state_of(known, anchor && anchor->names(object))});
         }
     }
     co_return ok();

@@ -77,7 +77,8 @@ Task<Result<void>> Container::replay_log() {
     if (stopped_) co_return Error{ErrorCode::kClosed, "the container stopped"};
     admitted_ = table_.committed();
     wall_ms_ = table_.wall_ms();
-    table_.objects().take_over(log_.epoch(), mover_.anchored() ? mover_.anchored()->snapshot : ObjectId{}, admitted_);
+    const Anchor anchor = mover_.anchored().value_or(Anchor{});
+    table_.objects().take_over(log_.epoch(), anchor.snapshot, admitted_, anchor.copy);
     count_segments();
     LogWriter::Events events{[this](Lsn lsn, std::optional<LogPosition> end) { on_committed(lsn, end); },
                              [this](bool is_full) { on_full(is_full); },

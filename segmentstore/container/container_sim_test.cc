@@ -54,7 +54,7 @@ TEST(ContainerWorkloadTest, ReachesWhatItIsMeantToReach) {
     std::uint64_t operations = 0, survived = 0, lost = 0, full = 0, cold = 0, windows = 0, snapshots = 0,
                   recoveries = 0, compactions = 0;
     TieringGaps gaps;
-    for (std::uint64_t seed = 200; seed < 260; ++seed) {
+    for (std::uint64_t seed = 200; seed < 290; ++seed) {
         ContainerWorkload workload{seed};
         EXPECT_EQ(workload.run(), "");
         operations += workload.operations();

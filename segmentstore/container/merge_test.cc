@@ -190,7 +190,7 @@ TEST_P(MergeWorkload, KeepsEveryByteInPlaceAndLeavesNothingBehind) {
 
     for (const auto& [name, segment] : model) ASSERT_EQ(container->remove(name).status, Status::kOk);
     world.run_for(1h);
-    EXPECT_EQ(storage.objects().size(), 1u) << "only the snapshot";
+    EXPECT_EQ(storage.objects().size(), options.tiering.level ? 2u : 1u) << "only the snapshot and its copy";
 }
 INSTANTIATE_TEST_SUITE_P(Seeds, MergeWorkload, sim::seeds(10), sim::seed_name);
 

@@ -99,7 +99,7 @@ TEST_P(UnkindStorage, AFailedWriteThatArrivesLateIsRemovedAgain) {
     ASSERT_TRUE(secret_appears());
     world.run_for(3min);
     EXPECT_EQ(storage_has("secret"), GetParam());
-    EXPECT_EQ(container->objects().objects().size(), 1u) << "only the snapshot is left";
+    EXPECT_EQ(container->objects().objects().size(), 2u) << "only the snapshot and its copy are left";
 }
 
 TEST_P(UnkindStorage, TheFirstAttemptOfASuccessfulWriteIsRemovedAgain) {

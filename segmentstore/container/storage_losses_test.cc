@@ -205,6 +205,31 @@ TEST_F(StorageLosses, AnOwnerReplacesASnapshotThatIsCutShortOrChanged) {
     expect_all_events();
 }
 
+TEST_F(StorageLosses, EitherObjectOfASnapshotIsEnoughAndTheOtherIsReplaced) {
+    const auto anchor = [this] { return decode_anchor(log->anchor().view()).value(); };
+    // The body is larger than the part that stays in memory for the copy.
+    for (int number = 0; number < 1500; ++number) container->create(std::string(700, 'n') + std::to_string(number), {});
+    fill(2);
+    ASSERT_GT(anchor().body_bytes, 1u << 20);
+    for (const std::size_t which : {0u, 1u}) {
+        for (const std::size_t flipped : {std::size_t{0}, std::size_t{8}, std::size_t{500}}) {
+            const ObjectName name = name_of(anchor().objects().at(which));
+            std::string bytes{as_text(lose(name).view())};
+            bytes[flipped] ^= 64;
+            if (flipped > 0) storage.put(name, Bytes::copy_of(bytes));
+            expect_all_events();
+            world.run_for(which == 0 ? 1min : 20min);
+            EXPECT_GT(name_of(anchor().copy), name);
+            EXPECT_FALSE(storage.objects().contains(name));
+        }
+    }
+    restart();
+    ASSERT_TRUE(completes(container->erase_now()));
+    EXPECT_THAT(check().unknown, IsEmpty());
+    for (const ObjectId id : anchor().objects()) lose(name_of(id));
+    EXPECT_THAT(crash().error().detail(), HasSubstr("; its copy, snapshot"));
+}
+
 TEST_F(StorageLosses, AnOwnerNamesALostMemberOfAnIndexUntilItReturnsOrIsDeleted) {
     fill(9);
     const ObjectName member = members_of(index()).front();

@@ -234,7 +234,7 @@ TEST(Snapshot, NewerVersionsAreToldFromDamage) {
     ByteBuffer anchor;
     anchor.append(encode_anchor({object_of(9), Lsn{40}, 300, 1}).view());
     EXPECT_EQ(decode_anchor(anchor.view())->snapshot, object_of(9));
-    anchor[0] = std::byte{2};
+    anchor[0] = std::byte{3};
     EXPECT_EQ(decode_anchor(anchor.view()).error().code(), ErrorCode::kUnsupported);
     EXPECT_EQ(decode_anchor(anchor.view().first(5)).error().code(), ErrorCode::kCorrupt);
 }

@@ -78,9 +78,9 @@ void ObjectTable::settle(ObjectId id, std::int64_t dirty_ms, Lsn lsn) {
     if (object.live_extents == 0 && object.role != Role::kIndex) object.dead_since = lsn;
 }
 
-void ObjectTable::take_over(OwnerEpoch epoch, ObjectId anchored, Lsn lsn) {
+void ObjectTable::take_over(OwnerEpoch epoch, ObjectId anchored, Lsn lsn, ObjectId copy) {
     for (auto& [id, object] : objects_) {
-        if (id.epoch >= epoch || object.written || object.dead_since != Lsn{} || id == anchored) continue;
+        if (id.epoch >= epoch || object.written || object.dead_since != Lsn{} || id == anchored || id == copy) continue;
         object.dead_since = lsn;
     }
 }

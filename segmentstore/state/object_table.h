@@ -72,8 +72,8 @@ public:
     // `dirty_ms`.
     void settle(ObjectId id, std::int64_t dirty_ms, Lsn lsn);
     // Records a new owner. Nothing will refer to objects that earlier owners planned and did not write. `anchored` is
-    // the snapshot in use.
-    void take_over(OwnerEpoch epoch, ObjectId anchored, Lsn lsn);
+    // the snapshot in use, and `copy` its second object.
+    void take_over(OwnerEpoch epoch, ObjectId anchored, Lsn lsn, ObjectId copy = {});
     // The objects that a snapshot of operation `anchored_lsn` proves dead.
     std::vector<ObjectId> dead(Lsn anchored_lsn, ObjectId anchored) const;
     // Whether a snapshot newer than that of `anchored_lsn` would prove more objects dead.

@@ -13,6 +13,7 @@ namespace millrace::container {
 namespace {
 
 constexpr std::uint8_t kAnchorVersion = 1;
+constexpr std::uint8_t kAnchorVersionWithCopy = 2;
 constexpr std::uint32_t kSnapshotEndVersion = 1;
 constexpr std::uint32_t kVersionWithoutTimes = 1;
 constexpr std::string_view kSnapshotEndMagic{"mr-snpnd", 8};
@@ -163,11 +164,13 @@ Result<void> take_snapshot_row(LittleEndianReader& in, std::uint32_t version, Sn
 Bytes encode_anchor(const Anchor& anchor) {
     ByteBuffer bytes;
     LittleEndianWriter out{bytes};
-    out.u8(kAnchorVersion);
+    const bool has_copy = anchor.copy != ObjectId{};
+    out.u8(has_copy ? kAnchorVersionWithCopy : kAnchorVersion);
     put_object(anchor.snapshot, out);
     out.u64(anchor.lsn.number());
     out.u64(anchor.body_bytes);
     out.u32(anchor.body_crc);
+    if (has_copy) put_object(anchor.copy, out);
     return Bytes{std::move(bytes)};
 }
 
@@ -179,10 +182,12 @@ Result<Anchor> decode_anchor(ByteView bytes) {
     anchor.lsn = Lsn{in.u64()};
     anchor.body_bytes = in.u64();
     anchor.body_crc = in.u32();
-    if (!in.failed() && version > kAnchorVersion) {
+    if (version == kAnchorVersionWithCopy) anchor.copy = take_object(in);
+    if (!in.failed() && version > kAnchorVersionWithCopy) {
         return Error{ErrorCode::kUnsupported, std::string{kNewerVersionWrote} + "the anchor of this log"};
     }
-    if (in.failed() || in.remaining() > 0 || version != kAnchorVersion) {
+    if (in.failed() || in.remaining() > 0 ||
+        version != (anchor.copy == ObjectId{} ? kAnchorVersion : kAnchorVersionWithCopy)) {
         return snapshot_corrupt("the anchor of the log has an unknown form");
     }
     return anchor;

@@ -35,6 +35,12 @@ struct Anchor {
     Lsn lsn;                       // the last operation that the snapshot includes
     std::uint64_t body_bytes = 0;  // the size of the body, which lies between the object's header and trailer
     std::uint32_t body_crc = 0;
+    ObjectId copy{};  // a second object with the same body; ObjectId{}: there is none
+
+    std::vector<ObjectId> objects() const {
+        return copy == ObjectId{} ? std::vector{snapshot} : std::vector{snapshot, copy};
+    }
+    bool names(ObjectId id) const { return id == snapshot || id == copy; }
     bool operator==(const Anchor&) const = default;
 };
 Bytes encode_anchor(const Anchor& anchor);

@@ -63,6 +63,7 @@ Mover::Mover(ContainerId id, const Parts& parts, const TieringOptions& options)
 Task<Result<void>> Mover::load_snapshot() {
     MR_CO_TRY_VOID(co_await snapshots_.load());
     windows_.begin_at(parts_.table.cursor());
+    snapshot_due_ = snapshots_.lacks_copy();
     co_return ok();
 }
 

@@ -5,8 +5,10 @@
 #include <utility>
 
 #include "common/base/crc32c.h"
+#include "common/base/crc32c_pieces.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
+#include "common/telemetry/log.h"
 #include "segmentstore/state/past_peaks.h"
 #include "segmentstore/state/topic_snapshot.h"
 #include "segmentstore/tiering/object_format.h"
@@ -24,6 +26,8 @@ using container::SnapshotSegment;
 namespace {
 
 constexpr std::size_t kSnapshotReadBytes = 4 * 1024 * 1024;
+// So much of a body stays in memory until its copy is written.
+constexpr std::size_t kSnapshotKeptBytes = 1024 * 1024;
 // Limits the objects removed in one step, so that deleting a large stream does not stall tiering.
 constexpr std::size_t kRemovalsAtOnce = 32;
 
@@ -34,7 +38,16 @@ Error log_without_state(std::string what) { return {ErrorCode::kCorrupt, std::mo
 Task<Result<void>> Snapshots::take(const container::LogPosition& newest_end) {
     if (!unanchored_) {
         table_.trim_time_indexes(clock_.wall_now().time_since_epoch().count());
-        MR_CO_TRY(unanchored_, co_await store(newest_end));
+        Result<Unanchored> stored = co_await store(newest_end);
+        // Only a new snapshot lets a full storage shrink, so the copy of an intact one makes room for the next attempt.
+        const bool lacks_space = !stored && stored.error().is(ErrorCode::kNoSpace) && !steps_.container().full();
+        if (lacks_space && anchored_ && anchored_->copy != ObjectId{}) {
+            if (!co_await read_body(*anchored_, steps_.name_of(anchored_->snapshot))) co_return stored.error();
+            MR_CO_TRY_VOID(co_await steps_.container().prove_ownership());
+            MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(anchored_->copy)));
+            anchored_->copy = {};
+        }
+        MR_CO_TRY(unanchored_, std::move(stored));
     }
     const Unanchored snapshot = *unanchored_;
     const Result<void> truncated = co_await log_.truncate(snapshot.first_needed.index, encode_anchor(snapshot.anchor));
@@ -42,13 +55,30 @@ Task<Result<void>> Snapshots::take(const container::LogPosition& newest_end) {
     unanchored_.reset();
     if (!truncated) co_return truncated;
     anchored_ = snapshot.anchor;
+    loaded_copy_ = false;
     truncated_through_ = snapshot.first_needed.lsn;
     co_return ok();
 }
 
+// On a full storage, a snapshot serves to free space, and a copy would take that space from other containers.
+bool Snapshots::wants_copy() const {
+    return options_.level && allows(options_.level(), feature::kContainedDamage) && !storage_->is_short_of_space();
+}
+
+Task<Result<ObjectId>> Snapshots::plan() {
+    if (!planned_copy_ && wants_copy()) {
+        MR_CO_TRY(planned_copy_, co_await steps_.snapshot.make(log_.epoch()));
+        steps_.snapshot.use_up();
+    }
+    MR_CO_TRY(const ObjectId id, co_await steps_.snapshot.make(log_.epoch()));
+    // The second plan has superseded the first. The snapshot lists both as alive, so both die with the next plan.
+    if (planned_copy_) table_.objects().put({*planned_copy_, true, false, 0, container::Lsn{}});
+    co_return id;
+}
+
 Task<Result<Snapshots::Unanchored>> Snapshots::store(const container::LogPosition& newest_end) {
     Anchor anchor;
-    MR_CO_TRY(anchor.snapshot, co_await steps_.snapshot.make(log_.epoch()));
+    MR_CO_TRY(anchor.snapshot, co_await plan());
     MR_CO_TRY_VOID(
         co_await steps_.reached(TieringStep::kSnapshotPlanned, MR_RARE("container.lingers_with_snapshot_planned")));
     const storage::ObjectName name = steps_.name_of(anchor.snapshot);
@@ -60,20 +90,61 @@ Task<Result<Snapshots::Unanchored>> Snapshots::store(const container::LogPositio
     if (steps_.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
     auto writer = std::move(*created);
     const container::LogPosition cursor = MR_MUTANT("container.truncate_at_snapshot") ? newest_end : table_.cursor();
-    MR_CO_TRY_VOID(co_await write_state(*writer, cursor, anchor));
-    // An owner that was replaced must not make an object visible.
-    MR_CO_TRY_VOID(co_await steps_.container().prove_ownership());
-    steps_.snapshot.use_up();
-    const Result<void> finished = co_await writer->finish();
-    steps_.snapshot.note_finish(anchor.snapshot, finished, writer->was_repeated());
-    MR_CO_TRY_VOID(finished);
+    std::vector<Bytes> kept;
+    MR_CO_TRY_VOID(co_await write_state(*writer, cursor, anchor, kept));
+    const Result<void> finished = co_await finish(*writer, anchor.snapshot);
     writer.reset();
+    // A recovery takes the highest intact name, so no other snapshot may lie between the two.
+    std::optional<ObjectId> copy;
+    if (!steps_.snapshot.is_unused(anchor.snapshot)) copy.swap(planned_copy_);
+    MR_CO_TRY_VOID(finished);
+    if (copy) {
+        const Result<void> copied = co_await store_copy(anchor, *copy, std::move(kept));
+        steps_.snapshot.use_up();
+        if (!copied && !copied.error().is(ErrorCode::kNoSpace)) co_return copied.error();
+        if (copied) anchor.copy = *copy;
+    }
     MR_CO_TRY_VOID(
         co_await steps_.reached(TieringStep::kSnapshotStored, MR_RARE("container.lingers_with_snapshot_stored")));
     if (MR_MUTANT("container.remove_before_anchor") && anchored_) {
         MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(anchored_->snapshot)));
     }
     co_return Unanchored{anchor, cursor};
+}
+
+Task<Result<void>> Snapshots::finish(storage::ObjectWriter& writer, ObjectId id) {
+    // An owner that was replaced must not make an object visible.
+    MR_CO_TRY_VOID(co_await steps_.container().prove_ownership());
+    steps_.snapshot.use_up();
+    const Result<void> finished = co_await writer.finish();
+    steps_.snapshot.note_finish(id, finished, writer.was_repeated());
+    co_return finished;
+}
+
+// The objects are written in turn, because two open uploads could wait for each other's memory.
+Task<Result<void>> Snapshots::store_copy(const Anchor& anchor, ObjectId copy, std::vector<Bytes> kept) {
+    if (steps_.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+    MR_CO_TRY(const auto writer, co_await storage_->create(steps_.name_of(copy), storage::Claim::kOrdinary));
+    std::uint64_t done = 0;
+    for (const Bytes& piece : kept) done += piece.size();
+    std::uint32_t crc = crc32c_of_pieces(kept);
+    kept.emplace(kept.begin(), encode_object_header({ObjectKind::kSnapshot, steps_.name_of(copy)}));
+    const storage::ObjectName original = steps_.name_of(anchor.snapshot);
+    while (done < anchor.body_bytes) {
+        MR_CO_TRY_VOID(co_await writer->append(std::exchange(kept, {})));
+        if (steps_.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+        const auto wanted =
+            static_cast<std::size_t>(std::min<std::uint64_t>(kSnapshotReadBytes, anchor.body_bytes - done));
+        MR_CO_TRY(const Bytes piece, co_await storage_->read(original, kObjectHeaderBytes + done, wanted));
+        crc = crc32c(piece.view(), crc);
+        done += wanted;
+        kept.push_back(piece);
+    }
+    if (crc != anchor.body_crc)
+        co_return Error{ErrorCode::kIo, "the new snapshot " + original.to_string() + " fails its checksum"};
+    kept.emplace_back(container::encode_snapshot_end(anchor.body_bytes, anchor.body_crc));
+    MR_CO_TRY_VOID(co_await writer->append(std::move(kept)));
+    co_return co_await finish(*writer, copy);
 }
 
 std::uint32_t Snapshots::version() const {
@@ -85,8 +156,8 @@ std::uint32_t Snapshots::version() const {
     return keeps_peaks ? container::kPartedSnapshotVersion : container::kCompactedSnapshotVersion;
 }
 
-Task<Result<void>> Snapshots::write_state(storage::ObjectWriter& writer, container::LogPosition cursor,
-                                          Anchor& anchor) {
+Task<Result<void>> Snapshots::write_state(storage::ObjectWriter& writer, container::LogPosition cursor, Anchor& anchor,
+                                          std::vector<Bytes>& kept) {
     SnapshotEncoder encoder{table_, cursor, version()};
     anchor.lsn = encoder.head().lsn;
     std::vector<Bytes> pieces{Bytes{encode_object_header({ObjectKind::kSnapshot, steps_.name_of(anchor.snapshot)})}};
@@ -96,6 +167,7 @@ Task<Result<void>> Snapshots::write_state(storage::ObjectWriter& writer, contain
         pieces.emplace_back(encoder.next_piece(options_.snapshot_piece_bytes));
         anchor.body_bytes += pieces.back().size();
         anchor.body_crc = crc32c(pieces.back().view(), anchor.body_crc);
+        if (planned_copy_ && anchor.body_bytes <= kSnapshotKeptBytes) kept.push_back(pieces.back());
         if (encoder.done()) break;
         MR_CO_TRY_VOID(co_await writer.append(std::exchange(pieces, {})));
         if (anchor.body_bytes - handed_over >= Pace::kEvenWriteBytes) {
@@ -180,7 +252,17 @@ Task<Result<void>> Snapshots::load() {
         co_return Error{ErrorCode::kFailedPrecondition,
                         "its state is in long-term storage (" + what + "), and none was given"};
     }
-    MR_CO_TRY(const Bytes body, co_await read_body(anchor, name));
+    Result<Bytes> read = co_await read_body(anchor, name);
+    // A bad sector gives kIo, and a bad bit in the header's version kUnsupported.
+    if (!read && !read.error().is(ErrorCode::kUnavailable) && anchor.copy != ObjectId{}) {
+        const Error first = read.error();
+        read = co_await read_body(anchor, steps_.name_of(anchor.copy));
+        if (!read && read.error().is(ErrorCode::kCorrupt))
+            co_return Error{first.code(), first.detail() + "; its copy, " + read.error().detail()};
+        loaded_copy_ = read.ok();
+        if (read) MR_LOG_WARN("a snapshot is unusable, so its copy is loaded", {"reason", first.detail()});
+    }
+    MR_CO_TRY(const Bytes body, std::move(read));
     Result<container::Snapshot> decoded = container::decode_snapshot(body.view());
     if (!decoded) co_return Error{decoded.error()}.while_doing(what);
     const SnapshotHead& head = decoded->head;

@@ -25,8 +25,12 @@ public:
               Steps& steps, Turns& turns, const TieringOptions& options)
         : clock_{clock}, log_{log}, storage_{storage}, table_{table}, steps_{steps}, turns_{turns}, options_{options} {}
 
-    // Fills the table from the snapshot that the log names. kCorrupt: that snapshot is missing or damaged.
+    // Fills the table from the snapshot that the log names. kCorrupt: all its objects are missing or damaged.
     Task<Result<void>> load();
+    // Whether the anchored snapshot is known to have only one intact object, and a new one would get two.
+    bool lacks_copy() const {
+        return anchored_ && (anchored_->copy == container::ObjectId{} || loaded_copy_) && wants_copy();
+    }
 
     // Stores a snapshot and truncates the log to the table's cursor. If truncation fails with kUnavailable, the next
     // call retries it with the same snapshot. Only a planted mistake uses `newest_end`.
@@ -61,10 +65,16 @@ private:
     };
 
     Task<Result<Unanchored>> store(const container::LogPosition& newest_end);
+    bool wants_copy() const;
+    // Returns the name of the next snapshot, and leaves that of its copy in `planned_copy_`.
+    Task<Result<container::ObjectId>> plan();
+    // `kept` has the first pieces of the body. The rest comes from the stored snapshot.
+    Task<Result<void>> store_copy(const container::Anchor& anchor, container::ObjectId copy, std::vector<Bytes> kept);
+    Task<Result<void>> finish(storage::ObjectWriter& writer, container::ObjectId id);
     std::uint32_t version() const;
     // Writes the committed state of this moment, and notes its LSN, size and checksum in `anchor`.
     Task<Result<void>> write_state(storage::ObjectWriter& writer, container::LogPosition cursor,
-                                   container::Anchor& anchor);
+                                   container::Anchor& anchor, std::vector<Bytes>& kept);
     Task<Result<Bytes>> read_body(const container::Anchor& anchor, const storage::ObjectName& name);
     Result<void> restore(container::Snapshot& snapshot);
     // The time until which a write of this object may still take effect.
@@ -81,6 +91,8 @@ private:
     const TieringOptions& options_;
     std::optional<container::Anchor> anchored_;
     std::optional<Unanchored> unanchored_;
+    std::optional<container::ObjectId> planned_copy_;
+    bool loaded_copy_ = false;  // the first object of the anchored snapshot was unusable
     // Objects that were removed but may still appear, with the time of their next removal. The table lists them as
     // abandoned plans, so a successor takes them over.
     std::map<container::ObjectId, MonotonicTime> removed_early_;

@@ -95,12 +95,14 @@ Task<void> StorageCheck::run() {
         const MonotonicTime began = clock.now();
         // A flush needs no such read, because it stores a new snapshot. The frequent checks after a loss skip it too.
         if (const std::optional<container::Anchor> anchor = parts_.snapshots.anchored(); anchor && lost_.empty()) {
-            const Result<bool> is_damaged = co_await is_damaged_snapshot(parts_.steps, *parts_.storage, *anchor);
-            if (is_damaged && *is_damaged) {
-                MR_LOG_WARN("a damaged snapshot is replaced",
-                            {"object", parts_.steps.name_of(anchor->snapshot).to_string()});
+            for (const ObjectId id : anchor->objects()) {
+                const Result<bool> is_damaged = co_await is_damaged_snapshot(
+                    parts_.steps, *parts_.storage, {id, anchor->lsn, anchor->body_bytes, anchor->body_crc});
+                if (!is_damaged || !*is_damaged) continue;
+                MR_LOG_WARN("a damaged snapshot is replaced", {"object", parts_.steps.name_of(id).to_string()});
                 parts_.renew_snapshot();
             }
+            if (parts_.snapshots.lacks_copy()) parts_.renew_snapshot();
         }
         // The mover reports a storage that is unwell.
         if (co_await check())
@@ -112,7 +114,7 @@ Task<void> StorageCheck::run() {
 
 // A successor needs what the anchored snapshot names, even if this owner has replaced it since.
 bool StorageCheck::is_needed(ObjectId id) const {
-    if (const auto& anchored = parts_.snapshots.anchored(); anchored && anchored->snapshot == id) return true;
+    if (const auto& anchored = parts_.snapshots.anchored(); anchored && anchored->names(id)) return true;
     const ObjectTable::Object* const object = parts_.objects.find(id);
     return object != nullptr && object->written && !object->snapshot &&
            (object->in_use() || object->dead_since > parts_.snapshots.anchored_lsn());
@@ -167,7 +169,7 @@ Task<Result<void>> StorageCheck::find_missing(Census& census) {
     for (const auto& [id, known] : census.known) {
         const storage::ObjectName name = parts_.steps.name_of(id);
         if (!known.is_needed || known.is_index || std::ranges::binary_search(census.listed, name)) continue;
-        if (census.missing.size() >= kLostObjectsMax && !(anchored && anchored->snapshot == id)) continue;
+        if (census.missing.size() >= kLostObjectsMax && !(anchored && anchored->names(id))) continue;
         // A listing can lag, so ask for the object itself.
         MR_CO_TRY(const bool is_there, co_await exists(name));
         if (!is_there) census.missing.insert(id);

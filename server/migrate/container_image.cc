@@ -13,7 +13,7 @@ namespace millrace::migrate {
 
 namespace {
 
-ByteBuffer encode_image(const ContainerImage& image, container::ObjectId snapshot) {
+ByteBuffer encode_image(const ContainerImage& image, const std::vector<container::ObjectId>& own) {
     std::map<container::ObjectId, container::ObjectTable::Object> objects;
     for (const container::SnapshotSegment& segment : image.segments) {
         for (const container::TieredExtent& extent : segment.extents) ++objects[extent.object].live_extents;
@@ -26,7 +26,7 @@ ByteBuffer encode_image(const ContainerImage& image, container::ObjectId snapsho
         object.written = true;
     }
     // A snapshot lists itself as planned, so that the next one replaces it.
-    objects[snapshot] = {snapshot, true, false, 0, container::Lsn{}};
+    for (const container::ObjectId id : own) objects[id] = {id, true, false, 0, container::Lsn{}};
 
     std::vector<container::SnapshotSegment> rows_with_parts;
     std::vector<container::SnapshotPart> parts;
@@ -63,18 +63,21 @@ Generation newest_generation(const Listing& listing) {
 
 Task<Result<Bytes>> store_image(storage::ObjectStorage& storage, storage::ObjectName name,
                                 const ContainerImage& image) {
-    const Bytes body{encode_image(image, id_of(name))};
+    const storage::ObjectName copy{name.container, name.epoch, name.sequence + 1};
+    const Bytes body{encode_image(image, {id_of(name), id_of(copy)})};
     // Check now that a node could read it, while the old server's data still exists.
     MR_CO_TRY(const container::Snapshot decoded, container::decode_snapshot(body.view()));
     MR_CO_TRY_VOID(container::SnapshotTopics::read(decoded));
     container::PastDigests digests;
     for (const container::SnapshotSegment& row : decoded.segments) MR_CO_TRY_VOID(restore_peaks(row, digests));
-    const container::Anchor anchor{id_of(name), image.lsn, body.size(), crc32c(body.view())};
-    MR_CO_TRY(const auto writer, co_await storage.create(name, storage::Claim::kProves));
-    std::vector<Bytes> pieces{Bytes{tiering::encode_object_header({tiering::ObjectKind::kSnapshot, name})}, body,
-                              Bytes{container::encode_snapshot_end(anchor.body_bytes, anchor.body_crc)}};
-    MR_CO_TRY_VOID(co_await writer->append(std::move(pieces)));
-    MR_CO_TRY_VOID(co_await writer->finish());
+    const container::Anchor anchor{id_of(name), image.lsn, body.size(), crc32c(body.view()), id_of(copy)};
+    for (const storage::ObjectName& one : {name, copy}) {
+        MR_CO_TRY(const auto writer, co_await storage.create(one, storage::Claim::kProves));
+        std::vector<Bytes> pieces{Bytes{tiering::encode_object_header({tiering::ObjectKind::kSnapshot, one})}, body,
+                                  Bytes{container::encode_snapshot_end(anchor.body_bytes, anchor.body_crc)}};
+        MR_CO_TRY_VOID(co_await writer->append(std::move(pieces)));
+        MR_CO_TRY_VOID(co_await writer->finish());
+    }
     co_return container::encode_anchor(anchor);
 }
 

@@ -43,7 +43,8 @@ using Listing = std::vector<std::vector<storage::ObjectName>>;
 Task<Result<Listing>> list_objects(storage::ObjectStorage& storage, std::uint32_t containers);
 Generation newest_generation(const Listing& listing);
 
-// Stores the snapshot, and returns the anchor for a log that begins with entry 1. `image` outlives the call.
+// Stores the snapshot as `name` and its copy under the next name. Returns the anchor for a log that begins with
+// entry 1. `image` outlives the call.
 Task<Result<Bytes>> store_image(storage::ObjectStorage& storage, storage::ObjectName name, const ContainerImage& image);
 
 }  // namespace millrace::migrate

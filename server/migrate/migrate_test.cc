@@ -155,23 +155,26 @@ protected:
 
 TEST_F(StorageTest, TheNewestOwnersNewestIntactSnapshotCounts) {
     store_snapshot(OwnerEpoch{2}, 1, "older");
-    store_snapshot(OwnerEpoch{2}, 3, "newest");
+    store_snapshot(OwnerEpoch{2}, 4, "newest");
     store_snapshot(OwnerEpoch{1}, 9, "late, of a deposed owner");
     store_snapshot(first_epoch_of(1), 1, "of an unfinished recovery");
     EXPECT_TRUE(salvaged(0).states.contains("newest"));
     EXPECT_THAT(salvaged(0).findings, IsEmpty());
 
     world_.run([&]() -> Task<void> {
-        const auto writer = co_await tiering::DataObjectWriter::create(*storage_, {kId, OwnerEpoch{2}, 2});
+        const auto writer = co_await tiering::DataObjectWriter::create(*storage_, {kId, OwnerEpoch{2}, 3});
         std::vector<Bytes> pieces{Bytes::copy_of("events")};
         EXPECT_TRUE((co_await (*writer)->add(1, kSegment, 0, pieces)).ok());
         EXPECT_TRUE((co_await (*writer)->finish()).ok());
     });
-    damage(storage::ObjectName{kId, OwnerEpoch{2}, 3}.to_string());
+    damage(storage::ObjectName{kId, OwnerEpoch{2}, 5}.to_string());
+    EXPECT_TRUE(salvaged(0).states.contains("newest"));
+    EXPECT_THAT(salvaged(0).findings, has_finding("nothing is lost"));
+    damage(storage::ObjectName{kId, OwnerEpoch{2}, 4}.to_string());
     const SalvagedContainer result = salvaged(0);
     EXPECT_TRUE(result.states.contains("older"));
     EXPECT_THAT(result.findings, has_finding("fails its checksum"));
-    EXPECT_THAT(result.findings, has_finding("0000000000000002 are not recovered"));
+    EXPECT_THAT(result.findings, has_finding("0000000000000003 are not recovered"));
 }
 
 TEST_F(StorageTest, ACompactedContainerIsSalvagedWithItsOldExtentsAndPastWriters) {

@@ -241,15 +241,15 @@ TEST_F(OldLogTest, AWriterKeepsItsNumberOnlyIfItsSegmentHasLostNothing) {
 TEST_F(OldLogTest, LeftoversBecomeGarbageUnlessTheyMayBeTheLastCopy) {
     store_segment(events("abcd"), 18, {18});
     store_object(name_of(40), 0, events("abcd"));  // replaced while a backup was copying
-    store_object(name_of(51), 0, events("abcd"));  // a compaction that the snapshot does not know
-    store_object(name_of(52), 36, events("e"));    // the next window
-    EXPECT_THAT(recover({}).leftovers, ElementsAre(name_of(52)));
+    store_object(name_of(61), 0, events("abcd"));  // a compaction that the snapshot does not know
+    store_object(name_of(62), 36, events("e"));    // the next window
+    EXPECT_THAT(recover({}).leftovers, ElementsAre(name_of(62)));
     {
         const sim::ScopedMutant mutant{"recover.newer_is_garbage"};
         EXPECT_THAT(recover({}).leftovers, IsEmpty());
     }
     lose(2);
-    EXPECT_THAT(recover({}).leftovers, ::testing::IsSupersetOf({name_of(40), name_of(51), name_of(52)}));
+    EXPECT_THAT(recover({}).leftovers, ::testing::IsSupersetOf({name_of(40), name_of(61), name_of(62)}));
     const sim::ScopedMutant mutant{"recover.last_copy_is_garbage"};
     EXPECT_THAT(recover({}).leftovers, ::testing::Not(Contains(name_of(40))));
 }

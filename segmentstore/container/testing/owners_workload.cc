@@ -333,6 +333,7 @@ std::string OwnersWorkload::garbage(const Owner& owner) const {
         const ObjectId id{name.epoch, name.sequence};
         const ObjectTable::Object* const known = all.contains(id) ? &all.at(id) : nullptr;
         if (owner.container->anchored_snapshot() == id || (known != nullptr && known->live_extents > 0)) continue;
+        if (known != nullptr && known->snapshot && known->dead_since == Lsn{}) continue;  // the copy
         if (known == nullptr) return name.to_string() + ", unknown";
         return name.to_string() + (known->snapshot ? ", a snapshot" : ", data") +
                (known->written ? ", written" : ", planned") + ", dead since operation " + to_string(known->dead_since);

@@ -312,13 +312,15 @@ class DamagedDirectoryTest(FaultTest):
             if row["kind"] == "snapshot" and row["state"] == "in use"
         ]
         self.assertTrue(snapshots, run("admin", "objects", store.directory).out.decode())
-        path = os.path.join(store.directory, "storage", snapshots[-1])
+        paths = [os.path.join(store.directory, "storage", name) for name in snapshots[-2:]]
 
         def flip():
-            change(path, 100, lambda byte: byte ^ 1)
+            for path in paths:
+                change(path, 100, lambda byte: byte ^ 1)
 
         def lose():
-            os.remove(path)
+            for path in paths:
+                os.remove(path)
 
         for damage in (flip, lose):
             with self.subTest(damage.__name__):
