@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/mirror/lost_source.h"
 
+#include "cli/mirror/batch_calls.h"
 #include "cli/mirror/copy_calls.h"
 #include "cli/mirror/finished_copy.h"
 #include "client/streams/stream_admin.h"
+#include "common/base/text.h"
+#include "common/model/copy.h"
+#include "common/model/offset_gap.h"
 #include "common/runtime/at_once.h"
 #include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
@@ -13,20 +17,50 @@ namespace millrace::mirror {
 namespace {
 
 constexpr std::size_t kFinishesAtOnce = 16;
+constexpr int kGapAttempts = 30;
+constexpr std::chrono::seconds kGapRetry{1};
 
-Task<Result<std::string>> end_of_topic(client::ClientCore& target, StreamName stream, std::string name) {
+// The source may have given out later offsets. Returns the offset at which the copied records end.
+Task<Result<std::int64_t>> skip_lost_offsets(BatchCalls& calls, StreamName stream, SegmentId partition, bool is_retry) {
+    MR_CO_TRY(const wire::BatchesCopied found, co_await calls.call(stream, partition, {}, is_retry));
+    const wire::CopyBatches skip{.expected_end = found.end, .new_end = found.end + kRecoveryOffsetGap};
+    const Result<wire::BatchesCopied> skipped = co_await calls.call(stream, partition, skip, false);
+    if (skipped && !skipped->stored)
+        co_return Error{ErrorCode::kUnavailable, "a mirror still writes this copy. Stop it"};
+    // A sealed copy gives out no offset. An earlier finish, which has left its gaps first, may have ended this copy.
+    if (!skipped && !skipped.error().is(ErrorCode::kSealed) &&
+        skipped.error().detail().find(kIsNoCopy) == std::string::npos)
+        co_return skipped.error();
+    co_return found.end;
+}
+
+// Leaves a gap in each partition, and says where the copied records end.
+Task<Result<std::string>> end_topic(client::ClientCore& target, BatchCalls& calls, StreamName stream,
+                                    std::string name) {
     records::TopicRequest request;
     request.set_scope(stream.scope);
     request.set_topic(name);
-    request.set_with_offsets(true);
     MR_CO_TRY(const std::string reply,
               co_await target.controller.call(std::string{proto::kDescribeTopicMethod}, request.SerializeAsString()));
     records::Topic topic;
     if (!topic.ParseFromString(reply))
         co_return Error{ErrorCode::kBadRequest, "the controller's description of topic " + name + " is malformed"};
-    std::string text = "its partitions end at the offsets";
-    for (const records::Topic::Partition& one : topic.partitions()) text += " " + std::to_string(one.end_offset());
-    co_return text;
+    std::vector<std::string> ends(static_cast<std::size_t>(topic.partitions_size()));
+    const auto end_partition = [&](std::size_t index) -> Task<Result<void>> {
+        const SegmentId partition{topic.partitions(static_cast<int>(index)).first_segment()};
+        Result<std::int64_t> end = co_await skip_lost_offsets(calls, stream, partition, false);
+        for (int attempt = 1; !end && client::is_worth_retry(end.error()) && attempt < kGapAttempts; ++attempt) {
+            co_await sleep_for(target.runtime.clock, kGapRetry);
+            end = co_await skip_lost_offsets(calls, stream, partition, true);
+        }
+        if (!end)
+            co_return std::move(end).error().while_doing("partition " + std::to_string(index) + " of topic " + name);
+        ends[index] = std::to_string(*end);
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(target.runtime.executor, ends.size(), end_partition));
+    co_return "its partitions end at the offsets " + join(ends, " ") + ", and go on " +
+        std::to_string(kRecoveryOffsetGap) + " higher";
 }
 
 Task<Result<std::string>> end_of_stream(client::ClientCore& target, StreamName stream) {
@@ -41,6 +75,7 @@ Task<Result<void>> finish_without_source(Context context, Patterns patterns) {
     client::ClientCore& target = context.target;
     MR_CO_TRY(std::vector<StreamName> streams, co_await list_possible_copies(target.controller, patterns));
     bool matched = false;
+    BatchCalls calls{target};
     const auto finish = [&](StreamName stream) -> Task<Result<void>> {
         const Result<records::Copy> copy = co_await describe_copy(target.controller, stream);
         if (!copy) co_return copy.error().is(ErrorCode::kNotFound) ? ok() : copy.error();
@@ -57,16 +92,19 @@ Task<Result<void>> finish_without_source(Context context, Patterns patterns) {
             context.say(stream.to_string() + " was finished earlier");
             co_return ok();
         }
+        Result<std::string> end = std::string{};
+        if (is_topic) end = co_await end_topic(target, calls, stream, copy->topic());
+        if (!end) co_return end.error();
         MR_CO_TRY_VOID(co_await finish_copy(target.controller, stream, copy->id()));
-        Result<std::string> end =
-            is_topic ? co_await end_of_topic(target, stream, copy->topic()) : co_await end_of_stream(target, stream);
+        if (!is_topic) end = co_await end_of_stream(target, stream);
         if (!end) end = "its end is unknown: " + end.error().detail();
         const std::string state = copy->sealed() ? std::string{"but "} + kStaysSealed : "and takes writers now";
         context.say(stream.to_string() + " is finished, " + state + "; " + *end);
         co_return ok();
     };
-    MR_CO_TRY_VOID(co_await for_each_at_once(std::move(streams), finish, kFinishesAtOnce));
-    if (matched) co_return ok();
+    const Result<void> finished = co_await for_each_at_once(std::move(streams), finish, kFinishesAtOnce);
+    co_await calls.close();
+    if (matched || !finished) co_return finished;
     co_return Error{ErrorCode::kNotFound, "the target has no copy that matches. Check the patterns and --into"};
 }
 

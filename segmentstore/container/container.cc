@@ -88,6 +88,7 @@ Task<Result<void>> Container::replay_log() {
     if (!options_.read_only && !log_.is_exclusive()) {
         settlement_.start_proofs(executor_, log_, [this](Error error) { on_failed(std::move(error)); });
     }
+    if (log_.has_lost_tail()) skip_lost_offsets();
     mover_.start(executor_, options_.storage != nullptr && !options_.read_only ? &gate_ : nullptr);
     abandon_transients();
     abandon_fronts();

@@ -337,6 +337,7 @@ private:
     AttributeOutcome partition_offset(const Segment& segment, AttributeId id) const;
     void remove_front(const Segment& segment, SegmentKey front);
     void abandon_fronts();
+    void skip_lost_offsets();
     bool is_late_creation(std::string_view name, const Partition& partition) const;
 
     // Defined in container_batches.cc.

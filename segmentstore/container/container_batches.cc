@@ -8,6 +8,7 @@
 
 #include "common/base/binary.h"
 #include "common/model/copy.h"
+#include "common/model/offset_gap.h"
 #include "common/runtime/mutant.h"
 #include "segmentstore/container/container.h"
 #include "segmentstore/container/topic_outcomes.h"
@@ -163,6 +164,16 @@ std::optional<Lsn> Container::admit_partition_change(const Partition& partition,
     if (!segment) return std::nullopt;
     change.number = partition.changes + 1;
     return admit(segment, ChangePartition{segment->key, std::move(change)});
+}
+
+// These operations precede the plan of the snapshot with which the log forgets its loss.
+void Container::skip_lost_offsets() {
+    for (const auto& [name, partition] : table_.topics().admitted.all()) {
+        // A mirror brings the lost records of a copy again, at their offsets.
+        if (partition.open.empty() || is_copy(table_.find(partition.open.front().name)->policy)) continue;
+        admit_partition_change(partition, {.end = partition.end + kRecoveryOffsetGap, .note = partition.note});
+    }
+    mover_.flush(false);
 }
 
 CopyOutcome Container::copy_batches(std::string_view name, const CopiedBatches& copied) {

@@ -63,6 +63,9 @@ public:
     virtual Task<Result<void>> truncate(Index first_needed, Bytes anchor) = 0;
     // The anchor of the newest truncation; empty before the first.
     virtual const Bytes& anchor() const = 0;
+    // Whether an operator had accepted the loss of this log's newest entries when this owner took over. Later owners
+    // get the same answer until one truncates the log.
+    virtual bool has_lost_tail() const { return false; }
 
     // Succeeds once it has proof that the caller still owned the log when the call began. The caller's state was
     // therefore current at that moment. Errors: kFenced, kUnavailable (no proof), kClosed.

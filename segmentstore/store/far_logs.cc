@@ -66,12 +66,14 @@ public:
           next_{at_home_->log().next()},
           epoch_{at_home_->log().epoch()},
           anchor_{at_home_->log().anchor()},
+          has_lost_tail_{at_home_->log().has_lost_tail()},
           is_exclusive_{at_home_->log().is_exclusive()} {}
 
     Index first() const override { return first_; }
     Index next() const override { return next_; }
     OwnerEpoch epoch() const override { return epoch_; }
     const Bytes& anchor() const override { return anchor_; }
+    bool has_lost_tail() const override { return has_lost_tail_; }
     bool is_exclusive() const override { return is_exclusive_; }
 
     Task<Result<Index>> append(std::vector<Bytes> body) override {
@@ -130,6 +132,7 @@ private:
     Index next_;
     const OwnerEpoch epoch_;
     Bytes anchor_;
+    const bool has_lost_tail_;
     const bool is_exclusive_;
     std::uint64_t turns_ = 0;
     std::uint64_t refusals_ = 0;

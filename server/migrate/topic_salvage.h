@@ -6,14 +6,11 @@
 
 #include <map>
 
+#include "common/model/offset_gap.h"
 #include "controller/backup/reconcile.h"
 #include "server/migrate/row_reader.h"
 
 namespace millrace::migrate {
-
-// Clients may have seen records of which a recovery knows nothing. The offsets go on this much higher, so that none
-// names two records, unless a partition has lost even more.
-inline constexpr std::int64_t kRecoveryOffsetGap = std::int64_t{1} << 32;
 
 using KeptFrames = std::map<container::SegmentKey, container::SegmentFrames>;
 

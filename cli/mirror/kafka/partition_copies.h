@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/mirror/kafka/batch_calls.h"
+#include "cli/mirror/batch_calls.h"
 #include "cli/mirror/kafka/source_reader.h"
 #include "cli/mirror/source.h"
 #include "common/model/topic_settings.h"

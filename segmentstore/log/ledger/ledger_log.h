@@ -79,6 +79,7 @@ public:
     Task<Result<Bytes>> read(log::Index index, std::size_t offset, std::size_t length) override;
     Task<Result<void>> truncate(log::Index first_needed, Bytes anchor) override;
     const Bytes& anchor() const override { return keeper_->record().anchor; }
+    bool has_lost_tail() const override { return has_lost_tail_; }
     Task<Result<void>> confirm_ownership() override;
     bool is_exclusive() const override { return false; }
     Task<void> close() override;
@@ -117,6 +118,7 @@ private:
     bool accepts_loss() const;
     // Returns the log's first gap below `end`, or `end`. REQUIRES: accepts_loss().
     Task<Result<log::Index>> find_gap(log::Index end);
+    Task<Result<void>> record_loss();
     void report_loss(std::uint64_t dropped);
     Task<void> end_if_overtaken();
     Task<void> pause(std::chrono::nanoseconds duration);
@@ -186,6 +188,7 @@ private:
     Signal roll_;
     std::shared_ptr<void> ticker_;
     Gate gate_;
+    bool has_lost_tail_ = false;
 };
 
 }  // namespace millrace::ledger

@@ -149,6 +149,9 @@ Task<Result<void>> LedgerLog::recover() {
         if (!is_over()) ready = co_await begin_ledger(false);
     }
     if (is_over()) co_return closed_error();
+    const bool loses = dropped > 0 || tail.may_lack_entries;
+    has_lost_tail_ = loses || keeper_->record().lost_tail;
+    if (loses) MR_CO_TRY_VOID(co_await record_loss());
     stepped_at_ = context_.runtime.clock.now();
     // Expose no entry until the switch is known to have succeeded.
     Result<void> switched = co_await switch_ledgers(tail.last, tail.ledger_bytes, first);
@@ -164,7 +167,7 @@ Task<Result<void>> LedgerLog::recover() {
         for (const Bytes& piece : entry.payload) counted_bytes_ += piece.size();
     tail_ = nullptr;
     if (!searches) unsearched_end_ = next_;
-    if (dropped > 0 || tail.may_lack_entries) report_loss(dropped);
+    if (loses) report_loss(dropped);
     ticker_ = context_.watch.every_tick([this] { look(); });
     gate_.spawn(context_.runtime.executor, [this] { return roll_loop(); });
     MR_LOG_INFO("log taken over", {"log", id_.number()}, {"epoch", epoch_.number()}, {"next", next_.number()},
@@ -183,6 +186,18 @@ Task<Result<log::Index>> LedgerLog::find_gap(log::Index end) {
     gaps_.reset();
     if (is_over()) co_return closed_error();
     co_return gap;
+}
+
+// After the switch the log looks whole, and this owner may die before its container has acted on the loss.
+Task<Result<void>> LedgerLog::record_loss() {
+    if (!context_.options.accepted_loss->may_be_recorded()) co_return ok();
+    while (!is_over()) {
+        const Result<void> noted = co_await keeper_->call([](OwnedRecord& record) { return record.note_lost_tail(); });
+        if (is_over()) break;
+        if (noted || !noted.error().is(ErrorCode::kUnavailable)) co_return noted;
+        co_await pause(kRollRetry);
+    }
+    co_return closed_error();
 }
 
 void LedgerLog::report_loss(std::uint64_t dropped) {

@@ -309,6 +309,10 @@ std::string after_accepted_loss(std::uint64_t seed) {
         if (log.next().number() != expected)
             return "the log ends at " + to_string(log.next()) + " instead of " + std::to_string(expected);
         if (gap < end && !play.accepted_.dropped) return "the loss is not reported";
+        if (log.has_lost_tail() != play.accepted_.dropped.has_value()) return "the owner misjudges the loss";
+        if (expected > gap &&
+            (!play.world_.run([&] { return log.truncate(log.first(), {}); }) || play.record().lost_tail))
+            return "the loss outlasts a truncation";
         for (log::Index index = log.first(); index < log.next(); index = next(index))
             if (!play.world_.run([&] { return log.read(index, 0, 100); })) return "no entry " + to_string(index);
         if (!play.append(successor)) return "the log takes no entry";

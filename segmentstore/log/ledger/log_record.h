@@ -39,6 +39,7 @@ struct LogRecord {
     // Set: the last owner closed the log, all ledgers have ended, and the next entry gets this index. Not set: the last
     // ledger is current, if there is any.
     std::optional<log::Index> end;
+    bool lost_tail = false;  // see DurableLog::has_lost_tail()
 
     bool has_current() const { return !ledgers.empty() && !end; }
 };
@@ -66,7 +67,10 @@ public:
     // So do all ledgers that begin at `first` or later, which cuts the log at a gap.
     virtual Task<Result<void>> switch_to_prepared(EntryId last, std::uint64_t ledger_bytes, log::Index first) = 0;
 
-    // Stores both values, and deletes the ledgers that lie entirely below `first_needed`.
+    // Sets LogRecord::lost_tail.
+    virtual Task<Result<void>> note_lost_tail() = 0;
+
+    // Stores both values, clears `lost_tail`, and deletes the ledgers that lie entirely below `first_needed`.
     virtual Task<Result<void>> truncate(log::Index first_needed, Bytes anchor) = 0;
 
     // Ends the current ledger; the log has no owner any more. The next owner has nothing to recover.

@@ -71,6 +71,7 @@ LogChange truncate(const StoredRecord& now, log::Index first_needed, Bytes ancho
     LogRecord& record = change.next.record;
     record.first_needed = std::max(record.first_needed, first_needed);
     record.anchor = std::move(anchor);
+    record.lost_tail = false;
     std::vector<LedgerRun>& ledgers = record.ledgers;
     while (!ledgers.empty()) {
         const std::optional<log::Index> end = ledgers.size() > 1 ? std::optional{ledgers[1].first} : record.end;

@@ -61,6 +61,7 @@ std::string encode_record(ContainerId log, const StoredRecord& stored) {
     if (from.prepared) put(record, *from.prepared, *record.mutable_prepared());
     if (from.end) record.set_end(from.end->number());
     record.set_highest_ledger(static_cast<std::uint64_t>(stored.highest.number()));
+    record.set_lost_tail(from.lost_tail);
     record.set_op_nonce(stored.op_nonce);
 
     std::string value = record.SerializeAsString();
@@ -111,6 +112,7 @@ Result<StoredRecord> decode_record(ContainerId log, std::string_view value) {
         to.prepared = std::move(run);
     }
     if (record.end() != 0) to.end = log::Index{record.end()};
+    to.lost_tail = record.lost_tail();
     stored.highest = LedgerId{static_cast<std::int64_t>(record.highest_ledger())};
     stored.op_nonce = record.op_nonce();
     return stored;

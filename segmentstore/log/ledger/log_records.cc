@@ -440,6 +440,11 @@ public:
     Task<Result<void>> truncate(log::Index first_needed, Bytes anchor) override {
         return change(ledger::truncate(node_->stored(), first_needed, std::move(anchor)));
     }
+    Task<Result<void>> note_lost_tail() override {
+        LogChange noted{node_->stored(), {}};
+        noted.next.record.lost_tail = true;
+        return change(std::move(noted));
+    }
     Task<Result<void>> finish(EntryId last, std::uint64_t ledger_bytes, log::Index next) override {
         return change(ledger::finish(node_->stored(), last, ledger_bytes, next));
     }

@@ -101,6 +101,33 @@ class RepairTest(NodesCase):
         self.replace(2)
         self.count_without(3)
 
+    def test_a_topic_skips_the_offsets_that_two_lost_disks_had(self):
+        nodes = self.start_three(containers=2)
+        self.cli("stream", "create", "s/topic", "--partitions", "1")
+        self.write(stream="s/topic")
+        self.cli("storage", "flush")
+        for number in NUMBERS:
+            nodes[number].freeze()
+        for number in NUMBERS:
+            nodes.kill(number)
+        for number in (1, 2):
+            shutil.rmtree(nodes[number].directory)
+            nodes.add(number, "--replace-node", str(number))
+        for number in NUMBERS:
+            nodes[number].start()
+        self.wait_for_trouble("logs")
+        self.type("repair.md", "Two lost disks", "millrace cluster trust-disks")
+        self.write(stream="s/topic")
+        self.cli("storage", "flush")
+        for number in NUMBERS:
+            self.wait_healthy()
+            self.cli("cluster", "move", "0", str(number))
+            self.cli("cluster", "move", "1", str(number))
+        self.count("s/topic")
+        (partition,) = self.json("stream", "describe", "s/topic")["topic"]["partitions"]
+        # A container that moves before its next snapshot gets a second gap.
+        self.assertIn(partition["end_offset"], (2**32 + 400, 2**33 + 400))
+
     def test_an_old_disk_returns_with_the_last_copy(self):
         nodes = self.start_three(containers=1)
         # Only nodes 1 and 2 get the next events. Node 1 then loses its disk, and node 2 seems to.

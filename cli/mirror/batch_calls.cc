@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/mirror/kafka/batch_calls.h"
+#include "cli/mirror/batch_calls.h"
 
 #include "common/transport/connection.h"
 #include "common/transport/requests.h"
