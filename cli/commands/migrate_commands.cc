@@ -149,7 +149,9 @@ Task<Result<void>> trust_storage_action(Runtime runtime, metadata::MetadataStore
 
 Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* session, const CommandLine& line,
                                   const Tool& tool) {
-    const auto print = [&line](const migrate::RecoveryReport& report) -> Result<std::string> {
+    bool has_damage = false;
+    const auto print = [&](const migrate::RecoveryReport& report) -> Result<std::string> {
+        has_damage = report.has_damage;
         std::string text = report_as_text(report);
         if (print_line(line, line.json() ? report_as_json(report) : text)) return text + "\n";
         return Error{ErrorCode::kIo, "stopped, because the report of losses cannot be printed. Run the command again"};
@@ -162,6 +164,9 @@ Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* sess
     }
     request.force = tool.force;
     MR_CO_TRY_VOID(co_await migrate::recover_cluster(runtime, session, std::move(request)));
+    if (tool.dry_run && tool.verify && has_damage)
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "the storage has the damage that the report names; nothing has changed"};
     remark(line, tool.dry_run ? "this was a dry run; nothing has changed"
                               : "the cluster at " + *tool.settings.zookeeper +
                                     " is ready. Start the nodes, each with a new data directory");
@@ -208,7 +213,8 @@ void add_recover_command(CLI::App& admin, CommandLine& line) {
                                  "Create a new cluster from the long-term storage of a lost one", recover_action);
     command->add_flag("--force", tool->force, "Take the storage even if nodes of the old cluster still run; they exit");
     command->add_flag("--dry-run", tool->dry_run, "Only print the report; needs no ZooKeeper and changes nothing");
-    command->add_flag("--verify", tool->verify, "Read all events, and skip damaged objects");
+    command->add_flag("--verify", tool->verify,
+                      "Read all objects, and report damaged ones; a dry run then exits with 1");
     command
         ->add_option("--node-dir", tool->node_directories,
                      "The data directory of a stopped old node, whose events to recover too; repeat it for each node")

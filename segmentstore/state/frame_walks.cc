@@ -12,6 +12,13 @@ namespace millrace::container {
 
 namespace {
 
+// An accepted loss leaves bytes of 0xff, which may cover either end of the frame.
+bool is_index_lost(ByteView frame, const IndexMark& mark) {
+    constexpr std::byte kLost{0xff};
+    if (frame.size() < mark.index_bytes) return true;
+    return (frame.front() == kLost || frame.back() == kLost) && !decode_index_frame(frame, mark);
+}
+
 class StoredFrames {
 public:
     explicit StoredFrames(ReadStored read) : read_{std::move(read)} {}
@@ -44,7 +51,7 @@ public:
     // Returns no marks if the index frame is not available.
     Task<Result<std::vector<IndexMark>>> parts_of(IndexMark mark) {
         MR_CO_TRY(const ByteBuffer frame, co_await gather(mark.index_begin(), mark.index_bytes));
-        if (frame.size() < mark.index_bytes) co_return std::vector<IndexMark>{};
+        if (is_index_lost(frame.view(), mark)) co_return std::vector<IndexMark>{};
         co_return decode_index_frame(frame.view(), mark);
     }
 
@@ -133,7 +140,7 @@ Task<Result<void>> descend_all(MarkSearch& search, StoredFrames& stored) {
     while (!search.done() && search.mark().has_index()) {
         MR_CO_TRY(const ByteBuffer index,
                   co_await stored.gather(search.mark().index_begin(), search.mark().index_bytes));
-        if (index.size() < search.mark().index_bytes) break;
+        if (is_index_lost(index.view(), search.mark())) break;
         MR_CO_TRY_VOID(search.descend(index.view()));
     }
     co_return ok();

@@ -45,6 +45,15 @@ ByteBuffer encode_image(const ContainerImage& image, const std::vector<container
 
 }  // namespace
 
+void add_empty_row(const std::string& name, ContainerImage& image) {
+    image.lsn = next(image.lsn);
+    container::SnapshotSegment& row = image.segments.emplace_back();
+    row.key = container::SegmentKey{image.lsn.number()};
+    row.name = name;
+    row.last_modified_ms = image.wall_ms;
+    row.newest = image.lsn;
+}
+
 Task<Result<Listing>> list_objects(storage::ObjectStorage& storage, std::uint32_t containers) {
     Listing listing(containers);
     for (std::uint32_t number = 0; number < containers; ++number) {

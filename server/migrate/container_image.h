@@ -34,7 +34,10 @@ struct ContainerImage {
     std::map<container::SegmentKey, std::map<std::int64_t, ByteBuffer>> added{};
     // The last place of each segment behind which the recovery has added only the ends of Kafka's transactions.
     std::map<container::SegmentKey, container::TopicPlace> before_ends{};
+    std::set<container::ObjectId> damaged{};  // or missing; segments may still have extents in them
 };
+
+void add_empty_row(const std::string& name, ContainerImage& image);
 
 inline container::ObjectId id_of(const storage::ObjectName& name) { return {name.epoch, name.sequence}; }
 

@@ -190,6 +190,18 @@ TEST_F(OldLogTest, ALargeEventWhoseEndIsLostDoesNotReturnInPart) {
     expect_events("", "recover.half_a_merge");
 }
 
+TEST_F(OldLogTest, ALostObjectCostsOnlyItsOwnBytes) {
+    cuts_all = false;
+    store_segment(events("abcdefghi"), 18, {81});
+    for (const std::uint64_t sequence : {2u, 3u, 51u}) lose(sequence);
+    const Recovered result = recover({});
+    EXPECT_EQ(result.segments.at(kFirst).bytes, events("ab") + std::string(36, '!') + events("ghi"));
+    EXPECT_EQ(result.salvaged.lost_bytes, 36);
+    EXPECT_THAT(result.salvaged.findings,
+                Contains(Field(&controller::backup::Finding::text, HasSubstr("has lost bytes 18 to 54"))));
+    EXPECT_THAT(result.leftovers, IsEmpty());
+}
+
 // An event has 9 bytes, and an object 20.
 TEST_F(OldLogTest, ADamagedSegmentEndsAtItsLastWholeEvent) {
     store_segment(events("abcdefghi"), 20, {18, 81});

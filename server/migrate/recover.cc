@@ -93,6 +93,7 @@ private:
                 report_.copy_ms = copy_.taken_ms;
                 co_return cluster::check_level(old_.version(), "the lost cluster");
             }
+            report_.has_damage = true;
             report_.findings.push_back({"metadata", report_.copy + " is damaged, so an older copy is used: " +
                                                         (copy ? "its settings are invalid" : copy.error().detail())});
         }
@@ -152,6 +153,11 @@ private:
             MR_CO_TRY_VOID(co_await finish_transactions(*storage_, id, decided_, one));
             finish_commits(commits_, one);
             MR_CO_TRY_VOID(co_await sort_leftovers(*storage_, listing[number], one));
+            const bool lacks_snapshot =
+                !one.snapshot && !listing[number].empty() && generation_of(listing[number].front().epoch) <= base_;
+            if (lacks_snapshot)
+                one.findings.push_back({"container " + to_string(id), "it has objects, but no intact snapshot"});
+            report_.has_damage = report_.has_damage || one.is_damaged || one.has_bad_snapshot || lacks_snapshot;
             report_.containers.push_back(
                 {one.snapshot ? one.snapshot->to_string() : "", one.complete_ms, one.states.size(), one.lost_bytes});
             std::ranges::move(one.findings, std::back_inserter(report_.findings));

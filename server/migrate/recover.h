@@ -27,7 +27,8 @@ struct RecoveryReport {
     std::vector<controller::backup::RecoveredStream> streams;
     std::vector<controller::backup::Finding> findings;
     bool has_read_logs = false;
-    std::string stored_as;  // the document that keeps this report; empty in a dry run
+    bool has_damage = false;  // an object or a copy of the metadata is missing or damaged
+    std::string stored_as;    // the document that keeps this report; empty in a dry run
 };
 
 struct RecoverRequest {

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "segmentstore/tiering/index_rebuilder.h"
 #include "segmentstore/tiering/object_writer.h"
 
 namespace millrace::migrate {
@@ -14,8 +15,7 @@ constexpr std::int64_t kLoggedReadBytes = std::int64_t{64} << 20;
 
 Task<Result<Bytes>> read_row(const RowSource& source, const container::SnapshotSegment& row, std::int64_t position) {
     const auto extent = std::ranges::upper_bound(row.extents, position, {}, &container::TieredExtent::end);
-    if (extent == row.extents.end() || extent->offset > position || source.missing.contains(extent->object))
-        co_return Bytes{};
+    if (extent == row.extents.end() || extent->offset > position || extent->is_page()) co_return Bytes{};
     const std::int64_t skipped = position - extent->offset;
     if (is_logged(*extent)) {
         if (source.log == nullptr) co_return Bytes{};
@@ -26,6 +26,7 @@ Task<Result<Bytes>> read_row(const RowSource& source, const container::SnapshotS
     const Result<Bytes> bytes =
         co_await tiering::read_extent(source.storage, {source.id, extent->object.epoch, extent->object.sequence},
                                       {0, 0, extent->position, extent->length, extent->crc});
+    if (!bytes && tiering::is_loss(bytes.error()) && source.missing.contains(extent->object)) co_return Bytes{};
     if (!bytes && bytes.error().is(ErrorCode::kCorrupt))
         co_return Error{ErrorCode::kCorrupt, bytes.error().detail() + ". Run the command again with --verify"};
     if (!bytes) co_return bytes.error();

@@ -15,7 +15,7 @@ struct RowSource {
     storage::ObjectStorage& storage;
     ContainerId id;
     const OldLog* log = nullptr;              // null: the bytes that only the log has are not available
-    std::set<container::ObjectId> missing{};  // objects that cannot be read
+    std::set<container::ObjectId> missing{};  // missing or damaged objects; only their intact extents are available
 
     // The function's errors: kCorrupt, those of the storage and the disks.
     container::ReadStored reader_of(const container::SnapshotSegment& row) const;

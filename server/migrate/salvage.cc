@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/base/transient.h"
 #include "common/model/copy.h"
 #include "common/model/void_number.h"
 #include "common/runtime/mutant.h"
@@ -16,6 +17,7 @@
 #include "segmentstore/tables/changelog_names.h"
 #include "segmentstore/tiering/history.h"
 #include "server/migrate/intact_run.h"
+#include "server/migrate/lost_extents.h"
 
 namespace millrace::migrate {
 
@@ -26,6 +28,8 @@ using container::SnapshotSegment;
 using container::TieredExtent;
 using controller::backup::LogCoverage;
 using controller::backup::SegmentState;
+
+constexpr const char* kCopyIsIntact = "; nothing is lost, because this snapshot has an intact copy";
 
 bool is_table_archive(const std::string& name) {
     return name == tables::kChangelog || name.starts_with(tables::kFilePrefix);
@@ -53,7 +57,7 @@ void spare_objects(const SnapshotSegment& segment, SalvagedContainer& into) {
 bool drop_missing(SnapshotSegment& segment, const std::set<ObjectId>& missing, const EventEnds& event_ends,
                   SalvagedContainer& into) {
     const auto is_missing = [&missing](const TieredExtent& one) { return missing.contains(one.object); };
-    if (std::ranges::none_of(segment.extents, is_missing)) return false;
+    if (into.uncut.contains(segment.key) || std::ranges::none_of(segment.extents, is_missing)) return false;
     spare_objects(segment, into);
     const auto ends = event_ends.find(segment.key);
     keep_longest_run(segment, missing, ends == event_ends.end() ? std::vector<std::int64_t>{} : ends->second);
@@ -63,8 +67,10 @@ bool drop_missing(SnapshotSegment& segment, const std::set<ObjectId>& missing, c
 // Like drop_missing(), for a topic's segment.
 bool drop_missing_frames(SnapshotSegment& segment, const std::set<ObjectId>& missing,
                          const container::SegmentFrames& kept, SalvagedContainer& into) {
-    const bool damaged = std::ranges::any_of(
-        segment.extents, [&missing](const TieredExtent& one) { return missing.contains(one.object); });
+    const bool damaged =
+        !into.uncut.contains(segment.key) && std::ranges::any_of(segment.extents, [&missing](const TieredExtent& one) {
+            return missing.contains(one.object);
+        });
     if (damaged) spare_objects(segment, into);
     fit_row(kept, segment);
     *into.image.topics.find(segment.key) = kept;
@@ -177,6 +183,87 @@ Task<Result<void>> end_and_report(const RowSource& source, const container::Snap
     co_return ok();
 }
 
+void note_finding(ContainerId id, std::string text, SalvagedContainer& into) {
+    into.findings.push_back({"container " + to_string(id), std::move(text)});
+}
+
+std::string damage_text(const storage::ObjectName& name, const Error& error) {
+    return error.is(ErrorCode::kNotFound) ? "object " + name.to_string() + " is missing" : error.detail();
+}
+
+// The objects that hold this snapshot.
+std::set<ObjectId> copies_of(const container::Snapshot& snapshot) {
+    std::set<ObjectId> ids;
+    for (const container::ObjectTable::Object& object : snapshot.objects) {
+        if (object.snapshot && object.dead_since == container::Lsn{}) ids.insert(object.id);
+    }
+    return ids;
+}
+
+// An owner stores only committed state, and its successor replays all of that. So the snapshot with the highest name is
+// the newest, whether or not an anchor named it, and no owner has removed an object that it needs.
+Task<Result<std::optional<container::Snapshot>>> read_newest_snapshot(storage::ObjectStorage& storage,
+                                                                      const std::vector<storage::ObjectName>& listed,
+                                                                      SalvagedContainer& into) {
+    std::optional<container::Snapshot> snapshot;
+    std::map<storage::ObjectName, Error> unusable;
+    for (auto name = listed.rbegin(); name != listed.rend() && !snapshot; ++name) {
+        if (generation_of(name->epoch) > into.generation) continue;
+        Result<std::optional<container::Snapshot>> read = co_await inspect::read_snapshot(storage, *name);
+        if (!read && (read.error().is(ErrorCode::kNotFound) || is_transient(read.error()))) co_return read.error();
+        if (!read) unusable.emplace(*name, read.error());
+        if (read) snapshot = std::move(*read);
+        if (snapshot) into.snapshot = *name;
+    }
+    for (const auto& [name, error] : unusable) {
+        const bool has_copy = snapshot && copies_of(*snapshot).contains(id_of(name));
+        if (!has_copy && !error.is(ErrorCode::kCorrupt)) co_return error;
+        note_finding(name.container, error.detail() + (has_copy ? kCopyIsIntact : ""), into);
+        (has_copy ? into.has_bad_snapshot : into.is_damaged) = true;
+    }
+    co_return snapshot;
+}
+
+// A missing copy is no damage: a backup may have come between the two writes.
+Task<Result<void>> check_other_copy(storage::ObjectStorage& storage, const container::Snapshot& snapshot,
+                                    SalvagedContainer& into) {
+    for (const ObjectId id : copies_of(snapshot)) {
+        const storage::ObjectName name{into.snapshot->container, id.epoch, id.sequence};
+        if (name >= *into.snapshot) break;
+        const Result<inspect::CheckedObject> checked = co_await inspect::check_object(storage, name);
+        if (checked || checked.error().is(ErrorCode::kNotFound)) continue;
+        if (is_transient(checked.error())) co_return checked.error();
+        note_finding(name.container, checked.error().detail() + kCopyIsIntact, into);
+        into.has_bad_snapshot = true;
+    }
+    co_return ok();
+}
+
+// Reads all objects that the rows need, except the `trusted` ones.
+Task<Result<void>> find_missing_objects(storage::ObjectStorage& storage, ContainerId id,
+                                        const container::Snapshot& snapshot,
+                                        std::span<const storage::ObjectName> trusted, SalvagedContainer& into) {
+    std::set<ObjectId> needed;
+    for (const SnapshotSegment& segment : snapshot.segments) {
+        for (const TieredExtent& extent : segment.extents) {
+            if (!is_logged(extent)) needed.insert(extent.object);
+        }
+    }
+    for (const ObjectId object : needed) {
+        const storage::ObjectName name{id, object.epoch, object.sequence};
+        if (into.image.damaged.contains(object) || std::ranges::binary_search(trusted, name)) continue;
+        // A listing can lag, so ask for the object itself.
+        const Result<inspect::CheckedObject> checked = co_await inspect::check_object(storage, name);
+        if (checked) continue;
+        // A snapshot that this version can read names no object of a newer one.
+        if (!tiering::is_loss(checked.error()) && !checked.error().is(ErrorCode::kUnsupported))
+            co_return checked.error();
+        note_finding(id, damage_text(name, checked.error()), into);
+        into.image.damaged.insert(object);
+    }
+    co_return ok();
+}
+
 }  // namespace
 
 void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set<ObjectId>& missing,
@@ -267,28 +354,13 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
     }
 }
 
-// An owner stores only committed state, and its successor replays all of that. So the snapshot with the highest name is
-// the newest, whether or not an anchor named it, and no owner has removed an object that it needs.
 Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, ContainerId id,
                                         const std::vector<storage::ObjectName>& listed, SalvageOptions options) {
     SalvagedContainer result;
     result.generation = options.generation;
-    const auto note = [&](std::string text) {
-        result.findings.push_back({"container " + to_string(id), std::move(text)});
-    };
-    std::optional<container::Snapshot> snapshot;
-    for (auto name = listed.rbegin(); name != listed.rend() && !snapshot; ++name) {
-        if (generation_of(name->epoch) > options.generation) continue;
-        Result<std::optional<container::Snapshot>> read = co_await inspect::read_snapshot(storage, *name);
-        if (!read && !read.error().is(ErrorCode::kCorrupt)) co_return read.error();
-        if (!read) {
-            note(read.error().detail());
-            result.is_damaged = true;
-        } else if (*read) {
-            snapshot = std::move(*read);
-            result.snapshot = *name;
-        }
-    }
+    const auto note = [&](std::string text) { note_finding(id, std::move(text), result); };
+    MR_CO_TRY(std::optional<container::Snapshot> snapshot, co_await read_newest_snapshot(storage, listed, result));
+    if (snapshot && options.verify) MR_CO_TRY_VOID(co_await check_other_copy(storage, *snapshot, result));
     // A container that has never stored a snapshot has everything in its log.
     if (!snapshot) snapshot.emplace();
     result.known_through = snapshot->head.lsn;
@@ -297,7 +369,7 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
     MR_CO_TRY(const bool has_all_rows, co_await shelves.unshelve(*snapshot));
     for (const auto& [object, error] : shelves.lost())
         note(error.detail() + ". Otherwise their events are not recovered, but stay in the storage");
-    std::set<ObjectId> missing;
+    std::set<ObjectId>& missing = result.image.damaged;
     MR_CO_TRY(const auto lost, co_await expand_snapshot(storage, id, *snapshot));
     for (const auto& [object, error] : lost) {
         note(error.detail() + "; it listed old events, or past writers, whose repeated events are no longer detected");
@@ -308,28 +380,15 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
         MR_CO_TRY_VOID(co_await replay_log(*options.log, id, *snapshot, result));
         MR_CO_TRY(topics, container::SnapshotTopics::read(*snapshot));
     }
-    std::set<ObjectId> needed;
-    for (const SnapshotSegment& segment : snapshot->segments) {
-        for (const TieredExtent& extent : segment.extents) {
-            if (!is_logged(extent)) needed.insert(extent.object);
-        }
-    }
-    for (const ObjectId object : needed) {
-        if (missing.contains(object)) continue;
-        const storage::ObjectName name{id, object.epoch, object.sequence};
-        if (!options.verify && std::ranges::binary_search(listed, name)) continue;
-        // A listing can lag, so ask for the object itself.
-        const Result<inspect::CheckedObject> checked = co_await inspect::check_object(storage, name);
-        if (checked) continue;
-        const Error& error = checked.error();
-        if (!error.is(ErrorCode::kNotFound) && !error.is(ErrorCode::kCorrupt)) co_return error;
-        note(error.is(ErrorCode::kNotFound) ? "object " + name.to_string() + " is missing" : error.detail());
-        missing.insert(object);
-    }
+    MR_CO_TRY_VOID(co_await find_missing_objects(
+        storage, id, *snapshot, options.verify ? std::span<const storage::ObjectName>{} : listed, result));
+    const RowSource source{storage, id, options.log, missing};
+    MR_CO_TRY(const LostExtents lost_extents, co_await find_lost_extents(source, *snapshot));
+    if (!options.cuts_all) result.uncut = choose_uncut(*snapshot, topics, lost_extents);
     EventEnds event_ends;
     for (auto segment = snapshot->segments.begin(); segment != snapshot->segments.end() && !missing.empty();
          ++segment) {
-        if (topics.find(segment->key) != nullptr) continue;
+        if (topics.find(segment->key) != nullptr || result.uncut.contains(segment->key)) continue;
         MR_CO_TRY(event_ends[segment->key], co_await find_event_ends(storage, id, *segment, missing));
     }
     result.is_damaged = result.is_damaged || !missing.empty() || !has_all_rows;
@@ -338,10 +397,10 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
         if (!has_all_rows && object.in_use() && object.role == container::ObjectTable::Role::kData)
             result.spared.insert(object.id);
     }
-    const RowSource source{storage, id, options.log, missing};
-    MR_CO_TRY(const KeptFrames kept, co_await recount_topics(source, *snapshot, topics));
+    MR_CO_TRY(const KeptFrames kept, co_await recount_topics(source, *snapshot, topics, result.uncut));
     result.image.topics = topics;
     cut_to_storage(id, std::move(*snapshot), missing, result, event_ends, kept);
+    MR_CO_TRY_VOID(co_await report_lost_extents(source, lost_extents, result));
     if (const std::size_t gaps = settle_partitions(topics, result.coverage == LogCoverage::kWhole, result.image)) {
         note("Kafka's clients may have seen records that are lost, so the offsets of " + counted(gaps, "partition") +
              " go on " + std::to_string(kRecoveryOffsetGap) + " higher");
@@ -412,13 +471,7 @@ void apply_states(const controller::backup::SegmentStates& states, std::int64_t 
         if (!container::is_internal_name(segment.name)) segment.name = names.at(segment.name);
     }
     for (const auto& [name, state] : states) {
-        if (!state.is_new) continue;
-        image.lsn = next(image.lsn);
-        SnapshotSegment& segment = image.segments.emplace_back();
-        segment.key = container::SegmentKey{image.lsn.number()};
-        segment.name = name;
-        segment.last_modified_ms = now_ms;
-        segment.newest = image.lsn;
+        if (state.is_new) add_empty_row(name, image);
     }
     for (SnapshotSegment& segment : image.segments) {
         const auto found = states.find(segment.name);

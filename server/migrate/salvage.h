@@ -25,8 +25,10 @@ struct SalvagedContainer {
     std::vector<controller::backup::Finding> findings;
     controller::backup::LogCoverage coverage = controller::backup::LogCoverage::kNone;
     Commits commits;
-    DecidedCommits decided;         // by this container's coordinator of Kafka's transactions
-    bool awaits_decisions = false;  // its open transactions have all their batches, so they may still commit
+    DecidedCommits decided;                 // by this container's coordinator of Kafka's transactions
+    bool awaits_decisions = false;          // its open transactions have all their batches, so they may still commit
+    std::set<container::SegmentKey> uncut;  // these segments keep their extents in missing and damaged objects
+    bool has_bad_snapshot = false;          // even if its copy is intact
 
     // These fields are for sort_leftovers().
     Generation generation = 0;
@@ -38,11 +40,12 @@ struct SalvagedContainer {
 
 struct SalvageOptions {
     Generation generation = 0;  // later generations come from unfinished recoveries
-    bool verify = false;        // read all objects, and treat a damaged one as missing
+    bool verify = false;        // read all objects
     OldLog* log = nullptr;      // null: use the storage alone
+    bool cuts_all = false;      // cut every damaged segment to its longest run, and not only those that need it
 };
 
-// Starts from the newest intact snapshot, replays the log, and cuts each segment down to the bytes that exist.
+// Starts from the newest intact snapshot, replays the log, and cuts off the bytes that were never tiered.
 // finish_transactions() and OldLog::store_bytes() must complete the image before it is stored.
 // Errors: kUnsupported, those of the storage.
 Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, ContainerId id,

@@ -179,6 +179,42 @@ TEST_F(TopicRecovery, WithoutTheLogCutsAtATieredFrameAndSkipsOffsets) {
     EXPECT_LT(partition(recover({})).end.number(), 16);
 }
 
+// The parameter is the lost one of four objects. The last has a batch of a transaction whose end was never tiered.
+class TopicRecoveryWithLoss : public TopicRecoveryFromLog {};
+
+TEST_P(TopicRecoveryWithLoss, KeepsTheLaterRecordsUnlessTheLossHidesATransaction) {
+    cuts_all = false;
+    std::vector<container::ObjectId> objects;
+    for (int window = 0; window < 3; ++window) {
+        produce(3);
+        tier();
+        objects.push_back(newest_object());
+    }
+    produce_pending(1);
+    produce(3);
+    owner().tier_now();
+    ASSERT_TRUE(world.run_until([&] { return owner().counts().windows > 3; }, 1min));
+    end(1, true);
+    world.run_for(5s);
+    objects.push_back(newest_object());
+    lose(objects.at(GetParam()));
+    const Recovered result = recovered({});
+    if (GetParam() == 3) {
+        EXPECT_EQ(listed(result, name).back(), batch(9));
+        return;
+    }
+    const SegmentFrames& frames = *result.segments.at(name).frames;
+    EXPECT_EQ(frames.start.offset, RecordOffset{0});
+    EXPECT_EQ(frames.end.event.number(), 12 * 2000);
+    EXPECT_EQ(result.salvaged.image.added.size(), 1u) << "the transaction gets an abort";
+    const std::string loss =
+        "records between offsets " + std::to_string(6 * GetParam()) + " and " + std::to_string(6 * GetParam() + 6);
+    EXPECT_TRUE(
+        std::ranges::any_of(result.salvaged.findings, [&](const auto& one) { return one.text.ends_with(loss); }));
+}
+
+INSTANTIATE_TEST_SUITE_P(Objects, TopicRecoveryWithLoss, ::testing::Values(0, 1, 2, 3));
+
 TEST_F(TopicRecovery, BeginsAtAMarkAfterALostObject) {
     produce(2);
     tier();

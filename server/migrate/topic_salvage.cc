@@ -84,15 +84,17 @@ void create_partition_segment(const controller::backup::SegmentState& state, con
 }  // namespace
 
 Task<Result<KeptFrames>> recount_topics(const RowSource& source, container::Snapshot& snapshot,
-                                        const container::SnapshotTopics& topics) {
+                                        const container::SnapshotTopics& topics,
+                                        const std::set<container::SegmentKey>& uncut) {
     KeptFrames kept;
     std::set<SegmentKey> fronts;
+    const std::set<container::ObjectId> none;
     // A front has a higher key than its segment.
     for (const SnapshotSegment& row : snapshot.segments) {
         const auto found = topics.segments.find(row.key);
         if (found == topics.segments.end() || row.merged || found->second.role == TopicRole::kLargeEvent) continue;
         if (found->second.role == TopicRole::kFront && !fronts.contains(row.key)) continue;
-        const auto [begin, end] = longest_intact_range(row, source.missing);
+        const auto [begin, end] = longest_intact_range(row, uncut.contains(row.key) ? none : source.missing);
         Result<SegmentFrames> frames = co_await container::keep_frames(found->second, StoredPosition{begin},
                                                                        StoredPosition{end}, source.reader_of(row));
         if (!frames) co_return std::move(frames).error().while_doing("segment '" + row.name + "'");
@@ -191,7 +193,7 @@ bool merge_frames(SnapshotSegment& parent, const SnapshotSegment& source, std::i
 
 Task<Result<void>> find_raised_starts(storage::ObjectStorage& storage, ContainerId id,
                                       const controller::backup::SegmentStates& states, ContainerImage& image) {
-    const RowSource source{storage, id};
+    const RowSource source{storage, id, nullptr, image.damaged};
     for (const SnapshotSegment& row : image.segments) {
         SegmentFrames* const frames = image.topics.find(row.key);
         const auto state =

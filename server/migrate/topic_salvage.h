@@ -17,7 +17,8 @@ using KeptFrames = std::map<container::SegmentKey, container::SegmentFrames>;
 // Counts the frames that remain of each segment of a topic. Drops the fronts that no segment uses from the snapshot.
 // Errors: kCorrupt, kUnsupported, those of the storage and the disks.
 Task<Result<KeptFrames>> recount_topics(const RowSource& source, container::Snapshot& snapshot,
-                                        const container::SnapshotTopics& topics);
+                                        const container::SnapshotTopics& topics,
+                                        const std::set<container::SegmentKey>& uncut);
 
 // Gives the row the stored range of `frames`. Its last extent may then reach beyond its end.
 void fit_row(const container::SegmentFrames& frames, container::SnapshotSegment& row);

@@ -27,19 +27,6 @@ using container::SnapshotSegment;
 using container::StoredPosition;
 using container::TopicPlace;
 
-// The first batch of the transactions that may lack their end, now that the segment ends at `end`.
-StoredPosition first_unended(const container::Partition& partition, SegmentKey key, const SegmentFrames& before,
-                             StoredPosition end) {
-    StoredPosition first = container::kNoReach;
-    for (const container::IndexMark& mark : before.marks) {
-        if (mark.end > end) first = std::min({first, mark.committed_from, mark.aborted_from});
-    }
-    for (const auto& [id, transaction] : partition.transactions) {
-        if (const auto* const part = transaction.part_in(key)) first = std::min(first, part->first);
-    }
-    return first;
-}
-
 // The work for one partition.
 class PartitionEnds {
 public:
@@ -73,9 +60,6 @@ public:
     }
 
 private:
-    // A search for a free offset reads the frames of this many offsets at a time.
-    static constexpr std::int64_t kBlockOffsets = 16 * 1024;
-
     // The batches of a transaction in a segment that lacks its end.
     struct Part {
         SegmentKey segment;
@@ -260,6 +244,18 @@ private:
 };
 
 }  // namespace
+
+StoredPosition first_unended(const container::Partition& partition, SegmentKey key, const SegmentFrames& before,
+                             StoredPosition end) {
+    StoredPosition first = container::kNoReach;
+    for (const container::IndexMark& mark : before.marks) {
+        if (mark.end > end) first = std::min({first, mark.committed_from, mark.aborted_from});
+    }
+    for (const auto& [id, transaction] : partition.transactions) {
+        if (const auto* const part = transaction.part_in(key)) first = std::min(first, part->first);
+    }
+    return first;
+}
 
 Task<Result<DecidedCommits>> read_decided_commits(const RowSource& source, const ContainerImage& image) {
     namespace groups = kafka::groups;

@@ -23,4 +23,11 @@ Task<Result<DecidedCommits>> read_decided_commits(const RowSource& source, const
 Task<Result<std::size_t>> end_transactions(const RowSource& source, const container::SnapshotTopics& before,
                                            const DecidedCommits& decided, ContainerImage& image);
 
+// Its search for a free offset reads the frames of this many offsets at a time.
+inline constexpr std::int64_t kBlockOffsets = 16 * 1024;
+
+// The first batch of the transactions that may lack their end, now that the segment ends at `end`.
+container::StoredPosition first_unended(const container::Partition& partition, container::SegmentKey key,
+                                        const container::SegmentFrames& before, container::StoredPosition end);
+
 }  // namespace millrace::migrate

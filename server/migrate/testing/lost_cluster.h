@@ -54,7 +54,7 @@ struct Owner {
 struct Recovered {
     struct Segment {
         std::int64_t start = 0;
-        std::string bytes;
+        std::string bytes;  // with '!' for each that cannot be read
         std::int64_t last_event_number = 0;
         std::optional<container::SegmentFrames> frames{};
     };
@@ -109,6 +109,7 @@ public:
     }
 
     std::function<void(controller::backup::SegmentStates&)> reconcile;  // stands for the copy of the metadata
+    bool cuts_all = true;  // lets a lost data object stand for a lost index
     sim::World world;
     sim::Node& node = world.add_node("tool");
     const std::unique_ptr<storage::LongTermStorage> storage =
@@ -129,7 +130,8 @@ private:
         MR_CO_TRY(const auto listed, co_await storage->list(kContainer));
         Recovered result;
         SalvagedContainer& salvaged = result.salvaged;
-        MR_CO_TRY(salvaged, co_await salvage(*storage, kContainer, listed, {0, false, nodes.empty() ? nullptr : &old}));
+        MR_CO_TRY(salvaged,
+                  co_await salvage(*storage, kContainer, listed, {0, false, nodes.empty() ? nullptr : &old, cuts_all}));
         MR_CO_TRY_VOID(co_await finish_transactions(*storage, kContainer, salvaged.decided, salvaged));
         finish_commits(salvaged.commits, salvaged);
         MR_CO_TRY_VOID(co_await sort_leftovers(*storage, listed, salvaged));
@@ -154,13 +156,20 @@ private:
         co_return result;
     }
 
-    static Task<Recovered::Segment> read_all(container::Container& container, const container::Segment& segment) {
+    Task<Recovered::Segment> read_all(container::Container& container, const container::Segment& segment) {
         Recovered::Segment found{segment.committed.start_offset, "",
                                  container.attribute(segment.name, WriterId{{std::byte{7}}}).value};
         if (segment.topic) found.frames = segment.topic->committed;
         while (found.start + std::ssize(found.bytes) < segment.committed.length) {
             container::ReadCursor cursor = container.open_read(segment.name, found.start + std::ssize(found.bytes));
             const container::ReadOutcome outcome = co_await container.read_back(cursor, 1 << 20);
+            if (outcome.error && !cuts_all) {
+                const auto extents = segment.tiered.extents();
+                const auto lost = std::ranges::upper_bound(extents, found.start + std::ssize(found.bytes), {},
+                                                           &container::TieredExtent::end);
+                found.bytes.resize(static_cast<std::size_t>(lost->end() - found.start), '!');
+                continue;
+            }
             EXPECT_FALSE(outcome.data.empty()) << segment.name;
             if (outcome.data.empty()) break;
             found.bytes += as_text(outcome.data.view());
