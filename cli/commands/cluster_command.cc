@@ -240,6 +240,18 @@ void add_maintenance_commands(CLI::App& commands, CommandLine& line, const Share
     add_wait_options(trust, *arguments);
 
     add_cluster_command(
+        commands, line, "resume-retention", "Let retention delete events again after a recovery",
+        "A recovery restores the limits of the last saved metadata, which may be lower than the newest ones. So "
+        "retention\n"
+        "waits for this command, on a standalone server too. Check the limits with 'stream describe' first.\n"
+        "Examples:\n"
+        "  millrace cluster resume-retention",
+        [&line] {
+            const auto reply = call_controller(line, "/millrace.Cluster/resumeRetention", "", "hold on retention");
+            return reply ? report_done(line, "retention runs") : fail(line, reply.error());
+        });
+
+    add_cluster_command(
         commands, line, "finish-upgrade", "Enable the new features after all nodes have been upgraded",
         "The command raises the cluster's feature level. Older versions cannot join afterwards, and there\n"
         "is no way back. It fails while any node is gone or runs an older version.\n"

@@ -34,6 +34,12 @@ void Retention::start(std::chrono::nanoseconds period) {
             if (!stopped_)
                 co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + kPauseBetweenFirstChecks);
         }
+        while (!stopped_ && is_held_) {
+            (void)co_await set_clock();
+            const std::chrono::nanoseconds pause = age_clock_.is_set() ? kPauseBetweenChecks : kPauseBetweenFirstChecks;
+            if (!stopped_ && is_held_)
+                co_await stopping_.wait_until(runtime_.clock, runtime_.clock.now() + std::min(pause, period));
+        }
         while (!stopped_) {
             const MonotonicTime next = runtime_.clock.now() + period;
             co_await round();

@@ -42,6 +42,11 @@ public:
 
     // Starts a round now and one every `period`. A slow round delays the next.
     void start(std::chrono::nanoseconds period);
+    // While held, only the age clock runs. The release begins a round.
+    void set_held(bool is_held) {
+        is_held_ = is_held;
+        stopping_.notify_all();
+    }
     // Visits the streams of this controller's share that need it.
     Task<void> round();
     const AgeClock& age_clock() const { return age_clock_; }
@@ -94,6 +99,7 @@ private:
     RateLimit warnings_{std::chrono::minutes{1}};
     RateLimit obstacles_{std::chrono::minutes{1}};
     std::set<StreamName> warned_kept_;
+    bool is_held_ = false;
     bool stopped_ = false;
     Signal stopping_;
     Gate gate_;

@@ -10,6 +10,7 @@
 #include "controller/cluster/cluster_changes.h"
 #include "controller/cluster/cluster_topology.h"
 #include "controller/cluster/leader.h"
+#include "controller/retention/hold.h"
 #include "controller/retention/retention.h"
 #include "controller/scaling/scaler.h"
 #include "controller/schemas/registry.h"
@@ -89,6 +90,7 @@ public:
                                                               std::ref(*stores_.segments), std::ref(runtime_.clock)));
         tables_.scope_deletion().set_remove_bookmarks(std::bind_front(&bookmarks::Bookmarks::remove_all, &bookmarks_));
         Result<void> opened = co_await store_.open();
+        if (opened) opened = co_await hold_.read();
         if (opened && !options_.cluster) opened = co_await resume();
         if (!opened) co_return std::move(opened).error().while_doing("starting the controller");
         std::map<std::string, rpc::Handler> handlers = service::handlers(service_);
@@ -101,6 +103,7 @@ public:
         };
         add(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
         add(kAgeClockMethod, [this](rpc::Request) { return answer_with(retention_.age_clock()); });
+        add("/millrace.Cluster/resumeRetention", [this](rpc::Request) { return resume_retention(); });
         add(kChangesMethod, [this](rpc::Request call) { return answer_changes(change_log_, std::move(call.body)); });
         add(cluster::kChangeMethod, [this](rpc::Request call) { return change(std::move(call.body)); });
         add(cluster::kReportLoadMethod, [this](rpc::Request call) { return take_report(std::move(call.body)); });
@@ -136,6 +139,7 @@ public:
     }
 
     Endpoint local() const override { return server_->local(); }
+    std::string retention_trouble() const override { return hold_.is_held() ? retention::Hold::kReason : ""; }
     void report_load(const cluster::LoadReport& report) override {
         scaler_.report(report);
         retention_.report(report);
@@ -164,6 +168,7 @@ public:
             transactions_.stop();
             co_await stores_.segments->close();
         });
+        hold_.stop();
         retention_.stop();
         scaler_.stop();
         stores_.topology->stop();
@@ -199,13 +204,22 @@ private:
     }
 
     void start_duties() {
+        retention_.set_held(hold_.is_held());
         retention_.start(options_.retention_period);
+        gate_.spawn(runtime_.executor, [this]() -> Task<void> {
+            if (hold_.is_held() && co_await hold_.wait()) retention_.set_held(false);
+        });
         watermarks_.start(options_.watermark_period);
         tidying_.start();
         if (!options_.cluster) return;
         const ClusterRole& role = *options_.cluster;
         leader_.emplace(runtime_, *role.view, metadata_, role.node, role.times,
                         Leader::Duties{.elected = [] {}, .adopt_workflows = [this] { return resume(); }});
+    }
+
+    Task<Result<std::string>> resume_retention() {
+        MR_CO_TRY_VOID(co_await hold_.release());
+        co_return std::string{};
     }
 
     Task<Result<std::string>> status() {
@@ -281,6 +295,7 @@ private:
     const std::unique_ptr<segments::Segments> retention_segments_ =
         reach_stores(runtime_, options_, metadata_.session()).segments;
     retention::Retention retention_;
+    retention::Hold hold_{change_log_, runtime_.clock};
     scaling::Scaler scaler_;
     RatesGatherer rates_;
     time::Watermarks watermarks_;

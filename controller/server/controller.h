@@ -75,6 +75,8 @@ public:
     virtual ~Controller() = default;
 
     virtual Endpoint local() const = 0;
+    // Explains why retention waits for an operator; empty if it does not.
+    virtual std::string retention_trouble() const = 0;
     // A segment store in the same process reports its load here. Remote stores call cluster::kReportLoadMethod.
     virtual void report_load(const cluster::LoadReport& report) = 0;
     // Answers SegmentStoreOptions::ask_coordinator for a store in the same process. close() waits for these calls.

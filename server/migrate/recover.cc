@@ -11,6 +11,8 @@
 #include "common/base/text.h"
 #include "common/cluster/settings.h"
 #include "controller/backup/metadata_copy.h"
+#include "controller/retention/hold.h"
+#include "controller/store/paths.h"
 #include "segmentstore/groups/group_log.h"
 #include "server/migrate/leftovers.h"
 #include "server/migrate/metadata_copies.h"
@@ -182,7 +184,16 @@ private:
             apply_states(by_container[number], now_ms, containers_[number].image);
             report_leftovers(number, kept_leftovers(listing[number], containers_[number].image));
         }
+        hold_retention(reconciled.nodes);
         co_return std::move(reconciled.nodes);
+    }
+
+    void hold_retention(controller::backup::Tree& nodes) {
+        using controller::retention::Hold;
+        const auto has_policy = [](const auto& node) { return node.first.starts_with(controller::store::kRetention); };
+        if (std::ranges::none_of(nodes, has_policy)) return;
+        nodes.try_emplace(std::string{Hold::kPath});
+        report_.findings.push_back({"retention", Hold::kReason});
     }
 
     // A group's container may have kept a commit, while another one has lost the output that came before it.

@@ -368,6 +368,7 @@ void ClusterNode::report(telemetry::Health& health) const {
                                      : away +
                                            "; running writers and readers continue, but new ones cannot start, "
                                            "streams cannot change, and no node can take over");
+    if (controller_) health.degraded("retention", controller_->retention_trouble());
     health.degraded("node", membership_ ? membership_->conflict() : "");
     const cluster::Status status = cluster::status_of(view_.state());
     const std::string lack =

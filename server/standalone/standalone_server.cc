@@ -213,6 +213,7 @@ void StandaloneServer::update_health() {
                          ? "the journal has no room; appends wait until the disk or long-term storage has space: " +
                                store_->journal_trouble()
                          : "");
+    if (controller_) health_.degraded("retention", controller_->retention_trouble());
     if (metadata_) health_.degraded("metadata store", metadata_->lack_of_space());
     health_.degraded("long-term storage", store_->storage_trouble());
     health_.degraded("compaction in long-term storage", store_->compaction_trouble());
