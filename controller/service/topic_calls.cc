@@ -125,6 +125,7 @@ records::Topic to_topic(const StreamRecord& record) {
         partition.set_high(stored.high());
         partition.set_first_offset(stored.first_offset());
         partition.set_prelude_bytes(stored.prelude_bytes());
+        *partition.mutable_gaps() = stored.gaps();
         partition.set_start_offset(-1);
         partition.set_end_offset(-1);
     }

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/transient.h"
+#include "common/model/offset_gap.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
 #include "proto/controller/topic_calls.h"
@@ -98,7 +99,11 @@ void add_lag(records::KafkaGroup& group, records::KafkaGroup::Topic& topic, cons
             group.set_lag_unknown(true);
             continue;
         }
-        one.set_lag(std::max<std::int64_t>(0, one.end() - std::max(one.offset(), stored->start_offset())));
+        const std::int64_t next = std::max(one.offset(), stored->start_offset());
+        std::int64_t lag = one.end() - next;
+        for (const std::int64_t gap : stored->gaps())
+            lag -= std::clamp<std::int64_t>(gap + kRecoveryOffsetGap - next, 0, kRecoveryOffsetGap);
+        one.set_lag(std::max<std::int64_t>(0, lag));
         group.set_lag(group.lag() + one.lag());
     }
 }
