@@ -12,7 +12,9 @@
 #include "common/keyvalue/rocksdb/rocksdb_engine.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/storage/open/open_storage.h"
 #include "server/migrate/import.h"
+#include "server/migrate/new_server.h"
 #include "server/migrate/ownership.h"
 #include "server/migrate/recover.h"
 #include "server/node/process/node_settings.h"
@@ -60,13 +62,16 @@ struct Tool {
     bool force = false;
     bool dry_run = false;
     bool verify = false;
+    std::string new_directory;  // of a recovered standalone server
+
+    bool needs_zookeeper() const { return !dry_run && new_directory.empty(); }
 };
 
-// The session is null in a dry run.
+// The session is null unless the tool needs ZooKeeper.
 using ToolAction = Task<Result<void>> (*)(Runtime, metadata::MetadataStore*, const CommandLine&, const Tool&);
 
 Task<Result<void>> with_zookeeper(Runtime runtime, const CommandLine& line, const Tool& tool, ToolAction action) {
-    if (tool.dry_run) co_return co_await action(runtime, nullptr, line, tool);
+    if (!tool.needs_zookeeper()) co_return co_await action(runtime, nullptr, line, tool);
     MR_CO_TRY(const metadata::ZooKeeperOptions options, tool.settings.zookeeper_options());
     MR_CO_TRY(const auto session, co_await metadata::ZooKeeperMetadataStore::open(
                                       runtime, options, Deadline::after(runtime.clock, kZooKeeperConnectTimeout)));
@@ -96,7 +101,7 @@ CLI::App* add_tool(CLI::App& parent, CommandLine& line, const std::shared_ptr<To
     for (const config::SettingBase* setting : tool->settings.all()) add_setting_flag(*command, line, *setting);
     command->callback([&line, tool, action] {
         line.settings = &tool->settings;
-        line.settings_may_be_missing = tool->dry_run;
+        line.settings_may_be_missing = !tool->needs_zookeeper();
         line.action = [&line, tool, action] { return run_tool(line, *tool, action); };
     });
     return command;
@@ -147,6 +152,21 @@ Task<Result<void>> trust_storage_action(Runtime runtime, metadata::MetadataStore
     co_return ok();
 }
 
+Task<Result<void>> recover_standalone(Runtime runtime, const CommandLine& line, const Tool& tool,
+                                      migrate::RecoverRequest request) {
+    const std::string& directory = tool.new_directory;
+    MR_CO_TRY_VOID(co_await runtime.disk.create_directories(directory));
+    // A server with the default storage answers no question there, so only its lock shows that it runs.
+    const std::string storage = storage::directory_of_place(tool.settings.storage_root());
+    if (!storage.empty() && !tool.force)
+        MR_CO_TRY_VOID(co_await run_blocking(runtime.blocking, [&] { return claim_storage(storage, directory); }));
+    MR_CO_TRY(const std::uint32_t containers, co_await migrate::recover_server(runtime, directory, std::move(request)));
+    remark(line, "'" + directory +
+                     "' is ready. Start 'millrace standalone' on it, with this storage and --containers " +
+                     std::to_string(containers));
+    co_return ok();
+}
+
 Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* session, const CommandLine& line,
                                   const Tool& tool) {
     bool has_damage = false;
@@ -163,6 +183,9 @@ Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* sess
         co_return Error{ErrorCode::kInUse, "a server is running on '" + directory + "'. Stop all nodes first"};
     }
     request.force = tool.force;
+    request.engine = keyvalue::make_rocksdb_engine({});
+    if (!tool.dry_run && session == nullptr)
+        co_return co_await recover_standalone(runtime, line, tool, std::move(request));
     MR_CO_TRY_VOID(co_await migrate::recover_cluster(runtime, session, std::move(request)));
     if (tool.dry_run && tool.verify && has_damage)
         co_return Error{ErrorCode::kFailedPrecondition,
@@ -209,17 +232,25 @@ void add_import_commands(CLI::App& cluster, CommandLine& line) {
 
 void add_recover_command(CLI::App& admin, CommandLine& line) {
     const auto tool = std::make_shared<Tool>(true);
-    CLI::App* command = add_tool(admin, line, tool, "recover",
-                                 "Create a new cluster from the long-term storage of a lost one", recover_action);
+    CLI::App* command =
+        add_tool(admin, line, tool, "recover",
+                 "Create a new cluster or server from the long-term storage of a lost one", recover_action);
     command->add_flag("--force", tool->force, "Take the storage even if nodes of the old cluster still run; they exit");
     command->add_flag("--dry-run", tool->dry_run, "Only print the report; needs no ZooKeeper and changes nothing");
     command->add_flag("--verify", tool->verify,
                       "Read all objects, and report damaged ones; a dry run then exits with 1");
     command
-        ->add_option("--node-dir", tool->node_directories,
-                     "The data directory of a stopped old node, whose events to recover too; repeat it for each node")
+        ->add_option(
+            "--node-dir", tool->node_directories,
+            "The data directory of a stopped old node or server, whose events to recover too; repeat it for each node")
         ->transform(with_home)
         ->allow_extra_args(false)
+        ->type_name("DIR");
+    command
+        ->add_option("--data-dir", tool->new_directory,
+                     "Create a standalone server in this new directory, instead of a cluster")
+        ->transform(with_home)
+        ->excludes("--zookeeper")
         ->type_name("DIR");
     add_output_option(*command, line);
     command->footer(
@@ -231,6 +262,7 @@ void add_recover_command(CLI::App& admin, CommandLine& line) {
         "docs/operate/backup.md has the steps.\n"
         "Examples:\n"
         "  millrace admin recover --storage file:/mnt/millrace --dry-run\n"
+        "  millrace admin recover --storage file:/mnt/millrace --data-dir /var/lib/millrace\n"
         "  millrace admin recover --storage file:/mnt/millrace --zookeeper zk1:2181/millrace-2");
 }
 

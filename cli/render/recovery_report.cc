@@ -63,7 +63,8 @@ std::string report_as_text(const migrate::RecoveryReport& report) {
         streams.push_back(
             {one.name.to_string(), complete_text(one.complete_ms), std::to_string(one.bytes), end_position(one)});
     }
-    std::string text = "metadata: " + report.copy + ", saved at " + complete_text(report.copy_ms) + "\n\n" +
+    std::string text = "metadata: " + report.copy +
+                       (report.copy_ms > 0 ? ", saved at " + complete_text(report.copy_ms) : "") + "\n\n" +
                        format_table(containers) + "\n\n" + format_table(streams) + "\n\n";
     for (const controller::backup::Finding& finding : report.findings)
         text += finding.subject + ": " + finding.text + "\n";

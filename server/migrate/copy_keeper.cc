@@ -17,18 +17,30 @@ constexpr std::chrono::nanoseconds kCopyRetry = std::chrono::seconds{10};
 CopyKeeper::CopyKeeper(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, cluster::NodeId node,
                        std::unique_ptr<storage::LongTermStorage> storage, std::chrono::nanoseconds period)
     : runtime_{runtime},
-      view_{view},
+      view_{&view},
       node_{node},
       storage_{std::move(storage)},
       period_{period},
-      changes_{runtime.clock, rpc, view} {
+      changes_{std::in_place, runtime.clock, rpc, view} {
+    store_ = [this]() -> Task<Result<StoredCopy>> {
+        const std::shared_ptr<metadata::MetadataStore> session = view_->session();
+        co_return co_await save_metadata(runtime_, *session, *storage_, &last_);
+    };
+    gate_.spawn(runtime_.executor, [this] { return run(); });
+}
+
+CopyKeeper::CopyKeeper(Runtime runtime, metadata::MetadataStore& metadata, std::uint32_t containers,
+                       std::unique_ptr<storage::LongTermStorage> storage, std::chrono::nanoseconds period)
+    : runtime_{runtime}, storage_{std::move(storage)}, period_{period} {
+    store_ = [this, &metadata, containers] { return save_server_metadata(runtime_, metadata, *storage_, containers); };
     gate_.spawn(runtime_.executor, [this] { return run(); });
 }
 
 bool CopyKeeper::is_responsible() const {
-    const auto& members = view_.state().members;
+    if (view_ == nullptr) return true;
+    const auto& members = view_->state().members;
     const auto first = std::ranges::find_if(members, [](const auto& one) { return one.second.takes_containers(); });
-    return view_.is_registered_here(node_) && first != members.end() && first->first == node_;
+    return view_->is_registered_here(node_) && first != members.end() && first->first == node_;
 }
 
 Task<void> CopyKeeper::run() {
@@ -39,7 +51,7 @@ Task<void> CopyKeeper::run() {
         if (!is_responsible()) {
             failing_since_.reset();
             // Without ZooKeeper no node saves a copy, so the age goes on.
-            if (view_.is_current()) current_at_.reset();
+            if (view_->is_current()) current_at_.reset();
         } else if (clock.now() >= due) {
             std::optional<Permits::Permit> permit{co_await saving_.take()};
             const Result<void> saved = co_await save();
@@ -54,7 +66,7 @@ Task<void> CopyKeeper::run() {
                 failing_since_ = failing_since_.value_or(clock.now());
             }
         }
-        co_await closing_.wait_until(clock, clock.now() + cluster::View::kTick);
+        co_await closing_.wait_until(clock, view_ != nullptr ? clock.now() + cluster::View::kTick : due);
     }
 }
 
@@ -66,9 +78,8 @@ Task<Result<void>> CopyKeeper::save_now() {
 
 Task<Result<void>> CopyKeeper::save() {
     if (gate_.closed()) co_return ok();
-    const std::shared_ptr<metadata::MetadataStore> session = view_.session();
     const MonotonicTime began = runtime_.clock.now();
-    const Result<StoredCopy> copy = co_await save_metadata(runtime_, *session, *storage_, &last_);
+    const Result<StoredCopy> copy = co_await store_();
     if (!copy) co_return copy.error();
     if (current_at_) current_at_ = began;
     if (copy->is_new) MR_LOG_INFO("metadata saved in long-term storage", {"copy", "meta/" + copy->name.document()});
@@ -89,7 +100,7 @@ Task<void> CopyKeeper::close() {
     gate_.shut();
     closing_.notify_all();
     storage_->give_up_after({});
-    co_await changes_.close();
+    if (changes_) co_await changes_->close();
     co_await gate_.close();
 }
 

@@ -2,10 +2,12 @@
 //
 // Saves the cluster's metadata in long-term storage at intervals. Every segment store has a keeper, and the one with
 // the lowest number does the work. The leader cannot, because a plain controller has no storage.
+// A standalone server has a keeper if its storage can outlive its data directory.
 // Thread rule: one executor. Lifetime: close() must have completed before destruction; the view outlives the keeper.
 #pragma once
 
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,6 +23,9 @@ namespace millrace::migrate {
 class CopyKeeper {
 public:
     CopyKeeper(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, cluster::NodeId node,
+               std::unique_ptr<storage::LongTermStorage> storage, std::chrono::nanoseconds period);
+    // For a standalone server. `metadata` outlives the keeper.
+    CopyKeeper(Runtime runtime, metadata::MetadataStore& metadata, std::uint32_t containers,
                std::unique_ptr<storage::LongTermStorage> storage, std::chrono::nanoseconds period);
 
     // Saves a copy that has all changes from before the call, even if another node is responsible.
@@ -38,12 +43,13 @@ private:
     Task<Result<void>> save();
 
     const Runtime runtime_;
-    const cluster::View& view_;
-    const cluster::NodeId node_;
+    const cluster::View* const view_ = nullptr;  // null in a standalone server
+    const cluster::NodeId node_ = cluster::kNoNode;
     const std::unique_ptr<storage::LongTermStorage> storage_;
     const std::chrono::nanoseconds period_;
-    controller::ClusterChanges changes_;
-    LastCopy last_{changes_};
+    std::optional<controller::ClusterChanges> changes_;
+    LastCopy last_{changes_ ? *changes_ : controller::store::ChangeFeed::none()};
+    std::function<Task<Result<StoredCopy>>()> store_;
     std::optional<MonotonicTime> failing_since_;
     std::optional<MonotonicTime> current_at_;
     std::string error_;

@@ -7,12 +7,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/metadata/embedded/embedded_metadata_store.h"
-#include "controller/store/paths.h"
 #include "segmentstore/store/store_moved.h"
 #include "server/migrate/export_container.h"
 #include "server/migrate/metadata_copies.h"
 #include "server/migrate/new_cluster.h"
+#include "server/migrate/old_server.h"
 #include "server/migrate/ownership.h"
 
 namespace millrace::migrate {
@@ -71,7 +70,10 @@ private:
         if (as_text(target_->id()) == attempt->settings.storage()) co_return ok();
         // A copy of the source's storage has its id too, but only the right one has the cluster's first metadata.
         MR_CO_TRY(const std::vector<CopyName> copies, co_await list_copies(*target_));
-        if (target_->id() == moved.storage && !copies.empty()) co_return ok();
+        if (target_->id() == moved.storage && !copies.empty()) {
+            MR_CO_TRY(const controller::backup::MetadataCopy newest, co_await load_copy(*target_, copies.back()));
+            if (newest.settings == attempt->settings.SerializeAsString()) co_return ok();
+        }
         co_return refuse_import("the unfinished import used a storage other than '" + target_->place() + "'");
     }
 
@@ -82,7 +84,7 @@ private:
             (earlier && (earlier->command != kImportCommand || earlier->source != to_hex(format_.storage)))) {
             co_return cluster_.occupied();
         }
-        MR_CO_TRY(controller::backup::Tree nodes, co_await read_metadata());
+        MR_CO_TRY(controller::backup::Tree nodes, co_await read_server_metadata(runtime_, request_.engine, directory_));
         MR_CO_TRY(const inspect::StorePlace place, co_await find_source());
         MR_CO_TRY_VOID(co_await claim(place.storage()));
         MR_CO_TRY(const auto source, co_await inspect::StoreView::open(runtime_, place));
@@ -99,19 +101,6 @@ private:
     Task<Result<void>> claim(std::string place) {
         const std::string directory = storage::directory_of_place(place);
         co_return directory.empty() ? ok() : co_await request_.claim_storage(directory);
-    }
-
-    Task<Result<controller::backup::Tree>> read_metadata() {
-        auto store = co_await metadata::EmbeddedMetadataStore::open(
-            runtime_, request_.engine, {.directory = directory_ + "/metadata", .was_used = true});
-        if (!store) co_return std::move(store).error().while_doing("metadata store");
-        metadata::SettledStore settled{**store, runtime_.clock};
-        controller::backup::Tree nodes;
-        const Result<void> read =
-            co_await controller::backup::read_tree(settled, std::string{controller::store::kRoot}, nodes);
-        co_await (*store)->close();
-        if (!read) co_return Error{read.error()}.while_doing("metadata store");
-        co_return nodes;
     }
 
     Task<Result<inspect::StorePlace>> find_source() {
@@ -160,7 +149,10 @@ private:
             {kImportCommand, to_hex(format_.storage), 0, server::new_cluster_settings(runtime_, wanted, id)}));
 
         MR_CO_TRY(const Listing present, co_await list_objects(*target_, containers));
-        const Generation generation = newest_generation(present) + 1;
+        // A server that comes from a recovery brings objects of its own generation.
+        const log::DurableLog* const first = source.log(ContainerId{0});
+        const Generation generation =
+            std::max(newest_generation(present), first != nullptr ? generation_of(first->epoch()) : 0) + 1;
         const std::int64_t now_ms = runtime_.clock.wall_now().time_since_epoch().count();
         std::vector<Bytes> anchors;
         for (std::uint32_t number = 0; number < containers; ++number) {

@@ -25,6 +25,7 @@ struct OldEntry {
     bookie::BookieView* disk = nullptr;
     bookie::BookieView::Entry place;  // its summary is the fingerprint
     Quorum quorum = Quorum::kPerhaps;
+    log::DurableLog* journal = nullptr;  // of a standalone server, in place of `disk`
 };
 
 inline bool begins_epoch(const OldEntry& entry) { return (entry.place.summary & 1) != 0; }

@@ -13,6 +13,7 @@
 #include "proto/records/cluster.pb.h"
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/log/ledger/log_record_path.h"
+#include "server/node/join.h"
 
 namespace millrace::migrate {
 
@@ -166,6 +167,23 @@ Task<Result<bool>> store_if_changed(Runtime runtime, storage::LongTermStorage& s
     co_return bytes.has_value();
 }
 
+Task<Result<StoredCopy>> store_and_prune(Runtime runtime, metadata::SettledStore& store, std::string settings,
+                                         Generation generation, storage::LongTermStorage& storage, LastCopy* last) {
+    Result<StoredCopy> stored = co_await store_copy(runtime, store, settings, generation, storage, last);
+    // Another process has stored a copy under this name, and that copy may predate this call.
+    if (!stored && stored.error().is(ErrorCode::kAlreadyExists)) {
+        stored = co_await store_copy(runtime, store, settings, generation, storage, last);
+    }
+    if (!stored) co_return stored;
+    MR_CO_TRY(std::vector<CopyName> copies, co_await list_copies(storage));
+    if (copies.size() <= kCopiesKept) co_return stored;
+    for (; copies.size() > kCopiesKept; copies.erase(copies.begin())) {
+        MR_CO_TRY_VOID(co_await storage.remove_document(copies.front().document()));
+    }
+    MR_CO_TRY_VOID(co_await remove_unused_parts(storage, std::move(copies)));
+    co_return stored;
+}
+
 }  // namespace
 
 std::string CopyName::document() const { return kCopiesFolder + ("/" + digits_of(*this)); }
@@ -263,19 +281,32 @@ Task<Result<StoredCopy>> save_metadata(Runtime runtime, metadata::MetadataStore&
     metadata::SettledStore store{session, runtime.clock};
     MR_CO_TRY(const std::string settings, co_await read_settings_for(store, storage));
     MR_CO_TRY(const Generation generation, co_await read_generation(store));
-    Result<StoredCopy> stored = co_await store_copy(runtime, store, settings, generation, storage, last);
-    // Another process has stored a copy under this name, and that copy may predate this call.
-    if (!stored && stored.error().is(ErrorCode::kAlreadyExists)) {
-        stored = co_await store_copy(runtime, store, settings, generation, storage, last);
+    co_return co_await store_and_prune(runtime, store, settings, generation, storage, last);
+}
+
+records::ClusterSettings settings_of_server(std::uint32_t containers, const storage::StorageId& storage) {
+    const server::ClusterRequest defaults;
+    records::ClusterSettings settings;
+    settings.set_version(kNewestLevel);
+    settings.set_containers(containers);
+    settings.set_storage(std::string{as_text(storage)});
+    settings.set_copies(defaults.copies);
+    settings.set_acks(defaults.acks);
+    settings.set_log(static_cast<records::LogKind>(defaults.log));
+    return settings;
+}
+
+Task<Result<StoredCopy>> save_server_metadata(Runtime runtime, metadata::MetadataStore& session,
+                                              storage::LongTermStorage& storage, std::uint32_t containers) {
+    metadata::SettledStore store{session, runtime.clock};
+    MR_CO_TRY(const Generation generation, co_await read_generation(store));
+    // The first copy of an abandoned import would count as the newest for ever.
+    MR_CO_TRY(const std::vector<CopyName> copies, co_await list_copies(storage));
+    for (const CopyName& copy : copies) {
+        if (copy.generation > generation) MR_CO_TRY_VOID(co_await storage.remove_document(copy.document()));
     }
-    if (!stored) co_return stored;
-    MR_CO_TRY(std::vector<CopyName> copies, co_await list_copies(storage));
-    if (copies.size() <= kCopiesKept) co_return stored;
-    for (; copies.size() > kCopiesKept; copies.erase(copies.begin())) {
-        MR_CO_TRY_VOID(co_await storage.remove_document(copies.front().document()));
-    }
-    MR_CO_TRY_VOID(co_await remove_unused_parts(storage, std::move(copies)));
-    co_return stored;
+    const std::string settings = settings_of_server(containers, storage.id()).SerializeAsString();
+    co_return co_await store_and_prune(runtime, store, settings, generation, storage, nullptr);
 }
 
 }  // namespace millrace::migrate

@@ -12,6 +12,7 @@
 #include "common/metadata/settled_store.h"
 #include "common/runtime/runtime.h"
 #include "controller/backup/metadata_copy.h"
+#include "proto/records/cluster.pb.h"
 #include "segmentstore/storage/long_term_storage.h"
 #include "server/migrate/container_image.h"
 
@@ -58,5 +59,11 @@ Task<Result<std::string>> read_settings_for(metadata::SettledStore& store, const
 // kFailedPrecondition: there is no such cluster, or `storage` is not its storage.
 Task<Result<StoredCopy>> save_metadata(Runtime runtime, metadata::MetadataStore& session,
                                        storage::LongTermStorage& storage, LastCopy* last = nullptr);
+
+// The settings in a standalone server's copies. A recovery into a cluster takes its defaults from them.
+records::ClusterSettings settings_of_server(std::uint32_t containers, const storage::StorageId& storage);
+// Like save_metadata(), for the store of a standalone server.
+Task<Result<StoredCopy>> save_server_metadata(Runtime runtime, metadata::MetadataStore& session,
+                                              storage::LongTermStorage& storage, std::uint32_t containers);
 
 }  // namespace millrace::migrate

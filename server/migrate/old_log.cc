@@ -98,6 +98,7 @@ struct OldLog::Trial {
 
 Task<Result<Bytes>> OldLog::read(Link link) const {
     const OldEntry& entry = stretches_[link.stretch].entries[link.entry];
+    if (is_journal_) return entry.journal->read(entry.place.index, 0, log::DurableLog::kMaxEntryBytes);
     return entry.disk->read(entry.place);
 }
 
@@ -197,6 +198,8 @@ std::string OldLog::explain_stop(const Trial& trial, bool is_connected) const {
     for (const Stretch& stretch : std::span{stretches_}.subspan(trial.stop.stretch)) behind += stretch.entries.size();
     const std::string loss =
         ", so the last " + counted(behind - trial.stop.entry, "entry", "entries") + " cannot be used. ";
+    if (is_journal_ && (trial.stop.stretch == trial.chain.end || !is_connected))
+        return "the journal lacks a part of its log" + loss + "They may depend on that part";
     if (trial.stop.stretch == trial.chain.end || !is_connected)
         return "its log has a gap in these directories" + loss + "Another node's directory may close the gap";
     // A whole ledger can be missing unnoticed, but no entry inside a stretch.
@@ -222,6 +225,8 @@ OldLog::Replayed OldLog::judge(const Trial& trial, bool is_connected) const {
         return {LogCoverage::kNone,
                 "the directories lack the part of its log that follows the snapshot, so changes may be missing"};
     }
+    // No second disk can prove that a journal is not an older copy.
+    if (is_journal_) return {LogCoverage::kPartial, ""};
     if (trial.chain.last_guess >= trial.decisive) {
         return {LogCoverage::kPartial,
                 "its log fits together only without the last entries of one owner, which may have been acknowledged. "

@@ -23,7 +23,8 @@ public:
     };
 
     OldLog() = default;
-    explicit OldLog(std::vector<Stretch> stretches) : stretches_{std::move(stretches)} {}
+    explicit OldLog(std::vector<Stretch> stretches, bool is_journal = false)
+        : stretches_{std::move(stretches)}, is_journal_{is_journal} {}
 
     // Brings the snapshot up to the log's end or its first gap; see RowReplay::finish(). Its wall time then says up to
     // when it surely has everything. `name` is empty for a blank snapshot. Errors: kUnsupported, those of the disks.
@@ -50,6 +51,7 @@ private:
     Replayed judge(const Trial& trial, bool is_connected) const;
 
     std::vector<Stretch> stretches_;
+    bool is_journal_ = false;  // of a standalone server
     std::vector<Link> links_;  // the entries that replay() has chosen
     ForeignAppends foreign_;
 };

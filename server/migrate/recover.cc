@@ -18,6 +18,7 @@
 #include "server/migrate/metadata_copies.h"
 #include "server/migrate/new_cluster.h"
 #include "server/migrate/old_disks.h"
+#include "server/migrate/old_server.h"
 #include "server/migrate/ownership.h"
 #include "server/migrate/salvage.h"
 
@@ -42,9 +43,7 @@ public:
         source_ = to_hex(storage_->id());
         if (!copies_.empty()) base_ = copies_.back().generation;
         if (cluster_) MR_CO_TRY_VOID(co_await check_target_path());
-        MR_CO_TRY_VOID(co_await read_copy());
-        report_.has_read_logs = !request_.node_directories.empty();
-        MR_CO_TRY(disks_, co_await OldDisks::open(runtime_, request_.node_directories, old_, report_.findings));
+        MR_CO_TRY_VOID(co_await open_sources());
         // Fence the old cluster before reading its objects, in case some of its nodes still run.
         if (cluster_) MR_CO_TRY_VOID(co_await take_storage());
 
@@ -58,7 +57,8 @@ public:
             co_return ok();
         }
 
-        const Generation generation = std::max(newest_generation(listing), copies_.back().generation) + 1;
+        const Generation generation =
+            std::max(newest_generation(listing), copies_.empty() ? 0 : copies_.back().generation) + 1;
         MR_CO_TRY(const std::vector<Bytes> anchors, co_await store_images(generation));
         MR_CO_TRY_VOID(co_await cluster_->fill(std::move(nodes), anchors, generation));
         const std::string document = "recoveries/" + std::to_string(generation);
@@ -78,6 +78,53 @@ private:
         const bool same_storage = earlier->source == source_ || earlier->settings.storage() == as_text(storage_->id());
         if (earlier->command != kRecoverCommand || !same_storage) co_return cluster_->occupied();
         base_ = earlier->generation;
+        source_ = earlier->source;
+        co_return ok();
+    }
+
+    Task<Result<void>> open_sources() {
+        const std::vector<std::string>& directories = request_.node_directories;
+        report_.has_read_logs = !directories.empty();
+        if (directories.size() == 1) {
+            MR_CO_TRY(server_, co_await OldServer::open(runtime_, directories.front(), report_.findings));
+        }
+        if (server_) co_return co_await read_server(directories.front());
+        MR_CO_TRY_VOID(co_await read_copy());
+        MR_CO_TRY(disks_, co_await OldDisks::open(runtime_, directories, old_, report_.findings));
+        co_return ok();
+    }
+
+    // The directory's metadata is newer than any copy, unless the directory itself is an older copy.
+    Task<Result<void>> read_server(std::string directory) {
+        if (to_hex(server_->format().storage) != source_) {
+            co_return Error{ErrorCode::kFailedPrecondition, "'" + storage_->place() +
+                                                                "' is not the long-term storage of '" + directory +
+                                                                "'. Check --node-dir and --storage"};
+        }
+        const Result<void> copied = co_await read_copy();
+        if (!copied && !copied.error().is(ErrorCode::kNotFound)) co_return copied;
+        if (!copied) report_.copy = "none";
+        old_ = settings_of_server(server_->format().containers, server_->format().storage);
+        MR_CO_TRY(const bool is_outdated, co_await server_->is_outdated(*storage_));
+        if (server_->generation()) base_ = *server_->generation();
+        report_.has_read_logs = server_->generation() && !is_outdated;
+        if (is_outdated) {
+            report_.findings.push_back(
+                {"directory " + directory, "it is older than the storage, so its journal is not used"});
+            if (copied) co_return ok();
+        }
+        Result<controller::backup::Tree> nodes = co_await read_server_metadata(runtime_, request_.engine, directory);
+        if (!nodes) {
+            if (!nodes.error().is(ErrorCode::kCorrupt) && !nodes.error().is(ErrorCode::kNotFound))
+                co_return nodes.error();
+            report_.findings.push_back(
+                {"directory " + directory, "its metadata is not used: " + nodes.error().detail()});
+            co_return ok();
+        }
+        copy_.nodes = std::move(*nodes);
+        std::erase_if(copy_.nodes, [](const auto& node) { return node.second.value.empty(); });
+        report_.copy = directory + "/metadata";
+        report_.copy_ms = 0;
         co_return ok();
     }
 
@@ -101,7 +148,8 @@ private:
         }
         co_return Error{ErrorCode::kNotFound,
                         "'" + storage_->place() + "' has " +
-                            (copies_.empty() ? "no copy of a cluster's metadata. A standalone server stores none"
+                            (copies_.empty() ? "no copy of a cluster's metadata. If it belongs to a standalone server, "
+                                               "name that server's data directory with --node-dir"
                                              : "only damaged copies of the metadata, in meta/metadata")};
     }
 
@@ -130,7 +178,11 @@ private:
     }
 
     Task<Result<void>> salvage_container(ContainerId id, std::vector<storage::ObjectName>& listed) {
-        OldLog& log = logs_.emplace_back(disks_.stretches_of(id));
+        std::vector<Stretch> stretches = disks_.stretches_of(id);
+        if (server_ && report_.has_read_logs) {
+            MR_CO_TRY(stretches, co_await server_->stretches_of(id, report_.findings));
+        }
+        OldLog& log = logs_.emplace_back(std::move(stretches), server_ != nullptr);
         const SalvageOptions options{base_, request_.verify, report_.has_read_logs ? &log : nullptr};
         Result<SalvagedContainer> salvaged = co_await salvage(*storage_, id, listed, options);
         for (int attempt = 1; !salvaged && salvaged.error().is(ErrorCode::kNotFound) && attempt < kSalvageAttempts;
@@ -244,6 +296,7 @@ private:
     controller::backup::MetadataCopy copy_;
     records::ClusterSettings old_;
     OldDisks disks_;
+    std::unique_ptr<OldServer> server_;
     std::vector<OldLog> logs_;
     std::vector<SalvagedContainer> containers_;
     Commits commits_;

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "common/keyvalue/keyvalue.h"
 #include "controller/backup/reconcile.h"
 #include "server/node/join.h"
 
@@ -39,8 +40,10 @@ struct RecoverRequest {
     // Gets the report before the cluster opens, and returns the text to keep in the storage. An error ends the call.
     std::function<Result<std::string>(const RecoveryReport&)> report;
     // Data directories of the lost cluster's nodes, which the call only reads. REQUIRES: no node runs on them.
+    // Or that of one standalone server, whose metadata store the call opens.
     std::vector<std::string> node_directories{};
-    bool force = false;  // takes the storage even from nodes that still run
+    bool force = false;                          // takes the storage even from nodes that still run
+    std::shared_ptr<keyvalue::Engine> engine{};  // opens the metadata of standalone servers
 };
 
 // Without a session it only reports, and changes nothing. A call that fails or is killed can be repeated.

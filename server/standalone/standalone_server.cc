@@ -16,6 +16,7 @@
 #include "segmentstore/store/load_reporter.h"
 #include "segmentstore/store/segment_store.h"
 #include "segmentstore/store/store_format.h"
+#include "server/migrate/copy_keeper.h"
 #include "server/node/identity.h"
 #include "server/os/storage_lock.h"
 #include "server/process/server_process.h"
@@ -24,6 +25,8 @@ namespace millrace::server {
 namespace {
 
 constexpr std::chrono::seconds kCheckSpaceEvery{1};
+constexpr std::chrono::minutes kCopyMetadataEvery{5};
+constexpr std::chrono::seconds kCopyMetadataRetry{1};
 
 class StandaloneServer final : public Assembly {
 public:
@@ -48,6 +51,7 @@ private:
     Task<Result<std::unique_ptr<storage::LongTermStorage>>> guard(std::unique_ptr<storage::LongTermStorage> opened);
     Task<Result<void>> start_controller();
     Task<Result<void>> announce_kafka();
+    cluster::ChoreStep begin_chore(cluster::Chore chore);
 
     ServerProcess& process_;
     const ServerSettings& settings_;
@@ -59,7 +63,8 @@ private:
     std::unique_ptr<metadata::EmbeddedMetadataStore> metadata_;
     std::optional<storage::StorageHistory> history_;  // empty if no copy of the directory can reach the storage
     std::unique_ptr<segmentstore::SegmentStore> store_;
-    cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return store_->begin_chore(chore); }};
+    std::optional<migrate::CopyKeeper> copy_keeper_;
+    cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return begin_chore(chore); }};
     std::unique_ptr<controller::Controller> controller_;
     std::optional<segmentstore::LoadReporter> load_reporter_;
     kafka::port::ClusterMap kafka_cluster_;
@@ -118,9 +123,26 @@ Task<Result<void>> StandaloneServer::start() {
     store_ = std::move(store).value();
     MR_CO_TRY_VOID(co_await claim_storage());  // a new storage directory exists only now
     if (parts_ == ServerParts::kAll) MR_CO_TRY_VOID(co_await start_controller());
+    if (metadata_ && history_) {
+        copy_keeper_.emplace(runtime_, *metadata_, static_cast<std::uint32_t>(*settings_.containers),
+                             history_->guarded(), kCopyMetadataEvery);
+    }
     MR_CO_TRY_VOID(co_await announce_kafka());
     health_.serving();
     co_return ok();
+}
+
+cluster::ChoreStep StandaloneServer::begin_chore(cluster::Chore chore) {
+    cluster::ChoreStep step = store_->begin_chore(chore);
+    if (chore != cluster::Chore::kFlush || !copy_keeper_) return step;
+    return [this, step](cluster::ChoreReport& report) -> Task<bool> {
+        if (!co_await step(report)) co_return false;
+        const Result<void> saved = co_await copy_keeper_->save_now();
+        if (saved) co_return true;
+        report.obstacle = "the metadata is not saved yet: " + saved.error().detail();
+        co_await sleep_for(runtime_.clock, kCopyMetadataRetry);
+        co_return false;
+    };
 }
 
 // Kafka's clients see a cluster of one node, which takes its id from the journal.
@@ -190,6 +212,7 @@ Task<void> StandaloneServer::close() {
     if (store_) co_await store_->close();
     if (history_) {
         co_await history_->record_stop();
+        if (copy_keeper_) co_await copy_keeper_->close();
         co_await history_->close();
     }
     if (metadata_) co_await metadata_->close();
@@ -213,6 +236,7 @@ void StandaloneServer::update_health() {
                          ? "the journal has no room; appends wait until the disk or long-term storage has space: " +
                                store_->journal_trouble()
                          : "");
+    if (copy_keeper_) health_.degraded("metadata copy", copy_keeper_->trouble());
     if (controller_) health_.degraded("retention", controller_->retention_trouble());
     if (metadata_) health_.degraded("metadata store", metadata_->lack_of_space());
     health_.degraded("long-term storage", store_->storage_trouble());

@@ -321,7 +321,7 @@ Task<void> JournalImpl::commit_some(bool may_block) {
         if (pending->type == RecordType::kRetired) {
             header.log = 0;
         } else if (pending->type == RecordType::kPromise) {
-            header.epoch = ++epoch;
+            header.epoch = epoch = std::max(epoch + 1, options_.epoch_min);
         } else {
             header.epoch = epoch;
             header.index = pending->type == RecordType::kEntry ? next_index++ : pending->first_needed.number();
@@ -424,7 +424,7 @@ void JournalImpl::publish(const std::vector<PendingPtr>& batch, const std::vecto
                 publish_entry(pending, locations[i]);
                 break;
             case RecordType::kPromise:
-                ++slot.epoch;
+                slot.epoch = std::max(slot.epoch + 1, options_.epoch_min);
                 pending.done.set(slot.entries.next());
                 break;
             case RecordType::kTruncate:

@@ -35,6 +35,8 @@ struct JournalOptions {
     // The store that the files must belong to. If empty, the journal accepts any store's files, and starts a new
     // journal if there are none.
     std::optional<StoreUuid> store = std::nullopt;
+    // A takeover gives a log at least this epoch.
+    std::uint64_t epoch_min = 1;
     // Size of each preallocated file; a multiple of 4 KiB, 1 MiB .. 1 GiB. The first file after a
     // start is smaller, so that starting is quick. If this is less than 4 MiB, an entry can have at
     // most a quarter of it.

@@ -42,6 +42,9 @@ public:
             co_return Error{ErrorCode::kNotFound,
                             "the log has entries " + to_string(first()) + " to " + to_string(next())};
         }
+        if (log_.durable.contains(index) && log_.durable.at(index).file_seq == 0)
+            co_return Error{ErrorCode::kCorrupt,
+                            "entry " + to_string(index) + " was in a damaged batch or a missing file"};
         if (log_.durable.contains(index)) co_return co_await reader_.read(log_.durable.at(index), offset, length);
         const Bytes& body = log_.tail[index.number() - log_.durable.next().number()];
         offset = std::min(offset, body.size());
@@ -139,8 +142,12 @@ Task<Result<JournalFileInfo>> inspect_file(Runtime runtime, std::string director
 }  // namespace
 
 Task<Result<std::unique_ptr<JournalView>>> JournalView::open(Runtime runtime, std::string directory,
-                                                             std::optional<StoreUuid> store) {
-    MR_CO_TRY(Recovered recovered, co_await recover(runtime, directory));
+                                                             std::optional<StoreUuid> store, bool salvage) {
+    MR_CO_TRY(Recovered recovered, co_await recover(runtime, directory, {.salvage = salvage}));
+    // Only a bookie gives a meaning to the epoch with which record_loss() ends the tail.
+    if (!recovered.salvaged.empty() && !recovered.tail.empty() &&
+        recovered.tail.back().header.type == RecordType::kPromise)
+        recovered.tail.pop_back();
     MR_CO_TRY_VOID(check_store(recovered, store, directory));
     std::unique_ptr<JournalView> view =
         std::make_unique<JournalViewImpl>(runtime, std::move(directory), std::move(recovered));

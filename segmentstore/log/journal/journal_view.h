@@ -23,8 +23,9 @@ namespace millrace::log {
 class JournalView {
 public:
     // Reads and checks all valid batches, as recovery does. `store`: see JournalOptions. Errors: as Journal::open.
+    // With `salvage`, it skips damage as a bookie does, and reads of lost entries fail with kCorrupt.
     static Task<Result<std::unique_ptr<JournalView>>> open(Runtime runtime, std::string directory,
-                                                           std::optional<StoreUuid> store);
+                                                           std::optional<StoreUuid> store, bool salvage = false);
     virtual ~JournalView() = default;
 
     // The logs that have ever had an owner, in order.

@@ -16,7 +16,7 @@ from lib.harness import wait_for
 from lib.kafka import KAFKA_PORT, kcat
 from lib.loads import STREAM
 from lib.nodes import ClusterCase
-from lib.pages import commands_of, run_commands, words_of
+from lib.pages import commands_of, run_commands
 from lib.raw_calls import OK, Http2, field
 from lib.raw_frames import Connection, Ended, Refused
 from lib.remedies import RemedyCase
@@ -220,11 +220,13 @@ class RecoveryTest(RemedyCase, ClusterCase):
         with self.subTest("watermarks"):
             self.assertEqual(self.watermark_bytes("s/timed"), 0)
         with self.subTest("retention by age"):
+            self.wait_for_reason(self.nodes[2], "resume-retention")
+            self.type(*RECOVER, "millrace cluster resume-retention")
             wait_for(lambda: not self.cli("read", "s/aging"), "retention", pause_s=0.5)
             self.assertGreaterEqual(time.monotonic() - began, KEEP_S)
 
     @tiers.night
-    def test_a_segment_keeps_its_longest_run_around_missing_and_damaged_objects(self):
+    def test_a_segment_keeps_its_events_around_missing_and_damaged_objects(self):
         lost = self.start(containers=1)
         self.begin(lost.controllers, segments=1)
         self.cli("storage", "flush")
@@ -235,24 +237,18 @@ class RecoveryTest(RemedyCase, ClusterCase):
             self.cli("storage", "flush")
         self.stop()
 
-        self.object_with(windows[1][0]).unlink()
-        damaged = self.object_with(windows[3][0])
-        damaged.write_bytes(damaged.read_bytes().replace(windows[3][0], windows[3][0].upper()))
-        (verify,) = words_of(*RECOVER, "--verify")
-        report = self.recover(recover_options=verify)
-        self.assertIn("missing or damaged", report)
-        self.acknowledged[STREAM] = windows[2]
+        missing, damaged = self.object_with(windows[1][0]), self.object_with(windows[3][0])
+        intact = {path: path.read_bytes() for path in (missing, damaged)}
+        missing.unlink()
+        damaged.write_bytes(intact[damaged].replace(windows[3][0], windows[3][0].upper()))
+        check = self.attempt("admin", "recover", "--storage", lost.storage, "--dry-run", "--verify")
+        self.refused(check, 1, "damage")
+        self.assertEqual(check.out.count(b"has lost bytes"), 2)
+        self.assertIn("millrace storage accept-loss", self.recover())
+        self.refused(self.attempt("read", STREAM), 1, "cannot be read")
+        for path, contents in intact.items():
+            path.write_bytes(contents)
         self.write()
-        self.count()
-
-        # The first object has the last copy of events that the segment has dropped.
-        last_copy = self.object_with(windows[0][0])
-        name = str(last_copy.relative_to(self.storage))
-        self.assertIn(name, report)
-        listed = self.json("storage", "unknown")
-        self.assertIn(name, str(listed))
-        self.type("erasure.md", "Unknown objects", "millrace storage unknown --remove", {"CODE": listed["code"]})
-        self.assertFalse(last_copy.exists())
         self.count()
 
 

@@ -78,6 +78,10 @@ class RestoreTest(RestoreCase):
         self.expect(self.cli("read", STREAM, "--group", "g"), kept + later + lost)
 
     def test_a_lost_disk_is_restored_at_another_address(self):
+        # The backup must have the objects, and not this link.
+        os.makedirs(self.path("data"))
+        os.makedirs(self.path("volume"))
+        os.symlink(self.path("volume"), self.path("data/storage"))
         server = self.server(*SMALL)
         self.begin(server.controller)
         self.cli("storage", "flush")
@@ -85,6 +89,7 @@ class RestoreTest(RestoreCase):
         self.back_up(server)
         server.kill()
         shutil.rmtree(server.directory)
+        shutil.rmtree(self.path("volume"))
 
         other = Server(self.path("other"), *SMALL, "--advertise", "localhost")
         self.addCleanup(other.close)

@@ -64,6 +64,8 @@ class TieringTest(SystemTest):
         server = self.server("--storage-dir", storage, *OPTIONS)
         server.freeze()
         shutil.copytree(server.directory, self.path("copy"))
+        # A running server saves its metadata in the storage, so both copies must be of one moment.
+        shutil.copytree(storage, storage + ".copy", symlinks=True)
         server.thaw()
         with self.assertRaises(AssertionError) as refused:
             self.server("--storage-dir", storage, *OPTIONS, name="copy")
@@ -71,7 +73,6 @@ class TieringTest(SystemTest):
             f"the server on '{server.directory}' uses the long-term storage '{storage}'", str(refused.exception)
         )
         # With a copy of the storage, both serve.
-        shutil.copytree(storage, storage + ".copy", symlinks=True)
         self.server("--storage-dir", storage + ".copy", *OPTIONS, name="copy").kill()
         server.kill()
         server.start()
