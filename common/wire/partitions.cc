@@ -5,6 +5,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/error_reasons.h"
+#include "common/wire/partition_query.h"
 #include "common/wire/utf.h"
 
 namespace millrace::wire {
@@ -32,9 +33,8 @@ KeyRange take_keys(BigEndianReader& in) {
     return keys;
 }
 
-// Writes what both requests begin with, and then calls `put_rest`.
-void put_partition_request(const auto& message, const PartitionSettings& settings, ByteBuffer& buffer,
-                           const auto& put_rest) {
+// Writes what all requests begin with, and then calls `put_rest`.
+void put_partition_frame(const auto& message, ByteBuffer& buffer, const auto& put_rest) {
     BigEndianWriter out{buffer};
     out.i32(static_cast<std::int32_t>(message.kType));
     out.i32(0);
@@ -43,6 +43,11 @@ void put_partition_request(const auto& message, const PartitionSettings& setting
     out.i64(message.request_id);
     put_text(message.segment, buffer);
     put_text(message.delegation_token, buffer);
+    put_rest(out);
+    out.patch_u32(begin - 4, static_cast<std::uint32_t>(out.size() - begin));
+}
+
+void put_partition_settings(const PartitionSettings& settings, BigEndianWriter& out) {
     out.i64(settings.version);
     out.u8(static_cast<std::uint8_t>((settings.compacts ? kCompactsFlag : 0) | (settings.deletes ? kDeletesFlag : 0) |
                                      (settings.log_append_time ? kLogAppendTimeFlag : 0)));
@@ -51,16 +56,20 @@ void put_partition_request(const auto& message, const PartitionSettings& setting
     out.i64(settings.delete_retention_ms);
     out.i64(settings.min_compaction_lag_ms);
     out.i64(settings.max_compaction_lag_ms);
-    put_rest(out);
-    out.patch_u32(begin - 4, static_cast<std::uint32_t>(out.size() - begin));
 }
 
-Result<UpdatePartition> take_partition_request(BigEndianReader& in) {
+Result<void> take_partition_layout(BigEndianReader& in) {
     const std::uint8_t layout = in.u8();
     if (layout > kPartitionLayout) {
         return Error{ErrorCode::kUnsupported, "a request for a partition has version " + std::to_string(layout) +
                                                   kThisOneKnows + std::to_string(kPartitionLayout)};
     }
+    if (layout == 0) in.fail();
+    return ok();
+}
+
+Result<UpdatePartition> take_partition_request(BigEndianReader& in) {
+    MR_TRY_VOID(take_partition_layout(in));
     UpdatePartition message{in.i64(), take_text(in), take_text(in), {.version = in.i64()}};
     PartitionSettings& settings = message.settings;
     const std::uint8_t flags = in.u8();
@@ -72,8 +81,8 @@ Result<UpdatePartition> take_partition_request(BigEndianReader& in) {
     settings.delete_retention_ms = in.i64();
     settings.min_compaction_lag_ms = in.i64();
     settings.max_compaction_lag_ms = in.i64();
-    if (layout == 0 || flags > kAllFlags || settings.version < 0 || settings.max_batch_bytes < 0 ||
-        settings.retention_ms < -1 || settings.delete_retention_ms < 0 || settings.min_compaction_lag_ms < 0 ||
+    if (flags > kAllFlags || settings.version < 0 || settings.max_batch_bytes < 0 || settings.retention_ms < -1 ||
+        settings.delete_retention_ms < 0 || settings.min_compaction_lag_ms < 0 ||
         settings.max_compaction_lag_ms < settings.min_compaction_lag_ms) {
         in.fail();
     }
@@ -88,7 +97,8 @@ Error malformed_partition_request(const char* name) {
 
 void encode(const CreatePartitionSegment& message, ByteBuffer& out) {
     const PartitionSpec& partition = message.partition;
-    put_partition_request(message, partition.settings, out, [&](BigEndianWriter& rest) {
+    put_partition_frame(message, out, [&](BigEndianWriter& rest) {
+        put_partition_settings(partition.settings, rest);
         rest.i64(message.rollover_size_bytes);
         put_text(partition.topic, out);
         rest.u64(partition.topic_id);
@@ -105,7 +115,15 @@ void encode(const CreatePartitionSegment& message, ByteBuffer& out) {
 }
 
 void encode(const UpdatePartition& message, ByteBuffer& out) {
-    put_partition_request(message, message.settings, out, [](BigEndianWriter&) {});
+    put_partition_frame(message, out, [&](BigEndianWriter& rest) { put_partition_settings(message.settings, rest); });
+}
+
+void encode(const QueryPartition& message, ByteBuffer& out) {
+    put_partition_frame(message, out, [&query = message.query](BigEndianWriter& rest) {
+        rest.u8(static_cast<std::uint8_t>(query.kind));
+        rest.i64(query.number);
+        rest.i64(query.horizon);
+    });
 }
 
 Result<CreatePartitionSegment> decode_create_partition_segment(ByteView payload) {
@@ -134,6 +152,18 @@ Result<UpdatePartition> decode_update_partition(ByteView payload) {
     BigEndianReader in{payload};
     MR_TRY(UpdatePartition message, take_partition_request(in));
     if (in.failed()) return malformed_partition_request("UpdatePartition");
+    return message;
+}
+
+Result<QueryPartition> decode_query_partition(ByteView payload) {
+    using Kind = PartitionQuery::Kind;
+    BigEndianReader in{payload};
+    MR_TRY_VOID(take_partition_layout(in));
+    QueryPartition message{in.i64(), take_text(in), take_text(in), {Kind{in.u8()}, in.i64(), in.i64()}};
+    const PartitionQuery& query = message.query;
+    if (in.failed() || query.kind < Kind::kStart || query.kind > Kind::kStartAfter || query.number < 0 ||
+        query.horizon < 0)
+        return malformed_partition_request("QueryPartition");
     return message;
 }
 

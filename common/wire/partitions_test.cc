@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include "common/wire/partition_query.h"
+
 namespace millrace::wire {
 namespace {
 
@@ -46,6 +48,19 @@ TEST(PartitionRequests, HaveTheDocumentedBytes) {
                                                              "0000000b");
     EXPECT_EQ(decode_update_partition(partition_frame(update).slice(8)).value(), update);
     EXPECT_EQ(decode_create_partition_segment(partition_frame(kSamplePartition).slice(8)).value(), kSamplePartition);
+}
+
+TEST(PartitionRequests, AQueryHasItsDocumentedBytesAndNoOthers) {
+    using Kind = PartitionQuery::Kind;
+    const QueryPartition message{7, "s", "t", {Kind::kPositionOf, 5, 6}};
+    const Bytes frame = partition_frame(message);
+    EXPECT_EQ(to_hex(frame), "000000ce000000200100000000000000070001730001740900000000000000050000000000000006");
+    EXPECT_EQ(decode_query_partition(frame.slice(8)).value(), message);
+    for (std::size_t size = 0; size < frame.size() - 8; ++size)
+        EXPECT_FALSE(decode_query_partition(frame.slice(8, size)).ok()) << size;
+    for (const PartitionQuery bad : {PartitionQuery{Kind{0}}, {Kind{12}}, {Kind::kCut, -1}, {Kind::kCut, 0, -1}})
+        EXPECT_FALSE(decode_query_partition(partition_frame(QueryPartition{7, "s", "t", bad}).slice(8)).ok());
+    EXPECT_TRUE(decode_query_partition(from_hex("02")).error().is(ErrorCode::kUnsupported));
 }
 
 TEST(PartitionRequests, AreRefusedIfCutShortOrOutOfRange) {

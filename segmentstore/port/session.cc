@@ -169,6 +169,8 @@ Session::Next Session::handle(const transport::FrameView& frame, const Bytes& me
         const auto create = wire::decode_create_partition_segment(frame.payload);
         return admit_for_partition(create, create ? wire::ticket_behind(*create, frame.payload) : std::nullopt);
     }
+    if (frame.type == wire::QueryPartition::kType)
+        return admit_for_partition(wire::decode_query_partition(frame.payload));
     if (frame.type == wire::UpdatePartition::kType)
         return admit_for_partition(wire::decode_update_partition(frame.payload));
     if (frame.type == wire::FrameType::kReadSegment) {

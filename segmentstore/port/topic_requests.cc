@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "segmentstore/topics/cut_queries.h"
 #include "segmentstore/topics/cuts.h"
 #include "segmentstore/topics/partitions.h"
 #include "segmentstore/topics/pieces.h"
@@ -72,6 +73,39 @@ void TopicRequests::spawn(UniqueFunction<Task<void>()> work) {
         co_await work();
         replies_.remove_table_weight(kLookupWeight);
     });
+}
+
+void TopicRequests::on(const wire::QueryPartition& message) {
+    if (refuse({message.request_id, message.segment})) return;
+    spawn([this, container = shared_.container_for(message.segment), message] { return query(container, message); });
+}
+
+Task<void> TopicRequests::query(ContainerHandle container, wire::QueryPartition message) {
+    using Kind = wire::PartitionQuery::Kind;
+    const Asked asked{message.request_id, message.segment};
+    const topics::SegmentHandle segment = container->find(message.segment);
+    wire::SegmentAttribute reply{message.request_id, 0};
+    const auto answer = [&](container::Status status) {
+        replies_.answer(container, container::Outcome{status, container->fact({})}, reply, asked);
+    };
+    std::optional<Permits::Permit> permit;
+    if (message.query.kind > Kind::kEnd) permit.emplace(co_await lookups_.take());
+    if (replies_.stopped()) co_return;
+    if (container->stopped() || shared_.containers.is_paused(container->id()))
+        co_return replies_.send(wrong_host(asked));
+    if (!segment || !segment->committed.exists || segment->committed.deleted)
+        co_return answer(container::Status::kNoSuchSegment);
+    if (!segment->topic || segment->topic->committed.role != container::TopicRole::kPartition)
+        co_return refuse_argument(container, container->fact({}), asked, "the segment belongs to no partition");
+    if (message.query.kind == Kind::kCut && !shared_.throttle.may_free()) co_return answer(container::Status::kFull);
+    const Result<std::int64_t> value = co_await topics::answer_query(container, segment, message.query);
+    if (replies_.stopped()) co_return;
+    if (container->stopped()) co_return replies_.send(wrong_host(asked));
+    if (!value)
+        co_return replies_.send(
+            error_message(asked.request, message.segment, value.error().detail(), kUnspecifiedError));
+    reply.value = *value;
+    answer(container::Status::kOk);
 }
 
 void TopicRequests::on(const wire::CopyBatches& message, const Permit& permit) {

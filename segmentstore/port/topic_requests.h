@@ -13,6 +13,7 @@
 #include "common/runtime/permits.h"
 #include "common/wire/creation_ticket.h"
 #include "common/wire/partition_copies.h"
+#include "common/wire/partition_query.h"
 #include "common/wire/partitions.h"
 #include "segmentstore/port/replies.h"
 
@@ -31,7 +32,7 @@ struct PartitionRequest {
     ContainerId place;
     std::size_t bytes = 0;
     Permit permit;
-    std::variant<wire::CreatePartitionSegment, wire::UpdatePartition, wire::CopyBatches> message;
+    std::variant<wire::CreatePartitionSegment, wire::UpdatePartition, wire::QueryPartition, wire::CopyBatches> message;
     wire::CreationTicket ticket{};
 };
 
@@ -43,6 +44,7 @@ public:
 
     void on(const wire::CreatePartitionSegment& message);
     void on(const wire::UpdatePartition& message);
+    void on(const wire::QueryPartition& message);
     void on(const wire::CopyBatches& message, const Permit& permit);
     // Both return false, and do nothing, if the container can serve the request at once.
     bool take_seal(const wire::SealSegment& message);
@@ -61,6 +63,7 @@ private:
     void spawn(UniqueFunction<Task<void>()> work);
     void answer_seal(const ContainerHandle& container, const container::Outcome& outcome, const Asked& asked);
     Task<void> seal(ContainerHandle container, wire::RequestId request, std::string segment);
+    Task<void> query(ContainerHandle container, wire::QueryPartition message);
     Task<void> raise_start(ContainerHandle container, std::string partition, std::int64_t start,
                            wire::BatchesCopied reply);
     // Refuses a bad name, and any request of a cluster that is too old for topics. Returns true if it refused.

@@ -68,6 +68,48 @@ Task<Result<TopicCut>> cut_in(StoredFrames& frames, RecordOffset goal) {
     co_return cut.event == after.event&& after.offset <= goal ? TopicCut::at(after) : cut;
 }
 
+// Returns the event position up to which the commits behind the offset have only records before it, or 0. The walk
+// ends at a second transaction's batch: the cleaner would move that to a front, where no fetch finds its abort.
+Task<Result<EventPosition>> pass_commits(StoredFrames& frames, RecordOffset goal) {
+    EventPosition passed{0};
+    if (!frames.state().has_transactions) co_return passed;
+    MR_CO_TRY(TopicPlace place, co_await find_place(frames, std::max(goal, frames.state().start.frame.offset)));
+    std::int64_t producer = -1;
+    std::int64_t kept_bytes = 0;  // of that producer's records from the offset on
+    for (FrameHead head; !frames.is_end(place); place = container::place_after(place, head)) {
+        while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
+        if (head.type == TopicFrame::kStamp || head.type == TopicFrame::kIndex) continue;
+        if (kept_bytes > 0 && head.producer.id != producer && !MR_MUTANT("topics.cut_passes_other_producers")) break;
+        if (head.is_transactional()) {
+            TopicCut gone;
+            if (*head.offset < goal) MR_CO_TRY_VOID(co_await pass_records(frames, place, head, goal, gone));
+            producer = head.producer.id;
+            kept_bytes += head.pending_bytes - gone.event.number();
+            continue;
+        }
+        if (head.type != TopicFrame::kEnd) break;
+        if (head.event_bytes > kept_bytes) passed = place.event + (head.event_bytes - kept_bytes);
+        if (kept_bytes > 0) break;
+    }
+    co_return passed;
+}
+
+Task<Result<TopicCut>> cut_with_commits(container::Container& container, SegmentHandle segment, RecordOffset goal) {
+    MR_CO_TRY(TopicCut cut, co_await find_cut(container, segment, goal));
+    if (segment->committed.deleted || goal < frames_of(*segment).start.offset || cut.event < cut.frame.event)
+        co_return cut;
+    const std::uint64_t truncations = frames_of(*segment).truncations;
+    if (cut.event < frames_of(*segment).start.frame.event)
+        co_return Error{ErrorCode::kNotFound, "the segment was cleaned during the search"};
+    StoredFrames frames{container, segment, kCutAhead};
+    MR_CO_TRY(const EventPosition passed, co_await pass_commits(frames, goal));
+    if (passed <= cut.event) co_return cut;
+    MR_CO_TRY(const TopicCut later, co_await find_cut(container, segment, passed));
+    if (frames_of(*segment).truncations != truncations)
+        co_return Error{ErrorCode::kNotFound, "the segment was cleaned during the search"};
+    co_return TopicCut{later.frame, later.event, cut.offset};
+}
+
 template <class Number>
 Task<Result<TopicCut>> cut_once(container::Container& container, SegmentHandle segment, Number goal) {
     const TopicCut start = frames_of(*segment).start;
@@ -112,6 +154,53 @@ Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle s
     return cut_at(container, std::move(segment), offset);
 }
 
+Task<Result<TopicCut>> find_cut_for_all(container::Container& container, SegmentHandle segment, RecordOffset offset) {
+    Result<TopicCut> cut = co_await cut_with_commits(container, segment, offset);
+    if (!cut && cut.error().is(ErrorCode::kCorrupt)) cut = co_await find_cut(container, segment, offset);
+    if (cut || !cut.error().is(ErrorCode::kCorrupt)) co_return cut;
+    // A refusal would block the stream's workflows for good.
+    const container::MarkSearch search = frames_of(*segment).search(offset);
+    if (search.done()) co_return frames_of(*segment).start;
+    const TopicCut known = known_cut_before(*segment, search.from().event);
+    co_return known.offset <= offset ? known : frames_of(*segment).start;
+}
+
+Task<Result<RecordOffset>> find_first_kept(container::Container& container, SegmentHandle segment,
+                                           EventPosition position) {
+    const TopicCut start = frames_of(*segment).start;
+    position = std::max(position, start.event);
+    const bool is_in_front = position < start.frame.event;
+    StoredFrames tail{container, segment, kCutAhead};
+    StoredFrames frames{container, is_in_front ? front_of(container, *segment) : segment, kCutAhead};
+    MR_CO_TRY(TopicPlace place, co_await find_place(frames, position));
+    RecordOffset first = container::kNoOffset;
+    FrameHead head;
+    if (!frames.is_end(place)) {
+        while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
+        // The last record that this cut passes is the one at the position.
+        TopicCut behind{place, place.event, RecordOffset{0}};
+        if (head.type == TopicFrame::kBatch) {
+            MR_CO_TRY_VOID(co_await pass_records(frames, place, head, position + 1, behind));
+        } else if (head.type == TopicFrame::kEnd && head.event_bytes > 0) {
+            CommitWalk walk{frames, place, head};
+            while (!walk.seek(std::max<std::int64_t>(position - place.event, 0)))
+                MR_CO_TRY_VOID(co_await walk.holder().load());
+            behind.event = behind.event + walk.spot().skipped;
+            MR_CO_TRY_VOID(co_await pass_records(walk.holder(), walk.place(), walk.batch(), position + 1, behind));
+        }
+        first = behind.offset > RecordOffset{0} ? behind.offset + -1 : place.offset;
+        place = container::place_after(place, head);
+    }
+    // The batches of a later commit may lie earlier. Those in a front lie below the partition's start.
+    if (is_in_front) place = start.frame;
+    MR_CO_TRY(const TopicPlace pending, co_await first_pending(tail, place));
+    const SegmentHandle front = front_of(container, *segment);
+    if (pending == start.frame && front && frames_of(*front).has_transactions) co_return RecordOffset{0};
+    if (pending.stored >= place.stored) co_return first;
+    while (!tail.head(pending, head)) MR_CO_TRY_VOID(co_await tail.load());
+    co_return std::min(first, container::first_offset(pending, head));
+}
+
 Task<Result<TopicCut>> find_exact_start(container::Container& container, SegmentHandle segment) {
     const TopicCut start = frames_of(*segment).start;
     if (start.event == start.frame.event) co_return start;
@@ -119,6 +208,10 @@ Task<Result<TopicCut>> find_exact_start(container::Container& container, Segment
     StoredFrames frames{container, is_in_front ? front_of(container, *segment) : segment, kCutAhead};
     MR_CO_TRY(TopicCut cut, co_await cut_in(frames, start.event));
     cut.frame = start.frame;
+    if (is_in_front || cut.offset <= start.offset) co_return cut;
+    // find_cut_for_all() passes the events of a commit without passing its offset.
+    MR_CO_TRY(const EventPosition passed, co_await pass_commits(frames, start.offset));
+    if (passed >= cut.event && !MR_MUTANT("topics.cleaner_raises_start_to_commit")) cut.offset = start.offset;
     co_return cut;
 }
 

@@ -15,6 +15,14 @@ namespace millrace::topics {
 Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle segment, EventPosition position);
 // Finds the cut before the first record at or above the offset.
 Task<Result<TopicCut>> find_cut(container::Container& container, SegmentHandle segment, RecordOffset offset);
+// Like that, but stream clients also lose the earlier records of a transaction that commits after the offset, as far as
+// no remaining record precedes them. If frames are lost, it returns the latest earlier cut that needs no read.
+// REQUIRES: feature::kOffsetCuts, because an older cleaner would raise the partition's start to the commit.
+Task<Result<TopicCut>> find_cut_for_all(container::Container& container, SegmentHandle segment, RecordOffset offset);
+// Returns an offset at or below those of all events that end beyond the position, and of the open transactions.
+// kNoOffset: the segment has none.
+Task<Result<RecordOffset>> find_first_kept(container::Container& container, SegmentHandle segment,
+                                           EventPosition position);
 // Finds the cut for the segment's own first event position. It lies beyond the segment's start only after a recovery,
 // which takes that position from the metadata, and reads no records.
 Task<Result<TopicCut>> find_exact_start(container::Container& container, SegmentHandle segment);

@@ -16,6 +16,7 @@
 #include "common/model/routing_hash.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/state/frame_walks.h"
+#include "segmentstore/topics/cut_queries.h"
 #include "segmentstore/topics/testing/elastic_rig.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
@@ -66,9 +67,15 @@ public:
         return *this;
     }
 
+    // Mixes the controller's cuts at offsets in.
+    std::string run_with_offset_cuts() {
+        cuts_at_offsets_ = true;
+        return run();
+    }
     // Returns the first violation, or nothing.
     std::string run() {
         for (int steps = 0; steps < 90 && violation_.empty(); ++steps) {
+            if (cuts_at_offsets_ && one_in(8)) cut_at_offset();
             mix_.empty() ? step() : any_of(mix_)();
             rig_.world.run_for(one_in(12) ? 20min : 3ms);
             if (one_in(20)) check(false);
@@ -438,6 +445,45 @@ private:
         }
     }
 
+    std::int64_t query(const Part& part, wire::PartitionQuery::Kind kind, std::int64_t number) {
+        const SegmentHandle segment = rig_.find(part.name);
+        const auto answer = rig_.world.run([&] { return answer_query(rig_.container, segment, {kind, number}); });
+        return expect(answer.ok(), answer ? "" : answer.error().detail(), number) ? *answer : 0;
+    }
+    void cut_at_offset() {
+        using enum wire::PartitionQuery::Kind;
+        learn_cleanings();
+        const std::int64_t offset = between(start_, end_);
+        std::vector<std::pair<Part*, std::int64_t>> positions;
+        for (Part& part : parts_) {
+            if (part.deleted) continue;
+            positions.emplace_back(&part,
+                                   std::min<std::int64_t>(query(part, kPositionOf, offset), std::ssize(part.bytes)));
+            const std::int64_t from = between(part.start, std::ssize(part.bytes));
+            const std::int64_t first = query(part, kFirstKept, from);
+            for (const Event& event : part.events)
+                expect(event.end <= from || event.offset >= first, "an event lies before the first kept offset", first);
+        }
+        query(parts_.back(), kCut, offset);
+        start_ = offset;
+        for (const auto& [part, position] : positions) {
+            const std::int64_t start = rig_.find(part->name)->visible_start();
+            expect(start == std::max(part->start, position), "a cut ends at another position than announced", offset);
+            for (const Event& event : part->events) {
+                expect(event.end <= start || event.visible > offset || event.offset == offset,
+                       "stream clients see a deleted record", event.offset);
+                if (event.end <= part->start || event.end > start) continue;
+                expect(event.offset < offset, "stream clients lose a remaining record", event.offset);
+                for (auto one = list_.lower_bound(offset); one != list_.end() && one->first <= event.visible; ++one) {
+                    if (one->second.fate == Fate::kEnd) cut_commits_.insert(one->first);
+                }
+            }
+            part->start = start;
+        }
+        if (one_in(2)) erase();
+        check(false);
+    }
+
     void erase() {
         if (!clean()) return;
         rig_.erase_dead_bytes();
@@ -585,6 +631,7 @@ private:
     std::vector<Sender> senders_{{{10}}, {{11}}, {{12}}, {{13}}};  // the first one has no transactions
     std::set<std::int64_t> cut_commits_;      // the cleaner drops a commit that a truncation has cut into
     std::vector<std::function<void()>> mix_;  // has each kind of step as often as its weight
+    bool cuts_at_offsets_ = false;
     std::int32_t epoch_ = 0;
     std::int64_t start_ = 0;
     std::int64_t end_ = 0;
@@ -597,6 +644,20 @@ class ElasticModelTest : public sim::SeededTest {};
 TEST_P(ElasticModelTest, AgreesWithPlainLists) { EXPECT_EQ(ElasticModel{seed()}.run(), ""); }
 
 TEST_P(ElasticModelTest, AgreesWithThemInAnyMix) { EXPECT_EQ(ElasticModel{seed()}.mixed().run(), ""); }
+
+TEST_P(ElasticModelTest, CutsAtOffsetsForAllReaders) {
+    ElasticModel model{seed()};
+    EXPECT_EQ((seed() % 3 == 0 ? model : model.mixed()).run_with_offset_cuts(), "");
+}
+
+TEST(OffsetCutMutants, AreCaught) {
+    for (const char* name : {"topics.cleaner_raises_start_to_commit", "topics.cut_passes_other_producers"}) {
+        const sim::ScopedMutant mutant{name};
+        std::uint64_t seed = 1;
+        while (seed <= 60 && ElasticModel{seed}.run_with_offset_cuts().empty()) ++seed;
+        EXPECT_LE(seed, 60u) << name;
+    }
+}
 
 INSTANTIATE_TEST_SUITE_P(Seeds, ElasticModelTest, sim::seeds(24), sim::seed_name);
 

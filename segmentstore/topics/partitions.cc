@@ -169,14 +169,20 @@ Task<Result<void>> settle_cut(container::Container& container, container::Status
     co_return ok();
 }
 
-Task<Result<void>> cut_segments(container::Container& container, std::string_view partition, RecordOffset goal) {
+Task<Result<void>> cut_segments(container::Container& container, std::string_view partition, RecordOffset goal,
+                                bool for_all) {
     // Stream clients may still see records below the partition's start.
     for (RecordOffset from{0}; from < goal;) {
-        MR_CO_TRY(const SegmentWindow window, co_await load_window_patiently(container, partition, from));
+        Result<SegmentWindow> loaded = co_await load_window_patiently(container, partition, from);
+        // A lost shelf must not block the stream's workflows. The controller's cut by position follows.
+        if (for_all && !loaded && loaded.error().is(ErrorCode::kCorrupt)) break;
+        MR_CO_TRY(const SegmentWindow window, std::move(loaded));
         for (const SegmentHandle& segment : window.segments) {
             const RecordOffset offset = std::min(goal, frames_of(*segment).end.offset);
-            if (offset <= frames_of(*segment).start.offset) continue;
-            MR_CO_TRY(const TopicCut cut, co_await find_cut(container, segment, offset));
+            const RecordOffset start = frames_of(*segment).start.offset;
+            if (offset < start || (offset == start && !for_all)) continue;
+            auto lookup = for_all ? find_cut_for_all(container, segment, offset) : find_cut(container, segment, offset);
+            MR_CO_TRY(const TopicCut cut, co_await std::move(lookup));
             const container::TruncateOutcome outcome = container.truncate_topic(*segment, cut);
             MR_CO_TRY_VOID(co_await settle_cut(container, outcome.status, outcome.depends_on));
         }
@@ -234,7 +240,7 @@ Task<Position> Partitions::position_of(ContainerHandle container, std::string pa
     co_return position;
 }
 
-Task<Answer> Partitions::truncate(ContainerHandle container, std::string partition, std::int64_t offset) {
+Task<Answer> Partitions::truncate(ContainerHandle container, std::string partition, std::int64_t offset, bool for_all) {
     const PartitionView view{*container, partition};
     const RecordOffset goal{offset};
     Answer answer;
@@ -242,7 +248,7 @@ Task<Answer> Partitions::truncate(ContainerHandle container, std::string partiti
         view.answer(answer, Status::kOutOfRange);
         co_return answer;
     }
-    const Result<void> cut = co_await cut_segments(*container, partition, goal);
+    const Result<void> cut = co_await cut_segments(*container, partition, goal, for_all);
     const PartitionView present{*container, partition};
     cut ? present.answer(answer) : present.fail(answer, cut.error());
     co_return answer;

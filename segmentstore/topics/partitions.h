@@ -122,7 +122,9 @@ public:
     // Deletes the records before `offset`, also in the cleaned part. The answer has the new start offset. The
     // controller does not learn of it, so truncate the stream first if position_of() gives positions.
     // Answers kUnavailable while the disk is full.
-    static Task<Answer> truncate(ContainerHandle container, std::string partition, std::int64_t offset);
+    // With `for_all`, it cuts as find_cut_for_all() does.
+    static Task<Answer> truncate(ContainerHandle container, std::string partition, std::int64_t offset,
+                                 bool for_all = false);
 
 private:
     class Fetch;

@@ -11,6 +11,7 @@
 #include "common/wire/append_assembler.h"
 #include "common/wire/event.h"
 #include "common/wire/messages.h"
+#include "common/wire/partition_query.h"
 #include "common/wire/partitions.h"
 #include "common/wire/records.h"
 #include "tests/fuzz/entries.h"
@@ -122,6 +123,7 @@ void frames(ByteView input) {
     while (const auto frame = next_frame(input)) {
         check_own_request(wire::decode_create_partition_segment, frame->payload);
         check_own_request(wire::decode_update_partition, frame->payload);
+        check_own_request(wire::decode_query_partition, frame->payload);
         check_read_records(*frame);
         if (const auto message = wire::decode(*frame)) {
             MR_CHECK(wire::type_of(*message) == frame->type);

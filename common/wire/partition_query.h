@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The request by which a controller finds where to cut a partition, and cuts it (docs/formats/topic-cuts.md).
+// Values and pure functions; any thread.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "common/base/bytes.h"
+#include "common/base/result.h"
+#include "common/wire/messages/message.h"
+
+namespace millrace::wire {
+
+struct PartitionQuery {
+    enum class Kind : std::uint8_t {
+        // These concern the segment's partition, and return an offset.
+        kStart = 1,
+        kStable = 2,
+        kEnd = 3,
+        kLeavingBytes = 4,   // at least `number` bytes follow it
+        kStoredBefore = 5,   // the server has stored all earlier records before the wall time `number`
+        kStampedBefore = 6,  // all earlier records have timestamps below `number`
+        kCut = 7,            // deletes the records before the offset `number`, and returns the start
+        // The partition's size, as kLeavingBytes counts it.
+        kBytes = 8,
+        // These concern the segment.
+        kPositionOf = 9,   // its first event position after kCut at `number`, or kAll
+        kFirstKept = 10,   // the lowest offset of its events from the position `number` on, or kAll, or kCleaned
+        kStartAfter = 11,  // the start that a truncation at the position `number` forces on the partition
+    };
+    // As a position: the whole segment. As an offset: beyond all records.
+    static constexpr std::int64_t kAll = INT64_MAX;
+    // Answers a query about a segment that was created when its partition had passed `horizon`.
+    static constexpr std::int64_t kYounger = -1;
+    // The position does not pass the cleaned records, which have no positions.
+    static constexpr std::int64_t kCleaned = -2;
+
+    Kind kind = Kind::kStart;
+    std::int64_t number = 0;
+    std::int64_t horizon = kAll;
+    bool operator==(const PartitionQuery&) const = default;
+};
+
+// Answered with SegmentAttribute.
+struct QueryPartition {
+    RequestId request_id = 0;
+    std::string segment;
+    std::string delegation_token;
+    PartitionQuery query;
+
+    static constexpr auto kType = static_cast<FrameType>(206);
+    bool operator==(const QueryPartition&) const = default;
+};
+
+// Appends the whole frame, header included.
+void encode(const QueryPartition& message, ByteBuffer& out);
+// Errors: kBadRequest (cut short, or a field is out of range); kUnsupported (a newer layout).
+Result<QueryPartition> decode_query_partition(ByteView payload);
+
+}  // namespace millrace::wire

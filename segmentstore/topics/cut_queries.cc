@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/topics/cut_queries.h"
+
+#include <algorithm>
+
+#include "segmentstore/topics/cleaning.h"
+#include "segmentstore/topics/cuts.h"
+#include "segmentstore/topics/limits.h"
+#include "segmentstore/topics/partition_view.h"
+
+namespace millrace::topics {
+
+namespace {
+
+using wire::PartitionQuery;
+
+Result<void> check_answer(const Answer& answer) {
+    if (answer.status == Status::kOk) return ok();
+    return answer.error.value_or(Error{ErrorCode::kClosed, "the partition is gone"});
+}
+
+Result<std::int64_t> number_in(const Result<RecordOffset>& offset) {
+    if (!offset) return offset.error();
+    return offset->number();
+}
+
+// Whether Kafka's consumers may get records from this offset on that a cleaning has taken from stream clients.
+bool has_cleaned_records(const container::Container& container, const container::Segment& segment, RecordOffset from) {
+    const container::SegmentFrames& frames = frames_of(segment);
+    if (frames.start.event > frames.start.frame.event && frames.start.event <= frames.front_times.skipped_until)
+        return true;
+    return has_clean_front(container, segment) && frames_of(*front_of(container, segment)).end.offset > from;
+}
+
+Task<Result<std::int64_t>> stamped_before(ContainerHandle container, std::string partition, std::int64_t time_ms) {
+    // Records without a timestamp go only together with an expired one, as in Kafka.
+    const Found oldest = co_await Partitions::find_time(container, partition, 0);
+    MR_CO_TRY_VOID(check_answer(oldest));
+    if (oldest.offset < 0 || oldest.timestamp_ms >= time_ms) co_return 0;
+    const Found young = co_await Partitions::find_time(container, partition, time_ms);
+    MR_CO_TRY_VOID(check_answer(young));
+    co_return young.offset < 0 ? oldest.end_offset : young.offset;
+}
+
+Task<Result<std::int64_t>> position_after_cut(container::Container& container, SegmentHandle segment,
+                                              RecordOffset offset) {
+    const container::SegmentFrames& frames = frames_of(*segment);
+    if (segment->committed.sealed && frames.end.offset <= offset) co_return PartitionQuery::kAll;
+    MR_CO_TRY(const TopicCut cut, co_await find_cut_for_all(container, segment, std::min(offset, frames.end.offset)));
+    // The head stays before cleaned records, so that a truncation at their end still counts as one.
+    const bool stays = offset < frames.start.frame.offset && has_cleaned_records(container, *segment, offset);
+    co_return stays ? 0 : cut.event.number();
+}
+
+// Lost frames give both of the next two their most cautious answer, because a truncation is the way past them.
+Task<Result<std::int64_t>> first_kept(container::Container& container, SegmentHandle segment, EventPosition position) {
+    const container::SegmentFrames& frames = frames_of(*segment);
+    if (position <= frames.start.event &&
+        has_cleaned_records(container, *segment, partition_of(container, *segment).start))
+        co_return PartitionQuery::kCleaned;
+    const std::uint64_t truncations = frames.truncations;
+    const Result<RecordOffset> first =
+        co_await find_first_kept(container, segment, std::min(position, frames.end.event));
+    if (frames.truncations != truncations)
+        co_return Error{ErrorCode::kNotFound, "the segment was cleaned during the search"};
+    if (first || !first.error().is(ErrorCode::kCorrupt)) co_return number_in(first);
+    co_return frames.start.offset.number();
+}
+
+Task<Result<std::int64_t>> start_after(container::Container& container, SegmentHandle segment, EventPosition position) {
+    const container::SegmentFrames& frames = frames_of(*segment);
+    if (position.number() == PartitionQuery::kAll)
+        co_return frames.end.stored > StoredPosition{0} ? frames.end.offset.number() : 0;
+    if (position <= frames.start.event || position > frames.end.event) co_return 0;
+    if (position == frames.end.event && !frames.has_transactions) co_return frames.end.offset.number();
+    const Result<TopicCut> cut = co_await find_cut(container, segment, position);
+    if (!cut && !cut.error().is(ErrorCode::kCorrupt)) co_return cut.error();
+    co_return cut ? cut->offset.number() : 0;
+}
+
+Task<Result<std::int64_t>> answer_once(ContainerHandle container, SegmentHandle segment, PartitionQuery query) {
+    using enum PartitionQuery::Kind;
+    const container::SegmentFrames& frames = frames_of(*segment);
+    const std::string partition = frames.partition;
+    const PartitionView view{*container, partition};
+    if (view.status != Status::kOk || segment->committed.deleted)
+        co_return Error{ErrorCode::kNotFound, "the segment is gone"};
+    if (query.kind >= kPositionOf && frames.truncations == 0 && frames.start.offset.number() > query.horizon)
+        co_return PartitionQuery::kYounger;
+    switch (query.kind) {
+        case kStart:
+            break;
+        case kStable:
+            co_return view.stable.number();
+        case kEnd:
+            co_return view.end.number();
+        case kBytes:
+            co_return counted_bytes(*container, partition);
+        case kLeavingBytes:
+            co_return number_in(co_await offset_leaving(*container, partition, query.number));
+        case kStoredBefore:
+            co_return number_in(co_await offset_stored_before(*container, partition, query.number));
+        case kStampedBefore:
+            co_return co_await stamped_before(container, partition, query.number);
+        case kCut: {
+            // Only a restored store can lack the offset, and a refusal would block the stream's workflows.
+            if (query.number > view.end.number()) break;
+            const Answer cut = co_await Partitions::truncate(container, partition, query.number, true);
+            MR_CO_TRY_VOID(check_answer(cut));
+            co_return cut.start_offset;
+        }
+        case kPositionOf:
+            co_return co_await position_after_cut(*container, segment, RecordOffset{query.number});
+        case kFirstKept:
+            co_return co_await first_kept(*container, segment, EventPosition{query.number});
+        case kStartAfter:
+            co_return co_await start_after(*container, segment, EventPosition{query.number});
+    }
+    co_return view.start.number();
+}
+
+}  // namespace
+
+Task<Result<std::int64_t>> answer_query(ContainerHandle container, SegmentHandle segment, PartitionQuery query) {
+    for (int attempt = 1;; ++attempt) {
+        Result<std::int64_t> answer = co_await answer_once(container, segment, query);
+        if (answer || !answer.error().is(ErrorCode::kNotFound) || attempt == PartitionView::kAttempts) co_return answer;
+    }
+}
+
+}  // namespace millrace::topics

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Finds the offset up to which a limit on size or age lets a partition's records go. Each search errs towards keeping
+// records. It looks at a bounded number of the oldest segments, so a large backlog takes several cuts.
+// Thread rule: the container's executor. Lifetime: the container and the name outlive the call.
+#pragma once
+
+#include "segmentstore/topics/stored_frames.h"
+
+namespace millrace::topics {
+
+// The size of the partition's frames, without the bytes that a broker of Kafka would not store.
+std::int64_t counted_bytes(const container::Container& container, std::string_view partition);
+
+// Both return 0 if no record may go. Errors: those of StoredFrames::load().
+Task<Result<RecordOffset>> offset_leaving(container::Container& container, std::string_view partition,
+                                          std::int64_t bytes);
+Task<Result<RecordOffset>> offset_stored_before(container::Container& container, std::string_view partition,
+                                                std::int64_t time_ms);
+
+}  // namespace millrace::topics
