@@ -10,7 +10,8 @@ millrace_library(controller
     cluster/cluster_topology.cc cluster/leader.cc cluster/load_balancer.cc cluster/node_timers.cc cluster/placement.cc
     cluster/quick_returns.cc
     cluster/store_links.cc retention/age_clock.cc retention/choice.cc retention/cut_finder.cc retention/hold.cc
-    retention/keeper.cc retention/retention.cc retention/tail.cc
+    retention/keeper.cc retention/partition_cuts.cc retention/retention.cc retention/tail.cc
+    retention/topic_choice.cc retention/user_cut.cc
     scaling/border_grid.cc scaling/key_profile.cc scaling/load_history.cc scaling/merges.cc scaling/planner.cc
     scaling/rate_record.cc scaling/scaler.cc scaling/scaling_metrics.cc scaling/stream_load.cc scopes/scope_deletion.cc
     segments/requests.cc segments/wire_segments.cc server/cluster_share.cc server/controller.cc server/overview.cc

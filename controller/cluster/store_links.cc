@@ -122,6 +122,12 @@ Task<Result<void>> StoreLinks::update_partition(std::string segment, PartitionSe
                        [=](Segments& store) { return store.update_partition(segment, settings, deadline); });
 }
 
+Task<Result<std::int64_t>> StoreLinks::query_partition(std::string segment, wire::PartitionQuery query,
+                                                       Deadline deadline) {
+    return route<std::int64_t>(segment, deadline,
+                               [=](Segments& store) { return store.query_partition(segment, query, deadline); });
+}
+
 Task<Result<std::int64_t>> StoreLinks::length(std::string segment, Deadline deadline) {
     return route<std::int64_t>(segment, deadline, [=](Segments& store) { return store.length(segment, deadline); });
 }

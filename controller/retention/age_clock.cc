@@ -23,6 +23,24 @@ constexpr std::int64_t kJumpMs = ms(std::chrono::seconds{10});
 // 2025-01-01. A machine without a clock battery boots in 1970, or at the build date of its system.
 constexpr std::int64_t kBeforeThisProgramMs = 1'735'689'600'000;
 constexpr int kOffTimesMax = 64;
+constexpr int kJumpsMax = 16;
+
+void note_jump(records::AgeClockRecord& record, std::int64_t by_ms, std::int64_t wall_ms) {
+    auto& jumps = *record.mutable_jumps();
+    if (by_ms < 0) {
+        // Only a return to the time before a jump shows that jump to have been the error.
+        if (jumps.empty() || jumps.rbegin()->until_ms() <= wall_ms) return;
+        by_ms += jumps.rbegin()->by_ms();
+        jumps.RemoveLast();
+        if (by_ms < kJumpMs) return;
+    }
+    records::ClockJumpRecord& jump = *jumps.Add();
+    jump.set_until_ms(wall_ms);
+    jump.set_by_ms(by_ms);
+    if (jumps.size() <= kJumpsMax) return;
+    jumps[1].set_by_ms(jumps[0].by_ms() + jumps[1].by_ms());
+    jumps.DeleteSubrange(0, 1);
+}
 
 }  // namespace
 
@@ -42,6 +60,7 @@ Task<Result<void>> AgeClock::look() {
         // Round, because both clocks are truncated to milliseconds and a jump can appear 1 ms shorter.
         MR_LOG_WARN("the wall clock jumped", {"by_seconds", std::lround(static_cast<double>(jumped) / 1000)},
                     {"retention", "the ages of events do not change"});
+        if (store_.allows(feature::kOffsetCuts)) note_jump(now_, jumped, wall);
         even_since_ms_ = uptime;
         record = true;
     }
@@ -90,6 +109,17 @@ std::int64_t AgeClock::time_ms(const records::RetentionCutRecord& cut) const {
     // A later leader stamped the cut, and its clock may be behind the one that this controller still follows.
     if (source_ == Source::kLeader && cut.run() > now_.run()) return now_ms();
     return cut.time_ms() + off_ms_until(cut.run());
+}
+
+std::int64_t AgeClock::safe_wall_ms(std::int64_t time_ms) const {
+    records::AgeClockRecord known = now_;
+    const std::int64_t unseen = wall_ms() - (seen_wall_ms_ + uptime_ms() - now_.uptime_ms());
+    if (source_ == Source::kOwn && std::abs(unseen) >= kJumpMs) note_jump(known, unseen, wall_ms());
+    time_ms = std::max<std::int64_t>(time_ms, 0);
+    for (auto jump = known.jumps().rbegin(); jump != known.jumps().rend(); ++jump) {
+        if (time_ms <= jump->until_ms()) time_ms -= std::clamp<std::int64_t>(jump->by_ms(), 0, time_ms);
+    }
+    return time_ms;
 }
 
 std::int64_t AgeClock::running_ms() const {

@@ -51,6 +51,16 @@ public:
     std::int64_t now_ms() const;
     std::int64_t time_ms(const records::RetentionCutRecord& cut) const;
 
+    // At least 1, because 0 means "unset".
+    std::int64_t wall_ms() const { return std::max<std::int64_t>(clock_.wall_now().time_since_epoch().count(), 1); }
+    // An event whose wall time lies before the result was stored before `time_ms`, even if the wall clock was behind
+    // then, and has jumped since.
+    std::int64_t safe_wall_ms(std::int64_t time_ms) const;
+    // An event whose wall time lies before the result has this age by both clocks.
+    std::int64_t wall_ms_at_age(std::int64_t age_ms) const {
+        return std::min(now_ms() - age_ms, safe_wall_ms(wall_ms() - age_ms));
+    }
+
 private:
     enum class Source : std::uint8_t { kNone, kOwn, kLeader };
 
@@ -62,8 +72,6 @@ private:
     std::int64_t running_ms() const;
     std::int64_t off_ms_until(std::uint32_t run) const;
     std::int64_t uptime_ms() const { return clock_.uptime().count(); }
-    // At least 1, because 0 means "unset".
-    std::int64_t wall_ms() const { return std::max<std::int64_t>(clock_.wall_now().time_since_epoch().count(), 1); }
 
     Clock& clock_;
     store::StreamStore& store_;

@@ -24,7 +24,7 @@ using stream::CutMark;
 using stream::RetentionPolicy;
 
 // Each segment of a cut takes two varints: at most 9 bytes for the id, and 8 for an offset below 64 PiB.
-static_assert(kCutSegmentsMax * (9 + 8) + kCutsMax * 64 <= metadata::kMaxValueBytes);
+static_assert(kCutSegmentsMax * (9 + 8) + kCutsMax * 96 <= metadata::kMaxValueBytes);
 
 // An idle stream whose old events could not be read is visited again after this time.
 constexpr std::int64_t kRetryObstacleMs = 10 * 60 * 1000;
@@ -44,15 +44,29 @@ bool same_place(const records::StreamCutRecord& a, const records::StreamCutRecor
            std::equal(a.offsets().begin(), a.offsets().end(), b.offsets().begin(), b.offsets().end());
 }
 
+// An end takes half as much room as a segment.
+std::size_t weight_of(const RetentionCutRecord& cut) {
+    return static_cast<std::size_t>(cut.cut().segments_size()) + static_cast<std::size_t>(cut.ends_size() + 1) / 2;
+}
+
+// Whether the cut has an end beyond this offset of a partition.
+bool ends_beyond(const RetentionCutRecord& cut, const PartitionCuts& topic,
+                 std::int64_t PartitionCuts::Partition::* offset) {
+    const auto is_within = [offset](std::int64_t end, const auto& partition) { return end <= partition.*offset; };
+    return std::ranges::mismatch(cut.ends(), topic.partitions(), is_within).in1 != cut.ends().end();
+}
+
+std::int64_t age_of(const RetentionPolicy& policy) { return policy.least > 0 ? policy.least : policy.most; }
+
 void thin_out(const AgeClock& clock, const RetentionPolicy& policy, std::vector<RetentionCutRecord>& cuts,
               const std::vector<records::SubscriberCutRecord>& readers) {
     std::size_t segments = 0;
     for (const auto& reader : readers) segments += static_cast<std::size_t>(reader.cut().segments_size());
-    for (const RetentionCutRecord& cut : cuts) segments += static_cast<std::size_t>(cut.cut().segments_size());
+    for (const RetentionCutRecord& cut : cuts) segments += weight_of(cut);
     while (cuts.size() > 2 && (cuts.size() > kCutsMax || segments > kCutSegmentsMax)) {
         const auto missed =
             cuts.begin() + static_cast<std::ptrdiff_t>(stream::least_missed(policy, marks_of(clock, cuts)));
-        segments -= static_cast<std::size_t>(missed->cut().segments_size());
+        segments -= weight_of(*missed);
         cuts.erase(missed);
     }
 }
@@ -146,16 +160,44 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
         readers = store::present_readers(set.record, subscribers->of(name));
     }
     MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, stream, stream->record.head()));
+    const auto start_over = [&]() -> Task<Result<Visit>> {
+        // This happens after restoring a backup of a running server. Discard the cuts: a truncation beyond the tail
+        // would never succeed, and the subscribers' positions there refer to lost data.
+        MR_LOG_WARN("stream has become shorter, so its retention starts over", {"stream", name.to_string()});
+        const Result<void> begun = co_await store_.update_retention(name, set, store::no_cuts(stream->record));
+        if (!begun && !meant_another(begun.error())) co_return begun.error();
+        co_return Visit{};
+    };
+    const bool by_time = policy.by == RetentionPolicy::By::kTime;
+    const bool by_offsets = stream->record.has_topic() && store_.allows(feature::kOffsetCuts);
+    PartitionCuts topic{store_, segments_, runtime_.clock, name, stream};
+    RetentionCutRecord next;  // recorded if a new cut is due
+    if (by_offsets) {
+        MR_CO_TRY_VOID(co_await topic.load());
+        MR_CO_TRY_VOID(co_await topic.for_each([&topic](std::size_t index) { return topic.measure(index); }));
+        if (!cuts.empty() && ends_beyond(cuts.back(), topic, &PartitionCuts::Partition::end))
+            co_return co_await start_over();
+    }
+    if (by_offsets && by_time && stream->record.topic().ages_by_offset()) {
+        for (const PartitionCuts::Partition& partition : topic.partitions()) next.add_ends(partition.end);
+        next.set_limit_ms(age_of(policy));
+        next.set_is_first(cuts.empty() || cuts.back().limit_ms() != next.limit_ms());
+    }
     const auto is_behind = [&head](const stream::Cut& cut) { return !cut.at_or_after(head); };
     MR_CO_TRY(const std::size_t behind, co_await count_cuts(store_, name, stream, cuts, is_behind));
     // DeleteRecords moves the head in one partition, and the others must still age. So a topic keeps the cuts that its
     // head has passed only in part. Their sizes are wrong by now, so only their times count.
     Cuts crossed;
-    if (stream->record.has_topic() && policy.by == RetentionPolicy::By::kTime && subscribers->of(name).empty()) {
+    if (stream->record.has_topic() && by_time && (by_offsets || subscribers->of(name).empty())) {
         crossed.assign(cuts.begin(), cuts.begin() + static_cast<std::ptrdiff_t>(behind));
         const auto is_passed = [&head](const stream::Cut& cut) { return head.at_or_after(cut); };
         MR_CO_TRY(const std::size_t passed, co_await count_cuts(store_, name, stream, crossed, is_passed));
-        crossed.erase(crossed.begin(), crossed.begin() + static_cast<std::ptrdiff_t>(passed));
+        // Aborted and cleaned records have no positions, so the head may have passed a cut that they still need.
+        const auto is_needed = [&](const RetentionCutRecord& cut) {
+            return ends_beyond(cut, topic, &PartitionCuts::Partition::start);
+        };
+        crossed.erase(crossed.begin(),
+                      std::find_if(crossed.begin(), crossed.begin() + static_cast<std::ptrdiff_t>(passed), is_needed));
     }
     cuts.erase(cuts.begin(), cuts.begin() + static_cast<std::ptrdiff_t>(behind));
     const bool corrected = bring_back_from_future(age_clock_, cuts);
@@ -168,27 +210,20 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
     bool recorded = false;
     records::StreamCutRecord tail_cut;
     const auto is_worth_a_cut = [&] {
-        return stream::worth_a_cut(policy, newest_mark, end) ||
+        return next.is_first() || stream::worth_a_cut(policy, newest_mark, end) ||
                (size_limit && stream::worth_a_cut(*size_limit, newest_mark, end));
     };
     if (policy.by == RetentionPolicy::By::kSize || size_limit || is_worth_a_cut()) {
         MR_CO_TRY(Tail tail, co_await find_tail(store_, segments_, runtime_.clock, name, stream, newest));
-        if (tail.lies_before_since) {
-            // This happens after restoring a backup of a running server. Discard the cuts: a truncation beyond the tail
-            // would never succeed, and the subscribers' positions there refer to lost data.
-            MR_LOG_WARN("stream has become shorter, so its retention starts over", {"stream", name.to_string()});
-            const Result<void> begun =
-                co_await store_.update_retention(name, std::move(set), store::no_cuts(stream->record));
-            if (!begun && !meant_another(begun.error())) co_return begun.error();
-            co_return Visit{};
-        }
+        if (tail.lies_before_since) co_return co_await start_over();
         // Read the clock after the replies arrive, so that all counted bytes were written before this time.
         end = {.time_ms = age_clock_.now_ms(), .bytes = tail.bytes};
         // An idle stream keeps its newest cut, whose time shows how long it has been idle.
         tail_cut = tail.cut;
-        const bool moved = !newest || !same_place(newest->cut(), tail.cut);
+        const bool moved = !newest || !same_place(newest->cut(), tail.cut) || next.is_first() ||
+                           !std::ranges::equal(newest->ends(), next.ends());
         if (moved && is_worth_a_cut()) {
-            RetentionCutRecord& cut = cuts.emplace_back();
+            RetentionCutRecord& cut = cuts.emplace_back(next);
             age_clock_.stamp(cut);
             cut.set_bytes(end.bytes);
             *cut.mutable_cut() = std::move(tail.cut);
@@ -214,6 +249,23 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
     }
     const std::vector<CutMark> marks = marks_of(age_clock_, cuts);
     CutFinder finder{store_, segments_, runtime_.clock, name, stream};
+    const std::vector<CutMark> crossed_marks = marks_of(age_clock_, crossed);
+    Visit visit{.due_ms = kNever, .nonce = nonce};
+    if (by_time) {
+        visit.due_ms = std::min(stream::next_bound_ms(policy, marks, end.time_ms).value_or(kNever),
+                                stream::next_bound_ms(policy, crossed_marks, end.time_ms).value_or(kNever));
+        // The stream may have events after its newest cut.
+        const bool has_grown =
+            (size_limit && end.bytes > marks.back().bytes) || !std::ranges::equal(cuts.back().ends(), next.ends());
+        if ((tail_cut.segments().empty() || has_grown) && !MR_MUTANT("retention.forget_tail"))
+            visit.due_ms = std::min(visit.due_ms, marks.back().time_ms + stream::spacing_of(policy));
+    }
+    if (by_offsets) {
+        const Choice whole{store_, finder, old_bytes_, name, stream, policy, head, cuts, marks, end, tail_cut};
+        crossed.insert(crossed.end(), cuts.begin(), cuts.end());
+        co_return co_await keep_partitions(whole, topic, std::move(crossed),
+                                           releases_of(subscribers->of(name), readers), subscribers->version, visit);
+    }
     const auto choose = [&](const RetentionPolicy& by) -> Task<Result<Choice::Outcome>> {
         Choice choice{store_, finder, old_bytes_, name, stream, by, head, cuts, marks, end, tail_cut};
         co_return co_await choice.run(releases_of(subscribers->of(name), readers));
@@ -225,9 +277,7 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
         if (by_size.cut && (!chosen.cut || by_size.cut->at_or_after(*chosen.cut))) chosen.cut = std::move(by_size.cut);
         if (!chosen.kept_for) chosen.kept_for = std::move(by_size.kept_for);
     }
-    const std::vector<CutMark> crossed_marks = marks_of(age_clock_, crossed);
-    const auto aged =
-        stream::newest_that_leaves(policy, crossed_marks, end, policy.least > 0 ? policy.least : policy.most);
+    const auto aged = stream::newest_that_leaves(policy, crossed_marks, end, age_of(policy));
     if (aged && !chosen.cut) {
         const RetentionCutRecord& old = crossed[*aged];
         MR_CO_TRY(const Tail tail, co_await find_tail(store_, segments_, runtime_.clock, name, stream, old));
@@ -237,16 +287,8 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
         }
     }
 
-    Visit visit{
-        .due_ms = kNever, .nonce = nonce, .kept_for = std::move(chosen.kept_for), .obstacle = finder.obstacle()};
-    if (policy.by == RetentionPolicy::By::kTime) {
-        visit.due_ms = std::min(stream::next_bound_ms(policy, marks, end.time_ms).value_or(kNever),
-                                stream::next_bound_ms(policy, crossed_marks, end.time_ms).value_or(kNever));
-        // The stream may have events after its newest cut.
-        if ((tail_cut.segments().empty() || (size_limit && end.bytes > marks.back().bytes)) &&
-            !MR_MUTANT("retention.forget_tail"))
-            visit.due_ms = std::min(visit.due_ms, marks.back().time_ms + stream::spacing_of(policy));
-    }
+    visit.kept_for = std::move(chosen.kept_for);
+    visit.obstacle = finder.obstacle();
     if (visit.obstacle) visit.due_ms = std::min(visit.due_ms, end.time_ms + kRetryObstacleMs);
     if (!chosen.cut) co_return visit;
     records::StreamCutRecord cut;
@@ -256,6 +298,34 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
     }
     MR_CO_TRY_VOID(co_await begin_truncation(name, stream, std::move(cut), subscribers->version));
     visit.due_ms = kNow;
+    co_return visit;
+}
+
+Task<Result<Keeper::Visit>> Keeper::keep_partitions(const Choice& whole, PartitionCuts& partitions, Cuts cuts,
+                                                    std::vector<Choice::Release> releases,
+                                                    metadata::Version subscribers, Visit visit) {
+    StreamRecord now = whole.stream->record;
+    // A running scale may have segments that the record does not list yet.
+    if (now.state() != StreamRecord::ACTIVE || now.intent_case() != StreamRecord::INTENT_NOT_SET)
+        co_return Visit{.nonce = visit.nonce};
+    const std::int64_t now_ms = whole.end.time_ms;
+    std::vector<CutMark> marks = marks_of(age_clock_, cuts);
+    TopicChoice choice{whole,
+                       segments_,
+                       runtime_.clock,
+                       partitions,
+                       {std::move(cuts), std::move(marks), age_clock_.wall_ms_at_age(age_of(whole.policy))}};
+    MR_CO_TRY(TopicChoice::Outcome chosen, co_await choice.run(std::move(releases)));
+    visit.kept_for = std::move(chosen.kept_for);
+    visit.obstacle = chosen.obstacle ? chosen.obstacle : whole.finder.obstacle();
+    if (chosen.ages_unseen) visit.due_ms = std::min(visit.due_ms, now_ms + stream::spacing_of(whole.policy));
+    MR_CO_TRY_VOID(co_await partitions.plan(now));
+    // No load report shows the end of a transaction.
+    const auto is_open = [](const PartitionCuts::Partition& one) { return one.stable < one.end; };
+    if (now.has_truncate() || visit.obstacle || std::ranges::any_of(partitions.partitions(), is_open))
+        visit.due_ms = kNow;
+    if (now.has_truncate())
+        MR_CO_TRY_VOID(co_await store_truncation(whole.name, *whole.stream, std::move(now), subscribers));
     co_return visit;
 }
 
@@ -283,9 +353,14 @@ Task<Result<void>> Keeper::begin_truncation(StreamName name, store::SharedStream
 
     StreamRecord now = record;
     store::begin_truncation(now, std::move(cut));
+    co_return co_await store_truncation(std::move(name), std::move(*stream), std::move(now), subscribers);
+}
+
+Task<Result<void>> Keeper::store_truncation(StreamName name, store::StoredStream was, StreamRecord now,
+                                            metadata::Version subscribers) {
     now.mutable_truncate()->set_by_policy(true);
     const Result<void> updated =
-        co_await store_.begin_for_subscribers(name, std::move(*stream), std::move(now), subscribers);
+        co_await store_.begin_for_subscribers(name, std::move(was), std::move(now), subscribers);
     if (!updated) {
         if (meant_another(updated.error())) co_return ok();
         co_return updated;

@@ -17,6 +17,7 @@
 #include "controller/retention/age_clock.h"
 #include "controller/retention/choice.h"
 #include "controller/retention/retention_metrics.h"
+#include "controller/retention/topic_choice.h"
 #include "controller/segments/segments.h"
 #include "controller/store/cuts.h"
 #include "controller/stream/retention_rules.h"
@@ -54,6 +55,13 @@ private:
 
     Task<Result<Visit>> keep_listed(StreamName name, store::StoredRetention set, store::SharedStream stream,
                                     SharedSubscribers subscribers);
+    // Ends the visit of a topic whose partitions are cut at offsets. `visit` is due when the recorded cuts are.
+    Task<Result<Visit>> keep_partitions(const Choice& whole, PartitionCuts& partitions, Cuts cuts,
+                                        std::vector<Choice::Release> releases, metadata::Version subscribers,
+                                        Visit visit);
+    // Stores the intent that `now` has, unless the stream or the subscribers have changed.
+    Task<Result<void>> store_truncation(StreamName name, store::StoredStream was, records::StreamRecord now,
+                                        metadata::Version subscribers);
     // Starts the truncation, unless the bounds or the subscribers have changed since `seen` was read.
     Task<Result<void>> begin_truncation(StreamName name, store::SharedStream seen, records::StreamCutRecord cut,
                                         metadata::Version subscribers);

@@ -17,6 +17,7 @@
 #include "common/runtime/task.h"
 #include "common/wire/creation_ticket.h"
 #include "common/wire/messages.h"
+#include "common/wire/partition_query.h"
 
 namespace millrace::controller::segments {
 
@@ -55,6 +56,11 @@ public:
 
     // Changes the settings of the segment's partition, unless it has newer ones.
     virtual Task<Result<void>> update_partition(std::string segment, PartitionSettings, Deadline) {
+        co_return Error{ErrorCode::kUnsupported, "the store of segment " + segment + " has no topics"};
+    }
+
+    // REQUIRES: feature::kOffsetCuts.
+    virtual Task<Result<std::int64_t>> query_partition(std::string segment, wire::PartitionQuery, Deadline) {
         co_return Error{ErrorCode::kUnsupported, "the store of segment " + segment + " has no topics"};
     }
 

@@ -113,6 +113,14 @@ Task<Result<void>> WireSegments::update_partition(std::string segment, Partition
     co_return refusal("changing the settings of segment " + segment, reply);
 }
 
+Task<Result<std::int64_t>> WireSegments::query_partition(std::string segment, wire::PartitionQuery query,
+                                                         Deadline deadline) {
+    wire::QueryPartition request{0, segment, "", query};
+    MR_CO_TRY(const wire::Message reply, co_await exchange(encoder_of(request), deadline));
+    if (const auto* const found = std::get_if<wire::SegmentAttribute>(&reply)) co_return found->value;
+    co_return refusal("cutting the partition of segment " + segment, reply);
+}
+
 Task<Result<std::int64_t>> WireSegments::length(std::string segment, Deadline deadline) {
     MR_CO_TRY(const wire::StreamSegmentInfo found, co_await info(*this, std::move(segment), deadline));
     co_return found.write_offset;

@@ -42,6 +42,8 @@ public:
     Task<Result<void>> truncate(std::string segment, std::int64_t offset, Deadline deadline) override;
     Task<Result<void>> remove(std::string segment, Deadline deadline) override;
     Task<Result<void>> update_partition(std::string segment, PartitionSettings settings, Deadline deadline) override;
+    Task<Result<std::int64_t>> query_partition(std::string segment, wire::PartitionQuery query,
+                                               Deadline deadline) override;
     Task<Result<std::int64_t>> length(std::string segment, Deadline deadline) override;
     Task<Result<wire::Message>> ask(std::string segment, wire::Message request, Deadline deadline) override;
 

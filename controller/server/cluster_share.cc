@@ -16,6 +16,14 @@ constexpr std::chrono::seconds kLeaderTimeout{2};
 
 }  // namespace
 
+Task<Result<std::string>> answer_safe_time(const retention::AgeClock& clock, std::string request) {
+    records::SafeTime safe;
+    if (!safe.ParseFromString(request)) co_return Error{ErrorCode::kInvalidArgument, "the request is not a SafeTime"};
+    safe.set_time_ms(clock.safe_wall_ms(safe.time_ms()));
+    safe.set_now_ms(clock.wall_ms());
+    co_return safe.SerializeAsString();
+}
+
 Task<Result<std::string>> answer_with(const retention::AgeClock& clock) {
     std::optional<records::AgeClockRecord> sample = clock.sample();
     if (!sample) co_return Error{ErrorCode::kUnavailable, "this controller does not keep the age clock yet"};

@@ -19,6 +19,8 @@ namespace millrace::controller {
 inline constexpr std::string_view kAgeClockMethod = "/millrace.Cluster/getAgeClock";
 // Returns the clock's value as a reply. Errors: kUnavailable if this controller does not keep the clock.
 Task<Result<std::string>> answer_with(const retention::AgeClock& clock);
+// Any controller serves this. The request and the reply are a SafeTime.
+Task<Result<std::string>> answer_safe_time(const retention::AgeClock& clock, std::string request);
 
 class ClusterShare final : public workflow::Share {
 public:

@@ -9,12 +9,14 @@
 #include <set>
 
 #include "common/model/copy.h"
+#include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
 #include "controller/store/cuts.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
+#include "controller/store/topics.h"
 #include "proto/records/copy_calls.pb.h"
 
 namespace millrace::controller::service {
@@ -153,6 +155,20 @@ Result<bool> decide_for_copy(const StreamName& name, const store::StoredStream& 
     return now.config().SerializeAsString() != was.record.config().SerializeAsString();
 }
 
+Task<Result<void>> note_copied_ends(segments::Segments& stores, StreamName name, StreamRecord& record,
+                                    Deadline deadline) {
+    const std::vector<SegmentId> ids = store::segment_for_each_partition(record);
+    const auto note = [&](std::size_t index) -> Task<Result<void>> {
+        MR_CO_TRY(const std::int64_t end,
+                  co_await stores.query_partition(segment_name(name, ids[index]), {wire::PartitionQuery::Kind::kEnd},
+                                                  deadline));
+        record.mutable_topic()->mutable_partitions(static_cast<int>(index))->set_copied_end(end);
+        co_return ok();
+    };
+    const Executor executor = co_await this_executor();
+    co_return co_await for_each_at_once(executor, ids.size(), note);
+}
+
 records::CopySegment& add_copy_segment(const records::SegmentRecord& segment, CopySegments& to) {
     records::CopySegment& added = *to.Add();
     added.set_id(store::to_segment(segment).id.value);
@@ -253,6 +269,8 @@ Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
             now.mutable_copy()->Clear();
         } else if (changes) {
             MR_CO_TRY(changes, decide_for_copy(name, stream, request, now_ms(), now));
+            if (now.has_topic() && request.ages_by_timestamps() && store_.allows(feature::kOffsetCuts))
+                MR_CO_TRY_VOID(co_await note_copied_ends(segments_, name, now, deadline));
         }
         if (!changes) co_return co_await copy_reply(store_, name, std::move(stream));
         if (busy(now)) {

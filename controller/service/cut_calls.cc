@@ -7,8 +7,10 @@
 #include "common/rpc/rpc.h"
 #include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
+#include "controller/retention/user_cut.h"
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
+#include "controller/service/topic_requests.h"
 #include "controller/store/cuts.h"
 #include "controller/store/records.h"
 #include "controller/store/topics.h"
@@ -24,6 +26,18 @@ Result<stream::Cut> newest_cut(const StreamRecord& record) {
     const stream::Epoch newest = next_is_announced ? store::epoch_of_scale(record) : store::to_epoch(record.current());
     MR_TRY_VOID(stream::check_tiles(newest.segments));
     return stream::Cut::before(newest);
+}
+
+records::StreamCutRecord cut_of_request(const records::TopicRequest::Cut& given) {
+    std::map<std::int64_t, std::int64_t> positions;
+    for (int i = 0; i < given.segments_size() && given.segments_size() == given.positions_size(); ++i)
+        positions[given.segments(i)] = given.positions(i);
+    records::StreamCutRecord cut;
+    for (const auto& [segment, position] : positions) {
+        cut.add_segments(segment);
+        cut.add_offsets(position);
+    }
+    return cut;
 }
 
 }  // namespace
@@ -48,20 +62,56 @@ Task<Result<bool>> Service::has_bytes_before(StreamName name, stream::Cut cut, D
     co_return !*lacking;
 }
 
+Task<Result<records::Topic>> Service::describe_cut(StreamName name, store::StoredStream stream,
+                                                   records::TopicRequest::Cut given) {
+    records::Topic reply = to_topic(stream.record);
+    // truncateStream explains why it refuses a sealed topic or an invalid cut.
+    if (!store_.allows(feature::kOffsetCuts) || reply.sealed()) co_return reply;
+    MR_CO_TRY_VOID(store::check_truncatable(stream.record));
+    if (busy(stream.record)) {
+        MR_CO_TRY_VOID(co_await engine_.settled(name, workflow_deadline()));
+        MR_CO_TRY(stream, co_await store_.load(name));
+        if (!stream.record.has_topic()) co_return reply;
+        reply = to_topic(stream.record);
+    }
+    const auto shared = std::make_shared<const store::StoredStream>(std::move(stream));
+    retention::PartitionCuts topic{store_, segments_, runtime_.clock, name, shared};
+    MR_CO_TRY_VOID(co_await topic.load());
+    const Result<stream::Cut> cut = co_await store::find_cut(store_, name, shared, cut_of_request(given));
+    if (!cut && !cut.error().is(ErrorCode::kInvalidArgument)) co_return cut.error();
+    if (!cut || !cut->at_or_after(topic.head())) co_return reply;
+    MR_CO_TRY(const auto found, co_await retention::UserCut::find(topic, *cut, std::move(given)));
+    MR_CO_TRY(const std::vector<std::int64_t> excess, co_await found.excess(topic, *cut));
+    for (int index = 0; const std::int64_t offsets : excess) reply.mutable_partitions(index++)->set_excess(offsets);
+    reply.set_takes_cuts(true);
+    co_return reply;
+}
+
 Task<Result<pb::UpdateStreamStatus>> Service::truncate_stream(pb::StreamCut request) {
+    const Result<StreamName> name = to_name(request.streaminfo());
+    if (!name) {
+        pb::UpdateStreamStatus reply;
+        reply.set_status(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
+        co_return reply;
+    }
+    const records::StreamCutRecord wanted = to_cut(request.cut());
+    records::TopicRequest::Cut given;
+    *given.mutable_segments() = wanted.segments();
+    *given.mutable_positions() = wanted.offsets();
+    co_return co_await truncate_at(*name, std::move(given));
+}
+
+Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, records::TopicRequest::Cut given) {
     pb::UpdateStreamStatus reply;
     const auto answer = [&reply](pb::UpdateStreamStatus::Status status) {
         reply.set_status(status);
         return reply;
     };
-    const Result<StreamName> checked = to_name(request.streaminfo());
-    if (!checked) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
-    const StreamName name = *checked;
     const auto refused = [&](const std::string& why) {
         MR_LOG_INFO("truncation refused", {"stream", name.to_string()}, {"reason", why});
         return answer(pb::UpdateStreamStatus::FAILURE);
     };
-    const records::StreamCutRecord wanted = to_cut(request.cut());
+    const records::StreamCutRecord wanted = cut_of_request(given);
 
     const Deadline deadline = workflow_deadline();
     std::optional<Error> last;
@@ -84,7 +134,9 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_stream(pb::StreamCut requ
             MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
             continue;
         }
-        if (wanted.segments_size() > 0 && same) co_return answer(pb::UpdateStreamStatus::SUCCESS);
+        // A topic may have records without positions behind its head.
+        const bool by_offsets = record.has_topic() && store_.allows(feature::kOffsetCuts);
+        if (wanted.segments_size() > 0 && same && !by_offsets) co_return answer(pb::UpdateStreamStatus::SUCCESS);
 
         const auto shared = std::make_shared<const store::StoredStream>(*stream);
         MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, record.head()));
@@ -100,10 +152,21 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_stream(pb::StreamCut requ
         if (!has_bytes) co_return refused("a segment ends before the cut");
 
         StreamRecord now = record;
-        store::begin_truncation(now, wanted);
+        retention::UserCut in_topic;
+        // No record is that old, although the position of such a time lies behind the cleaned ones.
+        const bool precedes_all = given.time_ms() > 0 && given.time_ms() <= record.created_ms();
+        if (by_offsets) {
+            retention::PartitionCuts topic{store_, segments_, runtime_.clock, name, shared};
+            MR_CO_TRY_VOID(co_await topic.load());
+            MR_CO_TRY(in_topic, co_await retention::UserCut::find(topic, *cut, given));
+            MR_CO_TRY_VOID(co_await in_topic.plan(topic, *cut, now));
+        } else {
+            store::begin_truncation(now, wanted);
+        }
         MR_CO_TRY(const bool done, co_await carry_out(name, std::move(*stream), std::move(now), deadline, last));
         if (!done) continue;
         MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
+        if (!precedes_all) MR_CO_TRY_VOID(in_topic.check_complete());
         co_return answer(pb::UpdateStreamStatus::SUCCESS);
     }
     co_return gave_up(name, last);

@@ -10,6 +10,7 @@
 #include "common/model/copy.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
+#include "controller/retention/partition_cuts.h"
 #include "controller/segments/requests.h"
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
@@ -187,34 +188,41 @@ Task<Result<StreamRecord>> Service::plan_truncation(StreamName name, store::Stor
     }
 
     const auto shared = std::make_shared<const store::StoredStream>(stream);
-    MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, stream.record.head()));
-    MR_CO_TRY(const std::vector<stream::Segment> kept, co_await store::kept_segments(store_, name, shared, head));
+    retention::PartitionCuts cuts{store_, segments_, runtime_.clock, name, shared};
+    MR_CO_TRY_VOID(co_await cuts.load());
+    std::vector<std::int64_t> starts(cuts.partitions().size(), -1);
+    for (const records::TopicRequest::Start& one : request.starts()) {
+        if (one.partition() < 0 || one.partition() >= topic.partitions_size() ||
+            one.offset() < topic.partitions(one.partition()).first_offset())
+            co_return no_such_position(topic, one.offset(), one.partition());
+        std::int64_t& start = starts[static_cast<std::size_t>(one.partition())];
+        start = std::max(start, one.offset());
+    }
+    const auto take = [&](std::size_t at) -> Task<Result<void>> {
+        if (starts[at] < 0 || !store_.allows(feature::kOffsetCuts)) co_return ok();
+        MR_CO_TRY_VOID(co_await cuts.measure(at));
+        if (starts[at] > cuts.partitions()[at].end)
+            co_return no_such_position(topic, starts[at], static_cast<std::int32_t>(at));
+        co_return co_await cuts.take(at, {starts[at]});
+    };
+    MR_CO_TRY_VOID(co_await cuts.for_each(take));
     const store::PartitionIndex index{topic};
-    constexpr std::int64_t kAtItsEnd = INT64_MAX;
     const auto deletable = [&](const stream::Segment& segment) -> stream::Deletable {
         if (const auto named = wanted.find(segment.id); named != wanted.end()) return {named->second};
         const auto limit = older_than.find(index.of(segment));
         if (limit == older_than.end()) return {};
         const bool by_id = index.is_in_prelude(segment) || MR_MUTANT("topic.truncates_unnamed_siblings");
         const bool is_older = by_id ? segment.id < limit->second : segment.id.epoch() < limit->second.epoch();
-        return is_older ? stream::Deletable{kAtItsEnd, true} : stream::Deletable{};
+        return is_older ? stream::Deletable{retention::Query::kAll, true} : stream::Deletable{};
     };
-    records::StreamCutRecord moved;
-    for (stream::CutEntry entry : stream::advance_head(head, kept, store::to_epoch(now.current()), deletable)) {
-        if (entry.offset == kAtItsEnd) {
-            MR_CO_TRY(entry.offset, co_await segments_.length(segment_name(name, entry.segment.id), deadline));
-        }
-        moved.add_segments(entry.segment.id.value);
-        moved.add_offsets(entry.offset);
-    }
-    MR_CO_TRY(const stream::Cut cut, co_await store::find_cut(store_, name, shared, moved));
-    if (head.at_or_after(cut) && !store::changes_topic(stream.record, now)) co_return now;
+    MR_CO_TRY_VOID(co_await cuts.plan(now, deletable, store::changes_topic(stream.record, now)));
+    if (!now.has_truncate()) co_return now;
+    MR_CO_TRY(const stream::Cut cut, co_await store::find_cut(store_, name, shared, now.head()));
     MR_CO_TRY(const bool has_bytes, co_await has_bytes_before(name, cut, deadline));
     if (!has_bytes) {
         co_return Error{ErrorCode::kInvalidArgument,
                         "a partition of topic '" + topic.name() + "' ends before the given position"};
     }
-    store::begin_truncation(now, std::move(moved));
     co_return now;
 }
 
@@ -229,6 +237,14 @@ Task<Result<records::Topic>> Service::truncate_topic(records::TopicRequest reque
         if (busy(stream.record)) {
             MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
             continue;
+        }
+        if (request.has_cut()) {
+            MR_CO_TRY(const pb::UpdateStreamStatus done, co_await truncate_at(name, request.cut()));
+            if (done.status() == pb::UpdateStreamStatus::SUCCESS) co_return to_topic(stream.record);
+            co_return Error{
+                ErrorCode::kFailedPrecondition,
+                "topic '" + request.topic() +
+                    "' cannot be truncated there: the position is invalid, or the topic has just changed. Try again"};
         }
         MR_CO_TRY(StreamRecord now, co_await plan_truncation(name, stream, request, deadline));
         const records::Topic topic = to_topic(now);

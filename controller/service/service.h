@@ -24,6 +24,7 @@ class PreludeSegments;
 class ProducerIds;
 class Topic;
 class TopicRequest;
+class TopicRequest_Cut;
 class Topics;
 class TopicsRequest;
 class TopicsVersion;
@@ -117,6 +118,9 @@ private:
     // These two return the record with the intent. A truncation that would change nothing has none.
     Task<Result<records::StreamRecord>> plan_partitions(StreamName name, store::StoredStream stream,
                                                         const records::TopicRequest& request, Deadline deadline);
+    Task<Result<pb::UpdateStreamStatus>> truncate_at(StreamName name, records::TopicRequest_Cut given);
+    Task<Result<records::Topic>> describe_cut(StreamName name, store::StoredStream stream,
+                                              records::TopicRequest_Cut given);
     Task<Result<records::StreamRecord>> plan_truncation(StreamName name, store::StoredStream stream,
                                                         const records::TopicRequest& request, Deadline deadline);
     records::StreamRecord new_stream(records::ConfigRecord config);

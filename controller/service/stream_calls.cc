@@ -113,6 +113,9 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         StreamRecord now = record;
         if (record.has_topic()) MR_CO_TRY_VOID(store::change_config(now, config));
         *now.mutable_config() = config;
+        if (record.has_topic() && store_.allows(feature::kOffsetCuts) &&
+            store::retention_policy(config) != store::retention_policy(record.config()))
+            store::renew_limit(*now.mutable_topic(), "retention.ms");
         const bool fits = store::fits_config(now);
         if (same && fits) co_return answer(pb::UpdateStreamStatus::SUCCESS);
         const bool has_room = stream->current_epoch() < stream->last_epoch &&

@@ -147,6 +147,9 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     topic.set_name(request.topic());
     topic.set_request(request.request());
     if (!request.copy_of().empty()) MR_CO_TRY_VOID(store::mark_as_copy(record, request.copy_of()));
+    if (store_.allows(feature::kOffsetCuts)) {
+        for (const std::string_view limit : {"retention.ms", "retention.bytes"}) store::renew_limit(topic, limit);
+    }
     MR_CO_TRY_VOID(configure_topic(record, request));
     if (!request.validate_only()) topic.set_id(std::max<std::uint64_t>(record.nonce(), 1));
 
@@ -207,6 +210,7 @@ Task<Result<records::Topic>> Service::describe_topic(TopicRequest request) {
     MR_CO_TRY(const StreamName name, stream_in(request));
     MR_CO_TRY(const store::StoredStream stream, co_await load_topic(name, request));
     records::Topic topic = to_topic(stream.record);
+    if (request.has_cut()) co_return co_await describe_cut(name, stream, request.cut());
     if (!request.with_offsets()) co_return topic;
 
     const Deadline deadline = Deadline::after(runtime_.clock, kOffsetsTime);
@@ -216,13 +220,7 @@ Task<Result<records::Topic>> Service::describe_topic(TopicRequest request) {
         co_return value ? std::max<std::int64_t>(*value, -1) : -1;
     };
     topic.set_scale_waits(stream.record.scale().waits());
-    // Any segment of a partition knows its offsets, and the first one may be gone.
-    std::vector<SegmentId> asked(static_cast<std::size_t>(topic.partitions_size()));
-    const store::PartitionIndex partitions{stream.record.topic()};
-    for (const auto& segments :
-         {store::to_segments(stream.record.current().segments()), store::unlisted_segments(stream.record)}) {
-        for (const stream::Segment& one : segments) asked[static_cast<std::size_t>(partitions.of(one))] = one.id;
-    }
+    const std::vector<SegmentId> asked = store::segment_for_each_partition(stream.record);
     const auto ask = [&](std::size_t index) -> Task<Result<void>> {
         records::Topic::Partition& partition = *topic.mutable_partitions(static_cast<int>(index));
         const std::string segment = segment_name(name, asked[index]);
@@ -277,6 +275,9 @@ Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
         if (stream.record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream.record);
         StreamRecord now = stream.record;
         MR_CO_TRY_VOID(apply_changes(now, request));
+        for (const TopicRequest::Change& change : request.settings()) {
+            if (store_.allows(feature::kOffsetCuts)) store::renew_limit(*now.mutable_topic(), change.name());
+        }
         const records::Topic changed = to_topic(now);
         if (request.validate_only()) co_return changed;
         if (busy(stream.record)) {

@@ -218,6 +218,39 @@ TEST_F(Topics, ApplyBothRetentionSettings) {
     EXPECT_EQ(segment(name_, id).start, 10'010);
 }
 
+TEST_F(Topics, KeepWhatEitherRuleKeepsUntilTheLimitIsSetAgain) {
+    const records::Topic topic = make(2);
+    const std::int64_t quiet = topic.partitions(0).first_segment();
+    const std::int64_t busy = topic.partitions(1).first_segment();
+    cluster_.update(config(name_, 2, pb::RetentionPolicy::SIZE, 2000));
+    write(name_, quiet, 100);
+    round();
+    for (int step = 0; step < 50; ++step) {
+        write(name_, busy, 100);
+        round();
+    }
+    change({{"segment.ms", "5"}});
+    round();
+    EXPECT_EQ(segment(name_, busy).start, 3000);
+    change({{"retention.bytes", "1000"}});
+    round();
+    EXPECT_EQ(segment(name_, busy).start, 4000);
+    EXPECT_EQ(segment(name_, quiet).start, 0);
+}
+
+TEST_F(Topics, AgeByElapsedTimeWhateverTheWallClockShows) {
+    const std::int64_t id = make(1, {{"retention.ms", "3600000"}}).partitions(0).first_segment();
+    write(name_, id, 100);
+    round();
+    cluster_.node().jump_wall_clock(48h);
+    cluster_.world().run_for(59min);
+    round();
+    EXPECT_EQ(segment(name_, id).start, 0);
+    cluster_.world().run_for(2min);
+    round();
+    EXPECT_EQ(segment(name_, id).start, 100);
+}
+
 TEST_F(Topics, KeepAllRecordsIfTheyOnlyCompact) {
     const auto start_after_a_day = [this] {
         const std::int64_t id =

@@ -8,6 +8,7 @@
 
 #include "common/model/container_count.h"
 #include "common/runtime/mutant.h"
+#include "controller/store/partitions.h"
 #include "controller/store/records.h"
 #include "controller/store/stream_store.h"
 #include "controller/store/values.h"
@@ -130,6 +131,7 @@ Result<void> check_sound_topic(const StreamRecord& record) {
             return malformed;
         }
     }
+    if (record.truncate().starts_size() > record.topic().partitions_size()) return malformed;
     if (!record.has_topic()) return ok();
     MR_TRY_VOID(check_partitions(record.topic(), to_segments(record.current().segments())));
     return record.config().min_segments() >= record.topic().partitions_size() ? ok() : malformed;
@@ -144,10 +146,20 @@ bool changes_topic(const StreamRecord& was, const StreamRecord& now) {
     const auto seen = [](const StreamRecord& record) {
         std::vector<std::int64_t> preludes;
         for (const auto& one : record.topic().partitions()) preludes.push_back(one.prelude_bytes());
-        return std::tuple{is_visible_topic(record), record.state() == StreamRecord::SEALED,
-                          record.topic().settings_version(), std::move(preludes)};
+        return std::tuple{is_visible_topic(record),          record.state() == StreamRecord::SEALED,
+                          record.topic().settings_version(), record.topic().ages_by_offset(),
+                          record.topic().sizes_by_offset(),  std::move(preludes)};
     };
     return (is_visible_topic(was) || is_visible_topic(now)) && seen(was) != seen(now);
+}
+
+std::vector<SegmentId> segment_for_each_partition(const StreamRecord& record) {
+    std::vector<SegmentId> ids(static_cast<std::size_t>(record.topic().partitions_size()));
+    const PartitionIndex partitions{record.topic()};
+    for (const auto& segments : {to_segments(record.current().segments()), unlisted_segments(record)}) {
+        for (const stream::Segment& one : segments) ids[static_cast<std::size_t>(partitions.of(one))] = one.id;
+    }
+    return ids;
 }
 
 TopicSettings settings_of(const records::TopicRecord& topic) {
@@ -183,8 +195,15 @@ Result<void> change_config(StreamRecord& record, records::ConfigRecord config) {
     return ok();
 }
 
+void renew_limit(records::TopicRecord& topic, std::string_view setting) {
+    if (setting == "retention.ms") topic.set_ages_by_offset(true);
+    if (setting == "retention.bytes") topic.set_sizes_by_offset(true);
+}
+
 void follow_policy(records::TopicRecord& topic, const std::optional<RetentionPolicy>& policy, std::int64_t partitions) {
     TopicSettings settings = settings_of(topic);
+    // A stream's policy promises its bytes to the whole stream, however they are spread.
+    topic.clear_sizes_by_offset();
     settings.erase("retention.bytes");
     settings.erase("retention.ms");
     if (policy) {

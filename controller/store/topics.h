@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <optional>
 #include <string_view>
+#include <vector>
 
 #include "common/model/topic_settings.h"
 #include "controller/stream/epoch.h"
@@ -33,6 +34,9 @@ bool is_visible_topic(const records::StreamRecord& record);
 // Whether a node that has cached the topic of `was` must read it again.
 bool changes_topic(const records::StreamRecord& was, const records::StreamRecord& now);
 
+// One current segment of each partition. It answers for the partition, whose first segment may be gone.
+std::vector<SegmentId> segment_for_each_partition(const records::StreamRecord& record);
+
 TopicSettings settings_of(const records::TopicRecord& topic);
 PartitionSettings partition_settings(const records::TopicRecord& topic);
 
@@ -41,6 +45,9 @@ void change_settings(records::StreamRecord& record, const TopicSettings& setting
 // Replaces the configuration, and the settings for retention if its policy is another. kInvalidArgument: the
 // configuration does not suit this topic.
 Result<void> change_config(records::StreamRecord& record, records::ConfigRecord config);
+// Notes that a user has set this setting, so that a limit no longer waits for the stream's rule.
+// REQUIRES: feature::kOffsetCuts.
+void renew_limit(records::TopicRecord& topic, std::string_view setting);
 // Sets retention.ms or retention.bytes to what the policy means, and removes the other.
 void follow_policy(records::TopicRecord& topic, const std::optional<stream::RetentionPolicy>& policy,
                    std::int64_t partitions);

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of Steps that makes a stream a topic, or gives a topic more partitions.
+// The part of Steps that makes a stream a topic, gives a topic more partitions, or cuts them.
 #include <algorithm>
 #include <chrono>
+#include <map>
 #include <memory>
 
 #include "common/runtime/at_once.h"
@@ -12,6 +13,7 @@
 #include "controller/store/partitions.h"
 #include "controller/store/prelude.h"
 #include "controller/store/records.h"
+#include "controller/store/topics.h"
 #include "controller/workflow/steps.h"
 
 namespace millrace::controller::workflow {
@@ -85,6 +87,23 @@ Task<Result<void>> Steps::show_partitions(StreamName name, store::StoredStream w
     std::vector<records::PreludePageRecord> pages = store::number_prelude(*now.mutable_topic(), old);
     if (pages.empty()) co_return ok();
     co_return co_await store_.write_prelude(std::move(name), std::move(was), std::move(pages));
+}
+
+Task<Result<void>> Steps::cut_partitions(StreamName name, const records::StreamRecord& record) {
+    const records::TruncateIntent& intent = record.truncate();
+    const std::vector<SegmentId> current = store::segment_for_each_partition(record);
+    std::vector<SegmentId> ids;
+    std::map<std::string, std::int64_t> offsets;
+    for (int i = 0; i < intent.starts_size(); ++i) {
+        if (intent.starts(i) > 0)
+            offsets[segment_name(name, ids.emplace_back(current[static_cast<std::size_t>(i)]))] = intent.starts(i);
+    }
+    const SegmentCall cut = [&](std::string segment, Deadline deadline) -> Task<Result<void>> {
+        const wire::PartitionQuery query{wire::PartitionQuery::Kind::kCut, offsets.at(segment)};
+        MR_CO_TRY_VOID(co_await segments_.query_partition(segment, query, deadline));
+        co_return ok();
+    };
+    co_return co_await call_all(name, std::move(ids), cut);
 }
 
 }  // namespace millrace::controller::workflow

@@ -202,6 +202,8 @@ Task<Result<Progress>> Steps::truncate(StreamName name, store::StoredStream stre
     MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, stream.record.head()));
     MR_CO_TRY(const stream::Cut before,
               co_await store::accepted_cut(store_, name, shared, stream.record.truncate().from()));
+    // A cut by position could raise a partition's start further, so the offsets come first.
+    if (stream.record.has_topic()) MR_CO_TRY_VOID(co_await cut_partitions(name, stream.record));
     MR_CO_TRY_VOID(co_await truncate_segments(name, head));
     MR_CO_TRY(const std::int32_t first, co_await store::epoch_reached(store_, name, shared, before));
     for (std::int32_t epoch = first; epoch <= head.last_epoch().number(); ++epoch) {

@@ -98,6 +98,7 @@ private:
     Task<Result<void>> update_partitions(StreamName name, const records::StreamRecord& record);
     Task<Result<void>> set_policies(StreamName name, std::vector<SegmentId> ids, records::ConfigRecord config);
     Task<Result<void>> seal_segments(StreamName name, std::vector<SegmentId> ids);
+    Task<Result<void>> cut_partitions(StreamName name, const records::StreamRecord& record);
     Task<Result<void>> truncate_segments(StreamName name, stream::Cut head);
     Task<Result<void>> delete_segments(StreamName name, std::vector<SegmentId> ids);
 

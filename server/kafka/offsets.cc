@@ -63,8 +63,8 @@ void fail_remaining(std::span<Target> targets, const Failure& failure) {
     }
 }
 
-// The controller truncates the stream first, so that it and the stream's readers know the new head. Only the store can
-// then cut the cleaned part of a compacted topic, which stream clients do not see.
+// The controller truncates the stream first, so that it and the stream's readers know the new head. Below
+// feature::kOffsetCuts it knows only positions, so the store must then cut the records that have none.
 Task<DeleteRecordsResponse::Topic> delete_records(Exchange& exchange, DeleteRecordsRequest::Topic asked,
                                                   Deadline deadline) {
     const Caller& caller = exchange.caller();
@@ -97,6 +97,11 @@ Task<DeleteRecordsResponse::Topic> delete_records(Exchange& exchange, DeleteReco
             target.failure =
                 co_await cut_prelude(exchange, target, asked.partitions[place].offset, positions[place], deadline);
         if (target.failure) continue;
+        if (asked.partitions[place].offset >= target.partition().first_offset) {
+            auto& start = *request.add_starts();
+            start.set_partition(target.index);
+            start.set_offset(asked.partitions[place].offset);
+        }
         for (const topics::Position::InSegment& cut : positions[place].segments) {
             auto& one = *request.add_positions();
             one.set_partition(target.index);

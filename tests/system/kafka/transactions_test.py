@@ -116,7 +116,7 @@ class StandaloneTest(TransactionCase):
         server.kill()
         self.done(run("admin", "verify", server.directory))
         server.start()
-        self.assertEqual(self.cli("read", "kafka/out"), b"first\nlast\n")
+        self.assertEqual(self.cli("read", "kafka/out"), b"last\n")
         self.assertEqual(kcat(self.brokers, "-C", "-t", "out", "-e", "-f", r"%o %s\n"), b"3 last\n")
 
     def test_an_operator_lists_and_aborts(self):
