@@ -15,7 +15,7 @@ millrace_library(cli
     commands/schema.cc commands/scope.cc
     commands/secrets_command.cc commands/servers.cc commands/settings_command.cc commands/stream.cc
     commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_policy.cc commands/stream_scale.cc
-    commands/stream_topic.cc
+    commands/stream_topic.cc commands/stream_truncate.cc
     commands/table.cc commands/top_command.cc commands/transaction.cc commands/user_command.cc
     commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc commands/write.cc completion.cc
     controller_call.cc flink/flink_rest.cc flink/follower.cc help_format.cc

@@ -14,6 +14,7 @@
 #include "cli/commands/stream_policy.h"
 #include "cli/commands/stream_scale.h"
 #include "cli/commands/stream_topic.h"
+#include "cli/commands/stream_truncate.h"
 #include "cli/controller_call.h"
 #include "cli/input/arguments.h"
 #include "cli/input/stream_place.h"
@@ -262,53 +263,12 @@ Result<StreamPlace> parse_truncation(const CommandLine& line, const std::string&
     return parse_place(line, "--at", text, stream);
 }
 
-// Returns nothing for another stream, and if the server does not tell.
-std::optional<StreamDescription> describe_compacted(StreamManager& streams, const StreamName& name) {
-    if (const auto topic = streams.topic_name(name); !topic || topic->empty()) return std::nullopt;
-    auto stream = streams.describe(name);
-    if (!stream || !stream->topic) return std::nullopt;
-    const auto policy = stream->topic->settings.find("cleanup.policy");
-    if (policy == stream->topic->settings.end() || policy->second.find("compact") == std::string::npos)
-        return std::nullopt;
-    return std::move(*stream);
-}
-
-// A partition's cleaned records lie before the start of its one segment, and go only if a truncation passes that start.
-// The start also stands for the head and for all earlier times, so a truncation exactly there gets only a notice.
-Result<void> check_cleaned_records(const CommandLine& line, const StreamDescription& before, const Position& position,
-                                   bool is_tail) {
-    std::vector<std::string> missed;
-    bool fails = false;
-    const std::vector<PartitionDescription>& partitions = before.topic->partitions;
-    for (std::size_t index = 0; index < partitions.size(); ++index) {
-        const PartitionDescription& partition = partitions[index];
-        const auto segment = std::ranges::lower_bound(before.segments, partition.range.low, {},
-                                                      [](const SegmentDescription& one) { return one.range.low; });
-        if (segment == before.segments.end() || partition.start_offset == partition.end_offset) continue;
-        const auto cut = position.offsets.find(segment->id);
-        if (cut == position.offsets.end() || cut->second <= 0 || cut->second > segment->start_offset) continue;
-        missed.push_back(std::to_string(index));
-        fails = fails || is_tail || cut->second < segment->start_offset;
-    }
-    if (missed.empty()) return ok();
-    std::string text = "the topic is compacted, and a truncation cannot reach the cleaned records in partition " +
-                       join(missed, ", ") +
-                       ". Remove them with Kafka's DeleteRecords; all else before the position is deleted";
-    if (fails) return Error{ErrorCode::kFailedPrecondition, std::move(text)};
-    remark(line, text);
-    return ok();
-}
-
 int truncate_stream(const CommandLine& line, const StreamArguments& arguments) {
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
         const auto place = parse_truncation(line, arguments.at, name);
         if (!place) return fail_usage(line, place.error());
-        const auto position = locate(*place, name, streams);
+        const auto position = truncate_at(line, name, streams, *place, arguments.topic.confirmed);
         if (!position) return fail(line, position.error());
-        const std::optional<StreamDescription> compacted = describe_compacted(streams, name);
-        Result<void> truncated = streams.truncate(name, *position);
-        if (truncated && compacted) truncated = check_cleaned_records(line, *compacted, *position, place->tail);
-        if (!truncated) return fail(line, truncated.error());
         const std::string head = position->to_string();
         const std::string text =
             line.json()
@@ -461,6 +421,8 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
                      "'millrace read --help' explains times")
         ->required()
         ->type_name("tail|TIME|POSITION|@FILE");
+    truncate->add_flag("--yes", arguments->topic.confirmed,
+                       "Do not ask if a topic's Kafka consumers would lose records behind the position");
 
     add("seal", "Seal a stream: it accepts no more events but stays readable",
         "Examples:\n  millrace stream seal logs/dpkg", seal_stream);

@@ -41,17 +41,17 @@ std::string conversion_notice(const StreamName& name, std::int32_t partitions, c
     return text;
 }
 
-Result<void> ask_to_convert() {
+}  // namespace
+
+Result<void> ask_to_confirm(const std::string& question) {
     if (!is_terminal(kStandardInput))
         return Error{ErrorCode::kFailedPrecondition, "nothing has changed. Add --yes to confirm"};
-    std::cerr << "Make it a topic? [y/N] " << std::flush;
+    std::cerr << question << " [y/N] " << std::flush;
     std::string answer;
     std::getline(std::cin, answer);
     if (answer == "y" || answer == "Y" || answer == "yes") return ok();
     return Error{ErrorCode::kFailedPrecondition, "nothing has changed"};
 }
-
-}  // namespace
 
 void add_topic_creation_options(CLI::App& command, TopicWords& words) {
     CLI::Option* const partitions =
@@ -127,7 +127,7 @@ Result<void> set_partitions(const CommandLine& line, const StreamName& name, Str
                "ones. Other readers may too, if a Kafka producer writes that key");
     } else {
         remark(line, conversion_notice(name, words.partitions, change));
-        if (!words.confirmed) MR_TRY_VOID(ask_to_convert());
+        if (!words.confirmed) MR_TRY_VOID(ask_to_confirm("Make it a topic?"));
     }
     MR_TRY_VOID(streams.set_partitions(name, words.partitions));
     return ok();

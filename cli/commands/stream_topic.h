@@ -18,6 +18,9 @@ struct TopicWords {
     bool confirmed = false;
 };
 
+// Asks on the terminal. kFailedPrecondition: the user declines, or there is no terminal.
+Result<void> ask_to_confirm(const std::string& question);
+
 // `words` outlives the parse. Creation gets --partitions and --set, and an update also --unset and --yes.
 void add_topic_creation_options(CLI::App& command, TopicWords& words);
 void add_topic_update_options(CLI::App& command, TopicWords& words);

@@ -35,10 +35,10 @@ Result<void> add_setting(records::TopicRequest& request, const std::string& name
     return ok();
 }
 
-Task<Result<records::Topic>> call_for_topic(ClientCore& client, std::string_view method, records::TopicRequest request,
-                                            CallTimeouts timeouts) {
+Task<Result<records::Topic>> call_for_topic(ControllerClient& controller, std::string_view method,
+                                            records::TopicRequest request, CallTimeouts timeouts) {
     const auto answer =
-        co_await client.controller.controllers().call(std::string{method}, request.SerializeAsString(), timeouts);
+        co_await controller.controllers().call(std::string{method}, request.SerializeAsString(), timeouts);
     if (answer) {
         records::Topic topic;
         if (topic.ParseFromString(answer->body)) co_return topic;
@@ -54,6 +54,20 @@ Task<Result<records::Topic>> call_for_topic(ClientCore& client, std::string_view
     co_return does_not_exist(Missing::Kind::kStream, request.scope() + "/" + request.topic());
 }
 
+Task<Result<records::Topic>> call_with_cut(ControllerClient& controller, std::string_view method,
+                                           TopicTruncation truncation) {
+    const StreamName& stream = truncation.position.stream;
+    MR_CO_TRY(records::TopicRequest request, topic_request(stream.scope, stream.stream));
+    records::TopicRequest::Cut& cut = *request.mutable_cut();
+    for (const auto& [segment, position] : truncation.position.offsets) {
+        cut.add_segments(segment.value);
+        cut.add_positions(position);
+    }
+    cut.set_is_tail(truncation.is_tail);
+    cut.set_time_ms(truncation.time_ms);
+    co_return co_await call_for_topic(controller, method, std::move(request), controller.for_workflow());
+}
+
 }  // namespace
 
 Task<Result<bool>> create_topic(ClientCore& client, std::string scope, std::string topic, TopicConfig config) {
@@ -65,7 +79,7 @@ Task<Result<bool>> create_topic(ClientCore& client, std::string scope, std::stri
     request.set_partitions(config.partitions);
     request.set_config(serialized_config(config.stream));
     request.set_request(client.runtime.random.next());
-    const auto created = co_await call_for_topic(client, proto::kCreateTopicMethod, std::move(request),
+    const auto created = co_await call_for_topic(client.controller, proto::kCreateTopicMethod, std::move(request),
                                                  client.controller.for_workflow());
     if (created || created.error().is(ErrorCode::kAlreadyExists)) co_return created.ok();
     co_return created.error();
@@ -78,7 +92,7 @@ Task<Result<TopicDescription>> describe_topic(ClientCore& client, StreamName str
     CallTimeouts timeouts = client.controller.normally();
     timeouts.reply = std::chrono::seconds{11};
     MR_CO_TRY(const records::Topic topic,
-              co_await call_for_topic(client, proto::kDescribeTopicMethod, std::move(request), timeouts));
+              co_await call_for_topic(client.controller, proto::kDescribeTopicMethod, std::move(request), timeouts));
     TopicDescription description{.name = topic.name(), .scale_waits = topic.scale_waits()};
     const auto known = [](std::int64_t offset) { return offset < 0 ? std::nullopt : std::optional{offset}; };
     for (const records::Topic::Partition& one : topic.partitions()) {
@@ -92,7 +106,7 @@ Task<Result<TopicDescription>> describe_topic(ClientCore& client, StreamName str
 Task<Result<void>> change_topic_settings(ClientCore& client, StreamName stream, TopicSettingChanges changes) {
     MR_CO_TRY(records::TopicRequest request, topic_request(stream.scope, stream.stream));
     for (const auto& [name, value] : changes) MR_CO_TRY_VOID(add_setting(request, name, value));
-    MR_CO_TRY_VOID(co_await call_for_topic(client, proto::kChangeTopicMethod, std::move(request),
+    MR_CO_TRY_VOID(co_await call_for_topic(client.controller, proto::kChangeTopicMethod, std::move(request),
                                            client.controller.for_workflow()));
     co_return ok();
 }
@@ -105,9 +119,25 @@ Task<Result<PartitionChange>> set_partitions(ClientCore& client, StreamName stre
     request.set_converts(converts);
     request.set_validate_only(only_plan);
     MR_CO_TRY(const records::Topic topic,
-              co_await call_for_topic(client, proto::kPartitionTopicMethod, std::move(request),
+              co_await call_for_topic(client.controller, proto::kPartitionTopicMethod, std::move(request),
                                       client.controller.for_workflow()));
     co_return PartitionChange{topic.partitions_before(), topic.containers_before(), topic.containers()};
+}
+
+Task<Result<std::vector<std::int64_t>>> excess_of(ControllerClient& controller, TopicTruncation truncation) {
+    std::vector<std::int64_t> excess;
+    MR_CO_TRY(const StreamKind kind, co_await controller.kind(truncation.position.stream));
+    if (kind.topic.empty()) co_return excess;
+    MR_CO_TRY(const records::Topic topic,
+              co_await call_with_cut(controller, proto::kDescribeTopicMethod, std::move(truncation)));
+    if (!topic.takes_cuts()) co_return excess;
+    for (const records::Topic::Partition& one : topic.partitions()) excess.push_back(one.excess());
+    co_return excess;
+}
+
+Task<Result<void>> truncate_topic(ControllerClient& controller, TopicTruncation truncation) {
+    MR_CO_TRY_VOID(co_await call_with_cut(controller, proto::kTruncateTopicMethod, std::move(truncation)));
+    co_return ok();
 }
 
 Task<Result<std::string>> schema_name_of(ControllerClient& controller, StreamName stream) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/streams/stream_admin.h"
+#include "client/streams/topic_calls.h"
 #include "common/telemetry/metrics.h"
 #include "controller/stream/epoch.h"
 #include "server/frontend/status_json.h"
@@ -171,7 +172,13 @@ Answer truncate_stream(Call& call) {
     Result<Position> head = Position::parse(at);
     if (at == "tail") head = co_await admin.tail(call.stream());
     if (!head) co_return head.error();
-    MR_CO_TRY_VOID(co_await admin.truncate(call.stream(), *head));
+    std::vector<std::int64_t> partitions;
+    if (at == "tail") {
+        MR_CO_TRY(partitions, co_await client::excess_of(call.client.controller, {*head, true}));
+    }
+    auto truncation = partitions.empty() ? admin.truncate(call.stream(), *head)
+                                         : client::truncate_topic(call.client.controller, {*head, true});
+    MR_CO_TRY_VOID(co_await std::move(truncation));
     co_return json_reply({{"head", head->to_string()}});
 }
 

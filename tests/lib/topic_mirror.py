@@ -116,8 +116,10 @@ def numbered(numbers, partitions=1):
 class TopicMirrorCase(KafkaCase):
     """The copies lie in the target's scope shop, which its Kafka port serves."""
 
+    source_options = ()
+
     def start_source(self):
-        self.source_server = self.kafka_server(*NO_DELAY, name="source")
+        self.source_server = self.kafka_server(*NO_DELAY, *self.source_options, name="source")
         self.source = Side(self.brokers)
 
     def start_target(self):

@@ -75,7 +75,11 @@ public:
         if (!is_complete || ends() != ends_before) co_return changing;
         const auto finish_one = [this](TopicCopy* topic) -> Task<Result<void>> {
             MR_CO_TRY_VOID(co_await target_.move_head(*topic));
-            MR_CO_TRY_VOID(co_await finish_copy(context_.target.controller, topic->stream, topic->id));
+            records::CopyRequest request;
+            request.set_id(topic->id);
+            request.set_change(records::CopyRequest::FINISH);
+            request.set_ages_by_timestamps(is_surely_kafka_);
+            MR_CO_TRY_VOID(co_await change_copy(context_.target.controller, topic->stream, std::move(request)));
             copies_.stop(*topic, Progress::State::kFinished, "");
             co_return ok();
         };
@@ -266,6 +270,9 @@ private:
     Task<Result<void>> adjust_topic(TopicCopy& topic, std::int32_t partitions, TopicSettings settings,
                                     MonotonicTime asked_at, SegmentsByTopic& finished) {
         const auto source_id = settings.extract(std::string{kafka::kTopicIdSetting});
+        // A Millrace keeps records whatever their timestamps are, and makes itself known only to our own client id.
+        is_surely_kafka_ =
+            !source_id && std::ranges::count(options_.settings, "client.id", &KafkaSettings::value_type::first) == 1;
         MR_CO_TRY(const auto shape, co_await target_.adjust(topic, partitions, settings));
         if (shape.is_finished && topic.id == 0) {
             topic.settings = std::move(settings);
@@ -280,6 +287,12 @@ private:
         if (source_id && source_id.mapped() == std::to_string(shape.id))
             co_return Error{ErrorCode::kInvalidArgument, "--from names the target itself. Give it the source"};
         if (topic.id == 0 || settings != topic.settings) topic.settings_since_ms = copies_.wall_ms();
+        if (topic.id == 0 && !source_id && to_partition_settings(settings, 0).deletes &&
+            number_of(settings, "retention.bytes") >= 0) {
+            context_.say("once " + topic.name + " is finished, each partition keeps its retention.bytes of " +
+                         std::string{value_of(settings, "retention.bytes")} +
+                         ". Kafka keeps up to segment.bytes more, so raise the limit if you rely on that");
+        }
         topic.id = shape.id;
         topic.settings = std::move(settings);
         topic.settings_asked_at = asked_at;
@@ -338,6 +351,7 @@ private:
     const TopicSourceOptions options_;
     const Librdkafka library_;
     TopicCopies topics_;
+    bool is_surely_kafka_ = false;
     PartitionCopies copies_;
     GroupCopies groups_;
     TargetTopics target_{context_.target, options_.scope};

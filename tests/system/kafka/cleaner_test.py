@@ -64,8 +64,9 @@ class ErasureTest(KafkaCase):
         self.produce("keyed", b"ann:old\nann:new\n")
         self.cli("storage", "erase")
         truncate = ("stream", "truncate", "kafka/keyed", "--at")
-        self.refused(run(*truncate, "tail", controller=self.controller), 1, "DeleteRecords")
-        self.assertIn("DeleteRecords", self.done(run(*truncate, "1h", controller=self.controller)).err)
+        self.cli("read", "kafka/keyed", "--save-position", self.path("position"))
+        self.refused(run(*truncate, "@" + self.path("position"), controller=self.controller), 1, "DeleteRecords")
+        self.cli(*truncate, "1h")
         self.assertEqual(self.consume("keyed"), b"1 ann new\n")
         self.produce("keyed", b"bob:in the tail\n")
         for _ in range(2):

@@ -19,6 +19,9 @@ SETTINGS_EVERY_S = 10
 
 @tiers.night
 class GapTest(TwoSides):
+    # Retention would move the source's start, and these gaps must come from its cleaner alone.
+    source_options = ("--retention-period-seconds", "24h")
+
     def leave_a_gap(self, topic="orders"):
         producer = self.source.producer(**{"transactional.id": "shop"})
         producer.init_transactions(PATIENCE_S)

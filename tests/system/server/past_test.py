@@ -118,8 +118,10 @@ class PastTest(SystemTest):
         self.lines("read", "s/t", "--group", "g")
         self.lines("group", "reset", "s/g", "--to", border)
         self.assertEqual(self.lines("read", "s/t", "--group", "g"), newer)
-        self.lines("stream", "truncate", "s/t", "--at", border)
-        self.assertEqual(self.lines("read", "s/t"), newer)
+        before = self.lines("read", "s/t")
+        said = self.done(run("stream", "truncate", "s/t", "--at", border, controller=self.running.controller)).err
+        # A server that has seen its clock jump a day forward cannot prove that any of these events is older.
+        self.assertEqual(self.lines("read", "s/t"), before if "to spare newer events" in said else newer)
 
     def test_new_writers_work_while_the_storage_is_away(self):
         past = self.retire_writers("old")

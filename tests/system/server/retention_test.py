@@ -4,6 +4,7 @@
 import json
 import os
 import unittest
+from datetime import UTC, datetime, timedelta
 
 from lib import tiers
 from lib.harness import SystemTest, bytes_below, run, wait_for
@@ -138,6 +139,32 @@ class RetentionTest(SystemTest):
         self.write("s/short", range(10, 20))
         wait_for(lambda: self.left("s/short") == 0, "the short one's to be too old")
         self.assertEqual(self.numbers("s/week"), list(range(10)), "they are younger than a week")
+
+    @tiers.second
+    @unittest.skipUnless(os.environ.get("SHIFTED_CLOCK"), "SHIFTED_CLOCK names no library that makes clocks wrong")
+    def test_a_truncation_by_time_spares_the_events_of_a_slow_clock(self):
+        def truncate():
+            before = (datetime.now(UTC) - timedelta(minutes=10)).isoformat()
+            said = self.cli("stream", "truncate", "s/t", "--at", before).err
+            self.assertEqual(self.numbers("s/t"), list(range(10)))
+            self.assertIn("behind", said)
+
+        with open(self.path("shift"), "w") as file:
+            file.write("-3600")
+        self.at.kill()
+        self.at.environment = {"LD_PRELOAD": os.environ["SHIFTED_CLOCK"], "WALL_SHIFT": self.path("shift")}
+        self.at.start()
+        self.cli("stream", "create", "s/t")
+        self.write("s/t", range(10))
+        truncate()
+        os.remove(self.path("shift"))
+        truncate()
+        wait_for(lambda: "jumped by_seconds=3600" in self.at.log_tail(), "the server to notice")
+        # This write to the metadata follows that of the jump.
+        self.cli("scope", "create", "later")
+        self.at.kill()
+        self.at.start()
+        truncate()
 
 
 if __name__ == "__main__":

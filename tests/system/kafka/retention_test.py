@@ -1,0 +1,378 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Retention and truncations of topics take the same records from Kafka's consumers and from stream clients."""
+
+import json
+import os
+import time
+import unittest
+import urllib.request
+from collections.abc import Iterable
+from datetime import UTC, datetime
+
+from confluent_kafka import OFFSET_BEGINNING, Producer, TopicPartition
+
+from lib import tiers
+from lib.erasure import files_with
+from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
+from lib.topic_mirror import Side, TopicMirrorCase, drain
+
+LIMIT = 200_000
+SIZED = {"retention.bytes": str(LIMIT)}
+HOUR_MS = 3_600_000
+EACH_SECOND = ("--retention-period-seconds", "1", "--containers", "3")
+
+
+def values(numbers: Iterable[int], size: int = 1000) -> list[bytes]:
+    return [(b"<%d>" % number).ljust(size, b".") for number in numbers]
+
+
+def send(producer: Producer, topic: str, records: list[bytes], partition: int = 0, timestamp: int = 0) -> None:
+    producer.list_topics(topic, PATIENCE_S)
+    for value in records:
+        producer.produce(topic, value, value[:8], partition, timestamp=timestamp)
+    assert producer.flush(PATIENCE_S) == 0
+
+
+def write(
+    side: Side,
+    topic: str,
+    records: list[bytes],
+    partition: int = 0,
+    timestamp: int = 0,
+    compression: str = "none",
+    batch: int = 10,
+) -> None:
+    settings = {"enable.idempotence": False, "batch.num.messages": batch, "compression.type": compression}
+    send(side.producer(**settings), topic, records, partition, timestamp)
+
+
+def begin(side: Side, name: str) -> Producer:
+    producer: Producer = side.producer(**{"transactional.id": name, "batch.num.messages": 10})
+    producer.list_topics(timeout=PATIENCE_S)
+    producer.init_transactions(PATIENCE_S)
+    producer.begin_transaction()
+    return producer
+
+
+def overlap(side: Side, topic: str) -> None:
+    """Four transactions take turns with 240 records, and commit."""
+    producers = [begin(side, f"{topic}-{number}") for number in range(4)]
+    for turn in range(24):
+        send(producers[turn % 4], topic, values(range(10 * turn, 10 * turn + 10)))
+    for producer in producers:
+        producer.commit_transaction(PATIENCE_S)
+
+
+def abort(side: Side, topic: str, records: list[bytes]) -> None:
+    producer = begin(side, topic)
+    send(producer, topic, records)
+    producer.abort_transaction(PATIENCE_S)
+
+
+def consumed(side: Side, topic: str, partition: int = 0) -> list[bytes]:
+    """Includes aborted records, as Java's default does."""
+    count = side.partitions(topic)
+    with side.consumer(**{"isolation.level": "read_uncommitted", "auto.offset.reset": "earliest"}) as consumer:
+        consumer.assign([TopicPartition(topic, index, OFFSET_BEGINNING) for index in range(count)])
+        return [one.value for one in drain(consumer, count)[partition]]
+
+
+def shrunk(side: Side, topic: str, most: int, partition: int = 0) -> list[bytes]:
+    wait_for(lambda: len(consumed(side, topic, partition)) <= most, f"the retention of {topic}", pause_s=0.3)
+    return consumed(side, topic, partition)
+
+
+class RetentionCase(TopicMirrorCase):
+    def setUp(self) -> None:
+        super().setUp()
+        self.running = self.kafka_server(*EACH_SECOND, "--kafka-scope", "shop")
+        self.cli("scope", "create", "shop")
+        self.side = Side(self.brokers)
+
+    def events(self, topic: str, *options: object) -> list[bytes]:
+        return list(self.cli("read", f"shop/{topic}", *options).splitlines())
+
+    def assert_holds(self, topic: str, records: list[bytes]) -> None:
+        self.assertEqual(consumed(self.side, topic), records)
+        self.assertCountEqual(self.events(topic), records)
+
+    def assert_newest(self, kept: list[bytes], written: int, least: int) -> None:
+        self.assertGreaterEqual(len(kept), least)
+        self.assertEqual(kept, values(range(written - len(kept), written)))
+
+    def pass_rounds(self) -> None:
+        """Returns after a whole round of retention has seen all earlier writes."""
+        if not self.side.partitions("clock"):
+            self.side.create("clock", 1, {"retention.bytes": "0"})
+        for _ in range(2):
+            write(self.side, "clock", values(range(2)), batch=1)
+            shrunk(self.side, "clock", 1)
+
+    def time_after_all(self, topic: str) -> str:
+        def is_later() -> str:
+            now = datetime.now(UTC).isoformat()
+            return "" if self.events(topic, "--from", now) else now
+
+        return str(wait_for(is_later, "a time after the last event", pause_s=0.3))
+
+    def make_prelude(self, topic: str, records: list[bytes]) -> None:
+        self.cli("stream", "create", f"shop/{topic}")
+        self.cli("write", f"shop/{topic}", stdin=b"\n".join(records))
+        self.cli("stream", "update", f"shop/{topic}", "--partitions", 1, "--yes")
+
+
+class SizeTest(RetentionCase):
+    def test_each_partition_counts_its_own_stored_bytes(self) -> None:
+        self.side.create("t", 3, SIZED)
+        write(self.side, "t", values(range(10), 10), 0)
+        write(self.side, "t", values(range(2000)), 1, compression="zstd", batch=500)
+        write(self.side, "t", values(range(1000)), 2)
+        self.assert_newest(shrunk(self.side, "t", 215, 2), 1000, 196)
+        kept = [consumed(self.side, "t", partition) for partition in range(3)]
+        self.assertEqual([len(one) for one in kept[:2]], [10, 2000])
+        self.assertCountEqual(self.events("t"), kept[0] + kept[1] + kept[2])
+
+    @tiers.second
+    def test_transactions_scales_cleanings_and_preludes_keep_the_limit(self) -> None:
+        side = self.side
+        side.create("overlapping", 1, SIZED)
+        overlap(side, "overlapping")
+        side.create("scaled", 1, SIZED)
+        for step, segments in enumerate((4, 2, 3)):
+            self.cli("stream", "scale", "shop/scaled", "--segments", segments)
+            write(side, "scaled", values(range(150 * step, 150 * step + 150)))
+        side.create("cleaned", 1, {"cleanup.policy": "compact,delete"})
+        write(side, "cleaned", values(range(450)))
+        self.cli("storage", "erase")
+        self.make_prelude("converted", values(range(400)))
+        write(side, "converted", values(range(400, 450)))
+        for topic in ("cleaned", "converted"):
+            side.change(topic, "retention.bytes", str(LIMIT))
+        for topic, written in {"overlapping": 240, "scaled": 450, "cleaned": 450, "converted": 450}.items():
+            with self.subTest(topic):
+                kept = shrunk(side, topic, 215)
+                self.assert_newest(kept, written, 190)
+                if topic in ("scaled", "converted"):
+                    self.assertCountEqual(self.events(topic), kept)
+        self.cli("storage", "erase")
+        self.assert_newest(consumed(side, "overlapping"), 240, 190)
+
+    @tiers.second
+    def test_a_subscriber_and_an_open_transaction_keep_their_records(self) -> None:
+        for topic in ("read", "open"):
+            self.side.create(topic, 1, SIZED)
+        self.cli("group", "create", "shop/slow", "read", "--subscriber")
+        write(self.side, "read", values(range(400)))
+        producer = begin(self.side, "open")
+        send(producer, "open", values(range(400)))
+        self.pass_rounds()
+        for topic in ("read", "open"):
+            self.assertEqual(len(consumed(self.side, topic)), 400)
+        producer.commit_transaction(PATIENCE_S)
+        self.cli("group", "reset", "shop/slow", "--to", "tail")
+        for topic in ("read", "open"):
+            self.assert_newest(shrunk(self.side, topic, 215), 400, 196)
+
+
+class AgeTest(RetentionCase):
+    def test_aborted_records_expire(self) -> None:
+        self.side.create("t", 1, {"retention.ms": "500"})
+        write(self.side, "t", values(range(5)))
+        abort(self.side, "t", values(range(5, 10)))
+        shrunk(self.side, "t", 0)
+
+    @tiers.second
+    def test_a_copy_of_a_millrace_ignores_timestamps_as_its_source_does(self) -> None:
+        target = self.controller
+        self.start_source()
+        self.controller = target
+        self.source.create("t", 1, {"retention.ms": str(HOUR_MS)})
+        write(self.source, "t", values(range(5)), timestamp=1000)
+        self.done(self.run_mirror("--finish"))
+        self.pass_rounds()
+        self.assert_holds("t", values(range(5)))
+
+    @tiers.night
+    def test_a_new_limit_reaches_the_older_records(self) -> None:
+        """A limit that counted from its setting would take the old and the new records together."""
+        limit_s, topics = 30, ("aborted", "cleaned", "converted")
+        self.side.create("aborted", 1)
+        self.side.create("cleaned", 1, {"cleanup.policy": "compact,delete"})
+        for topic in topics[:2]:
+            write(self.side, topic, values(range(5)))
+        abort(self.side, "aborted", values(range(5, 10)))
+        self.make_prelude("converted", values(range(5)))
+        wait_for(lambda: not self.events("converted", "--since", f"{limit_s}s"), "the records to age", pause_s=2)
+        self.cli("storage", "erase")
+        for topic in topics:
+            write(self.side, topic, [b"new"])
+            self.side.change(topic, "retention.ms", str(1000 * limit_s))
+            shrunk(self.side, topic, 1)
+            self.assert_holds(topic, [b"new"])
+
+
+class DeletionTest(RetentionCase):
+    def test_the_tail_takes_cleaned_and_aborted_records(self) -> None:
+        for topic in ("cli", "rest"):
+            self.side.create(topic, 1, {"cleanup.policy": "compact,delete"})
+            write(self.side, topic, [b"secret-cleaned"])
+        self.cli("storage", "erase")
+        abort(self.side, "cli", [b"secret-aborted"])
+        self.cli("stream", "truncate", "shop/cli", "--at", "tail")
+        url = f"http://{self.running.http}/api/v1/streams/shop/rest/truncate"
+        request = urllib.request.Request(url, json.dumps({"at": "tail"}).encode(), {"Content-Type": "application/json"})
+        urllib.request.urlopen(request, timeout=PATIENCE_S).close()
+        for topic in ("cli", "rest"):
+            self.assert_holds(topic, [])
+        self.cli("storage", "erase")
+        self.assertEqual(files_with([b"secret-"], self.running.directory), set())
+
+    def test_a_cut_inside_a_transaction_is_exact_for_all_readers(self) -> None:
+        self.side.create("t", 1)
+        producer = begin(self.side, "t")
+        send(producer, "t", values(range(100)))
+        producer.commit_transaction(PATIENCE_S)
+        self.events("t", "--count", 15, "--save-position", self.path("here"))
+        self.cli("stream", "truncate", "shop/t", "--at", "@" + self.path("here"))
+        self.assert_holds("t", values(range(15, 100)))
+        for offset in (55, 100):
+            self.side.truncate("t", 0, offset)
+            self.assert_holds("t", values(range(offset, 100)))
+            self.cli("storage", "erase")
+            self.assertEqual(self.side.bounds("t"), [(offset, 101)])
+            self.assertEqual(files_with(values([offset - 1], 8), self.running.directory), set())
+        self.running.kill()
+        self.done(run("admin", "verify", self.running.directory))
+
+    def test_the_command_asks_before_consumers_lose_more(self) -> None:
+        self.side.create("t", 1)
+        self.cli("stream", "scale", "shop/t", "--segments", 4)
+        write(self.side, "t", values(range(1000), 10))
+        self.events("t", "--count", 300, "--save-position", self.path("here"))
+        truncate = ("stream", "truncate", "shop/t", "--at", "@" + self.path("here"))
+        refusal = run(*truncate, controller=self.controller)
+        self.assertEqual(refusal.code, 1)
+        self.assertRegex(refusal.err, r"(?s)up to \d+ in partition 0.*--yes")
+        self.assert_holds("t", values(range(1000), 10))
+        self.cli(*truncate, "--yes")
+        self.assertEqual(len(self.events("t")), 700)
+
+    @tiers.second
+    def test_a_time_takes_cleaned_records_only_if_all_are_older(self) -> None:
+        self.side.create("t", 1, {"cleanup.policy": "compact,delete"})
+        times = []
+        for value in (b"old", b"new"):
+            write(self.side, "t", [value])
+            times.append(self.time_after_all("t"))
+        self.cli("storage", "erase")
+        write(self.side, "t", [b"newest"])
+        for _ in range(2):
+            self.refused(run("stream", "truncate", "shop/t", "--at", times[0], controller=self.controller), 1, "remain")
+        self.assertEqual(consumed(self.side, "t"), [b"old", b"new", b"newest"])
+        self.cli("stream", "truncate", "shop/t", "--at", times[1])
+        self.assert_holds("t", [b"newest"])
+
+    @tiers.second
+    def test_delete_records_is_exact_in_a_prelude_that_has_scaled(self) -> None:
+        self.cli("stream", "create", "shop/t", "--segments", 2)
+        scales = (
+            ("0.0", "0-0.25,0.25-0.5"),
+            ("0.1", "0.5-0.75,0.75-1"),
+            ("1.3,2.4", "0.25-0.75"),
+            ("1.2,3.6", "0-0.1,0.1-0.75"),
+        )
+        for step, (seal, ranges) in enumerate(scales):
+            self.cli("stream", "scale", "shop/t", "--seal", seal, "--ranges", ranges)
+            lines = b"\n".join(values(range(30 * step, 30 * step + 30), 8))
+            self.cli("write", "shop/t", "--key-field", 1, stdin=lines)
+        self.cli("stream", "update", "shop/t", "--partitions", 1, "--yes")
+        (records,) = self.side.read("t")
+        for first in range(10, 120, 25):
+            self.side.truncate("t", 0, records[first].offset)
+            self.assert_holds("t", [one.value for one in records[first:]])
+
+
+@unittest.skipUnless(os.environ.get("OLDER_MILLRACE"), "needs version 0.5.0 in OLDER_MILLRACE")
+@tiers.night
+class UpgradeTest(RetentionCase):
+    def restart(self, executable: str) -> None:
+        self.running.kill()
+        self.running.executable = executable
+        self.running.start()
+        self.side = Side(self.brokers)
+
+    def test_an_old_limit_keeps_what_either_rule_keeps(self) -> None:
+        self.running.directory = self.path("older")
+        self.restart(os.environ["OLDER_MILLRACE"])
+        for topic in ("skewed", "keys"):
+            self.side.create(topic, 2, SIZED)
+        self.side.create("aged", 1, {"retention.ms": "1"})
+        self.restart(MILLRACE)
+        write(self.side, "skewed", values(range(10)), 1)
+        self.pass_rounds()
+        write(self.side, "skewed", values(range(1000)))
+        self.side.write(
+            "keys",
+            [{"partition": 0, "key": key, "value": b"v"} for key in values(range(1000))],
+            **{"batch.num.messages": 10},
+        )
+        write(self.side, "aged", values(range(5)))
+        abort(self.side, "aged", values(range(5, 10)))
+        shrunk(self.side, "skewed", 420)
+        self.pass_rounds()
+        self.assert_newest(consumed(self.side, "skewed"), 1000, 396)
+        self.assertEqual(len(consumed(self.side, "keys")), 1000)
+        self.assertEqual(shrunk(self.side, "aged", 5), values(range(5, 10)))
+
+        self.side.change("aged", "retention.ms", "1")
+        shrunk(self.side, "aged", 0)
+        for topic in ("skewed", "keys"):
+            self.side.change(topic, "retention.bytes", str(LIMIT))
+            self.assertGreaterEqual(len(shrunk(self.side, topic, 215)), 196)
+        self.assertEqual(consumed(self.side, "skewed", 1), values(range(10)))
+
+
+@tiers.night
+class RealKafkaTest(RetentionCase):
+    def test_the_same_settings_keep_the_same_records(self) -> None:
+        often = {"log.retention.check.interval.ms": 500, "log.initial.task.delay.ms": 0}
+        kafka = self.source = Side(self.real_broker(often))
+        # Kafka deletes whole files, and these are its smallest.
+        file_bytes, limit = 1 << 20, 2 << 20
+        for side in (kafka, self.side):
+            side.create("sized", 4, {"retention.bytes": str(limit), "segment.bytes": str(file_bytes)})
+            overlap(side, "sized")
+            write(side, "sized", values(range(10_000)), 1, compression="zstd", batch=500)
+            write(side, "sized", values(range(6000)), 2)
+            side.write(
+                "sized",
+                [{"partition": 3, "key": key, "value": b"v"} for key in values(range(6000))],
+                **{"batch.num.messages": 10},
+            )
+            side.create("aged", 1, {"retention.ms": "1000"})
+            abort(side, "aged", values(range(100)))
+        for side, slack in ((kafka, file_bytes), (self.side, limit // 16)):
+            for partition in (2, 3):
+                self.assertGreaterEqual(len(shrunk(side, "sized", (limit + slack) // 1000, partition)), limit // 1025)
+            self.assertEqual([len(consumed(side, "sized", partition)) for partition in (0, 1)], [240, 10_000])
+            shrunk(side, "aged", 0)
+
+        # The newer records keep Kafka's file, and with it the expired ones.
+        kafka.create("moved", 1, {"retention.ms": "-1"})
+        now_ms = int(1000 * time.time())
+        write(kafka, "moved", [b"expired"], timestamp=now_ms - 2 * HOUR_MS)
+        write(kafka, "moved", [b"young"], timestamp=now_ms)
+        kafka.change("moved", "retention.ms", str(HOUR_MS))
+        kafka.create("expiring", 1, {"retention.ms": str(HOUR_MS)})
+        write(kafka, "expiring", [b"soon"], timestamp=now_ms - HOUR_MS + 20_000)
+        self.done(self.run_mirror("--finish", topics="moved|expiring"))
+        self.assertEqual(shrunk(self.side, "moved", 1), [b"young"])
+        write(self.side, "expiring", [b"written here"], timestamp=1000)
+        shrunk(kafka, "expiring", 0)
+        # A change of the settings wakes retention before its next due time.
+        self.side.change("expiring", "segment.ms", "5000")
+        self.assertEqual(shrunk(self.side, "expiring", 1), [b"written here"])
+
+
+if __name__ == "__main__":
+    tiers.main()
