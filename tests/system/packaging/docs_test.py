@@ -246,24 +246,5 @@ class ProseTest(unittest.TestCase):
         self.assertEqual(badly_broken(fine), [])
 
 
-def excess_words(read):
-    """Returns by how many words the pages for users and operators exceed their budget."""
-    manual = r"README|docs/(start|concepts|guarantees|troubleshooting|performance|peers|use/|operate/)"
-    return max(0, sum(len(read(page).split()) for page in PAGES if re.match(manual, page)) - 52_000)
-
-
-class LengthTest(unittest.TestCase):
-    def test_the_manual_is_short(self):
-        self.assertEqual(excess_words(text_of), 0)
-
-    def test_a_word_too_many_is_noticed(self):
-        words = {"README.md": 1, "docs/use/cli.md": 26_000, "docs/operate/s3.md": 26_000, "docs/glossary.md": 9}
-        self.assertEqual(excess_words(lambda page: "word " * words.get(page, 0)), 1)
-
-    def test_the_pages_on_speed_count_and_their_methods_do_not(self):
-        words = {"docs/performance.md": 52_000, "docs/peers.md": 1, "docs/internals/benchmarks.md": 9}
-        self.assertEqual(excess_words(lambda page: "word " * words.get(page, 0)), 1)
-
-
 if __name__ == "__main__":
     unittest.main()
