@@ -105,9 +105,9 @@ function(millrace_library room)
   elseif(MILLRACE_LINK_TESTS)
     add_executable(${target}_link_test ${PROJECT_SOURCE_DIR}/cmake/link_test.cc)
     target_link_libraries(${target}_link_test PRIVATE $<LINK_LIBRARY:WHOLE_ARCHIVE,${target}>)
-    add_test(NAME link.${room} COMMAND ${target}_link_test)
+    millrace_add_test(link.${room} $<TARGET_FILE:${target}_link_test>)
     set_tests_properties(link.${room} PROPERTIES LABELS "unit;second")
-    add_dependencies(millrace_tests ${target}_link_test)
+    millrace_place(link.${room} ${target}_link_test)
   endif()
 endfunction()
 
@@ -116,7 +116,7 @@ endfunction()
 # One program of GoogleTest cases. LABELS: unit (default), sim, conformance, system. SANITIZER names the one that checks the
 # program after a change: address (default), thread for code that meets threads, or none if that would take minutes.
 # OPTIMIZED is for a program that spends its time in its own sources, such as a simulation with its workload.
-# SECOND moves the cases that match GoogleTest's patterns to the second tier, and the label "second" moves the whole program.
+# SECOND moves the cases that match GoogleTest's patterns to the second tier. tests/tiers.cmake moves whole programs.
 function(millrace_test name)
   if(MILLRACE_CLIENT_ONLY)
     return()

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
 #
+# install-tests.sh [first]: with "first", only what the first tier of tests needs.
 # Installs what testing Millrace needs beyond building it: Java and Maven, Pravega's Python client, ZooKeeper (the
 # package starts no server), rsync for commands of the pages, the shells that complete commands, the linters, and two S3
 # servers: moto, and Swift's library, which starts no server either. Tests of partitions need ip and nft. The files in docker/
@@ -9,9 +10,10 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
+[[ ${1:-first} == first ]] || die "install-tests.sh: the only argument is 'first'."
 "$root/scripts/install-build.sh"
 install_packages "test packages" install-tests.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven zookeeper \
-    procps rsync zsh fish git clang-format-19 clang-tidy-19 mypy shellcheck python3-venv python3-swift openssl \
+    procps rsync zsh fish git python3-venv python3-swift openssl \
     iproute2 nftables curl jq kcat zstd python3-yaml python3-jsonschema
 install_packages "browser packages" install-browser.log chromium chromium-driver python3-selenium fonts-liberation
 
@@ -26,14 +28,6 @@ if [[ $(cat "$root/build/node/installed" 2>/dev/null) != "${node_tools[*]}" ]]; 
     say "${node_tools[*]}" >"$root/build/node/installed"
 fi
 
-# Debian has no ruff. The version is fixed, because a new one brings new rules.
-ruff_version=0.12.12
-if [[ $("$root/build/lint/bin/ruff" --version 2>/dev/null) != "ruff $ruff_version" ]]; then
-    say "ruff: installing $ruff_version into build/lint"
-    /usr/bin/python3 -m venv "$root/build/lint"
-    "$root/build/lint/bin/pip" install --quiet "ruff==$ruff_version"
-fi
-
 # install_jars WHAT POM FOLDER: copies the dependencies of a POM to build/FOLDER/lib.
 install_jars() {
     local pom=$root/$2 into=$root/build/$3
@@ -43,10 +37,7 @@ install_jars() {
     mvn -q -B -f "$pom" dependency:copy-dependencies -DoutputDirectory="$into/lib"
     cp "$pom" "$into/pom.xml"
 }
-install_jars "Java's formatter and linter" client/java/lint/pom.xml java-lint
-install_jars "Apache Avro for Java" tests/system/schemas/avro_java/pom.xml avro-java
 install_jars "Kafka's Java client 4" tests/system/kafka/java/pom.xml kafka-java
-install_jars "Kafka's Java client 3" tests/system/kafka/java3/pom.xml kafka-java3
 install_jars "Kafka's tools 4" tests/system/kafka/tools/pom.xml kafka-tools
 install_jars "Kafka's tools 3" tests/system/kafka/tools3/pom.xml kafka-tools3
 
@@ -57,6 +48,41 @@ if [[ $(cat "$root/build/http/installed" 2>/dev/null) != "${http_clients[*]}" ]]
     /usr/bin/python3 -m venv --system-site-packages "$root/build/http"
     "$root/build/http/bin/pip" install --quiet "${http_clients[@]}"
     say "${http_clients[*]}" >"$root/build/http/installed"
+fi
+
+# Other implementations of schemas, and DuckDB. Debian lacks the first and the last.
+schema_tools=('confluent-kafka[avro,protobuf,json]==2.16.1' avro==1.12.2 jsonschema==4.26.0 pyyaml==6.0.2 duckdb-cli==2.0.1)
+schema_tools+=(fastavro==1.14.0 openapi-python-client==0.29.1)
+if [[ $(cat "$root/build/schemas/installed" 2>/dev/null) != "${schema_tools[*]}" ]]; then
+    say "${schema_tools[*]}: installing into build/schemas"
+    /usr/bin/python3 -m venv "$root/build/schemas"
+    "$root/build/schemas/bin/pip" install --quiet "${schema_tools[@]}"
+    say "${schema_tools[*]}" >"$root/build/schemas/installed"
+fi
+
+# Pravega's Python client has no wheel for newer Pythons or for ARM. python_test.py skips itself there.
+pravega=pravega==0.3.8
+if [[ "$(/usr/bin/python3 --version) $(uname -m)" != "Python 3.11."*" x86_64" ]]; then
+    say "$pravega: left out, because its tests need Python 3.11 on x86-64"
+elif [[ $("$root/build/python/bin/pip" freeze 2>/dev/null) != *"$pravega"* ]]; then
+    say "$pravega: installing into build/python"
+    /usr/bin/python3 -m venv "$root/build/python"
+    "$root/build/python/bin/pip" install --quiet --only-binary :all: "$pravega"
+fi
+
+[[ ${1:-} != first ]] || exit 0
+
+install_packages "linters" install-linters.log clang-format-19 clang-tidy-19 mypy shellcheck
+install_jars "Java's formatter and linter" client/java/lint/pom.xml java-lint
+install_jars "Apache Avro for Java" tests/system/schemas/avro_java/pom.xml avro-java
+install_jars "Kafka's Java client 3" tests/system/kafka/java3/pom.xml kafka-java3
+
+# Debian has no ruff. The version is fixed, because a new one brings new rules.
+ruff_version=0.12.12
+if [[ $("$root/build/lint/bin/ruff" --version 2>/dev/null) != "ruff $ruff_version" ]]; then
+    say "ruff: installing $ruff_version into build/lint"
+    /usr/bin/python3 -m venv "$root/build/lint"
+    "$root/build/lint/bin/pip" install --quiet "ruff==$ruff_version"
 fi
 
 moto=moto==5.2.7
@@ -94,24 +120,4 @@ elif ! compgen -G "$root/build/kustomize/conda-meta/${kustomize/=/-}-*" >/dev/nu
     say "$kustomize: installing into build/kustomize"
     micromamba create --quiet --yes --prefix "$root/build/kustomize" --channel conda-forge "$kustomize" ||
         say "$kustomize: left out, because micromamba could not install it"
-fi
-
-# Other implementations of schemas, and DuckDB. Debian lacks the first and the last.
-schema_tools=('confluent-kafka[avro,protobuf,json]==2.16.1' avro==1.12.2 jsonschema==4.26.0 pyyaml==6.0.2 duckdb-cli==2.0.1)
-schema_tools+=(fastavro==1.14.0 openapi-python-client==0.29.1)
-if [[ $(cat "$root/build/schemas/installed" 2>/dev/null) != "${schema_tools[*]}" ]]; then
-    say "${schema_tools[*]}: installing into build/schemas"
-    /usr/bin/python3 -m venv "$root/build/schemas"
-    "$root/build/schemas/bin/pip" install --quiet "${schema_tools[@]}"
-    say "${schema_tools[*]}" >"$root/build/schemas/installed"
-fi
-
-# Pravega's Python client has no wheel for newer Pythons or for ARM. python_test.py skips itself there.
-pravega=pravega==0.3.8
-if [[ "$(/usr/bin/python3 --version) $(uname -m)" != "Python 3.11."*" x86_64" ]]; then
-    say "$pravega: left out, because its tests need Python 3.11 on x86-64"
-elif [[ $("$root/build/python/bin/pip" freeze 2>/dev/null) != *"$pravega"* ]]; then
-    say "$pravega: installing into build/python"
-    /usr/bin/python3 -m venv "$root/build/python"
-    "$root/build/python/bin/pip" install --quiet --only-binary :all: "$pravega"
 fi

@@ -14,7 +14,7 @@ function(millrace_bench name)
   endforeach()
   target_link_libraries(${target} PRIVATE ${BENCH_LIBRARIES})
   millrace_compile(${target} speed)
-  # No test runs them, but the second tier compiles them.
+  # No test runs them, but the night compiles them.
   add_dependencies(millrace_tests ${target})
 endfunction()
 

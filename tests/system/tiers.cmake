@@ -1,12 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Gives the tests of CMakeLists.txt their tier and their order.
-
-# These programs are in the second tier as a whole. The first has a shorter test of each of their features.
-foreach(name bookies cluster_log cluster_partitions cluster_script compose compose_local controller_kills controllers handshakes
-    many_containers moves raw_kill_loop recover_logs remedy_recovery remedy_restore secure_java)
-  set_property(TEST system.${name} APPEND PROPERTY LABELS second)
-endforeach()
+# Gives the tests of CMakeLists.txt their tier, as ../tiers.cmake lists it, and their order.
 
 get_directory_property(split_tests SPLIT_TESTS)
 foreach(test IN LISTS split_tests)
@@ -21,6 +15,11 @@ foreach(test IN LISTS split_tests)
   set_property(TEST ${test}.second APPEND PROPERTY LABELS second)
   # The two halves may build into the same folder.
   set_property(TEST ${test} ${test}.second APPEND PROPERTY RESOURCE_LOCK ${test})
+endforeach()
+
+get_directory_property(tests TESTS)
+foreach(test IN LISTS tests)
+  millrace_place(${test})
 endforeach()
 
 # These tests run one at a time, because Maven locks neither its downloads nor its output.

@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# Moves whole tests to a later tier, by their names in ctest. Only that tier then compiles a C++ program.
+# NAME moves NAME.second too. A test is in the latest tier that these lists or its own labels give it.
+# build/logs/costs.txt has the cost of each test of the last scripts/test.sh.
+
+# millrace_list(<list> <prefix> <name>...)
+function(millrace_list list prefix)
+  list(TRANSFORM ARGN PREPEND ${prefix})
+  set(MILLRACE_${list} ${MILLRACE_${list}} ${ARGN} PARENT_SCOPE)
+endfunction()
+
+# Not in the first tier.
+millrace_list(SECOND program.
+  container_compaction container_losses container_past container_storage_faults controller_backup keyvalue_rocksdb
+  metadata_embedded mirror old_log rpc_grpc runtime_conformance sim_bookies sim_bookmarks sim_controllers sim_groups
+  sim_kafka sim_moves sim_transactions storage tenants transport_sim writers)
+millrace_list(SECOND system.
+  addresses apache_avro avro_values bookies cluster_log cluster_partitions cluster_script compose compose_local
+  controller_kills controllers growth handshakes import kafka_audit kubernetes many_containers monitoring moves nightly
+  package past raw_kill_loop recover recover_logs remedy_recovery remedy_restore secrets secure_cli secure_java shelves
+  tiers)
+
+# At night, because continuous integration lacks the time.
+# Simulations of whole clusters, further seeds, and the searches for planted mistakes:
+millrace_list(NIGHT program.
+  bookie_sim container_owners container_sim.second crash ledgers_sim log_sim.second mirror sim_bookies sim_bookmarks
+  sim_controllers sim_endtoend.second sim_groups sim_kafka.second sim_moves sim_nodes.second sim_timelines
+  sim_transactions writers)
+# Tests of the fakes and of the adapters, which seldom change, and the fuzzers' corpora:
+millrace_list(NIGHT program.
+  auth_fuzz disk_fuzz history kafka_fuzz keyvalue keyvalue_rocksdb ledger_records_zookeeper ledger_testing log_testing
+  metadata_embedded metadata_zookeeper rpc_grpc runtime_conformance sim sim_rpc storage_servers transport_sim
+  wire_fuzz)
+millrace_list(NIGHT link. seeds)
+# Tests that start Java, a browser or a compiler many times. Only the night builds the program of "bookies".
+millrace_list(NIGHT system.
+  avro_spellings bookies cluster.second cluster_log cluster_script compose console.second controllers embedding
+  flink.second generated_client java.second java_client.second kafka_codec.second kafka_elastic_clients kafka_failover
+  kafka_tools moves package.second protobuf.second secrets.second secure_java)
+# Long loads, and long waits for timers:
+millrace_list(NIGHT system.
+  apache_avro avro_values.second cluster_partitions compose_local enricher.second faults.second growth handshakes
+  http_clients.second http_scopes idle.second kafka_mirror.second kubernetes many_containers memory mirror.second
+  monitoring.second raw_kill_loop registry_protocol.second repair.second s3.second table_recovery.second
+  watching.second)
