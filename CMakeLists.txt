@@ -30,7 +30,7 @@ if(MILLRACE_CLIENT_ONLY)
   return()
 endif()
 add_subdirectory(segmentstore)
-# Only the events of HTTP and of the commands pass through these folders.
+# The events of the data port do not pass through these folders. Those of Kafka's port, HTTP and the commands do.
 set(MILLRACE_OPTIMIZE size)
 add_subdirectory(controller)
 add_subdirectory(server)

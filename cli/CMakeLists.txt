@@ -47,7 +47,10 @@ add_executable(millrace main.cc)
 # Only the program chooses an allocator. Libraries leave that to their users, and sanitizers bring their own.
 if(NOT MILLRACE_SANITIZER)
   find_library(MILLRACE_JEMALLOC jemalloc REQUIRED)
-  target_link_libraries(millrace PRIVATE ${MILLRACE_JEMALLOC})
+  # The dynamic loader searches the libraries for each symbol in this order, which is half of a command's start. So
+  # those with the most used symbols come first. The allocator must precede the two libraries whose functions it replaces.
+  target_link_options(millrace PRIVATE ${MILLRACE_JEMALLOC} -lstdc++ -lc $<TARGET_FILE:RocksDB::rocksdb-shared>
+    $<TARGET_FILE:gRPC::grpc> $<TARGET_FILE:OpenSSL::Crypto> $<TARGET_FILE:protobuf::libprotobuf> LINKER:--as-needed)
 endif()
 target_link_libraries(millrace PRIVATE millrace_cli)
 set_target_properties(millrace PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin UNITY_BUILD OFF)

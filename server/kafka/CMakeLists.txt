@@ -7,7 +7,7 @@ millrace_library(kafka_port
     group_offsets.cc local_groups.cc local_transactions.cc login.cc metadata.cc node_client.cc offsets.cc
     preludes.cc produce.cc session.cc targets.cc topic_cache.cc topic_changes.cc transactions.cc visit.cc
   USES auth base client container controller coordinator frontend kafka kafka_batch kafka_groups limits model proto rpc runtime store telemetry tls topics transport wire
-  UNOPTIMIZED configs group_admin metadata offsets topic_changes)
+  UNOPTIMIZED configs group_admin topic_changes)
 add_subdirectory(testing)
 millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc groups_test.cc records_test.cc session_test.cc
     transactions_test.cc
