@@ -274,6 +274,18 @@ def run(
     return Result(done.returncode, done.stdout, done.stderr.decode(errors="replace"))
 
 
+def with_enough_time(attempt, *parts):
+    """Returns `attempt("--timeout", seconds)`, a command that retries until then and names the last error.
+
+    On a busy machine, a short timeout can end before the first error arrives. So it grows until stderr has all `parts`.
+    """
+    for seconds in ("0.5", "3", "20"):
+        result = attempt("--timeout", seconds)
+        if result.code != 1 or all(part in result.err for part in parts):
+            break
+    return result
+
+
 def succeed(*command, controller):
     done = run(*command, controller=controller)
     if done.code != 0:

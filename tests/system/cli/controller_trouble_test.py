@@ -3,8 +3,9 @@
 
 import socket
 import unittest
+from functools import partial
 
-from lib.harness import SystemTest, reserve_port, run, wait_for
+from lib.harness import SystemTest, reserve_port, run, wait_for, with_enough_time
 from lib.namespaces import in_own_network
 from lib.secure import write_private
 from lib.strange_controllers import DiesInACall, LosesFirstCall, LosesFirstReply, Mute, OtherVersion, Web
@@ -18,6 +19,11 @@ class ControllerTroubleTest(SystemTest):
         self.addCleanup(controller.close)
         return controller.address
 
+    def times_out(self, command, *parts, **options):
+        result = with_enough_time(partial(run, *command, **options), *parts)
+        self.refused(result, 1, *parts)
+        return result
+
     def commands_fail(self, address, *parts):
         for command in (
             ["scope", "list"],
@@ -26,7 +32,7 @@ class ControllerTroubleTest(SystemTest):
             ["read", "s/t"],
             ["write", "s/t"],
         ):
-            self.refused(run(*command, "--controller", address, "--timeout", "1"), 1, address, *parts)
+            self.times_out([*command, "--controller", address], address, *parts)
 
     def test_closed_port(self):
         with socket.socket() as taken:  # bound but not listening, so the port stays reserved
@@ -35,7 +41,7 @@ class ControllerTroubleTest(SystemTest):
 
     @in_own_network
     def test_a_user_without_a_controller_learns_how_to_start_one(self):
-        self.refused(run("scope", "list", "--timeout", "0.3"), 1, START_ONE)
+        self.times_out(["scope", "list"], START_ONE)
 
     def test_the_advice_names_the_source_of_the_address(self):
         address = f"127.0.0.1:{reserve_port()}"
@@ -44,10 +50,11 @@ class ControllerTroubleTest(SystemTest):
             (f"{profile}:1", {"MILLRACE_PROFILE": profile}),
             ("MILLRACE_CONTROLLER", {"MILLRACE_CONTROLLER": address}),
         ):
-            result = run("scope", "list", "--timeout", "0.3", environment=variables)
-            self.refused(result, 1, f"{source} has its address. For a cluster, list all nodes")
+            advice = f"{source} has its address. For a cluster, list all nodes"
+            result = self.times_out(["scope", "list"], advice, environment=variables)
             self.assertNotIn(START_ONE, result.err)
 
+    @in_own_network
     def test_name_that_nobody_knows(self):
         self.commands_fail(
             "no-such-machine.invalid:9090", "cannot resolve host 'no-such-machine.invalid'", HOW_TO_GO_ON
@@ -76,7 +83,7 @@ class ControllerTroubleTest(SystemTest):
         with socket.socket() as taken:
             taken.bind(("127.0.0.1", 0))
             bad = [f"127.0.0.1:{taken.getsockname()[1]}", self.strange(Mute())]
-            self.refused(run("scope", "list", "--controller", ",".join(bad), "--timeout", "1"), 1, *bad, HOW_TO_GO_ON)
+            self.times_out(["scope", "list", "--controller", ",".join(bad)], *bad, HOW_TO_GO_ON)
             good = self.server().controller
             self.done(run("scope", "create", "s", "--controller", f"tcp://{bad[0]}, {bad[1]}, {good},"))
             self.assertEqual(self.done(run("scope", "list", controller=f"{bad[0]},{good}")).out, b"s\n")

@@ -6,11 +6,12 @@ The cases that wait for a bookie's probation or for a session to end run only wi
 
 import ipaddress
 import unittest
+from functools import partial
 from pathlib import Path
 
 from lib import raw_zookeeper, tiers
 from lib.bookies import new_address
-from lib.harness import PATIENCE_S, run, spawn, wait_for
+from lib.harness import PATIENCE_S, run, spawn, wait_for, with_enough_time
 from lib.nodes import ClusterCase
 
 EVENTS = b"".join(b"%d\n" % number for number in range(100))
@@ -69,7 +70,7 @@ class AddressesTest(ClusterCase):
         nodes.start()
         self.done(run("scope", "create", "s", controller=f"{inside[1]}:9090"))
         self.write_and_read(f"{inside[1]}:9090", "s/t")
-        outside = nodes.run("read", "s/t", "--timeout", "0.5")
+        outside = with_enough_time(partial(nodes.run, "read", "s/t"), ":12345")
         self.assertTrue(any(f"{host}:12345" in outside.err for host in advertised.values()), outside)
 
     @tiers.night

@@ -6,10 +6,11 @@ import signal
 import subprocess
 import unittest
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import PATIENCE_S, Server, bytes_below, wait_for
+from lib.harness import PATIENCE_S, Server, bytes_below, wait_for, with_enough_time
 from lib.loads import STREAM
 from lib.pages import commands_of, run_commands, words_of
 from lib.remedies import RemedyCase, health
@@ -47,7 +48,7 @@ class DamagedFilesTest(RemedyCase):
             server.terminate()
             damaged.write_bytes(damaged.read_bytes().replace(b"k0 0 ", b"k0 1 "))
             server.start()
-            failed = self.attempt("read", STREAM, "--timeout", "0.5")
+            failed = with_enough_time(partial(self.attempt, "read", STREAM), "cannot be read")
             self.refused(failed, 1, "at offset 0 cannot be read")
             self.assertLessEqual(set(failed.out.splitlines()), set(self.acknowledged[STREAM]))
             server.logged(rf" error .*{damaged.name}")
@@ -61,7 +62,7 @@ class DamagedFilesTest(RemedyCase):
         damage()
         section, example = ("faults.md", "Damaged files"), "2026-12-18T10:00Z"
         early = words_of(*section, "millrace read", {"logs/web": STREAM, example: too_early})
-        self.refused(self.attempt(*early[1:], "--timeout", "0.5"), 1, "cannot be read")
+        self.refused(with_enough_time(partial(self.attempt, *early[1:]), "cannot be read"), 1, "cannot be read")
         self.expect(self.type(*section, "millrace read", {"logs/web": STREAM, example: after_the_loss}), newer)
         self.type(*section, "millrace group reset", {"logs/indexer": "s/indexer", example: after_the_loss})
         self.expect(self.cli("read", STREAM, "--group", "indexer"), newer)

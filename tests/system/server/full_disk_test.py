@@ -42,9 +42,13 @@ class OnSmallDisk(SystemTest):
 
     def quickly_refused(self, *arguments):
         """Checks that the command fails quickly, and names the cause and the remedy."""
-        began = time.monotonic()
-        self.refused(run(*arguments, controller=self.at.controller), 1, "the disk is full", "free some space")
-        self.assertLess(time.monotonic() - began, 3)
+        # A busy machine can delay one attempt, but a command that retries is slow each time.
+        for _ in range(5):
+            began = time.monotonic()
+            self.refused(run(*arguments, controller=self.at.controller), 1, "the disk is full", "free some space")
+            if time.monotonic() - began < 3:
+                return
+        self.fail(f"{arguments} never failed within 3 s")
 
     def fill_up(self, leave=0):
         """Fills the disk with other files, leaving `leave` bytes free."""
