@@ -40,7 +40,9 @@ millrace_list(NIGHT system.
   kafka_tools moves package.second protobuf.second secrets.second secure_java)
 # Long loads, and long waits for timers:
 millrace_list(NIGHT system.
-  apache_avro avro_values.second cluster_partitions compose_local enricher.second faults.second growth handshakes
-  http_clients.second http_scopes idle.second kafka_mirror.second kubernetes many_containers memory mirror.second
-  monitoring.second raw_kill_loop registry_protocol.second repair.second s3.second table_recovery.second
-  watching.second)
+  apache_avro cluster_partitions compose_local enricher.second handshakes http_clients.second http_scopes idle.second
+  kafka_mirror.second kubernetes many_containers memory mirror.second monitoring.second raw_kill_loop
+  registry_protocol.second repair.second)
+
+# After the first tier, real servers have three event loops. These have 15, the default on 16 cores.
+millrace_list(FIFTEEN_LOOPS system. csv kafka_streams.second kcat.second tiering.second)

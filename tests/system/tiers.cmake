@@ -20,6 +20,16 @@ endforeach()
 get_directory_property(tests TESTS)
 foreach(test IN LISTS tests)
   millrace_place(${test})
+  # A small machine would give each server one loop, and a light load would use only one thread.
+  get_property(labels TEST ${test} PROPERTY LABELS)
+  if(labels MATCHES "second|nightly")
+    set(loops 3)
+    if(test IN_LIST MILLRACE_FIFTEEN_LOOPS)
+      set(loops 15)
+    endif()
+    set_property(TEST ${test} APPEND PROPERTY ENVIRONMENT MILLRACE_EVENT_LOOPS=${loops} MILLRACE_MAIN_LOOP_CONNECTIONS=0
+      MILLRACE_MAIN_LOOP_LOAD_PERCENT=0)
+  endif()
 endforeach()
 
 # These tests run one at a time, because Maven locks neither its downloads nor its output.
