@@ -17,9 +17,9 @@ millrace_list(SECOND program.
   sim_kafka sim_moves sim_transactions storage tenants transport_sim writers)
 millrace_list(SECOND system.
   addresses apache_avro avro_values bookies cluster_log cluster_partitions cluster_script compose compose_local
-  controller_kills controllers growth handshakes import kafka_audit kubernetes many_containers monitoring moves nightly
-  package past raw_kill_loop recover recover_logs remedy_recovery remedy_restore secrets secure_cli secure_java shelves
-  tiers)
+  controller_kills controllers distant_s3 growth handshakes import kafka_audit kubernetes many_containers monitoring
+  moves nightly package past raw_kill_loop recover recover_logs remedy_recovery remedy_restore secrets secure_cli
+  secure_java shelves tiers)
 
 # At night, because continuous integration lacks the time.
 # Simulations of whole clusters, further seeds, and the searches for planted mistakes:
@@ -45,4 +45,4 @@ millrace_list(NIGHT system.
   registry_protocol.second repair.second)
 
 # After the first tier, real servers have three event loops. These have 15, the default on 16 cores.
-millrace_list(FIFTEEN_LOOPS system. csv kafka_streams.second kcat.second tiering.second)
+millrace_list(FIFTEEN_LOOPS system. csv distant_s3 kafka_streams.second kcat.second tiering.second)

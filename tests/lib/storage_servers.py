@@ -137,10 +137,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class Proxy(http.server.ThreadingHTTPServer):
     """Passes requests on to the server at port `behind`, unless a fault matches. `tls` is (certificate, key)."""
 
+    HANDLER = Handler
     request_queue_size = socket.SOMAXCONN
 
     def __init__(self, behind, tls=None):
-        super().__init__(("127.0.0.1", 0), Handler)
+        super().__init__(("127.0.0.1", 0), self.HANDLER)
         if tls:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(*tls)
