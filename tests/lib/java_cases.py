@@ -26,7 +26,7 @@ class JavaCases(SystemTest):
 
     @classmethod
     def setUpClass(cls):
-        cls.classpath = maven.build(PROJECT, BUILD)
+        cls.classpath = maven.build_once(PROJECT, BUILD)
 
     def launch(self, case, events=EVENTS, **pipes):
         errors = open(self.path(case + ".err"), "wb")  # noqa: SIM115 (the cleanup closes it)

@@ -172,6 +172,7 @@ class CreateTest(JavaTest):
 
 
 class LostObjectTest(JavaTest):
+    @tiers.second
     def test_a_position_after_the_loss_works(self):
         server = self.server("--tiering-age-max-seconds", "1")
         self.create_stream(server.controller)
@@ -210,9 +211,11 @@ class RecordTest(JavaTest):
             self.java.do("record", name, fault=self.step)
         self.assertEqual(self.consume("withKafka", "%k %h %T %s", "-o", "-1"), ["key trace=1,trace=2 1234 value"])
 
+    @tiers.second
     def test_a_stream_becomes_a_topic_under_its_writers_and_readers(self):
         self.java.do("record", "becomesATopic", fault=self.step)
 
+    @tiers.second
     def test_bookmarks(self):
         for name in ("alone", "positionsOfAConnector", "groupLeavesAndFails", "groupRecovers"):
             self.java.do("bookmark", name)
@@ -315,6 +318,7 @@ class StandaloneTest(SecureCase):
         transactions = ("transactions", "concurrentTransactions")
         self.run_cases("administration", "positions", "stalePositions", "segmentReader", *transactions, "backPressure")
 
+    @tiers.second
     def test_edges(self):
         self.run_cases("nulls", "twoThreads", "streamMadeAgain", "closingFlushes", "closingEndsInTime", kind="edge")
         self.assertIn("closed with 8 unacknowledged events", self.java.log.read_text())
@@ -349,6 +353,7 @@ class StandaloneTest(SecureCase):
 
         self.run_load(server.controller, [restart] * (10 if tiers.AT_NIGHT else 2))
 
+    @tiers.second
     def test_logins(self):
         self.secrets.add_user("reader", "prn::/scope:s/*,READ")
         controller = self.secure_server().controller
@@ -600,6 +605,7 @@ class MixedGroupTest(GroupCase, SecureCase):
         self.judge_group()
         self.assertEqual(cpp.wait(PATIENCE_S), 0)
 
+    @tiers.second
     def test_each_side_resets_to_the_checkpoint_of_the_other(self):
         self.start_group()
         self.cli("group", "create", "s/g", "t")
@@ -680,6 +686,7 @@ class NetworkTest(GroupCase):
             wait_for(lambda: not direction.armed, "a cut")
         self.judge_group()
 
+    @tiers.second
     def test_garbage_ends_in_an_error(self):
         listener = self.enterContext(listen_and_reserve("127.0.0.2"))
         self.addCleanup(listener.shutdown, socket.SHUT_RDWR)
@@ -719,6 +726,7 @@ class PageTest(SystemTest):
         done = self.run_program(CLASSPATH, "Orders", self.server())
         self.assertEqual((done.returncode, done.stdout), (0, "order 1\norder 2\n"), done.stderr)
 
+    @tiers.second
     def test_the_service_and_the_transaction(self):
         server = self.server()
         self.run_program(CLASSPATH, "Orders", server)

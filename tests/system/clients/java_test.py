@@ -105,7 +105,6 @@ class JavaTest(JavaCases):
     def test_transactions(self):
         self.case_with_crash("transactions")
 
-    @tiers.first
     def test_tables(self):
         self.case_with_crash("tables")
 
@@ -118,7 +117,6 @@ class JavaTest(JavaCases):
     def test_scopes_and_streams(self):
         self.case("lives")
 
-    @tiers.first
     def test_writers(self):
         self.case("writes")
 
@@ -132,7 +130,6 @@ class JavaTest(JavaCases):
     def test_ends_of_streams(self):
         self.case("ends")
 
-    @tiers.first
     def test_scaling(self):
         self.case("scales", "automatic_scales")
 
@@ -277,7 +274,6 @@ class JavaTest(JavaCases):
         self.assertEqual(done.returncode, 0, done.stderr[-4000:])
         return done
 
-    @tiers.first
     def test_the_program_of_the_page(self):
         self.store.start()
         with open(os.path.join(ROOT, "docs", "use", "pravega-clients.md"), encoding="utf-8") as page:
