@@ -25,10 +25,12 @@
 #   tls             damaged TLS handshakes at a listener
 #   ledger          the model of the ledger client, for a thousand times COUNT; the log lists the planted mistakes that it noticed
 # The seeds run on all cores. A failure prints the command that replays its seed. MILLRACE_FIRST_SEED=n begins elsewhere.
-# At the end: what it took in core-hours, and which unlikely places were reached (probes.py).
+# At the end: what it took in core-hours, and which unlikely places were reached (probes.py). --list prints the workloads.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
+workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks merges tables topics transactions history mirror tls ledger)
+[[ ${1:-} != --list ]] || { say "${workloads[*]}" && exit; }
 count=${1:-2000}
 [[ $count =~ ^[1-9][0-9]*$ ]] || die "seeds.sh: '$count' is not a number of seeds."
 shift || true
@@ -56,7 +58,7 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [endtoend]=tests/endtoend/sim/millrace_sim_endtoend_test [ledger]=tests/model/ledger/millrace_ledger_model)
 # Earlier versions had a workload of this name for every fault of the simulator. The cluster meets them now.
 wanted=("${@/#echo/cluster}")
-((${#wanted[@]} > 0)) || wanted=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks merges tables topics transactions history mirror tls ledger)
+((${#wanted[@]} > 0)) || wanted=("${workloads[@]}")
 programs=()
 for name in "${wanted[@]}"; do
     [[ -n ${known[$name]:-} ]] || die "seeds.sh: '$name' is not a workload. Choose from: ${!known[*]}."
@@ -64,7 +66,7 @@ for name in "${wanted[@]}"; do
 done
 "$root/scripts/build.sh" release "${programs[@]##*/}"
 mkdir -p "$logs"
-export MILLRACE_PROBES=$logs/probes
+export MILLRACE_PROBES=${MILLRACE_PROBES:-$logs/probes}
 rm -f "$MILLRACE_PROBES"
 # run_seeds PROGRAM: the model is a program of its own, the others are GoogleTest cases.
 run_seeds() {

@@ -2,13 +2,14 @@
 """scripts/nightly.sh remembers a part only if it really passed. Stand-ins replace the build and the parts' tests."""
 
 import os
+import re
 import shutil
 import subprocess
 import unittest
 from pathlib import Path
 
 from lib import ROOT
-from lib.harness import SystemTest
+from lib.harness import PATIENCE_S, SystemTest
 
 SKIPPING_CASE = """
 import unittest
@@ -17,6 +18,19 @@ class Case(unittest.TestCase):
         self.skipTest("needs a tool")
 unittest.main()
 """
+# Notes its name in the file "ran", and fails if the file "broken" has that name.
+NOTING = """
+import pathlib, sys
+name, broken = pathlib.Path(sys.argv[0]).stem.removesuffix("_test"), pathlib.Path("broken")
+print(name, file=open("ran", "a"))
+sys.exit(broken.exists() and broken.read_text() == name)
+"""
+SEEDS = """#!/bin/sh
+[ "$1" != --list ] || exec echo log cluster
+echo "${MILLRACE_FIRST_SEED:-1}/$1/$2" >>ran
+[ "${MILLRACE_FIRST_SEED:-1}" -le 20100 ]
+"""
+PASSED = (0, "== nightly: all passed")
 
 
 class NightlyTest(SystemTest):
@@ -24,10 +38,11 @@ class NightlyTest(SystemTest):
         super().setUp()
         self.root = Path(self.path("clone"))
         (self.root / "scripts").mkdir(parents=True)
-        for name in ("nightly.sh", "packages.sh"):
+        for name in ("nightly.sh", "night_runner.py", "changes.py", "packages.sh", "with_sanitizer.sh"):
             shutil.copy(ROOT / "scripts" / name, self.root / "scripts")
-        (self.root / "scripts/build.sh").symlink_to(shutil.which("true"))
-        (self.root / ".gitignore").write_text("build\ntests\n")
+        for name in ("build.sh", "install-tests.sh", "probes.py"):
+            (self.root / "scripts" / name).symlink_to(shutil.which("true"))
+        (self.root / ".gitignore").write_text("build\nran\nmixed\nbroken\n")
         self.git("init")
         self.git("add", ".")
         self.git("-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "--message", "first")
@@ -45,13 +60,67 @@ class NightlyTest(SystemTest):
         done = subprocess.run([self.root / "scripts/nightly.sh", *arguments], capture_output=True, text=True)
         return done.returncode, (done.stdout + done.stderr).splitlines()[-1]
 
-    def test_a_pass_counts_until_the_part_fails(self):
-        self.stand_in("cluster/cluster_partitions.py", "")
-        self.assertEqual(self.nightly("partitions"), (0, "== nightly: all passed"))
-        self.stand_in("cluster/cluster_partitions.py", "raise SystemExit(1)")
-        self.assertEqual(self.nightly("--resume", "partitions"), (0, "== nightly: all passed"))
-        self.assertEqual(self.nightly("partitions"), (1, "== nightly: failed: partitions"))
-        self.assertEqual(self.nightly("--resume", "partitions"), (1, "== nightly: failed: partitions"))
+    def ran(self, *arguments, verdict=PASSED):
+        (self.root / "ran").write_text("")
+        self.assertEqual(self.nightly(*arguments), verdict)
+        return (self.root / "ran").read_text().split()
+
+    def stand_in_for_large(self):
+        self.stand_in("server/merge_test.py", NOTING)
+        self.stand_in("cli/atomic_write_test.py", NOTING + "'page.md'")
+
+    def test_a_pass_counts_until_its_command_fails(self):
+        self.stand_in_for_large()
+        failed = (1, "== nightly: failed: large")
+        self.assertEqual(self.ran("large"), ["merge", "atomic_write"])
+        (self.root / "broken").write_text("merge")
+        self.assertEqual(self.ran("--resume", "large"), [])
+        self.assertEqual(self.ran("large", verdict=failed), ["merge", "atomic_write"])
+        self.assertEqual(self.ran("--resume", "large", verdict=failed), ["merge"])
+
+    def test_a_change_voids_only_the_passes_that_it_affects_and_the_oldest_runs_first(self):
+        self.stand_in_for_large()
+        self.ran("large")
+        for changed, again in (
+            ("other.md", []),
+            ("other_test.cc", []),
+            ("page.md", ["atomic_write"]),
+            ("tests/system/server/merge_test.py", ["merge"]),
+            ("product.cc", ["atomic_write", "merge"]),
+        ):
+            with (self.root / changed).open("a") as file:
+                file.write("\n")
+            self.assertEqual(self.ran("--minutes", "10", "large"), again, changed)
+
+    def test_the_time_ends_a_command_without_a_pass(self):
+        self.stand_in_for_large()
+        self.stand_in("server/merge_test.py", f"import time; time.sleep({PATIENCE_S})")
+        late = (0, "== nightly: nothing failed; no time for commands of: large")
+        self.assertEqual(self.ran("--minutes", "0.02", "large", verdict=late), [])
+        due = subprocess.check_output([self.root / "scripts/nightly.sh", "--resume", "--list", "large"], text=True)
+        self.assertIn("merge_test.py", due)
+        self.assertIn("takes a number", self.nightly("--minutes", "soon")[1])
+
+    def test_no_test_runs_after_its_build_has_failed(self):
+        self.stand_in_for_large()
+        (self.root / "scripts/build.sh").unlink()
+        self.assertEqual(self.ran("large", verdict=(1, "== nightly: failed: large")), [])
+
+    def test_each_command_of_the_real_night_names_files_that_exist(self):
+        # In this copy, a command that a part runs instead of listing it finds no file, and fails.
+        shutil.copy(ROOT / "scripts/seeds.sh", self.root / "scripts")
+        listed = subprocess.check_output([self.root / "scripts/nightly.sh", "--list"], text=True)
+        self.assertRegex(listed, "dear_tests: ctest .*nightly")
+        for name in re.findall(r" ((?:tests|scripts)/[\w/]+\.(?:py|sh))", listed):
+            self.assertTrue((ROOT / name).exists(), name)
+
+    def test_a_report_of_a_sanitizer_fails_a_test_that_missed_it(self):
+        report = 'echo "==1==ERROR: AddressSanitizer: in $MILLRACE" >"${ASAN_OPTIONS#log_path=}.1"'
+        for script, code in (("true", 0), ("exit 3", 3), (report, 1)):
+            command = [self.root / "scripts/with_sanitizer.sh", "asan", "sh", "-c", script]
+            done = subprocess.run(command, capture_output=True, text=True)
+            self.assertEqual(done.returncode, code, done)
+        self.assertIn("build/asan/bin/millrace", done.stdout)
 
     def test_a_skipped_part_has_not_passed(self):
         self.stand_in("cluster/cluster_partitions.py", "print('cluster_partitions: skipped: it needs root')")
@@ -63,22 +132,25 @@ class NightlyTest(SystemTest):
                 (0, "== nightly: all passed, except the skipped: cluster partitions compose"),
             )
 
-    def test_the_seeds_of_the_cluster_follow_those_of_all_workloads(self):
+    def test_no_seed_that_has_passed_runs_again(self):
         seeds = self.root / "scripts/seeds.sh"
-        seeds.write_text('#!/bin/sh\necho "${MILLRACE_FIRST_SEED:-1} $*" >>ran\ntouch build/logs/probes.txt\n')
+        seeds.write_text(SEEDS)
         seeds.chmod(0o755)
         compaction = self.root / "build/release/segmentstore/container/millrace_container_compaction_test"
         compaction.parent.mkdir(parents=True)
         compaction.symlink_to(shutil.which("true"))
         self.stand_in("server/compaction_test.py", "")
-        self.assertEqual(self.nightly("seeds"), (0, "== nightly: all passed"))
-        first = int(os.environ.get("MILLRACE_FIRST_SEED", "1"))
-        self.assertEqual((self.root / "ran").read_text(), f"{first} 2000\n{first + 2000} 18000 cluster\n")
+        os.environ.pop("MILLRACE_FIRST_SEED", None)
+        self.assertEqual(self.ran("seeds"), ["1/2000/log", *(f"{n}/2000/cluster" for n in range(1, 20_000, 2000))])
+        unused = [f"{first}/100/{name}" for first in (20_001, 20_101) for name in ("log", "cluster")]
+        for expected in (unused, unused[2:]):
+            self.assertEqual(self.ran("--minutes", "10", "seeds", verdict=(1, "== nightly: failed: seeds")), expected)
 
     def test_the_upgrade_starts_from_each_release_that_had_a_cluster(self):
-        (self.root / "tests").mkdir()
-        (self.root / "tests/released").symlink_to(ROOT / "tests/released")
-        programs = [self.root / f"build/older-{commit}/build/release/bin/millrace" for commit in ("74d68e0", "a318d55")]
+        commits = ("74d68e0", "a318d55", "65bf9c0")
+        for name in (*(f"{commit}/cluster.tar.xz" for commit in commits), "65bf9c0/kafka-calls.txt", "06a9192/other"):
+            self.stand_in(f"../released/{name}", "")
+        programs = [self.root / f"build/older-{commit}/build/release/bin/millrace" for commit in commits]
         for program in programs:
             program.parent.mkdir(parents=True)
             program.symlink_to(shutil.which("true"))
@@ -87,10 +159,10 @@ class NightlyTest(SystemTest):
         self.stand_in("cluster/moves_test.py", "import os; print(os.environ['OLDER_MILLRACE'], file=open('ran', 'a'))")
         (self.root / "build/schemas/bin").mkdir(parents=True)
         (self.root / "build/schemas/bin/python").symlink_to(shutil.which("python3"))
-        for test in ("cluster/copies_test.py", "kafka/our_records_test.py"):
+        for test in ("cluster/copies_test.py", "kafka/our_records_test.py", "kafka/upgrade_test.py"):
             self.stand_in(test, "import os; print(os.environ['OLDER_MILLRACE'], file=open('mixed', 'a'))")
         self.assertEqual(self.nightly("upgrade"), (0, "== nightly: all passed"))
-        self.assertEqual((self.root / "mixed").read_text(), 2 * f"{programs[0]}\n")
+        self.assertEqual((self.root / "mixed").read_text(), f"{programs[2]}\n" + 2 * f"{programs[0]}\n")
         self.assertCountEqual(map(Path, (self.root / "ran").read_text().splitlines()), programs)
         self.stand_in("cluster/moves_test.py", "import os; assert '74d68e0' not in os.environ['OLDER_MILLRACE']")
         self.assertEqual(self.nightly("upgrade"), (1, "== nightly: failed: upgrade"))
