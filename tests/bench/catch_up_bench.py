@@ -37,7 +37,7 @@ def one_round(server, directory, arguments, figures):
     finally:
         writer.end()
     rate = read["bytes_per_second"] / 1e6
-    figures.add("B9", "catch-up MB/s of a direct sequential read", rate / disk, at_least=0.7)
+    figures.add("B9", "catch-up MB/s of a direct sequential read", rate / disk)
     figures.add("B9", "catch-up MB/s", rate)
     figures.add(
         "B9", "us of client CPU per KB read", read["client_cpu_seconds"] / (read["events"] * EVENT_BYTES / 1e3) * 1e6

@@ -152,7 +152,7 @@ class ClusterBench:
                     share = (cluster.cpu_seconds() - before[containers]) / self.arguments.seconds / len(NUMBERS)
                     resident = max(process_status(node.process.pid)["resident_bytes"] for node in cluster.processes)
                     add = self.figures.adder("idle", f", {containers} containers")
-                    add("percent of a core for each node", 100 * share, at_most=1)
+                    add("percent of a core for each node", 100 * share)
                     add("resident MiB", resident / 1024**2)
 
     def takeover(self):

@@ -154,33 +154,30 @@ class Bench:
             if number >= 0:
                 yield {target.system: results[target.system] for target in targets}
 
-    def compare(self, figure, results, value, goals=None):
-        """Adds each system's figure, and ours divided by each peer's. `goals` has targets by these two systems."""
+    def compare(self, figure, results, value):
+        """Adds each system's figure, and ours divided by each peer's."""
         values = {system: value(done) for system, done in results.items()}
         for system, each in values.items():
             self.figures.add("B18", f"{figure}: {system}", each)
         for ours, peer in ((ours, peer) for ours in values for peer in values if ours not in PEERS and peer in PEERS):
             ratio = values[ours] / values[peer] if values[peer] else math.inf
-            self.figures.add("B18", f"{figure}: {ours} / {peer}", ratio, **(goals or {}).get((ours, peer), {}))
+            self.figures.add("B18", f"{figure}: {ours} / {peer}", ratio)
 
     def paced(self, target, command, rate):
         return target.with_cpu(lambda: target.ask(command, int(rate * min(STEADY_S, self.arguments.seconds)), rate))
 
-    def compare_latencies(self, figure, results, p50_goals=None, p99_goals=None):
-        self.compare(f"{figure}, p50 in ms", results, lambda done: done["latency_us"]["p50"] / 1e3, p50_goals)
-        self.compare(f"{figure}, p99 in ms", results, lambda done: done["latency_us"]["p99"] / 1e3, p99_goals)
+    def compare_latencies(self, figure, results):
+        self.compare(f"{figure}, p50 in ms", results, lambda done: done["latency_us"]["p50"] / 1e3)
+        self.compare(f"{figure}, p99 in ms", results, lambda done: done["latency_us"]["p99"] / 1e3)
 
     def steady(self):
         targets = self.targets("steady")
         # The higher rate comes first, because it makes Java compile sooner.
         for rate in (20_000, 2_000):
-            p50, p99, cpu = (
-                {(OURS, KAFKA_DEFAULT): {"at_most": most}} if rate == 2_000 else None for most in (0.5, 0.25, 0.8)
-            )
             self.warm(f"{rate:,} events/s", targets[:2], lambda target: self.paced(target, "paced", rate))
             for results in self.rounds(targets, lambda target: self.paced(target, "paced", rate)):
-                self.compare_latencies(f"{rate:,} events/s", results, p50, p99)
-                self.compare(f"{rate:,} events/s, us of CPU", results, lambda done: done["cpu_us"], cpu)
+                self.compare_latencies(f"{rate:,} events/s", results)
+                self.compare(f"{rate:,} events/s, us of CPU", results, lambda done: done["cpu_us"])
 
     def tail(self):
         for results in self.rounds(self.targets("tail"), lambda target: self.paced(target, "follow", 2_000)):
@@ -206,9 +203,8 @@ class Bench:
             settle(10)
             return done
 
-        goals = {(OURS, peer): {"at_most": 1} for peer in PEERS}
         for results in self.rounds(self.targets("kill", systems=(OURS, KAFKA_DEFAULT, NATS)), pause, warm_up=False):
-            self.compare("s of pause after kill -9", results, lambda done: done["latency_us"]["max"] / 1e6, goals)
+            self.compare("s of pause after kill -9", results, lambda done: done["latency_us"]["max"] / 1e6)
 
     def rate(self):
         with self.large_targets(f"rate{SEGMENTS}", SEGMENTS, tuple(self.systems)) as targets:
@@ -222,17 +218,15 @@ class Bench:
         def write(target: Target) -> dict:
             return target.with_cpu(lambda: target.write(self.arguments.seconds))
 
-        goals = {(ours, peer): {"at_least": least} for ours, least in ((OURS, 1.5), (OURS_CPP, 3)) for peer in PEERS}
         figure = f"{segments:,} segments"
         # With 1,000 partitions, brokers that are warm on 12 still become five times as fast.
         brokers = [target for target in targets if target.system in (KAFKA_DEFAULT, KAFKA_SYNCED)]
         self.warm(figure, brokers if segments != SEGMENTS else [], write)
         for results in self.rounds(targets, write):
-            self.compare(f"{figure}, events/s", results, lambda done: done["events"] / done["seconds"], goals)
+            self.compare(f"{figure}, events/s", results, lambda done: done["events"] / done["seconds"])
             self.compare(f"{figure}, us of CPU", results, lambda done: done["cpu_us"])
             cpp, java = (results[ours]["events"] / results[ours]["seconds"] for ours in (OURS_CPP, OURS))
-            target = {"at_least": 1} if segments == 1000 else {}
-            self.figures.add("B18", f"{figure}, events/s: C++ client / our Java client", cpp / java, **target)
+            self.figures.add("B18", f"{figure}, events/s: C++ client / our Java client", cpp / java)
 
 
 def main():

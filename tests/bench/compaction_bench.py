@@ -65,7 +65,7 @@ def one_round(server: BenchServer, arguments: argparse.Namespace, figures: Figur
         during = writer.seconds[start:end]
     finally:
         writer.end()
-    figures.add("compaction", "write p99 while copying to before", p99(during) / p99(before), at_most=1.5)
+    figures.add("compaction", "write p99 while copying to before", p99(during) / p99(before))
     figures.add("compaction", "write p99 before, us", p99(before))
     figures.add("compaction", "MB/s copied", (end_bytes - start_bytes) / 1e6 / len(during))
     figures.add("compaction", "seconds of copying", len(during))

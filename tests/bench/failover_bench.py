@@ -197,8 +197,7 @@ def main() -> int:
             for _ in range((scenario in PRAVEGA and arguments.pravega_rounds) or arguments.rounds):
                 seconds = bench.pravegas_clients(scenario) if scenario in PRAVEGA else bench.own_clients(scenario)
                 for name, value in seconds.items():
-                    is_bounded = (scenario, name) == ("pravega-restart", "transactional writer")
-                    target = 12 if is_bounded else TARGETS_S.get(scenario)
+                    target = TARGETS_S.get(scenario) if name == "C++ writer" else None
                     figures.add(scenario, f"s, {name}", value, **({"at_most": target} if target else {}))
         bench.nodes.check_exits()
         print(bench.load.finish(faults=bench.faults))

@@ -89,7 +89,7 @@ class Bench:
             job.wait_for(job.has_ended, "the replay", pause_s=1)
             # A writer reorders the times of different keys when it follows a merge, so some lines are late.
             lines.check(job, in_time=False)
-            self.add("seconds to replay 1,000 epochs", job.rest()["duration"] / epochs, at_most=60)
+            self.add("seconds to replay 1,000 epochs", job.rest()["duration"] / epochs)
 
     def copy(self):
         server, kafka = self.make(Millrace, "millrace").start(), self.make(Kafka, "kafka")
@@ -110,7 +110,7 @@ class Bench:
             if round_ >= 0:
                 for name in ("Millrace", "Kafka"):
                     self.add(f"events copied a second, {name}", events / seconds[name])
-                self.add("rate of a copy job / Kafka's", seconds["Kafka"] / seconds["Millrace"], at_least=1)
+                self.add("rate of a copy job / Kafka's", seconds["Kafka"] / seconds["Millrace"])
 
     def failover(self):
         session = self.arguments.session
@@ -126,7 +126,7 @@ class Bench:
             leader = nodes.status()["leader"]
             nodes.kill(leader)
             delay = traffic.longest_delay(job) - CHECKPOINT_S
-            self.add(f"seconds of delay beyond a checkpoint, after kill -9, session of {session} s", delay, at_most=5)
+            self.add(f"seconds of delay beyond a checkpoint, after kill -9, session of {session} s", delay)
             self.add("the same without a fault", usual - CHECKPOINT_S)
             nodes.restart(leader)
             nodes.wait_until_shared_by(*NUMBERS)

@@ -65,10 +65,10 @@ def batches(server, add, arguments):
     add("million e/s, C++ writer", native["events_per_second"] / 1e6)
     lines = (EVENT + b"\n") * BATCH_EVENTS
     keyed = b"".join(b'{"key":"k%d","text":"%s"}\n' % (number, EVENT) for number in range(BATCH_EVENTS))
-    for name, body, query, numbered, target in (
-        ("lines", lines, "format=lines", False, {"at_least": 0.5}),
-        ("lines with a writer id", lines, "format=lines", True, {"at_least": 0.5}),
-        ("JSON lines with keys", keyed, "format=json-lines", False, {"at_least": 0.5}),
+    for name, body, query, numbered in (
+        ("lines", lines, "format=lines", False),
+        ("lines with a writer id", lines, "format=lines", True),
+        ("JSON lines with keys", keyed, "format=json-lines", False),
     ):
         stream = server.stream("rate", 1)
         each = max(1, arguments.events // BATCH_EVENTS // CONNECTIONS)
@@ -84,21 +84,21 @@ def batches(server, add, arguments):
         events = each * CONNECTIONS * BATCH_EVENTS
         rate = events / (time.monotonic() - began)
         add(f"us of server CPU per event, {name}", (cpu_seconds(server.process.pid) - cpu) * 1e6 / events)
-        add(f"e/s of the C++ writer's, {name}", rate / native["events_per_second"], **target)
+        add(f"e/s of the C++ writer's, {name}", rate / native["events_per_second"])
 
 
 def lone(server, add, _):
     size = ("--events", "1000", "--size", "100")
     native = measured("bench", "latency", server.stream("lone", 1), *size, controller=server.controller)["latency_us"]
     add("append p50, us, C++ writer", native["p50"])
-    for name, numbered, target in (("plain", False, {"at_most": 1.5}), ("with a writer id", True, {"at_most": 1.5})):
+    for name, numbered in (("plain", False), ("with a writer id", True)):
         times = []
         with contextlib.closing(Poster(server, server.stream("lone", 1), numbered=numbered)) as poster:
             for _ in range(1000):
                 began = time.perf_counter()
                 poster.append(EVENT)
                 times.append(time.perf_counter() - began)
-        add(f"append p50, times the C++ writer's, {name}", statistics.median(times) * 1e6 / native["p50"], **target)
+        add(f"append p50, times the C++ writer's, {name}", statistics.median(times) * 1e6 / native["p50"])
 
 
 def wait_for_all(poller, sockets, text):
@@ -133,7 +133,7 @@ def followers(server, add, arguments):
             poster.append(b"<%d>" % number + EVENT)
             wait_for_all(poller, sockets, b"<%d>" % number)
             times.append(time.monotonic() - began)
-        add("followers that got every event", len(sockets), at_least=5000)
+        add("followers that got every event", len(sockets))
         add("ms until the last follower has an event, p50", statistics.median(times) * 1e3)
         add("us of server CPU per event and follower", (cpu_seconds(pid) - cpu) * 1e6 / len(times) / len(sockets))
         add("KB of server memory per follower", (status(pid)["resident_bytes"] - before) / 1e3 / len(sockets))

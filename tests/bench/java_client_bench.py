@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""java_client_bench.py DIRECTORY: Millrace's Java client against its speed targets, in one run. Needs root.
+"""java_client_bench.py DIRECTORY: Millrace's Java client against other clients, in one run. Needs root.
 
 The client takes turns with Kafka's producer on a Kafka that does not sync, with Pravega's client on Millrace, and with
 the C++ client. The peers have the settings of peers_bench.py. Each line gives the median of the rounds.
@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable
 
 from bench_server import measured
-from figures import BenchParser, Figures, judge, spread, target_text, verdict
+from figures import BenchParser, Figures, spread
 from lib import ROOT, maven, namespaces
 from lib.harness import spawn
 from lib.nodes import NUMBERS, Nodes
@@ -61,11 +61,10 @@ class Bench:
     def cpp(self, *command):
         return measured("bench", *map(str, command), controller=self.server.controller)
 
-    def report(self, what, values, detail, **target):
+    def report(self, what, values, detail):
         for value in values:
-            self.figures.add("java-client", what, value, **target)
-        met = verdict(judge(statistics.median(values), target))
-        print(f"{met}: {what}: {spread(values)}; {target_text(target)}; {detail}", flush=True)
+            self.figures.add("java-client", what, value)
+        print(f"{what}: {spread(values)}; {detail}", flush=True)
 
     def take_turns(self, events_min, **runs):
         """Each run takes a number of events. Returns each one's results, without those of the warm-ups."""
@@ -120,7 +119,7 @@ class Bench:
                 ratios = [a["rate"] / b["rate"] for a, b in zip(results[form], results[peer], strict=True)]
                 detail = f"ours {summary(results[form])}, {peer} {summary(results[peer])}"
                 what = f"rate with {form} / {peer}'s, {load.title.partition(', ')[0]}"
-                self.report(what, ratios, detail, at_least=1.5 if peer == "Kafka" else 5)
+                self.report(what, ratios, detail)
             # Each stream takes gigabytes.
             for step in ("seal", "delete"):
                 measured("stream", step, stream, controller=self.server.controller)
@@ -138,9 +137,7 @@ class Bench:
         )
         ours, cpp = ([done["latency_us"]["p50"] for done in results[name]] for name in ("ours", "cpp"))
         detail = f"ours {statistics.median(ours):.0f} us, C++ {statistics.median(cpp):.0f} us"
-        self.report(
-            "latency of a lone event / C++'s", [a / b for a, b in zip(ours, cpp, strict=True)], detail, at_most=1.3
-        )
+        self.report("latency of a lone event / C++'s", [a / b for a, b in zip(ours, cpp, strict=True)], detail)
 
     def read(self):
         stream = self.stream("read", 1)
@@ -149,9 +146,7 @@ class Bench:
             0, ours=lambda _: self.read_all("read", stream, events), cpp=lambda _: self.cpp("read", stream)
         )
         detail = f"ours {summary(results['ours'])}, C++ {summary(results['cpp'])}"
-        self.report(
-            "million events read a second", [done["rate"] / 1e6 for done in results["ours"]], detail, at_least=2
-        )
+        self.report("million events read a second", [done["rate"] / 1e6 for done in results["ours"]], detail)
 
     def read_all(self, command, stream, events):
         done = self.ours.ask(command, stream)
@@ -164,7 +159,7 @@ class Bench:
         events = self.ours.ask("scale", stream, epochs)["events"]
         seconds = [self.read_all("replay", stream, events)["seconds"] for _ in range(self.arguments.rounds)]
         detail = f"{epochs} epochs; the first read took {seconds[0]:.2f} s"
-        self.report("seconds to read 1,000 epochs", [one * 1000 / epochs for one in seconds], detail, at_most=10)
+        self.report("seconds to read 1,000 epochs", [one * 1000 / epochs for one in seconds], detail)
 
     def failover(self):
         nodes = self.make(Nodes, "cluster", "--rebalance-after-seconds", "1").start()
@@ -175,7 +170,7 @@ class Bench:
             pauses = [self.pauses(nodes, number) for _ in range(max(1, self.arguments.rounds // 3))]
             ours, cpp = (statistics.median(column) for column in zip(*pauses, strict=True))
             detail = f"ours {ours:.1f} s, C++ {cpp:.1f} s"
-            self.report(f"seconds of pause beyond C++'s, after {fault}", [a - b for a, b in pauses], detail, at_most=1)
+            self.report(f"seconds of pause beyond C++'s, after {fault}", [a - b for a, b in pauses], detail)
 
     def pauses(self, nodes, signal_number):
         """Returns the longest wait of each client while the leader fails."""

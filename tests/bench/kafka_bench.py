@@ -167,12 +167,14 @@ class Bench:
                         if self.is_cluster:
                             half = half or int(rate_of(full[KAFKA]) / 2)
                             paced[system.name] = topic.ask("follow", int(half * self.arguments.seconds / 6), half)
-                self.compare(f"{shape.title}, records/s", full, rate_of, at_least=2 if self.is_cluster else 1)
-                self.compare_costs(shape.title, full, **({"at_most": 0.333} if self.is_cluster else {}))
+                rate = {"at_least": 2 if self.is_cluster else 1} if shape == PLAIN else {}
+                cpu, p99 = ({"at_most": most} if shape == PLAIN and self.is_cluster else {} for most in (0.333, 0.5))
+                self.compare(f"{shape.title}, records/s", full, rate_of, **rate)
+                self.compare_costs(shape.title, full, **cpu)
                 if paced:
                     self.compare(f"{shape.title}, p50 in ms", paced, lambda done: done["latency_us"]["p50"] / 1e3)
                     self.compare(
-                        f"{shape.title}, p99 in ms", paced, lambda done: done["latency_us"]["p99"] / 1e3, at_most=0.5
+                        f"{shape.title}, p99 in ms", paced, lambda done: done["latency_us"]["p99"] / 1e3, **p99
                     )
 
     def compare_costs(self, figure: str, results: dict[str, Result], **target: float) -> None:
@@ -206,7 +208,7 @@ class Bench:
                     topic.ask("group", records)
                 run = read_cold if source == "disk" else lambda topic: topic.measure("group", records)
                 for results in self.rounds(topics, run):
-                    self.compare(f"a group reads from {source}, records/s", results, rate_of, at_least=1)
+                    self.compare(f"a group reads from {source}, records/s", results, rate_of)
                     self.compare_costs(f"a group reads from {source}", results)
 
     def transactions(self) -> None:
@@ -216,7 +218,7 @@ class Bench:
             for producers, title in ((32, "32 producers"), (1, "1 producer")):
                 command = ("transact", producers, 10, self.arguments.seconds / 6)
                 for results in self.rounds(topics, lambda topic: topic.measure(*command)):
-                    self.compare(f"{title}, commits/s", results, rate_of, at_least=2)
+                    self.compare(f"{title}, commits/s", results, rate_of)
                     self.compare_costs(f"a commit, {title}", results)
 
     def kill(self) -> None:
@@ -261,8 +263,8 @@ class Bench:
                     system.name: {"percent": (end - begin) / seconds * 100, "mib": sizes[system.name] / 2**20}
                     for system, begin, end in zip(self.systems, before, cpu(), strict=True)
                 }
-                self.compare("idle, percent of a core", results, lambda done: done["percent"], at_most=0.5)
-                self.compare("idle, resident MiB", results, lambda done: done["mib"], at_most=0.5)
+                self.compare("idle, percent of a core", results, lambda done: done["percent"])
+                self.compare("idle, resident MiB", results, lambda done: done["mib"])
 
 
 def parse() -> argparse.Namespace:

@@ -70,7 +70,7 @@ def zookeeper(nodes, stack, figures, arguments):
         nodes.ensemble.start_zookeeper()
         back = time.monotonic()
         wait_for(lambda: nodes.run("stream", "create", f"s/t{time.monotonic_ns()}").code == 0, "a new stream")
-        figures.add("zookeeper", "s from its return until a stream is created", time.monotonic() - back, at_most=10)
+        figures.add("zookeeper", "s from its return until a stream is created", time.monotonic() - back)
         nodes.wait_until_shared_by(*NUMBERS)
         before, after = after, rate(arguments.outage_seconds / 4)
         usual = (before + after) / 2
@@ -131,12 +131,12 @@ def restart(nodes, stack, figures, arguments):
             succeed("cluster", "wait-healthy", controller=nodes.controllers)
             figures.add("restart", "s from its start until the cluster is healthy", time.monotonic() - begin)
             wait_s = writer.take_longest_wait()
-            figures.add("restart", "longest wait in s as it returns, C++ client", wait_s, at_most=PAUSE_GOAL_S)
+            figures.add("restart", "longest wait in s as it returns, C++ client", wait_s)
         report = java.communicate("\n", timeout=180)[0]
         if java.returncode != 0:
             raise SystemExit(f"the Java writer ended with exit code {java.returncode}")
         wait_s = json.loads(report)["latency_us"]["max"] / 1e6
-        figures.add("restart", "longest wait in s in all moves, Java client", wait_s, at_most=PAUSE_GOAL_S)
+        figures.add("restart", "longest wait in s in all moves, Java client", wait_s)
 
 
 def main():

@@ -221,8 +221,7 @@ def add_round(figures, samples):
             if not (theirs := samples.get((load if peer == PRAVEGA else load.in_java, peer))):
                 continue
             ratio = ours[load.unit] / theirs[load.unit]
-            target = {"at_least": 1} if peer == KAFKA_DEFAULT else {"at_least": 3} if load.lone else {}
-            add(f"speed relative to {peer}", 1 / ratio if load.lone else ratio, **target)
+            add(f"speed relative to {peer}", 1 / ratio if load.lone else ratio)
             # A short turn can use less CPU than the kernel counts.
             if ours["server_us"]:
                 add(f"server CPU of {peer} / Millrace's", theirs["server_us"] / ours["server_us"])

@@ -115,7 +115,6 @@ PARTS = [
     client("lone"),
     client("closed", whole=("--closed-events", "150000"), quick=("--closed-events", "50000")),
     client("bulk", quick=("--bulk-gb", "0.5")),
-    client("cost", quick=("--events", "500000", "--cost-seconds", "1")),
     client("tail"),
     client("read", quick=("--events", "500000", "--old-events", "50000")),
     client("fan_out", quick=("--fan-out-scale", "0.1")),
@@ -138,8 +137,6 @@ PARTS = [
     Part("catch_up", "catch_up_bench", (), ("--gigabytes", "0.5", "--alone-seconds", "2")),
     Part("compaction", "compaction_bench", (), ("--megabytes", "200", "--alone-seconds", "2")),
     Part("scale-pause", "scale_pause_bench", (), ("--scales", "3")),
-    Part("scaling", "scaling_bench"),
-    Part("java-scale-pause", "java_scale_pause", (), ("--rates", "250"), rounds=0, needs=JAVA),
     Part(
         "transactions",
         "transaction_bench",
@@ -189,10 +186,6 @@ PARTS = [
         needs=("etcd", "redis-server", "redis-benchmark", load_program("table_puts")),
     ),
     Part("table-keys", "table_bench", ("--rounds", "0"), ("--rounds", "0", "--keys", "10000"), rounds=0),
-    Part("schemas", "decode_bench", (), ("--events", "50000")),
-    Part("pieces", "pieces_bench", (), ("--records", "131072"), needs=("kcat",)),
-    Part("mirror", "mirror_bench", (), ("--gigabytes", "0.1")),
-    Part("mirror-topics", "mirror_bench", ("--topics",), ("--topics", "--gigabytes", "0.1"), needs=("kcat",)),
     Part("http", "http_bench", (), ("--events", "400000")),
     Part("security", "security_bench", ("--scale", "2"), ("--scale", "0.1")),
     Part(

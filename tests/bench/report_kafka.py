@@ -30,12 +30,13 @@ def tables() -> dict[str, Table]:
     }
     loads = [shape.title for shape in SHAPES[3]]
     loads += ["a group reads from the cache", "a group reads from disk", "a commit, 32 producers"]
+    small_lz4 = (Shape(100, 12, True), Shape(100, 1000, True))
     heads = ("Millrace / Kafka", "records/s", "server CPU in µs for each", "p99 ms to a consumer")
     return {
         "kafka-rates": Table(
             heads,
             *(speeds(shape.title, shape) for shape in SHAPES[3] if not shape.lz4),
-            speeds(Shape(100, 12, True).title, Shape(100, 12, True)),
+            *(speeds(shape.title, shape) for shape in small_lz4),
             speeds(f"one node, {PLAIN.title}", PLAIN, nodes=1),
         ),
         "kafka-others": Table(
@@ -44,7 +45,7 @@ def tables() -> dict[str, Table]:
         ),
         "kafka-more-rates": Table(
             heads,
-            *(speeds(shape.title, shape) for shape in SHAPES[3] if shape.lz4 and shape != Shape(100, 12, True)),
+            *(speeds(shape.title, shape) for shape in SHAPES[3] if shape.lz4 and shape not in small_lz4),
             *(speeds(f"one node, {shape.title}", shape, nodes=1) for shape in SHAPES[1] if shape != PLAIN),
         ),
         "kafka-client": Table(

@@ -86,9 +86,9 @@ def span(values: Iterable, text: Callable[..., str] = str) -> str:
     return " to ".join(dict.fromkeys((text(ordered[0]), text(ordered[-1]))))
 
 
-def short(value: float) -> str:
+def short(value: float, digits: int) -> str:
     """Rounds differ too much for more than three digits to mean anything."""
-    return number(float(f"{value:.3g}"))
+    return number(float(f"{value:.{digits}g}"))
 
 
 def origin_lines(data: Data) -> str:
@@ -131,7 +131,7 @@ class Page:
         rounds = [[value * text.scale for value in record["values"]] for _, record in results]
         if self.path.startswith("docs/internals/"):
             return text.pattern.format(*map(spread, rounds))
-        return text.pattern.format(*(short(statistics.median(values)) for values in rounds))
+        return text.pattern.format(*(short(statistics.median(values), text.digits) for values in rounds))
 
     def table(self, layout: Table) -> str:
         return table(layout.heads, [[title, *map(self.filled, cells)] for title, *cells in layout.rows])

@@ -33,7 +33,7 @@ SAMPLES = {
     "idle": samples_of("idle", "resident MiB", 70, 50, 61, at_most=60),
     "client-lone": samples_of("B2", "append p50, us, C++ client", 400, 512.34, 900)
     + samples_of("B2", "append p99, us, C++ client", 2000, 3000, 4000),
-    "schemas": samples_of("schemas", "events/s of read --decode", 6e5, 7e5, 8e5, at_least=5e5),
+    "kills": samples_of("kills", "lost, doubled and reordered", 0, 0, 0, at_most=0),
 }
 
 
@@ -49,8 +49,12 @@ class PagesTest(unittest.TestCase):
         self.assertEqual(len(set(map(tuple, rows))), sum(bool(target_of(record)) for _, record in data.values()))
         self.assertNotRegex(str(rows), r"\bB\d|\be/s|ping-pong")
 
-    def test_each_part_names_its_load(self):
-        self.assertEqual({key.partition("/")[0] for key in report_targets.LOADS}, set(report.NAMES))
+    def test_each_part_with_a_target_names_its_load(self):
+        parts = {figure.part for figure in report_targets.targeted(report_data.load(ROOT))}
+        self.assertEqual({key.partition("/")[0] for key in report_targets.LOADS}, parts)
+
+    def test_each_part_feeds_a_page(self):
+        self.assertEqual({figure.part for figure in report_pages.expected(report_data.load(ROOT))}, set(report.NAMES))
 
     def test_each_table_and_each_figure_stands_once(self):
         text = "".join((ROOT / page).read_text() for page in report_pages.PAGES)
@@ -85,6 +89,7 @@ class PublishTest(unittest.TestCase):
         self.said = self.enterContext(contextlib.redirect_stdout(io.StringIO()))
         self.complaints = self.enterContext(contextlib.redirect_stderr(io.StringIO()))
         self.obstacle = self.enterContext(mock.patch("peers_bench.obstacle", return_value=None))
+        self.enterContext(mock.patch.object(report.PARTS[report.NAMES.index("kills")], "needs", ()))
         self.enterContext(mock.patch("report.run_part", self.run_part))
         self.enterContext(mock.patch("report.busy_cores", lambda: self.busy))
         self.enterContext(mock.patch("report.version", lambda: f"millrace 0 (commit {self.built})"))
@@ -140,8 +145,8 @@ class PublishTest(unittest.TestCase):
         self.assertEqual(self.page(TARGETS), right)
 
     def test_an_interrupted_run_resumes_also_after_a_commit_of_its_figures(self):
-        self.samples["schemas"] = mock.Mock(side_effect=KeyboardInterrupt)
-        words = (self.root / "out", "--publish", "--resume", "idle", "schemas")
+        self.samples["kills"] = mock.Mock(side_effect=KeyboardInterrupt)
+        words = (self.root / "out", "--publish", "--resume", "idle", "kills")
         for _ in range(2):
             with self.assertRaises(KeyboardInterrupt):
                 self.report(*words)
@@ -149,17 +154,17 @@ class PublishTest(unittest.TestCase):
         shutil.rmtree(self.root / "out")
         self.built, self.samples = self.commit("README.md"), SAMPLES
         self.report(*words)
-        self.assertEqual(self.ran, ["idle", "schemas", "schemas", "schemas"])
-        self.assertRegex(self.page(BENCHMARKS), rf"- Commit {self.first}.*: `idle` .*, `schemas` ")
+        self.assertEqual(self.ran, ["idle", "kills", "kills", "kills"])
+        self.assertRegex(self.page(BENCHMARKS), rf"- Commit {self.first}.*: `idle` .*, `kills` ")
 
     def test_another_commit_measures_again_and_keeps_the_other_parts(self):
-        self.publish("idle", "schemas")
+        self.publish("idle", "kills")
         self.built, self.busy = self.commit("server.cc"), 1.5
         self.publish("--resume", "idle")
-        self.assertEqual(self.ran, ["idle", "schemas", "idle"])
+        self.assertEqual(self.ran, ["idle", "kills", "idle"])
         self.assertIn("idle: the machine is busy; other work takes 1.5 cores", self.said.getvalue())
         self.assertRegex(self.page(BENCHMARKS), rf"- Commit {self.built}.*had other work\*\*: `idle` \(3 rounds\)\.\n")
-        self.assertRegex(self.page(BENCHMARKS), rf"- Commit {self.first}.* 100 µs: `schemas` \(3 rounds\)\.\n")
+        self.assertRegex(self.page(BENCHMARKS), rf"- Commit {self.first}.* 100 µs: `kills` \(3 rounds\)\.\n")
 
     def test_a_failed_part_keeps_its_data(self):
         self.publish("idle")
@@ -170,11 +175,11 @@ class PublishTest(unittest.TestCase):
 
     def test_a_missing_figure_fails_the_run_and_is_measured_on_resuming(self):
         self.samples["client-lone"] = SAMPLES["client-lone"][:3]
-        self.assertEqual(self.publish("client-lone", "schemas"), 1)
+        self.assertEqual(self.publish("client-lone", "kills"), 1)
         self.assertEqual(self.complaints.getvalue().count("client-lone: FAILED to give B2 append p99, us"), 1)
         self.samples = SAMPLES
-        self.assertEqual(self.publish("--resume", "client-lone", "schemas"), 0)
-        self.assertEqual(self.ran, ["client-lone", "schemas", "client-lone"])
+        self.assertEqual(self.publish("--resume", "client-lone", "kills"), 0)
+        self.assertEqual(self.ran, ["client-lone", "kills", "client-lone"])
 
     def test_a_part_that_cannot_run_stops_the_run_at_its_start(self):
         self.obstacle.return_value = "no root"
@@ -189,8 +194,8 @@ class PublishTest(unittest.TestCase):
             self.commit("docs/start.md")
             (self.root / "docs/start.md").write_text("edited\n")
             day = "2030-01-02"
-            self.assertEqual(self.publish("--resume", "idle", "schemas"), 0)
-        self.assertEqual(self.ran, ["idle", "schemas"])
+            self.assertEqual(self.publish("--resume", "idle", "kills"), 0)
+        self.assertEqual(self.ran, ["idle", "kills"])
         self.assertIn(f"- Commit {self.first}, 2030-01-01 to 2030-01-02,", self.page(BENCHMARKS))
 
     def test_figures_must_belong_to_one_commit(self):
@@ -212,16 +217,13 @@ class PublishTest(unittest.TestCase):
         self.assertIn("cannot be published", said.getvalue())
 
     def test_targets_that_no_table_chooses_are_listed_with_the_misses_first(self):
-        self.samples["pieces"] = samples_of("pieces", "rate of 16 segments / rate of one; kcat", 0.9, at_least=0.5)
-        self.samples["mirror"] = samples_of("mirror", "highest lag under a steady load, s", 0.2, at_most=1)
-        self.samples["mirror-topics"] = samples_of("mirror", "speed of a mirror to a reader's", 0.4, at_least=0.5)
-        self.samples["mirror-topics"] += samples_of("mirror", "threads", 9)
-        with mock.patch("report.Part.obstacle", return_value=None):
-            self.assertEqual(self.publish("pieces", "mirror", "mirror-topics"), 0)
+        self.samples["client-start"] = samples_of("start", "s from kill -9 to acknowledged events", 2, at_most=2.5)
+        self.samples["client-start"] += samples_of("start", "threads", 9)
+        self.assertEqual(self.publish("client-start", "idle", "kills"), 0)
         self.assertIn("misses 1 of 3 targets", self.page(TARGETS))
         rows = [line for line in self.page(TARGETS).splitlines() if line.endswith("` |")]
-        self.assertEqual([row.split("`")[1] for row in rows], ["mirror-topics", "pieces", "mirror"])
-        self.assertIn("| a mirror of topics | speed ÷ a reader's | 0.4 | at least 0.5 | **missed** |", rows[0])
+        self.assertEqual([row.split("`")[1] for row in rows], ["idle", "client-start", "kills"])
+        self.assertIn("| seconds from kill -9 to acknowledged events | 2 | at most 2.5 | met |", rows[1])
 
     def test_a_miss_stays_and_fails_the_run_if_its_benchmark_skips_it(self):
         self.publish("idle")

@@ -212,7 +212,7 @@ def peers() -> dict[str, Table]:
         ),
         "one-node": Table(
             ("events/s", OURS, *ONE_PEERS),
-            *(one_node_row(load) for load in LOADS if not load.lone and load.segments != 100),
+            *(one_node_row(load) for load in LOADS if not load.lone),
         ),
         "other-loads": Table(
             ("load", "Millrace's speed ÷ the peer's"),
@@ -303,7 +303,7 @@ def details() -> dict[str, Table]:
         "failover-pravega": Table(
             ("seconds after `kill -9` of the leader", *writers),
             variants("the node stays away", of("failover", "pravega"), "s, {}", writers[0], None, writers[2]),
-            variants("it starts again after 5 s", of("failover", "pravega-restart"), "s, {}", *writers[:2], None),
+            variants("it starts again after 5 s", of("failover", "pravega-restart"), "s, {}", *writers),
         ),
         "year": Table(
             ("figure", "day 30", "day 365"),
@@ -332,10 +332,6 @@ def peer_details() -> dict[str, Table]:
                 for size in ("12 segments", "1,000 segments")
             ),
             *(three_nodes_row(title, name) for name, title in rows.items()),
-        ),
-        "one-node-details": Table(
-            ("one node, events/s", OURS, *ONE_PEERS),
-            *(one_node_row(load) for load in LOADS if load.segments == 100),
         ),
         "one-node-costs": Table(
             ("the peer's CPU time ÷ Millrace's", *ONE_PEERS),
@@ -370,6 +366,7 @@ HEADLINES = [
         "Kafka's own producer writes about **{} synced records a second** of 100 B to three nodes; "
         "to Kafka, {} unsynced ones.",
         *(report_kafka.cluster(f"{report_kafka.PLAIN.title}, records/s: {system}") for system in report_kafka.BOTH),
+        digits=2,
     ),
     Text(
         "After `kill -9` of a node, that producer pauses for **{} s**; with Kafka's defaults, for {} s.",

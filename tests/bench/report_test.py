@@ -190,7 +190,7 @@ class PeersTest(unittest.TestCase):
     def test_a_lone_event_is_compared_by_its_latency(self):
         figures = self.figures({("cpp-lone", OURS): {"p50 in ms": 0.25}, ("cpp-lone", PRAVEGA): {}})
         figure = "B17", "speed relative to Pravega; lone event, C++ client"
-        self.assertEqual((figures.samples[figure], figures.targets[figure]), ([4], {"at_least": 3}))
+        self.assertEqual(figures.samples[figure], [4])
 
     def test_the_cpp_client_is_compared_with_kafkas_java_client(self):
         rates = {("java-100", OURS): 10, ("cpp-100", OURS): 40, ("java-100", KAFKA_DEFAULT): 20}

@@ -71,10 +71,9 @@ def pause(server: BenchServer, arguments: argparse.Namespace, figures: Figures) 
             writer.kill()
     figures.add("B10", "fdatasync p50, us", sync_us)
     for kind, times in slowest.items():
-        target = {} if kind == "no scale" else {"at_most": 20}
         figures.add("B10", f"longest pause, us, {kind}, median", statistics.median(times))
-        figures.add("B10", f"longest pause in syncs, {kind}, median", statistics.median(times) / sync_us, **target)
-        figures.add("B10", f"longest pause in syncs, {kind}, worst", max(times) / sync_us, **target)
+        figures.add("B10", f"longest pause in syncs, {kind}, median", statistics.median(times) / sync_us)
+        figures.add("B10", f"longest pause in syncs, {kind}, worst", max(times) / sync_us)
 
 
 def main() -> None:

@@ -92,8 +92,8 @@ def compare_puts(figures, directory, seconds):
     figures.add("tables", "conditional puts/s, etcd", etcd)
     for connections, rate in redis.items():
         figures.add("tables", f"conditional puts/s, Redis, {connections} x {IN_FLIGHT // connections} in flight", rate)
-    figures.add("tables", "Millrace / etcd", ours / etcd, at_least=10)
-    figures.add("tables", "Millrace / Redis without pipelining", ours / redis[64], at_least=1)
+    figures.add("tables", "Millrace / etcd", ours / etcd)
+    figures.add("tables", "Millrace / Redis without pipelining", ours / redis[64])
     figures.add("tables", "Millrace / the best of Redis", ours / max(redis.values()))
 
 

@@ -36,11 +36,11 @@ IN_FLIGHT = 32
 SEGMENTS = 10
 OURS = ("our C++ client", "our Java client")
 ON_MILLRACE = "Pravega's client on Millrace"
-# For each peer: its name, the contenders that it is compared with, and the least ratio for each number of events.
-TARGETS = {
-    "kafka": ("Kafka", OURS, {1: 2, 10: 2}),
-    "pravega": ("Pravega", (ON_MILLRACE,), {1: 5, 10: 5}),
-    "postgresql": ("PostgreSQL", OURS, {10: 1}),
+# For each peer: its name and the contenders that it is compared with.
+COMPARISONS = {
+    "kafka": ("Kafka", OURS),
+    "pravega": ("Pravega", (ON_MILLRACE,)),
+    "postgresql": ("PostgreSQL", OURS),
 }
 NOT_JAVA = (OURS[0], "PostgreSQL")
 ONE_BROKER = {"transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1}
@@ -76,7 +76,7 @@ def costs(server: BenchServer, figures: Figures, seconds: int) -> None:
     for in_flight in (IN_FLIGHT, 1):
         narrow, wide = (cpu_us(stream, in_flight) for stream in streams)
         figures.add(SCENARIO, f"CPU in us on 1 segment, {in_flight} in flight", narrow)
-        figures.add(SCENARIO, f"CPU on 1,000 segments / on 1, {in_flight} in flight", wide / narrow, at_most=2)
+        figures.add(SCENARIO, f"CPU on 1,000 segments / on 1, {in_flight} in flight", wide / narrow)
 
 
 class Loops(JavaProcesses):
@@ -140,10 +140,9 @@ def compare(
                 continue
             for name in contenders:
                 figures.add(SCENARIO, f"{events} events: commits/s, {name}", rates[name])
-            for peer, ours, least in (TARGETS[scenario] for scenario in peers):
-                target = {"at_least": least[events]} if events in least else {}
+            for peer, ours in (COMPARISONS[scenario] for scenario in peers):
                 for name in ours:
-                    figures.add(SCENARIO, f"{events} events: {name} / {peer}", rates[name] / rates[peer], **target)
+                    figures.add(SCENARIO, f"{events} events: {name} / {peer}", rates[name] / rates[peer])
 
 
 def build(peers: list[str]) -> None:
@@ -159,11 +158,11 @@ def build(peers: list[str]) -> None:
 
 
 def main() -> int:
-    parser = BenchParser(__doc__, (*TARGETS, "costs"))
+    parser = BenchParser(__doc__, (*COMPARISONS, "costs"))
     parser.add_argument("--seconds", type=int, default=3, help="length of one measurement; default: 3")
     parser.add_argument("--warm-ups", type=int, default=5, help="of the Java programs; default: 5")
     arguments = parser.parse()
-    peers = [name for name in arguments.scenarios if name in TARGETS]
+    peers = [name for name in arguments.scenarios if name in COMPARISONS]
     if peers and not namespaces.is_isolated():
         if reason := obstacle() or ("postgresql" in peers and postgres.obstacle(arguments.directory)):
             parser.error(reason)

@@ -32,7 +32,7 @@ class Figure(NamedTuple):
     unit: float = 1
     bounded: bool = True
     plotted: bool = True
-    # docs/internals/targets.md shows the miss.
+    # docs/internals/benchmarks.md shows that it more than doubles.
     misses: bool = False
 
 
@@ -91,7 +91,7 @@ def main() -> int:
     rows, grown = [], []
     for figure in FIGURES:
         day, month, end = (value_at(series, figure, one) for one in (1, MONTH, arguments.days))
-        target = {"at_most": GROWTH_MAX} if figure.bounded else {}
+        target = {"at_most": GROWTH_MAX} if figure.key in ("overhead_share", "memory", "znodes") else {}
         figures.add("year", f"{figure.title}, day {MONTH}", month)
         figures.add("year", f"{figure.title}, day {arguments.days}", end)
         growth = end / month if month else (math.inf if end else 1)

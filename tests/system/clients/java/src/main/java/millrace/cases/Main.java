@@ -28,7 +28,6 @@ public final class Main {
             Map.entry("subscribers", new Subscribers()),
             Map.entry("mixed_groups", new MixedGroups()),
             Map.entry("formats", new Formats()),
-            Map.entry("scale_pause", new ScalePause()),
             Map.entry("transactions", new Transactions()),
             Map.entry("tables", new Tables()),
             Map.entry("large_events", new LargeEvents()),
