@@ -282,7 +282,7 @@ night_kafka() {
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/sarama -o "$root/build/kafka-clients/sarama"
     prepare npm install --prefix build/kafka-clients --loglevel=error --no-audit --no-fund --ignore-scripts kafkajs@2.2.4
     export TEST_TIER=night JAVA_CLIENT_BUILD=$root/build/release/java-client
-    for test in records security streams tools failover elastic elastic_clients oracle; do check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
+    for test in records security streams tools failover elastic elastic_clients oracle retention; do check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
     check python3 -B tests/system/cluster/cluster_script_test.py -k kafka
 }
 
@@ -368,6 +368,9 @@ night_upgrade() {
             check build/schemas/bin/python -B tests/system/kafka/upgrade_test.py
         fi
     done
+    # This is the last release before feature level 5 changed the retention of topics.
+    OLDER_MILLRACE=$root/build/older-65bf9c0/build/release/bin/millrace TEST_TIER=night \
+        check build/schemas/bin/python -B tests/system/kafka/retention_test.py -k Upgrade
     # This is the last release without topics, and without the guard against copies of a cluster.
     export OLDER_MILLRACE=$root/build/older-74d68e0/build/release/bin/millrace
     TEST_TIER=night check python3 -B tests/system/cluster/copies_test.py -k released

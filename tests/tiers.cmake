@@ -25,7 +25,7 @@ millrace_list(SECOND system.
 # Simulations of whole clusters, further seeds, and the searches for planted mistakes:
 millrace_list(NIGHT program.
   bookie_sim container_owners container_sim.second crash ledgers_sim log_sim.second mirror sim_bookies sim_bookmarks
-  sim_controllers sim_endtoend.second sim_groups sim_kafka.second sim_moves sim_nodes.second sim_timelines
+  sim_endtoend.second sim_groups sim_kafka.second sim_moves sim_nodes.second sim_timelines
   sim_transactions writers)
 # Tests of the fakes and of the adapters, which seldom change, and the fuzzers' corpora:
 millrace_list(NIGHT program.

@@ -154,7 +154,12 @@ class NightlyTest(SystemTest):
         for program in programs:
             program.parent.mkdir(parents=True)
             program.symlink_to(shutil.which("true"))
-        for test in ("cluster/idle_test.py", "mirror/streams_test.py", "server/history_test.py"):
+        for test in (
+            "cluster/idle_test.py",
+            "mirror/streams_test.py",
+            "server/history_test.py",
+            "kafka/retention_test.py",
+        ):
             self.stand_in(test, "")
         self.stand_in("cluster/moves_test.py", "import os; print(os.environ['OLDER_MILLRACE'], file=open('ran', 'a'))")
         (self.root / "build/schemas/bin").mkdir(parents=True)
