@@ -131,7 +131,7 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::retry_after(Error error, s
 Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::retry_after_loss(std::string where, std::string message) {
     Error lost{ErrorCode::kCorrupt, where + " cannot be read: " + message +
                                         ". Restore that from a backup, or skip the loss: read from a later time or "
-                                        "position, or truncate the stream there"};
+                                        "position, or run 'millrace storage accept-loss'"};
     // Only the operator can mend damage, so a reader without a limit on retries must not wait in silence. But a file
     // that is merely "not found" may be on a file system that is not mounted yet.
     if (message.starts_with(to_string(ErrorCode::kCorrupt)) && ++damaged_reads_ >= kDamagedReadsMax) co_return lost;

@@ -72,7 +72,8 @@ Task<Result<Bytes>> SegmentQuestions::read_once(StreamName stream, SegmentId seg
         return wire::ReadSegment{name, offset, length, "", id};
     };
     MR_CO_TRY(const wire::Message reply, co_await ask(std::move(stream), segment, doing, std::move(make), form));
-    if (std::holds_alternative<wire::SegmentIsTruncated>(reply)) {
+    if (const auto* truncated = std::get_if<wire::SegmentIsTruncated>(&reply)) {
+        gap_ = {offset, truncated->start_offset};
         co_return Error{ErrorCode::kTruncated, doing + ": truncated away"};
     }
     const auto* read = std::get_if<wire::SegmentRead>(&reply);

@@ -34,6 +34,13 @@ public:
     Task<Result<ByteBuffer>> records(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end,
                                      std::size_t bytes_max);
 
+    // After kTruncated: the offset that the store has refused, and the one at which the segment goes on.
+    struct Gap {
+        std::int64_t from = 0;
+        std::int64_t to = 0;
+    };
+    const Gap& gap() const { return gap_; }
+
 private:
     // Sends the request and returns the store's answer to it. `doing` goes into error details.
     Task<Result<wire::Message>> ask(StreamName stream, SegmentId segment, std::string doing,
@@ -46,6 +53,7 @@ private:
     SegmentPool& pool_;
     const std::chrono::nanoseconds max_wait_{};
     Retry* const callers_retry_ = nullptr;
+    Gap gap_;
 };
 
 }  // namespace millrace::client

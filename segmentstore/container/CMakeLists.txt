@@ -4,7 +4,7 @@
 millrace_library(container
   SOURCES acceptance.cc container.cc container_batches.cc container_fronts.cc container_merges.cc container_topics.cc
     container_transactions.cc digest_loader.cc extent_loader.cc
-    load_meter.cc log_writer.cc ownership.cc reader.cc recall.cc replay.cc settlement.cc
+    borders.cc load_meter.cc log_writer.cc ownership.cc reader.cc recall.cc replay.cc settlement.cc
   USES state tiering storage log telemetry model runtime base)
 millrace_test(container SOURCES codec_test.cc container_test.cc container_tiering_test.cc extent_loader_test.cc
           tiering_test.cc time_index_test.cc many_segments_test.cc large_appends_test.cc USES container sim)

@@ -274,6 +274,12 @@ public:
     Task<Result<std::vector<storage::ObjectName>>> unknown_objects();
     Task<Result<void>> remove_unknown(std::vector<storage::ObjectName> confirmed);
     const tiering::StorageCheck& storage_check() const { return mover_.check(); }
+    // Hold a pass while a call of the scrubber or of the storage waits. REQUIRES: the container has a storage.
+    Result<Gate::Pass> enter() { return gate_.enter(); }
+    tiering::Scrubber& scrubber() { return mover_.scrubber(); }
+    storage::ObjectStorage& storage() { return *options_.storage; }
+    // The accepted losses. Valid until the caller suspends.
+    const Losses& losses(SegmentKey segment) const { return table_.damage().losses(segment); }
     StoredBytes stored_bytes() const { return container::stored_bytes(table_.objects()); }
     // Describes the last failure of compaction, or an object that it cannot read. Empty if there is neither.
     std::string compaction_trouble() const { return mover_.compactor().trouble(); }
@@ -371,6 +377,9 @@ private:
     Task<Result<void>> prove_ownership() override;
     Task<Result<Bytes>> read_entry(log::Index index) override;
     void on_progress() override;
+    void set_note(const std::string& name, bool exists) override {
+        exists ? (void)create_internal(name) : abandon(name);
+    }
     void on_replaced(Error error) override { on_failed(std::move(error)); }
 
     const Executor executor_;

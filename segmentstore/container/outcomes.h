@@ -173,6 +173,7 @@ struct ReadOutcome {
     bool at_tail = false;
     bool end_of_segment = false;
     std::int64_t start_offset = 0;  // the segment's start offset; set only with kTruncated
+    std::int64_t resumes_at = 0;    // with kFailed: the end of the accepted loss that holds the offset, or 0
     std::optional<Error> error;
 };
 

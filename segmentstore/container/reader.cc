@@ -98,6 +98,22 @@ ReadOutcome Reader::no_segment() const {
     return outcome;
 }
 
+ReadOutcome Reader::lost(std::int64_t resumes_at) {
+    ReadOutcome outcome = read_status(ReadStatus::kFailed);
+    outcome.resumes_at = resumes_at;
+    outcome.error =
+        Error{ErrorCode::kCorrupt, "data is lost, and an operator has accepted that. The segment goes on at offset " +
+                                       std::to_string(resumes_at)};
+    return outcome;
+}
+
+std::size_t Reader::before_loss(const ReadCursor& cursor, std::size_t length) const {
+    const Loss* const loss = sources_.table.damage().losses(cursor.segment_->key).next(cursor.offset_);
+    if (loss == nullptr) return length;
+    return std::min(length,
+                    static_cast<std::size_t>(std::max<std::int64_t>(loss->from.stored.number() - cursor.offset_, 0)));
+}
+
 std::optional<ReadOutcome> Reader::overtaken(const ReadCursor& cursor) const {
     if (closed_) return read_status(ReadStatus::kStopped);
     const Segment::Committed& committed = cursor.segment_->committed;
@@ -121,7 +137,9 @@ ReadOutcome Reader::read_now(ReadCursor& cursor, std::size_t length) {
     const Segment::Committed& committed = segment.committed;
     if (committed.deleted || cursor.offset_ < committed.start_offset) return *overtaken(cursor);
     if (cursor.offset_ < committed.length) {
-        Bytes data = find_cached(segment, cursor.offset_, length);
+        const std::int64_t kept = sources_.table.damage().losses(segment.key).first_kept(cursor.offset_);
+        if (kept > cursor.offset_) return lost(kept);
+        Bytes data = find_cached(segment, cursor.offset_, before_loss(cursor, length));
         if (data.empty()) return read_status(ReadStatus::kNotCached);
         metrics_.read_bytes_cache.add(data.size());
         return read_data(committed, cursor.offset_, std::move(data));
@@ -133,7 +151,9 @@ ReadOutcome Reader::read_now(ReadCursor& cursor, std::size_t length) {
 }
 
 void Reader::read_on(const ReadCursor& cursor, std::size_t length, ReadOutcome& outcome) {
-    if (outcome.data.empty() || outcome.data.size() >= length) return;
+    if (outcome.data.empty()) return;
+    length = before_loss(cursor, length);
+    if (outcome.data.size() >= length) return;
     const Segment& segment = *cursor.segment_;
     std::int64_t at = cursor.offset_ + static_cast<std::int64_t>(outcome.data.size());
     std::size_t left = length - outcome.data.size();
@@ -224,6 +244,7 @@ Task<Result<Bytes>> Reader::load_tiered(const Segment& holder, std::int64_t offs
         if (!MR_MUTANT("compaction.reader_does_not_look_again"))
             co_return Error{ErrorCode::kNotFound, "the bytes moved"};
     }
+    sources_.table.damage().suspect(extent.object);
     const storage::ObjectName name{container_, extent.object.epoch, extent.object.sequence};
     const std::string missing = is_missing ? "object " + name.to_string() + " is missing from long-term storage: " : "";
     co_return Error{ErrorCode::kCorrupt, "data is lost: offsets " + std::to_string(extent.offset) + " to " +
@@ -273,6 +294,7 @@ Task<ReadOutcome> Reader::read_back_once(ReadCursor& cursor, std::size_t length,
 
     const Permits::Permit permit = co_await sources_.cache.loads().take();
     const std::shared_ptr<Segment> segment = cursor.segment_;
+    length = before_loss(cursor, length);
     Reply reply{cursor.offset_, length};
     for (std::size_t loads = 0; reply.uncopied.empty();) {
         // Everything may have changed while the last entry was read.
@@ -307,6 +329,8 @@ Task<ReadOutcome> Reader::read_back_once(ReadCursor& cursor, std::size_t length,
         co_return failed;
     }
     if (auto outcome = overtaken(cursor)) co_return std::move(*outcome);
+    // A loss was accepted meanwhile, so the reply may have its filler. The caller reads again.
+    if (before_loss(cursor, length) < length) co_return read_status(ReadStatus::kData);
     metrics_.read_bytes_storage.add(reply.uncopied.size());
     Bytes data = reply.uncopied.empty() ? Bytes{std::move(reply.bytes)} : std::move(reply.uncopied);
     co_return read_data(segment->committed, cursor.offset_, std::move(data));

@@ -50,6 +50,8 @@ public:
 
     ReadCursor open(std::string_view name, std::int64_t offset) const;
     static ReadCursor at(std::shared_ptr<Segment> segment, std::int64_t offset);
+    // The outcome of a read inside an accepted loss.
+    static ReadOutcome lost(std::int64_t resumes_at);
     ReadOutcome read_now(ReadCursor& cursor, std::size_t length);
     void read_on(const ReadCursor& cursor, std::size_t length, ReadOutcome& outcome);
     void wait_readable(ReadCursor& cursor, WaitingReader& reader);
@@ -69,6 +71,8 @@ private:
     struct Reply;
 
     ReadOutcome no_segment() const;
+    // Shortens a read so that it ends before the next accepted loss.
+    std::size_t before_loss(const ReadCursor& cursor, std::size_t length) const;
     // The outcome if the reader has closed or the bytes were deleted or truncated. Empty if the cursor is still valid.
     std::optional<ReadOutcome> overtaken(const ReadCursor& cursor) const;
     // Extends the reply from whichever source holds its next byte.

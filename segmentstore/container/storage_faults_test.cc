@@ -76,6 +76,7 @@ TEST_P(UnkindStorage, ALateRemovalDoesNotHitTheNextCopy) {
     ASSERT_TRUE(completes(container->flush()));
     remove("deleted");
     ASSERT_TRUE(completes(container->flush()));
+    ASSERT_TRUE(crash().ok());  // or else the cache would mend the object
     // The job fails on its read, and every removal from then on arrives late.
     const StoredObjects whole = bucket.objects();
     const ObjectId source = container->find("kept")->tiered.extents().front().object;

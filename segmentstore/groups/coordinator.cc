@@ -36,6 +36,10 @@ std::shared_ptr<Coordinator> Coordinator::start(const Runtime& runtime, std::sha
                                                 container::AdmissionCredits& credits, Budget& budget, Rules rules,
                                                 Messenger* messenger) {
     auto self = std::make_shared<Coordinator>(runtime, std::move(container), credits, budget, rules, messenger);
+    self->container_->scrubber().set_rewriter(kGroupSegment, [weak = std::weak_ptr{self}] {
+        const std::shared_ptr<Coordinator> coordinator = weak.lock();
+        return coordinator && !coordinator->is_stopped() && coordinator->on_damage();
+    });
     // The task needs no gate: it owns all that it uses after stop(), and the container's end ends its reads.
     if (!self->is_loaded_) spawn(runtime.executor, [self] { return self->load(); });
     return self;
@@ -82,6 +86,8 @@ Task<void> Coordinator::load() {
     const auto replay = [&](Change change) {
         time_at_load_ = std::max(time_at_load_, change.time);
         has_deletions = has_deletions || change.deletes() || !change.removed_offsets.empty();
+        // The partitions may know later transactions than a head does, so each id begins anew, as after a recovery.
+        if (change.id_head && log_.has_losses()) change.id_head->recoveries = UINT32_MAX;
         if (change.deletes()) loaded.erase(change.key);
         if (change.deletes() || change.is_empty()) return;
         std::visit([&](auto& one) { one.apply(std::move(change)); }, place_in(loaded, change.key).first->second.state);
@@ -98,8 +104,10 @@ Task<void> Coordinator::load() {
             MR_LOG_WARN("Kafka's groups wait for their stored state", {"container", container_->id().number()},
                         {"reason", *trouble_});
         } else if (is_news) {
-            MR_LOG_ERROR("Kafka's groups do not load; restore long-term storage from a backup",
-                         {"container", container_->id().number()}, {"error", *trouble_});
+            MR_LOG_ERROR(
+                "Kafka's groups do not load; restore long-term storage from a backup, or run 'millrace storage "
+                "accept-loss'",
+                {"container", container_->id().number()}, {"error", *trouble_});
         }
         co_await changed_.wait_until(runtime_.clock, runtime_.clock.now() + backoff.next());
     }
@@ -108,7 +116,7 @@ Task<void> Coordinator::load() {
     loaded_at_ = runtime_.clock.now();
     last_append_ = now();
     // The earlier owners may each have run for less than the usual wait.
-    if (has_deletions) erase_at_ = now();
+    if (has_deletions || log_.has_losses()) erase_at_ = now();
     for (auto next = entries_.begin(); next != entries_.end();) {
         std::visit([&](auto& one) { one.resume(context(0, 0), connection_number(loaded_at_)); }, next->second.state);
         account(next++);
@@ -212,6 +220,19 @@ void Coordinator::on_timer() {
     for (int left = kTicksAtOnce; left > 0 && !due_.empty() && due_.begin()->first <= now(); --left)
         tick(GroupKey{due_.begin()->second});
     wake_at(std::min(tend_log(), due_.empty() ? Time::max() : due_.begin()->first));
+}
+
+bool Coordinator::on_damage() {
+    if (!is_loaded_) {
+        changed_.notify_all();  // the load tries again at once
+        return false;
+    }
+    if (!rewrite_)
+        erase_at_ = now();
+    else if (rewrite_->end > log_.tiered_end())
+        container_->tier_now();
+    wake_at(now());
+    return true;
 }
 
 Time Coordinator::tend_log() {

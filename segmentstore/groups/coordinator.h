@@ -135,6 +135,8 @@ private:
     void account(Entries::iterator entry);
     void wake_at(Time when);
     void on_timer();
+    // Returns whether a rewrite from memory will replace the damaged bytes of the log.
+    bool on_damage();
     // Returns when to call it again.
     Time tend_log();
 

@@ -315,6 +315,17 @@ TEST_F(CoordinatorTest, AReaderNamesThePlaceOfADamagedChange) {
     }
 }
 
+TEST_F(CoordinatorTest, ALostObjectIsRewrittenFromMemory) {
+    commit("g", 7);
+    flush();
+    const container::ObjectId lost = container->find(kGroupSegment)->tiered.extents().front().object;
+    ASSERT_TRUE(world.run([&] { return storage.remove(tiering::object_name(container->id(), lost)); }).ok());
+    ASSERT_TRUE(world.run([&] { return container->check_storage(); }).ok());
+    ASSERT_TRUE(world.run_until([&] { return container->find(kGroupSegment)->committed.start_offset > 0; }, 1min));
+    fail_over();
+    EXPECT_EQ(offset_of("g"), 7);
+}
+
 TEST_F(CoordinatorTest, AnIdIsNoGroupAndOutlastsARewrite) {
     ASSERT_EQ(init("old"), Code::kNone);
     EXPECT_FALSE(truncates_untiered_groups());

@@ -30,6 +30,11 @@ Task<Result<void>> read_changes(container::Container& container, std::function<v
             co_await container.read_back(cursor, std::min(kPieceBytes, static_cast<std::size_t>(end - offset)));
         co_await yield();
         if (container.stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+        if (outcome.resumes_at > 0) {
+            offset = outcome.resumes_at;
+            bytes.clear();
+            continue;
+        }
         if (outcome.error) co_return std::move(*outcome.error);
         if (outcome.data.empty()) co_return Error{ErrorCode::kUnavailable, "the log is out of reach"};
         bytes.append(outcome.data);

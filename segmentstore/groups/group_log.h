@@ -19,8 +19,8 @@ inline constexpr const char* kGroupSegment = "#internal kafka-groups";
 // Returns the same container on every node, and in every version.
 ContainerId container_of_group(const GroupKey& key, std::uint32_t containers);
 
-// Visits all committed changes, oldest first. Errors: kCorrupt; kUnsupported; kClosed; those of a read, of which
-// kNotFound means lost bytes.
+// Visits all committed changes, oldest first, without those in accepted losses. Errors: kCorrupt; kUnsupported;
+// kClosed; those of a read, of which kNotFound means lost bytes.
 Task<Result<void>> read_changes(container::Container& container, std::function<void(Change)> visit);
 
 class GroupLog {
@@ -31,6 +31,7 @@ public:
     bool exists() const { return segment() != nullptr; }
     std::int64_t begin() const { return exists() ? segment()->admitted.start_offset : 0; }
     std::int64_t end() const { return exists() ? segment()->admitted.length : 0; }
+    bool has_losses() const { return exists() && !container_.losses(segment()->key).empty(); }
     // Long-term storage has all bytes before this offset.
     std::int64_t tiered_end() const { return exists() ? segment()->tiered.end() : 0; }
 

@@ -115,6 +115,10 @@ private:
                 "segment '" + segment->name + "' of container " + to_string(container.id()) + ": ";
             if (frames.front != container::SegmentKey{} && !container.find(frames.front))
                 report_.damage.push_back(where + "its front is missing");
+            if (!container.losses(segment->key).empty()) {
+                report_.remarks.push_back(where + "it has an accepted loss, so only its checksums were checked");
+                continue;
+            }
             const container::ReadStored read = [&](container::StoredPosition at) {
                 return read_stored(container, *segment, at);
             };
@@ -160,6 +164,8 @@ private:
                 ++report_.objects;
                 report_.object_bytes += checked->bytes;
                 check_references(name, checked->footer, references);
+            } else if (known && known->contains(object) && known->at(object).replaced_ms > 0) {
+                report_.remarks.push_back("a copy has replaced this object: " + checked.error().detail());
             } else {
                 report_.add(checked.error());
             }

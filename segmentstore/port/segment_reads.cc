@@ -19,6 +19,14 @@ Bytes joined(const container::ReadOutcome& outcome) {
     return Bytes{std::move(all)};
 }
 
+// The readers that ask for records go on at the offset that the reply names, and report the gap. Pravega's readers
+// would return to the segment's start, and repeat its events without end, so they keep the error.
+void skip_accepted_loss(wire::ReadForm form, container::ReadOutcome& outcome) {
+    if (outcome.resumes_at == 0 || form != wire::ReadForm::kRecords) return;
+    outcome.status = container::ReadStatus::kTruncated;
+    outcome.start_offset = outcome.resumes_at;
+}
+
 }  // namespace
 
 std::size_t size_of(const container::ReadOutcome& outcome) {
@@ -42,6 +50,7 @@ void SegmentReads::read(const ContainerHandle& container, const Asked& asked, st
     if (at_once) {
         outcome = read_cached(*container, cursor, limit, form);
         settle(permit, charged, outcome);
+        skip_accepted_loss(form, outcome);
         if (answer_read(container, asked, outcome)) return;
     }
     static_assert(sizeof(Read) <= 160, "a waiting read is cheap");
@@ -104,6 +113,7 @@ bool SegmentReads::answer(const Read& read, container::ReadOutcome& outcome) {
         outcome = {};
         outcome.status = container::ReadStatus::kData;
     }
+    skip_accepted_loss(read.form, outcome);
     if (read.terms) settle(read.terms->permit, read.terms->charged, outcome);
     return answer_read(read.container, {read.request, read.cursor.segment(), read.cursor.offset()}, outcome);
 }

@@ -2,7 +2,7 @@
 #
 # state: what committed operations have made of a container's segments, in memory and as a snapshot; the cache.
 millrace_library(state
-  SOURCES container_metrics.cc data_cache.cc entry.cc extent_map.cc frame_walks.cc frames.cc index_page.cc
+  SOURCES container_metrics.cc damage.cc data_cache.cc entry.cc extent_map.cc frame_walks.cc frames.cc index_page.cc
     layout.cc marks.cc merges.cc
     object_table.cc operation.cc pace.cc partitions.cc partitions_codec.cc past_peaks.cc past_run.cc
     segment_frames.cc segment_table.cc

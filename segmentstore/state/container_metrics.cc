@@ -43,6 +43,11 @@ ContainerMetrics::ContainerMetrics(ContainerId id)
                                          "Bytes of events that compaction has rewritten", of_container(id))},
       compaction_failures{telemetry::counter("millrace_segmentstore_compaction_failures_total",
                                              "Failed steps of compaction, and objects that it could not read",
-                                             of_container(id))} {}
+                                             of_container(id))},
+      scrubbed_bytes{telemetry::counter("millrace_segmentstore_scrubbed_bytes_total",
+                                        "Bytes of events in long-term storage that the scrub has found intact")},
+      damaged_objects{telemetry::gauge("millrace_segmentstore_damaged_objects_count",
+                                       "Objects in long-term storage that are known to be damaged or missing",
+                                       of_container(id))} {}
 
 }  // namespace millrace::container

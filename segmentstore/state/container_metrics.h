@@ -26,6 +26,8 @@ struct ContainerMetrics {
     telemetry::Gauge& storage_dead_bytes;
     telemetry::Counter& compacted_bytes;
     telemetry::Counter& compaction_failures;
+    telemetry::Counter& scrubbed_bytes;
+    telemetry::Gauge& damaged_objects;
 };
 
 }  // namespace millrace::container

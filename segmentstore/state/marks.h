@@ -83,6 +83,8 @@ public:
     const TopicPlace& from() const { return mark().begin.stored < start_.stored ? start_ : mark().begin; }
     // Errors: those of decode_index_frame().
     Result<void> descend(ByteView index_frame);
+    // Makes the mark a span to walk, because its index frame is lost.
+    void forget_index() { left_.back().index_bytes = 0; }
     void skip() { left_.pop_back(); }
 
 private:

@@ -68,6 +68,7 @@ void SegmentTable::apply(TableChange& change, Lsn lsn) {
         case OperationType::kCreateSegment:
             segment.committed.exists = true;
             by_key_.add(change.segment);
+            damage_.on_created(segment.name);
             break;
         case OperationType::kAppend:
             apply_append(change);
@@ -140,6 +141,7 @@ void SegmentTable::apply_truncated(Segment& segment, std::int64_t start_offset, 
     segment.committed.length = std::max(segment.committed.length, start_offset);  // only an empty copy grows so
     segment.extents.drop_before(start_offset);
     segment.cache.drop_before(start_offset);
+    damage_.on_truncated(segment.key, start_offset);
     release(segment.tiered.drop_before(start_offset), before, lsn);
     const TieredExtent* const cut = segment.tiered.find(start_offset);
     if (cut != nullptr && !MR_MUTANT("compaction.overlook_cut_extent"))
@@ -156,6 +158,7 @@ void SegmentTable::apply_deleted(Segment& segment, Lsn lsn) {
     segment.cache.clear();
     release(segment.tiered.drop_all(), segment.committed.start_offset, lsn);
     release_past(segment, 0, lsn);
+    damage_.on_truncated(segment.key, INT64_MAX);
     end_sources(segment, TheirExtents::kReleased, lsn, [](const Segment&) { return true; });
     forget_name(segment);
     by_key_.remove(segment.key);
@@ -188,6 +191,7 @@ void SegmentTable::reserve(std::size_t segments) {
 
 bool SegmentTable::restore(const std::shared_ptr<Segment>& segment) {
     if (!segment->merged && !by_name_.emplace(segment->name, segment).second) return false;
+    damage_.on_created(segment->name);
     return by_key_.add(segment);
 }
 

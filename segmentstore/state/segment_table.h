@@ -18,6 +18,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/fifo.h"
+#include "segmentstore/state/damage.h"
 #include "segmentstore/state/object_table.h"
 #include "segmentstore/state/operation.h"
 #include "segmentstore/state/past_digests.h"
@@ -104,6 +105,10 @@ public:
     // The container's partitions; see topic_change.h. The first call creates them.
     TopicTable& topics() const;
     bool may_have_topics() const { return topics_ != nullptr; }
+    // Readers report their suspects here too.
+    Damage& damage() const { return damage_; }
+    // Returns the bytes of the segment's extent if memory still has all of them, or else nothing.
+    Bytes cached_copy(ContainerId container, SegmentKey key, const TieredExtent& extent) const;
     // A digest ends with its run.
     PastDigests& digests() { return digests_; }
     const PastDigests& digests() const { return digests_; }
@@ -246,6 +251,7 @@ private:
     ObjectTable objects_;
     PastDigests digests_;
     Shelves shelves_;
+    mutable Damage damage_;
     mutable std::shared_ptr<TopicTable> topics_;
     LogPosition cursor_;
     Lsn committed_;

@@ -5,6 +5,7 @@
 // until a newer snapshot is anchored.
 #include <algorithm>
 
+#include "common/base/crc32c.h"
 #include "common/model/store_attributes.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
@@ -34,6 +35,17 @@ void SegmentTable::relocate(Segment& segment, std::span<const TieredExtent> fres
     if (!MR_MUTANT("compaction.surprise_snapshot")) before_change(segment);
     for (const TieredExtent& extent : fresh) objects_.hold(extent.object, extent.bytes_from(start));
     release(segment.tiered.replace(fresh), start, rearranged_);
+}
+
+Bytes SegmentTable::cached_copy(ContainerId container, SegmentKey key, const TieredExtent& extent) const {
+    ByteBuffer copy;
+    copy.append(cache_.find_read({container, extent.object.epoch, extent.object.sequence, extent.position}));
+    for (const std::shared_ptr<Segment> segment = find(key); segment && copy.size() < extent.length;) {
+        const Bytes more = segment->cache.find(extent.offset + std::ssize(copy), extent.length - copy.size());
+        if (more.empty()) break;
+        copy.append(more);
+    }
+    return copy.size() == extent.length && crc32c(copy.view()) == extent.crc ? Bytes{std::move(copy)} : Bytes{};
 }
 
 void SegmentTable::release_past(Segment& segment, std::size_t kept, Lsn lsn) {

@@ -62,6 +62,9 @@ public:
     // Opens these indexes and replaces these shelves before any other job, which mends the lost ones. Returns whether
     // it still tries to.
     bool reopen(std::set<container::ObjectId> indexes);
+    // Like reopen(), and also rewrites objects of events. It takes their damaged extents from memory, and fills those
+    // whose loss is accepted.
+    bool mend(std::set<container::ObjectId> objects);
 
     bool is_idle() const { return idle_; }
     // Describes the last failure, or an object that cannot be read. Empty if there is neither.
@@ -128,6 +131,8 @@ private:
     Task<Result<void>> copy(const CompactionJob& job);
     // Writes one object, and replaces each share's extents with their copies. Returns the bytes that it holds.
     Task<Result<std::uint64_t>> write_copies(ObjectId id, storage::Claim claim, std::vector<Share>& shares);
+    // Returns nothing if the unreadable extent must stay where it is.
+    Bytes substitute(const container::Segment& segment, const container::TieredExtent& extent) const;
 
     // Defined in compactor_index.cc.
     Task<Result<void>> make_index(const CompactionJob& job);
@@ -164,6 +169,7 @@ private:
     std::optional<std::int64_t> wall_offset_ms_;  // the wall clock minus the monotonic one, at the last look for a job
     std::map<ObjectId, SetAside> set_aside_;
     std::set<ObjectId> to_reopen_;
+    std::set<ObjectId> to_mend_;
     MonotonicTime past_due_;          // the time of the next look for past writers and old time marks
     bool looked_for_past_ = false;    // the last job was such a look
     bool has_more_past_ = false;      // that look left some work for the next

@@ -2,6 +2,7 @@
 //
 // The compactor's jobs that rewrite events: joins, and the reclaiming of dead bytes.
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -65,6 +66,13 @@ Task<Result<void>> Compactor::copy(const CompactionJob& job) {
     co_return ok();
 }
 
+Bytes Compactor::substitute(const container::Segment& segment, const TieredExtent& extent) const {
+    const std::int64_t begin = std::max(extent.offset, segment.committed.start_offset);
+    if (parts_.table.damage().losses(segment.key).first_kept(begin) >= extent.end())
+        return Bytes{ByteBuffer(extent.length, container::kLossFiller)};
+    return parts_.table.cached_copy(parts_.steps.id(), segment.key, extent);
+}
+
 Task<Result<std::uint64_t>> Compactor::write_copies(ObjectId id, storage::Claim claim, std::vector<Share>& shares) {
     auto created = co_await DataObjectWriter::create(*parts_.storage, parts_.steps.name_of(id), claim);
     if (!created) {
@@ -75,7 +83,8 @@ Task<Result<std::uint64_t>> Compactor::write_copies(ObjectId id, storage::Claim 
     std::vector<TieredExtent> wanted;
     for (const Share& share : shares) wanted.insert(wanted.end(), share.extents.begin(), share.extents.end());
     SourceReader sources{*parts_.storage, parts_.steps.id(), std::move(wanted)};
-    std::set<ObjectId> unreadable;
+    std::map<ObjectId, Error> unreadable;
+    std::set<ObjectId> skipped;
     std::size_t at = 0;
     for (Share& share : shares) {
         const container::Segment& segment = *share.segment;
@@ -84,19 +93,26 @@ Task<Result<std::uint64_t>> Compactor::write_copies(ObjectId id, storage::Claim 
         };
         for (const TieredExtent& extent : std::exchange(share.extents, {})) {
             const std::size_t number = at++;
-            if (!is_needed(extent) || unreadable.contains(extent.object)) continue;
-            const Result<Bytes> bytes = co_await sources.read(number);
+            if (!is_needed(extent)) continue;
+            Result<Bytes> bytes = Bytes{};
+            if (!unreadable.contains(extent.object)) bytes = co_await sources.read(number);
             MR_CO_TRY_VOID(check_running());
-            if (!bytes) {
-                // The extent stays where it is. The other extents of a damaged object may be intact.
-                MR_CO_TRY_VOID(co_await skip_unreadable(extent.object, bytes.error()));
-                if (!bytes.error().is(ErrorCode::kCorrupt)) unreadable.insert(extent.object);
-                continue;
+            const bool is_read = bytes && !bytes->empty();
+            if (!is_read) {
+                // The other extents of a damaged object may be intact.
+                const Error error = bytes ? unreadable.at(extent.object) : bytes.error();
+                if (!error.is(ErrorCode::kCorrupt)) unreadable.emplace(extent.object, error);
+                bytes = to_mend_.contains(extent.object) ? substitute(segment, extent) : Bytes{};
+                if (bytes->empty()) {
+                    if (skipped.insert(extent.object).second)
+                        MR_CO_TRY_VOID(co_await skip_unreadable(extent.object, error));
+                    continue;
+                }
             }
             if (!is_needed(extent)) continue;
             const std::size_t cut = extent.length - extent.bytes_from(segment.committed.start_offset);
             const std::int64_t offset = extent.offset + static_cast<std::int64_t>(cut);
-            if (cut == 0) {
+            if (cut == 0 && is_read) {
                 writer.collect(segment.key.number(), segment.name, offset, *bytes, extent.crc);
             } else {
                 const std::size_t from = MR_MUTANT("compaction.copy_from_extent_start") ? 0 : cut;

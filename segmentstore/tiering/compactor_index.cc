@@ -103,9 +103,26 @@ bool Compactor::reopen(std::set<ObjectId> indexes) {
     return true;
 }
 
+bool Compactor::mend(std::set<ObjectId> objects) {
+    for (const ObjectId id : objects) {
+        if (!to_mend_.contains(id) && !to_reopen_.contains(id)) set_aside_.erase(id);
+    }
+    to_mend_ = std::move(objects);
+    if (!parts_.is_allowed() || !next_reopening()) return false;
+    wake();
+    return true;
+}
+
 std::optional<CompactionJob> Compactor::next_reopening() const {
     for (const ObjectId id : to_reopen_) {
         if (is_in_use(id) && !is_set_aside(id)) return CompactionJob{CompactionJob::Kind::kOpen, {id}};
+    }
+    for (const ObjectId id : to_mend_) {
+        if (!is_in_use(id) || is_set_aside(id)) continue;
+        const bool has_events = parts_.table.objects().find(id)->role == ObjectTable::Role::kData;
+        // On a full storage, the jobs that free space come first.
+        if (has_events && lacks_of_space_ > 0) continue;
+        return CompactionJob{has_events ? CompactionJob::Kind::kReclaim : CompactionJob::Kind::kOpen, {id}};
     }
     return std::nullopt;
 }

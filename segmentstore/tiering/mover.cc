@@ -171,6 +171,8 @@ void Mover::start(const Executor& executor, Gate* gate) {
     gate->spawn(executor, [this] { return run(); });
     gate->spawn(executor, [this] { return compactor_.run(); });
     gate->spawn(executor, [this] { return check_.run(); });
+    gate->spawn(executor, [this] { return scrubber_.scrub(); });
+    gate->spawn(executor, [this] { return scrubber_.watch(); });
 }
 
 Task<void> Mover::run() {

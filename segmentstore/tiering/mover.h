@@ -26,6 +26,7 @@
 #include "segmentstore/state/segment_table.h"
 #include "segmentstore/storage/object_storage.h"
 #include "segmentstore/tiering/compactor.h"
+#include "segmentstore/tiering/scrubber.h"
 #include "segmentstore/tiering/snapshots.h"
 #include "segmentstore/tiering/steps.h"
 #include "segmentstore/tiering/storage_check.h"
@@ -65,6 +66,7 @@ public:
         wake_.notify_all();
         compactor_.wake();
         check_.wake();
+        scrubber_.wake();
     }
     // Removes this container's untiered bytes from the Pace, which may be destroyed afterwards.
     void leave_pace();
@@ -77,6 +79,7 @@ public:
     // See Container. Defined in mover_flush.cc.
     Ticket flush(bool erases);
     std::string missing(const Ticket& ticket) const;
+    Scrubber& scrubber() { return scrubber_; }
     StorageCheck& check() { return check_; }
     const StorageCheck& check() const { return check_; }
 
@@ -129,8 +132,10 @@ private:
     Snapshots snapshots_;
     Compactor compactor_;
     StorageCheck check_{{steps_, parts_.clock, parts_.storage, parts_.table.objects(), parts_.table.shelves(),
-                         snapshots_, compactor_, [this] { prove_deaths_soon(); }},
+                         snapshots_, compactor_, parts_.table.damage(), [this] { prove_deaths_soon(); }},
                         options_};
+    Scrubber scrubber_{{steps_, parts_.clock, parts_.storage, parts_.table, parts_.metrics, check_, compactor_},
+                       options_};
 
     UntieredAge age_{steps_.id(), parts_.clock};
 

@@ -55,6 +55,10 @@ struct TieringOptions {
     // A storage that has not answered for this long is reported as trouble.
     std::chrono::nanoseconds stuck_after = std::chrono::seconds{30};
 
+    // The scrub reads each object once in this time, but no faster than at this rate. Zero turns it off.
+    std::chrono::nanoseconds scrub_every{};
+    std::uint64_t scrub_bytes_per_second = 1024 * 1024;
+
     // Decides which formats the container may write. See feature::kCompaction; empty means never.
     FeatureLevel level{};
     // Deleted and truncated bytes leave long-term storage within this time. It also limits max_age and grace.
@@ -101,6 +105,8 @@ public:
     virtual Task<Result<void>> prove_ownership() = 0;
     // Reads the body of a committed entry. Errors: kClosed, those of the log.
     virtual Task<Result<Bytes>> read_entry(log::Index index) = 0;
+    // Creates or deletes a note (state/damage.h), without waiting. A full log drops a creation.
+    virtual void set_note(const std::string& name, bool exists) = 0;
     // Called when a write to storage has made progress, so throttled writers may continue.
     virtual void on_progress() = 0;
     // Called when another owner has taken over the log.

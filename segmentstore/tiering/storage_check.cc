@@ -69,6 +69,7 @@ struct StorageCheck::Census {
     std::set<ObjectId> missing;
     std::set<ObjectId> lost_indexes;  // missing or damaged
     StorageFindings findings;
+    UsedObjects* used = nullptr;  // gets the members too, if it is set
 
     // The object, followed by the indexes above it.
     std::vector<ObjectId> chain(ObjectId id) const {
@@ -142,6 +143,17 @@ Task<Result<StorageFindings>> StorageCheck::check() {
     co_return conclude(census);
 }
 
+Task<Result<StorageCheck::UsedObjects>> StorageCheck::used_objects() {
+    UsedObjects used;
+    for (const auto& [id, object] : parts_.objects.objects()) {
+        if (object.in_use()) used[id] = {object, id};
+    }
+    Census census;
+    census.used = &used;
+    MR_CO_TRY_VOID(co_await count_members(census));
+    co_return used;
+}
+
 Task<Result<void>> StorageCheck::count_members(Census& census) {
     for (const auto& [id, object] : parts_.objects.objects())
         census.known[id] = {id, is_needed(id), object.role == ObjectTable::Role::kIndex && object.in_use()};
@@ -157,8 +169,10 @@ Task<Result<void>> StorageCheck::count_members(Census& census) {
             census.missing.insert(id);
             continue;
         }
-        for (const ObjectTable::Object& member : index->members)
+        for (const ObjectTable::Object& member : index->members) {
             census.known.emplace(member.id, Census::Known{id, true, member.role == ObjectTable::Role::kIndex});
+            if (census.used != nullptr) census.used->emplace(member.id, UsedObject{member, id});
+        }
     }
     co_return ok();
 }
@@ -220,10 +234,13 @@ Result<StorageFindings> StorageCheck::conclude(Census& census) {
         if (lost_.contains(id)) continue;
         MR_LOG_WARN("long-term storage has lost an object", {"object", parts_.steps.name_of(id).to_string()});
     }
+    if (lost != lost_) parts_.damage.review();
     lost_ = std::move(lost);
     watched_.reset();
     for (const auto& [id, top] : lost_) {
-        if (!census.lost_indexes.contains(id) && is_used(top)) watched_ = id;
+        if (census.lost_indexes.contains(id) || !is_used(top)) continue;
+        watched_ = id;
+        if (!parts_.shelves.has_copy(id)) parts_.damage.suspect(id);
     }
     findings.losses = losses();
     lasting_unknown_.clear();

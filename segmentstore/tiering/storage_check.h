@@ -39,6 +39,7 @@ public:
         const container::Shelves& shelves;
         const Snapshots& snapshots;
         Compactor& compactor;
+        container::Damage& damage;
         std::function<void()> renew_snapshot;
     };
     StorageCheck(Parts parts, const TieringOptions& options) : parts_{std::move(parts)}, options_{options} {}
@@ -46,6 +47,18 @@ public:
     // Checks about once an hour. Ends when the container stops and wake() is called.
     Task<void> run();
     void wake() { wake_.notify_all(); }
+    void check_soon() {
+        due_ = parts_.clock.now();
+        wake();
+    }
+
+    struct UsedObject {
+        container::ObjectTable::Object object;
+        container::ObjectId parent;  // the index that lists it; itself if the table does
+    };
+    using UsedObjects = std::map<container::ObjectId, UsedObject>;
+    // Returns the objects in use, without snapshots and the members of lost indexes. Errors: those of the storage.
+    Task<Result<UsedObjects>> used_objects();
 
     // Errors: those of the storage, and kUnavailable if compaction has overtaken the check. Try again after them.
     Task<Result<StorageFindings>> check();

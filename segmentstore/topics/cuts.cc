@@ -36,14 +36,17 @@ Task<Result<void>> pass_records(StoredFrames& frames, TopicPlace place, FrameHea
 
 // The cut follows the last truncated record at once. A later stamp may have the offset of a record in another segment.
 Task<Result<TopicCut>> cut_in(StoredFrames& frames, EventPosition goal) {
-    MR_CO_TRY(const TopicPlace place,
-              co_await find_place(frames, goal + (MR_MUTANT("topics.cut_passes_stamp") ? 0 : -1)));
+    Result<TopicPlace> found = co_await find_place(frames, goal + (MR_MUTANT("topics.cut_passes_stamp") ? 0 : -1));
+    // The last truncated record may be the last one of a damaged extent.
+    if (!found && found.error().is(ErrorCode::kCorrupt)) found = co_await find_place(frames, goal);
+    MR_CO_TRY(const TopicPlace place, std::move(found));
     TopicCut cut = TopicCut::at(place);
     if (frames.is_end(place) || place.event >= goal) co_return cut;
     FrameHead head;
     while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
     const TopicPlace after = container::place_after(place, head);
-    if (after.event <= goal || head.type < TopicFrame::kBatch) co_return TopicCut::at(after);
+    if (after.event <= goal || head.type < TopicFrame::kBatch || frames.loss_at(place) != nullptr)
+        co_return TopicCut::at(after);
     if (head.type == TopicFrame::kBatch) {
         MR_CO_TRY_VOID(co_await pass_records(frames, place, head, goal, cut));
     } else {

@@ -64,6 +64,7 @@ public:
 
     // In event bytes.
     std::size_t size() const { return out_.size() - heads_extra_; }
+    bool has_outcome() const { return size() > 0 || resumes_at_; }
     // The frames that the conversion reads now, and may lack.
     StoredFrames& source() { return commit_ ? commit_->holder() : frames_; }
 
@@ -79,12 +80,17 @@ public:
             head.offsets = 1;
             if (commit_)
                 head = commit_->commit();
-            else if (spot_.plain_bytes == 0 && !frames_.head(spot_.place, head))
+            else if ((spot_.plain_bytes == 0 || frames_.loss_at(spot_.place) != nullptr) &&
+                     !frames_.head(spot_.place, head))
                 return false;
             const std::int64_t skip = position_ - spot_.place.event;
             if (skip < head.event_bytes) {
                 if (head.type == TopicFrame::kEnd && !seek_in_commit(head, skip)) return false;
                 const FrameHead& part = commit_ ? commit_->batch() : head;
+                if (part.type == TopicFrame::kStamp) {
+                    resumes_at_ = spot_.place.event + (commit_ ? spot_.commit.skipped : 0) + part.event_bytes;
+                    return true;
+                }
                 // The next reply may have room for the whole batch.
                 if (part.type == TopicFrame::kBatch && size() > 0 && !fits(part.event_bytes)) return true;
                 const std::size_t before = size();
@@ -101,6 +107,7 @@ public:
     }
 
     ReadOutcome finish(const container::Segment& segment) {
+        if (size() == 0 && resumes_at_) return container::Reader::lost(resumes_at_->number());
         reads_.places_.remember({container_, frames_.segment()->key, position_.number()}, spot_);
         reads_.decompressor_.trim();
         ReadOutcome outcome = outcome_with(ReadStatus::kData);
@@ -233,6 +240,7 @@ private:
     EventPosition position_;            // of the next byte of the reply
     const std::size_t length_;
     const ReadForm form_;
+    std::optional<EventPosition> resumes_at_;  // set if the reply ends at an accepted loss
     ReplyPieces out_;
     std::size_t heads_extra_ = 0;  // the bytes of records' heads beyond eight each
 };
@@ -287,7 +295,7 @@ ReadOutcome EventReads::read_now(container::Container& container, const SegmentH
     if (!spot) return outcome_with(ReadStatus::kNotCached);
     Conversion conversion{*this, container.id(), frames, *spot, position, length, form};
     conversion.run();
-    return conversion.size() > 0 ? conversion.finish(*segment) : outcome_with(ReadStatus::kNotCached);
+    return conversion.has_outcome() ? conversion.finish(*segment) : outcome_with(ReadStatus::kNotCached);
 }
 
 Task<ReadOutcome> EventReads::read_back(ContainerHandle container, SegmentHandle segment, EventPosition position,
@@ -313,7 +321,7 @@ Task<ReadOutcome> EventReads::read_back(ContainerHandle container, SegmentHandle
         // A truncation may have committed during a load.
         if (auto outcome = without_frames(*container, segment, position)) co_return std::move(*outcome);
         // If there is an error, the next read reports it.
-        if (conversion.size() > 0) co_return conversion.finish(*segment);
+        if (conversion.has_outcome()) co_return conversion.finish(*segment);
         if (loaded) loaded = Error{ErrorCode::kCorrupt, "the front of segment '" + segment->name + "' ends too early"};
         if (loaded.error().is(ErrorCode::kNotFound)) continue;
         if (loaded.error().is(ErrorCode::kClosed)) co_return outcome_with(ReadStatus::kStopped);

@@ -4,7 +4,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/binary.h"
 #include "common/runtime/rare.h"
+#include "segmentstore/container/borders.h"
+#include "segmentstore/topics/resumption.h"
 
 namespace millrace::topics {
 
@@ -13,6 +16,14 @@ namespace {
 EventPosition number_like(EventPosition, const TopicPlace& place) { return place.event; }
 RecordOffset number_like(RecordOffset, const TopicPlace& place) { return place.offset; }
 StoredPosition number_like(StoredPosition, const TopicPlace& place) { return place.stored; }
+
+// Returns the first place behind a frame that is damaged.
+Task<Result<TopicPlace>> place_behind(StoredFrames& frames, StoredPosition damaged) {
+    MR_CO_TRY(const TopicPlace known, co_await next_known_place(frames, damaged + 1));
+    container::Borders borders{frames.container(), frames.segment()};
+    MR_CO_TRY(auto likely, co_await borders.guesses(damaged.number() + 1, known.stored.number()));
+    co_return co_await count_back(frames, std::move(likely), known);
+}
 
 template <class Number>
 Task<Result<TopicPlace>> walk_to(StoredFrames& frames, Number goal) {
@@ -25,8 +36,26 @@ Task<Result<TopicPlace>> walk_to(StoredFrames& frames, Number goal) {
         if (!search.mark().has_index()) break;
         MR_CO_TRY_VOID(co_await descend(frames, search));
     }
-    for (FrameHead head; !frames.is_end(place);) {
-        while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
+    FrameHead head;
+    // The records in the log must not wait for long-term storage, which has the beginning of their span.
+    const StoredPosition logged{frames.segment()->tiered.end()};
+    if (frames.state().role == container::TopicRole::kPartition && !search.done() && place.stored < logged &&
+        logged < search.mark().end && !frames.head(place, head)) {
+        MR_CO_TRY(const TopicPlace known, co_await next_known_place(frames, logged));
+        const std::vector borders{logged.number()};
+        const Result<TopicPlace> first = co_await count_back(frames, borders, known);
+        if (first && number_like(goal, *first) <= goal) place = *first;
+    }
+    while (!frames.is_end(place)) {
+        if (!frames.head(place, head)) {
+            const Result<void> loaded = co_await frames.load();
+            if (loaded) continue;
+            if (!loaded.error().is(ErrorCode::kCorrupt)) co_return loaded.error();
+            const Result<TopicPlace> behind = co_await place_behind(frames, place.stored);
+            if (!behind || number_like(goal, *behind) > goal) co_return loaded.error();
+            place = *behind;
+            continue;
+        }
         const TopicPlace after = container::place_after(place, head);
         if (number_like(goal, after) > goal) break;
         place = after;
@@ -53,8 +82,9 @@ container::ReadCursor cursor_at(const SegmentHandle& segment, StoredPosition pos
     return container::Reader::at(std::const_pointer_cast<container::Segment>(segment), position.number());
 }
 
-StoredFrames::StoredFrames(container::Container& container, SegmentHandle segment, std::size_t read_ahead)
-    : container_{container}, segment_{std::move(segment)}, read_ahead_{read_ahead} {}
+StoredFrames::StoredFrames(container::Container& container, SegmentHandle segment, std::size_t read_ahead,
+                           const container::Losses* assumed)
+    : container_{container}, segment_{std::move(segment)}, read_ahead_{read_ahead}, assumed_{assumed} {}
 
 bool StoredFrames::lack(StoredPosition position, std::size_t size) {
     lacking_ = position;
@@ -122,13 +152,27 @@ bool StoredFrames::slices(StoredPosition position, std::size_t size, std::vector
 }
 
 bool StoredFrames::head(const TopicPlace& place, FrameHead& head) {
+    if (const container::Loss* const loss = loss_at(place)) {
+        head = {};
+        head.type = TopicFrame::kStamp;
+        head.stored_bytes = loss->to.stored - place.stored;
+        head.event_bytes = loss->to.event - place.event;
+        head.offset = loss->to.offset;
+        head.stamp_ms = loss->to.stamp_ms;
+        return true;
+    }
     if (head_at_ == place.stored) {
         head = head_;
         return true;
     }
     const auto left = static_cast<std::size_t>(state().end.stored - place.stored);
     ByteView bytes;
-    if (!view(place.stored, std::min(left, container::kFrameHeadBytesMax), bytes)) return false;
+    if (const std::size_t most = std::min(left, container::kFrameHeadBytesMax); !view(place.stored, most, bytes)) {
+        // A short frame must not depend on the bytes behind it, which may be damaged.
+        if (!view(place.stored, std::min(most, container::kFramePrefixBytes), bytes)) return false;
+        const std::size_t size = container::kFramePrefixBytes + (BigEndianReader{bytes}.u64() & UINT32_MAX);
+        if (!view(place.stored, std::min(most, size), bytes)) return false;
+    }
     const Result<FrameHead> parsed = container::parse_frame(bytes);
     if (!parsed) return fail(place, parsed.error());
     // The segment of a large event may have only its beginning so far.
@@ -178,13 +222,24 @@ Task<Result<void>> StoredFrames::load() {
     co_return ok();
 }
 
-Task<Result<void>> descend(StoredFrames& frames, container::MarkSearch& search) {
+Task<Result<ByteView>> load_index(StoredFrames& frames, container::IndexMark mark) {
     ByteView index;
-    frames.read_ahead_until(search.mark().end);
-    while (!frames.view(search.mark().index_begin(), search.mark().index_bytes, index))
-        MR_CO_TRY_VOID(co_await frames.load());
+    if (frames.has_lost_index(mark)) co_return index;
+    frames.read_ahead_until(mark.end);
+    while (!frames.view(mark.index_begin(), mark.index_bytes, index)) {
+        const Result<void> loaded = co_await frames.load();
+        if (!loaded && loaded.error().is(ErrorCode::kCorrupt)) co_return ByteView{};
+        MR_CO_TRY_VOID(loaded);
+    }
     MR_PROBE("topics.reads_index");
-    co_return search.descend(index);
+    co_return index;
+}
+
+Task<Result<void>> descend(StoredFrames& frames, container::MarkSearch& search) {
+    MR_CO_TRY(const ByteView index, co_await load_index(frames, search.mark()));
+    if (!index.empty()) co_return search.descend(index);
+    search.forget_index();
+    co_return ok();
 }
 
 Task<Result<TopicPlace>> find_place(StoredFrames& frames, EventPosition goal) { return walk_to(frames, goal); }

@@ -40,16 +40,26 @@ container::ReadCursor cursor_at(const SegmentHandle& segment, StoredPosition pos
 
 class StoredFrames {
 public:
-    // A load reads at least `read_ahead` bytes, if they lie together.
-    StoredFrames(container::Container& container, SegmentHandle segment, std::size_t read_ahead);
+    // A load reads at least `read_ahead` bytes, if they lie together. `assumed` replaces the accepted losses, and
+    // outlives the object.
+    StoredFrames(container::Container& container, SegmentHandle segment, std::size_t read_ahead,
+                 const container::Losses* assumed = nullptr);
 
     container::Container& container() const { return container_; }
     std::size_t read_ahead() const { return read_ahead_; }
     const SegmentHandle& segment() const { return segment_; }
     const container::SegmentFrames& state() const { return frames_of(*segment_); }
     bool is_end(const TopicPlace& place) const { return place.stored >= state().end.stored; }
+    const container::Losses& losses() const {
+        return assumed_ != nullptr ? *assumed_ : container_.losses(segment_->key);
+    }
+    const container::Loss* loss_at(const TopicPlace& place) const { return losses().at(place.stored.number()); }
+    bool has_lost_index(const container::IndexMark& mark) const {
+        return loss_at({.stored = mark.index_begin()}) != nullptr;
+    }
 
     // The views and pointers that these calls give are valid until the next call.
+    // An accepted loss appears as one stamp, which has all of its stored bytes and event bytes.
     bool head(const TopicPlace& place, FrameHead& head);
     // Gives a piece that holds the byte at `position`, and the number of its bytes before that one.
     bool piece(StoredPosition position, const Bytes*& piece, std::size_t& skip);
@@ -75,6 +85,7 @@ private:
     container::Container& container_;
     SegmentHandle segment_;
     std::size_t read_ahead_;
+    const container::Losses* assumed_;
     Bytes piece_;  // the piece that was used last
     StoredPosition piece_begin_{};
     std::vector<Bytes> loaded_;  // consecutive pieces
@@ -93,7 +104,10 @@ private:
 Task<Result<TopicPlace>> find_place(StoredFrames& frames, EventPosition goal);
 Task<Result<TopicPlace>> find_place(StoredFrames& frames, RecordOffset goal);
 Task<Result<TopicPlace>> find_place(StoredFrames& frames, StoredPosition goal);
-// Replaces the search's present mark by the marks of its index frame.
+// Returns the mark's index frame, or nothing if it is damaged or lost.
+Task<Result<ByteView>> load_index(StoredFrames& frames, container::IndexMark mark);
+// Replaces the search's present mark by the marks of its index frame. Without that frame, the caller walks the whole
+// span.
 Task<Result<void>> descend(StoredFrames& frames, container::MarkSearch& search);
 
 }  // namespace millrace::topics

@@ -15,7 +15,7 @@ bool EndSearch::run(const Visit& visit) {
     while (!marks_.done()) {
         const container::IndexMark& mark = marks_.mark();
         frames_.read_ahead_until(mark.end);
-        if (mark.has_index()) {
+        if (mark.has_index() && !frames_.has_lost_index(mark)) {
             const TopicPlace index{.stored = mark.index_begin()};
             ByteView bytes;
             if (!frames_.view(index.stored, mark.index_bytes, bytes)) return false;
@@ -23,10 +23,11 @@ bool EndSearch::run(const Visit& visit) {
                 return frames_.fail(index, descended.error());
             continue;
         }
-        if (!place_) place_ = marks_.from();
+        if (!place_) place_ = std::ranges::max(marks_.from(), from_, {}, &TopicPlace::stored);
         // An abort begins its span.
-        const StoredPosition end = wanted_.commits ? mark.end : mark.begin.stored + 1;
-        for (FrameHead head; place_->stored < end; place_ = container::place_after(*place_, head)) {
+        const StoredPosition end = wanted_.commits || mark.has_index() ? mark.end : mark.begin.stored + 1;
+        for (FrameHead head; place_->stored < end && end > wanted_.from;
+             place_ = container::place_after(*place_, head)) {
             if (!frames_.head(*place_, head)) return false;
             if (wanted_.matches(*place_, head)) visit(*place_, head);
         }
@@ -54,7 +55,7 @@ Task<Result<TopicPlace>> first_pending(StoredFrames& frames, TopicPlace place) {
         if (!MR_MUTANT("topics.cut_passes_later_commit")) first = std::min(first, WantedEnds::first_batch(at, commit));
     };
     // The search copies the marks before it waits, so no transaction can end unseen between the two steps.
-    for (EndSearch search{frames, {true, place.stored, first}}; !search.run(lower);)
+    for (EndSearch search{frames, {true, place.stored, first}, place}; !search.run(lower);)
         MR_CO_TRY_VOID(co_await frames.load());
     if (first == place.stored) co_return place;
     MR_PROBE("topics.keeps_pending_batches");
@@ -85,6 +86,33 @@ bool CommitWalk::begin(std::int64_t skip) {
     return has_begun_ = true;
 }
 
+bool CommitWalk::is_own(const FrameHead& batch) const {
+    return batch.is_transactional() && *batch.offset >= commit_.begun_at &&
+           (batch.producer.id == commit_.producer.id || MR_MUTANT("topics.commit_takes_all_batches"));
+}
+
+// The commit's size tells how many of its bytes are lost, but not how they are divided between several losses.
+bool CommitWalk::measure_loss() {
+    if (front_) return front_->fail(place(), {ErrorCode::kCorrupt, "a truncated commit has lost its first batches"});
+    if (!rest_) rest_ = Rest{spot_.stored};
+    for (FrameHead head; rest_->next < place_.stored; rest_->next = rest_->next + head.stored_bytes) {
+        const TopicPlace next{.stored = rest_->next};
+        if (!frames_.head(next, head)) return false;
+        if (const container::Loss* const loss = frames_.loss_at(next); loss != nullptr && !loss->is_aborted) {
+            rest_->behind_losses = loss->to.stored;
+            rest_->bytes_behind = 0;
+        } else if (is_own(head)) {
+            rest_->bytes += head.pending_bytes;
+            rest_->bytes_behind += head.pending_bytes;
+        }
+    }
+    const Rest rest = *std::exchange(rest_, std::nullopt);
+    const std::int64_t left = commit_.event_bytes - spot_.skipped;
+    batch_.event_bytes = left == rest.bytes ? 0 : left - rest.bytes_behind;
+    if (batch_.event_bytes > 0) batch_.stored_bytes = rest.behind_losses - spot_.stored;
+    return true;
+}
+
 bool CommitWalk::seek(std::int64_t skip) {
     if (!has_begun_ && !begin(skip)) return false;
     for (;; spot_.stored = spot_.stored + batch_.stored_bytes) {
@@ -95,9 +123,12 @@ bool CommitWalk::seek(std::int64_t skip) {
         if (!front_ && spot_.stored >= place_.stored)
             return frames_.fail(place_, {ErrorCode::kCorrupt, "its batches have fewer bytes than it declares"});
         if (!holder().head(place(), batch_)) return false;
-        const bool is_own = batch_.producer.id == commit_.producer.id || MR_MUTANT("topics.commit_takes_all_batches");
-        if (!batch_.is_transactional() || !is_own || *batch_.offset < commit_.begun_at) continue;
-        batch_.event_bytes = batch_.pending_bytes;
+        if (const container::Loss* const loss = holder().loss_at(place()); loss != nullptr && !loss->is_aborted) {
+            if (!measure_loss()) return false;
+        } else {
+            if (!is_own(batch_)) continue;
+            batch_.event_bytes = batch_.pending_bytes;
+        }
         if (skip < spot_.skipped + batch_.event_bytes) return true;
         spot_.skipped += batch_.event_bytes;
     }

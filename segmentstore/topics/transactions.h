@@ -18,9 +18,9 @@ class EndSearch {
 public:
     using Visit = std::function<void(const TopicPlace&, const FrameHead&)>;
 
-    // `frames` outlives the search.
-    EndSearch(StoredFrames& frames, const container::WantedEnds& wanted)
-        : frames_{frames}, wanted_{wanted}, marks_{frames.state().search(wanted)} {}
+    // `frames` outlives the search. With the place of `wanted.from`, the search reads nothing before it.
+    EndSearch(StoredFrames& frames, const container::WantedEnds& wanted, const TopicPlace& from = {})
+        : frames_{frames}, wanted_{wanted}, from_{from}, marks_{frames.state().search(wanted)} {}
 
     // Visits each wanted end once, oldest first.
     bool run(const Visit& visit);
@@ -28,6 +28,7 @@ public:
 private:
     StoredFrames& frames_;
     const container::WantedEnds wanted_;
+    const TopicPlace from_;
     container::MarkSearch marks_;
     std::optional<TopicPlace> place_;  // inside the present span
 };
@@ -53,11 +54,14 @@ public:
     StoredFrames& holder() { return front_ ? *front_ : frames_; }
     // Only the stored position of this place is true.
     TopicPlace place() const { return {.stored = spot_.stored}; }
-    // Its `event_bytes` are those that it adds to the commit.
+    // Its `event_bytes` are those that it adds to the commit. A stamp stands for the batches in an accepted loss.
     const FrameHead& batch() const { return batch_; }
 
 private:
     bool begin(std::int64_t skip);
+    // Makes batch_ cover all from the loss at the spot to the end of the last loss that may have batches of the commit.
+    bool measure_loss();
+    bool is_own(const FrameHead& batch) const;
 
     StoredFrames& frames_;
     const TopicPlace place_;
@@ -67,6 +71,14 @@ private:
     StoredPosition segment_begin_{};     // where that front ends
     bool has_begun_ = false;
     FrameHead batch_;
+    // The progress of measure_loss().
+    struct Rest {
+        StoredPosition next;
+        StoredPosition behind_losses{};
+        std::int64_t bytes = 0;         // of the commit's batches since the spot
+        std::int64_t bytes_behind = 0;  // of those behind the last loss
+    };
+    std::optional<Rest> rest_;
 };
 
 }  // namespace millrace::topics

@@ -182,8 +182,15 @@ Task<Result<std::vector<StoredEvent>>> Cursor::read(SegmentId segment, std::size
     client::SegmentQuestions questions{client_};
     auto bytes =
         co_await questions.records(position_.stream, segment, begin, begin + static_cast<std::int64_t>(size), size);
+    // An accepted loss is a gap in the middle of a segment, and the events before it remain.
+    if (!bytes && questions.gap().from > begin)
+        bytes = co_await questions.records(position_.stream, segment, begin, questions.gap().from, size);
     if (!bytes) {
         if (!was_removed(bytes.error())) co_return bytes.error();
+        if (questions.gap().from == begin && questions.gap().to > begin) {
+            position_.offsets.at(segment) = questions.gap().to;
+            truncated_ = true;
+        }
         reading.end.reset();
         co_return events;
     }

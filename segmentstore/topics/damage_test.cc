@@ -1,0 +1,362 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Damage in long-term storage: what readers get before and after an operator has accepted it, and how it is found.
+#include <gtest/gtest.h>
+
+#include "segmentstore/topics/loss_plan.h"
+#include "segmentstore/topics/testing/elastic_rig.h"
+
+namespace millrace::topics {
+namespace {
+
+using container::ReadStatus;
+using container::TieredExtent;
+using Values = std::vector<std::string>;
+
+class DamageRig : public ElasticRig {
+public:
+    static constexpr const char* kPlain = "shop/plain/0.#epoch.0";
+    using ElasticRig::ElasticRig;
+
+    void flush() {
+        const container::Ticket ticket = container->flush();
+        MR_CHECK(world.run_until([&] { return container->missing(ticket).empty(); }, 1h));
+    }
+    void restart() {
+        crash();
+        events = {};
+    }
+    std::vector<TieredExtent> extents(const std::string& name = kName) { return find(name)->tiered.extents(); }
+    storage::ObjectName object_of(const TieredExtent& extent) const {
+        return tiering::object_name(container->id(), extent.object);
+    }
+    void remove(const TieredExtent& extent) {
+        world.run([&] { return storage.remove(object_of(extent)); }).value();
+    }
+    void flip(storage::ObjectName name, std::size_t position) {
+        ByteBuffer bytes;
+        bytes.append(storage.objects().at(name));
+        bytes.mutable_view()[position] ^= std::byte{1};
+        storage.put(name, Bytes{std::move(bytes)});
+    }
+    void flip(const TieredExtent& extent) { flip(object_of(extent), extent.position + extent.length / 2); }
+
+    // These two take the steps of `storage verify` and `storage accept-loss`.
+    LossPlan verify() {
+        container::ObjectId done;
+        world.run([&] { return container->scrubber().read_all(done, [] { return true; }); }).value();
+        for (int round = 0;; ++round, world.run_for(1s)) {
+            MR_CHECK(round < 100);
+            const Result<bool> is_mending = world.run([&] { return container->scrubber().examine(); });
+            if (is_mending && !*is_mending) return world.run([&] { return plan_losses(*container); }).value();
+        }
+    }
+    void accept() {
+        const LossPlan plan = verify();
+        world.run([&] { return accept_losses(*container, plan); }).value();
+        restart();
+        verify();
+        EXPECT_EQ(container->scrubber().report(), "");
+        make_cold();
+        EXPECT_TRUE(verify().lines.empty());
+    }
+
+    // Both end with "failed" after an error.
+    Values consumed(std::int64_t offset = 0) {
+        Values values;
+        while (offset < partition().end.number()) {
+            const Fetched fetched =
+                fetch_with({.offset = offset, .bytes_max = 200, .first_whole = true, .committed = true});
+            if (fetched.status != Status::kOk) {
+                values.emplace_back("failed");
+                break;
+            }
+            const Polled polled = poll(fetched).value();
+            for (const TestRecord& record : polled.records) {
+                if (record.key == "end") continue;
+                values.push_back(*record.value);
+                offsets[*record.value] = record.offset;
+            }
+            MR_CHECK(polled.next_offset > offset);
+            offset = polled.next_offset;
+        }
+        return values;
+    }
+    Values streamed(const std::string& name = kName, std::int64_t position = 0) {
+        std::string bytes;
+        bool has_failed = false;
+        while (!has_failed && position < find(name)->visible_length()) {
+            container::ReadCursor cursor = container->open_read(name, position);
+            const container::ReadOutcome read = cursor.is_in_topic()
+                                                    ? read_in(name, position, 100'000)
+                                                    : world.run([&] { return container->read_back(cursor, 100'000); });
+            has_failed = read.status != ReadStatus::kData && read.resumes_at == 0;
+            bytes += bytes_of(read);
+            position = std::max(read.resumes_at, position + std::ssize(bytes_of(read)));
+        }
+        Values values;
+        for (BigEndianReader in{as_bytes(bytes)}; in.remaining() > 0 && !in.failed();)
+            values.emplace_back(as_text(in.bytes(in.u64())));
+        if (has_failed) values.emplace_back("failed");
+        return values;
+    }
+    void produce_windows(const Values& values) {
+        for (const std::string& value : values) {
+            produce({{value, value}});
+            flush();
+        }
+    }
+
+    std::map<std::string, std::int64_t> offsets;  // as consumed() has seen them
+};
+
+class DamageTest : public ::testing::Test, public DamageRig {};
+
+TEST_F(DamageTest, RecordsBehindALostObjectAreFetchedReadAndCut) {
+    start();
+    produce_windows({"a", "b", "c"});
+    remove(extents()[1]);
+    restart();
+    produce({{"d", "d"}});
+    EXPECT_EQ(consumed(), (Values{"a", "failed"}));
+    EXPECT_EQ(streamed(), (Values{"a", "failed"}));
+    EXPECT_EQ(consumed(3), Values{"d"});
+    EXPECT_EQ(consumed(2), (Values{"c", "d"}));
+    EXPECT_EQ(streamed(kName, 18), (Values{"c", "d"}));
+    EXPECT_EQ(cut_at(18).offset, RecordOffset{2});
+    world.run_for(5s);
+    EXPECT_NE(container->scrubber().report().find(kName), std::string::npos);
+    EXPECT_EQ(world.run([&] { return Partitions::truncate(container, kName, 2); }).start_offset, 2);
+    EXPECT_EQ(consumed(2), (Values{"c", "d"}));
+    world.run_for(5s);
+    EXPECT_EQ(container->scrubber().report(), "");
+}
+
+TEST_F(DamageTest, ANewRecordNeedsNoStorage) {
+    start();
+    const auto transact = [this](std::int32_t number, bool commits) {
+        commit(container->begin_transaction(kName, {7, 0, number + 1}, 60'000));
+        commit(offer(batch_of(
+            {{"k", "t"}}, {.transactional = true, .producer_id = 7, .producer_epoch = 0, .base_sequence = number})));
+        commit(container->end_transaction(kName, {7, 0, number + 1}, commits));
+    };
+    transact(0, false);
+    produce_windows({"a"});
+    transact(1, true);
+    restart();
+    const std::size_t reads = storage.reads();
+    EXPECT_EQ(consumed(3), Values{"t"});
+    EXPECT_EQ(streamed(kName, 9), Values{"t"});
+    EXPECT_EQ(storage.reads(), reads);
+}
+
+TEST_F(DamageTest, ALostIndexFrameCostsNoOtherRecord) {
+    start();
+    produce({{"k", std::string(300'000, 'a'), 10}});
+    produce({{"k", "b", 20}});
+    flush();
+    produce({{"k", "c", 30}});
+    commit(container->seal(kName));
+    make_cold();
+    flip(extents().back());
+    EXPECT_EQ(consumed(1), (Values{"b", "failed"}));
+    EXPECT_EQ(world.run([&] { return Partitions::find_time(container, kName, 15); }).offset, 1);
+    accept();
+    EXPECT_EQ(consumed(1), Values{"b"});
+}
+
+// Writes six windows of batches, events and transactions, damages one, and compares with the readers' earlier results.
+void check_loss_of_window(std::uint64_t seed, std::size_t damaged) {
+    DamageRig rig{seed};
+    rig.start();
+    std::map<std::string, std::size_t> written_in;
+    std::map<std::string, std::size_t> ended_in;
+    struct Producer {
+        container::TransactionName name;
+        std::int32_t sequence = 0;
+        Values open{};
+    };
+    std::array<Producer, 2> producers{{{{1, 0, 1}}, {{2, 0, 1}}}};
+    for (std::size_t window = 0; window < 6; ++window, rig.flush()) {
+        const auto end = [&](Producer& producer) {
+            if (producer.open.empty()) return;
+            rig.commit(rig.container->end_transaction(rig.kName, producer.name, rig.world.random().next() % 2 == 0));
+            for (const std::string& value : std::exchange(producer.open, {})) ended_in[value] = window;
+            ++producer.name.number;
+        };
+        for (int step = 0; step < 5; ++step) {
+            rig.world.run_for(2ms);
+            const std::string value = std::to_string(window) + "." + std::to_string(step);
+            written_in[value] = ended_in[value] = window;
+            const TestRecords records{{"k", value}};
+            const std::uint64_t kind = rig.world.random().next() % 4;
+            if (kind == 2) rig.produce(records);
+            if (kind == 3) rig.commit(rig.append(as_events(records)));
+            if (kind >= 2) continue;
+            Producer& producer = producers.at(kind);
+            rig.commit(rig.container->begin_transaction(rig.kName, producer.name, 600'000));
+            rig.commit(rig.offer(rig.batch_of(records, {.transactional = true,
+                                                        .producer_id = producer.name.producer,
+                                                        .producer_epoch = 0,
+                                                        .base_sequence = producer.sequence++})));
+            producer.open.push_back(value);
+            if (rig.world.random().next() % 3 == 0) end(producer);
+        }
+        if (window == 5) std::ranges::for_each(producers, end);
+    }
+    Values consumed = rig.consumed();
+    Values streamed = rig.streamed();
+    const auto offsets = rig.offsets;
+    ASSERT_EQ(rig.extents().size(), 6u);
+    seed % 2 == 0 ? rig.remove(rig.extents()[damaged]) : rig.flip(rig.extents()[damaged]);
+    rig.restart();
+    EXPECT_EQ(rig.consumed().back(), "failed");
+    rig.accept();
+    std::erase_if(consumed, [&](const std::string& value) { return written_in[value] == damaged; });
+    // The events of a transaction lie where its commit does.
+    std::erase_if(streamed,
+                  [&](const std::string& value) { return written_in[value] == damaged || ended_in[value] == damaged; });
+    EXPECT_EQ(rig.consumed(), consumed);
+    EXPECT_EQ(rig.offsets, offsets);
+    EXPECT_EQ(rig.streamed(), streamed);
+
+    const std::int64_t cut = rig.partition().end.number() / 2;
+    EXPECT_EQ(rig.world.run([&] { return Partitions::truncate(rig.container, rig.kName, cut); }).start_offset, cut);
+    streamed = rig.streamed(rig.kName, rig.segment()->visible_start());
+    rig.cleaner->erase();
+    rig.world.run_for(1min);
+    std::erase_if(consumed, [&](const std::string& value) { return offsets.at(value) < cut; });
+    EXPECT_EQ(rig.consumed(cut), consumed);
+    EXPECT_EQ(rig.streamed(rig.kName, rig.segment()->visible_start()), streamed);
+}
+
+TEST(DamageSweepTest, EveryOtherCommittedRecordComesBackAndNoAbortedOne) {
+    for (std::uint64_t seed = 1; seed <= 120 && !HasFailure(); ++seed) {
+        SCOPED_TRACE("seed " + std::to_string(seed));
+        check_loss_of_window(seed, seed / 2 % 6);
+    }
+}
+
+TEST_F(DamageTest, AnExtentThatEndsInsideAnEventCostsOnlyTheEventsThatItTouches) {
+    start();
+    commit(container->create(kPlain, {}));
+    // The zeros look like empty events.
+    Values all;
+    for (int i = 0; i < 300; ++i) {
+        const TestRecords records{{"k", all.emplace_back(std::to_string(1000 + i) + std::string(9'996, '\0'))}};
+        commit(append(as_events(records), kPlain));
+        produce(records);
+    }
+    make_cold();
+    std::map<std::string, Values> kept;
+    for (const char* const name : {kPlain, kName}) {
+        const TieredExtent extent = extents(name).at(1);
+        const std::int64_t size = find(name)->committed.length / 300;
+        flip(extent);
+        Values& values = kept[name] = all;
+        values.erase(values.begin() + extent.offset / size, values.begin() + (extent.end() + size - 1) / size);
+    }
+    accept();
+    for (const auto& [name, values] : kept) EXPECT_TRUE(streamed(name) == values) << name;
+    EXPECT_TRUE(consumed() == kept[kName]);
+}
+
+TEST_F(DamageTest, AShelvedSegmentBehindAnIndexLosesOnlyItsDamagedExtents) {
+    tiering.fan_in = 2;
+    tiering.large_run_bytes = 1;
+    tiering.sealed_kept = 0;
+    tiering.shelf_rows_min = 1;
+    start();
+    commit(container->create(kPlain, {}));
+    std::vector<TieredExtent> written;
+    for (const char* const value : {"a", "b", "c", "d", "e", "f"}) {
+        commit(append(as_events(TestRecords{{"k", value}}), kPlain));
+        flush();
+        written.push_back(extents(kPlain).back());
+    }
+    commit(container->seal(kPlain));
+    world.run_for(2h);
+    make_cold();
+    ASSERT_EQ(container->shelves().segments(), 1u);
+    ASSERT_TRUE(extents(kPlain).at(2).is_page());
+    remove(written[0]);
+    flip(written[2]);
+    flip(tiering::object_name(container->id(), container->shelves().all().begin()->first), 70);
+    accept();
+    EXPECT_EQ(streamed(kPlain), (Values{"b", "d", "e", "f"}));
+    commit(container->remove(kPlain));
+    world.run_for(1min);
+    EXPECT_EQ(container->segments().size(), 1u) << "the notes end with their segment";
+}
+
+TEST_F(DamageTest, ACompactedTopicIsCleanedAgainAfterALossInItsFront) {
+    PartitionSettings compacted;
+    compacted.compacts = true;
+    start(compacted);
+    produce_windows({"a", "a"});
+    clean();
+    produce_windows({"b", "b"});
+    flip(front_of(*container, *segment())->tiered.extents().front());
+    restart();
+    EXPECT_TRUE(verify().lines.at(0).starts_with(std::string{"the cleaned part of segment "} + kName));
+    accept();
+    clean();
+    EXPECT_EQ(consumed(), Values{"b"});
+}
+
+TEST_F(DamageTest, TheScrubMendsFromMemory) {
+    tiering.scrub_every = 24h;
+    start();
+    produce_windows({"a", "b", "c"});
+    flip(extents()[0]);
+    remove(extents()[1]);
+    flip(object_of(extents()[2]), 20);
+    world.run_for(26h);
+    restart();
+    EXPECT_EQ(consumed(), (Values{"a", "b", "c"}));
+    for (const TieredExtent& extent : extents()) EXPECT_GT(extent.object.sequence, 6u);
+}
+
+TEST_F(DamageTest, TheScrubAndItsFindingsOutlastRestartsUntilTheObjectIsRestored) {
+    tiering.scrub_every = 24h;
+    start();
+    produce_windows({"a", "b"});
+    flip(extents()[1]);
+    for (int i = 0; i < 13; ++i) {
+        restart();
+        world.run_for(2h);
+    }
+    restart();
+    world.run_for(1s);
+    EXPECT_NE(container->scrubber().report().find(object_of(extents()[1]).to_string()), std::string::npos);
+    flip(extents()[1]);
+    world.run_for(6min);
+    EXPECT_EQ(container->scrubber().report(), "");
+    EXPECT_EQ(container->segments().size(), 1u);
+}
+
+TEST_F(DamageTest, TheScrubKeepsItsRate) {
+    tiering.scrub_every = 1s;
+    tiering.scrub_bytes_per_second = 100'000;
+    start();
+    produce_windows(Values(4, std::string(400'000, 'v')));
+    const std::size_t before = storage.bytes_read();
+    world.run_for(200s);
+    EXPECT_GT(storage.bytes_read() - before, 10'000'000u);
+    EXPECT_LT(storage.bytes_read() - before, 20'000'000u);
+}
+
+TEST(DamageNoteTest, TheExamplesOfTheFormatPageDecode) {
+    container::Damage damage;
+    damage.on_created("#internal loss 1 7 86 9 1 0 172 18 2 0 0");
+    damage.on_created("#internal damage 1 3 12");
+    const container::Loss loss{container::SegmentKey{7},
+                               {StoredPosition{86}, EventPosition{9}, RecordOffset{1}, 0},
+                               {StoredPosition{172}, EventPosition{18}, RecordOffset{2}, 0}};
+    ASSERT_NE(damage.losses(loss.segment).at(86), nullptr);
+    EXPECT_EQ(*damage.losses(loss.segment).at(86), loss);
+    EXPECT_TRUE(damage.suspects().contains({OwnerEpoch{3}, 12}));
+}
+
+}  // namespace
+}  // namespace millrace::topics
