@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // millrace cluster status, move, drain, undrain, remove, wait-healthy, set, trust-disks and finish-upgrade
-// millrace storage flush, erase and unknown
+// millrace storage flush, erase, unknown, verify and accept-loss
 #include <algorithm>
 #include <charconv>
 #include <memory>
@@ -31,7 +31,7 @@ struct ClusterArguments {
     std::string target;  // a node's id, or "any"
     std::string setting;
     std::string value;
-    std::optional<std::string> code;  // confirms a removal
+    std::optional<std::string> code;  // confirms a removal or a loss
     std::uint32_t timeout_seconds = 300;
     bool no_wait = false;
 };
@@ -288,8 +288,60 @@ int handle_unknown_objects(const CommandLine& line, const ClusterArguments& argu
     return kDone;
 }
 
+int handle_losses(const CommandLine& line, const ClusterArguments& arguments, bool reads_all) {
+    using Losses = server::ClusterOperator::Losses;
+    const Result<Losses> found =
+        with_operator<Losses>(line, arguments, [&](server::ClusterOperator& remote, Deadline deadline) {
+            return arguments.code ? remote.accept_losses(*arguments.code, deadline)
+                                  : remote.find_losses(reads_all, deadline);
+        });
+    if (!found) return fail(line, found.error());
+    std::vector<std::string> problems = found->others;
+    if (!arguments.code && !found->ranges.empty()) {
+        problems.push_back(
+            "the listed events are lost. Restore the objects that /health names from a backup, or give the events up "
+            "for good with 'millrace storage accept-loss --confirm " +
+            found->code() + "'");
+    }
+    const nlohmann::ordered_json json{{"losses", found->ranges},
+                                      {"other_damage", found->others},
+                                      {"code", found->code()},
+                                      {"accepted", arguments.code.has_value()}};
+    const std::string text = line.json() ? server::json_text(json) : join(found->ranges, "\n");
+    if (!text.empty() && !print_line(line, text)) return kFailed;
+    if (arguments.code && !found->ranges.empty()) remark(line, "readers now skip these events");
+    if (!problems.empty()) return fail(line, {ErrorCode::kCorrupt, join(problems, "; ")});
+    if (found->ranges.empty()) remark(line, reads_all ? "long-term storage has no damage" : "no damage is known");
+    return kDone;
+}
+
+void add_damage_commands(CLI::App& commands, CommandLine& line) {
+    const auto arguments = std::make_shared<ClusterArguments>();
+    arguments->timeout_seconds = 86'400;
+    CLI::App& verify = add_cluster_command(
+        commands, line, "verify", "Read all of long-term storage now, and list the lost events",
+        "The servers flush, read every object at full speed, and mend what they can. The command exits with 1 if\n"
+        "damage remains. The servers also do this slowly by themselves, once in scrub-period-seconds.\n"
+        "Examples:\n"
+        "  millrace storage verify",
+        [&line, arguments] { return handle_losses(line, *arguments, true); });
+    add_wait_limit(verify, *arguments);
+
+    CLI::App& accept = add_cluster_command(
+        commands, line, "accept-loss", "Give up the events in damaged objects, so that readers go on behind them",
+        "Without --confirm, the command only lists the known losses, with a code that stands for exactly these.\n"
+        "Restore the objects instead if you have a backup, because an accepted loss is final.\n"
+        "Examples:\n"
+        "  millrace storage accept-loss\n"
+        "  millrace storage accept-loss --confirm 5f3a09c1",
+        [&line, arguments] { return handle_losses(line, *arguments, false); });
+    accept.add_option("--confirm", arguments->code, "Accept the losses, if their list still has this code")
+        ->type_name("CODE");
+    add_wait_limit(accept, *arguments);
+}
+
 void add_storage_commands(CLI::App& root, CommandLine& line) {
-    CLI::App& commands = *root.add_subcommand("storage", "Flush data to long-term storage, or erase deleted data");
+    CLI::App& commands = *root.add_subcommand("storage", "Flush or check long-term storage, or erase deleted data");
     commands.require_subcommand(1);
     const auto arguments = std::make_shared<ClusterArguments>();
     arguments->timeout_seconds = 3600;
@@ -298,7 +350,7 @@ void add_storage_commands(CLI::App& root, CommandLine& line) {
         "The command waits until long-term storage has everything that was acknowledged before it began. A cluster "
         "also\n"
         "saves its metadata there, so that 'admin recover' finds every event. Stop the writers first to get them all.\n"
-        "The command checks that all needed objects exist. It fails, and names them, if the storage has lost any.\n"
+        "The command fails, and names the objects, if any is missing, cut short or known to be damaged.\n"
         "Examples:\n"
         "  millrace storage flush",
         [&line, arguments] {
@@ -336,6 +388,7 @@ void add_storage_commands(CLI::App& root, CommandLine& line) {
     unknown.add_option("--remove", arguments->code, "Remove the objects, if their list still has this code")
         ->type_name("CODE");
     add_wait_limit(unknown, *arguments);
+    add_damage_commands(commands, line);
 }
 
 }  // namespace

@@ -162,6 +162,12 @@ Result<void> apply_to(ClusterState& state, const Change& change, std::size_t apa
                 need_level(state, feature::kChores, change.kind == Change::Kind::kFlush ? "a flush" : "an erasure"));
             ++state.settings.chores[chore_of(change).value()];
             return ok();
+        case Change::Kind::kVerifyStorage:
+        case Change::Kind::kListLosses:
+        case Change::Kind::kAcceptLosses:
+            MR_TRY_VOID(need_level(state, feature::kContainedDamage, "a list of losses"));
+            ++state.settings.chores[chore_of(change).value()];
+            return ok();
         case Change::Kind::kCheckStorage:
         case Change::Kind::kRemoveUnknown:
             MR_TRY_VOID(need_level(state, feature::kStorageChecks, "a search for unknown objects"));
@@ -178,7 +184,8 @@ Result<void> apply_to(ClusterState& state, const Change& change, std::size_t apa
 
 Change request_for(Chore chore) {
     using enum Change::Kind;
-    constexpr ByChore<Change::Kind> kKinds{{kFlush, kErase, kSweep, kCheckStorage, kRemoveUnknown}};
+    constexpr ByChore<Change::Kind> kKinds{
+        {kFlush, kErase, kSweep, kCheckStorage, kRemoveUnknown, kVerifyStorage, kListLosses, kAcceptLosses}};
     return {.kind = kKinds[chore]};
 }
 
@@ -221,6 +228,12 @@ std::string describe(const Change& change) {
             return "the containers check long-term storage";
         case Change::Kind::kRemoveUnknown:
             return "the containers remove unknown objects";
+        case Change::Kind::kVerifyStorage:
+            return "the containers read all of long-term storage";
+        case Change::Kind::kListLosses:
+            return "the containers list their lost events";
+        case Change::Kind::kAcceptLosses:
+            return "the containers give up their lost events";
         case Change::Kind::kRollCall:
             break;
     }

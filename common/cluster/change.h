@@ -31,7 +31,10 @@ struct Change {
         kSweep,
         kTrustDisks = 11,
         kCheckStorage = 20,
-        kRemoveUnknown
+        kRemoveUnknown,
+        kVerifyStorage = 30,
+        kListLosses,
+        kAcceptLosses
     };
 
     Kind kind = Kind::kRollCall;

@@ -147,7 +147,7 @@ TEST_F(ClusterChangeTest, ChoresNeedTheThirdLevel) {
     EXPECT_EQ(apply({kFinishUpgrade}), "done");
     EXPECT_EQ(state_.settings.level, kNewestLevel);
     EXPECT_EQ(apply({kErase}), "done");
-    EXPECT_THAT(state_.settings.chores.all, ElementsAre(0, 1, 0, 0, 0));
+    EXPECT_THAT(state_.settings.chores.all, ElementsAre(0, 1, 0, 0, 0, 0, 0, 0));
     EXPECT_EQ(state_.settings.chores.listed(), kThirdLevelChores);
     state_.settings.level = kThirdLevel;
     for (const Chore chore : {Chore::kCheck, Chore::kRemoveUnknown})

@@ -24,10 +24,16 @@ enum class Chore : std::uint8_t {
     // These two need feature level 4.
     kCheck,          // compares the containers' states with long-term storage
     kRemoveUnknown,  // removes the unknown objects that the last kCheck has found
+    // These three need feature level 5.
+    kVerify,        // reads all objects, and then acts as kListLosses
+    kListLosses,    // flushes, and names the events that the known damage has destroyed
+    kAcceptLosses,  // lets readers skip the events that the last kListLosses has named
 };
-inline constexpr std::array kChores{Chore::kFlush, Chore::kErase, Chore::kSweep, Chore::kCheck, Chore::kRemoveUnknown};
+inline constexpr std::array kChores{Chore::kFlush,         Chore::kErase,  Chore::kSweep,      Chore::kCheck,
+                                    Chore::kRemoveUnknown, Chore::kVerify, Chore::kListLosses, Chore::kAcceptLosses};
 // A record lists only this many chores until one of the others is requested.
 inline constexpr std::size_t kThirdLevelChores = 3;
+inline constexpr std::size_t kFourthLevelChores = 5;
 
 // The container, epoch and sequence number of an object in long-term storage.
 using ObjectNumbers = std::array<std::uint64_t, 3>;
@@ -41,7 +47,8 @@ struct ByChore {
     // How many items a record must list.
     std::size_t listed() const {
         const auto is_used = [](const T& one) { return one != T{}; };
-        if (std::any_of(all.begin() + kThirdLevelChores, all.end(), is_used)) return all.size();
+        if (std::any_of(all.begin() + kFourthLevelChores, all.end(), is_used)) return all.size();
+        if (std::any_of(all.begin() + kThirdLevelChores, all.end(), is_used)) return kFourthLevelChores;
         return std::any_of(all.begin(), all.end(), is_used) ? kThirdLevelChores : 0;
     }
     bool operator==(const ByChore&) const = default;
@@ -52,6 +59,7 @@ struct ChoreReport {
     enum class State : std::uint8_t { kSkipped, kRunning, kDone };
     // A name takes about 9 bytes of a registration, which ZooKeeper limits to 1 MB.
     static constexpr std::size_t kUnknownMax = 10'000;
+    static constexpr std::size_t kLossesMax = 200;
 
     std::uint64_t request = 0;
     State state = State::kSkipped;       // a node skips the requests from before its start
@@ -61,6 +69,8 @@ struct ChoreReport {
     // When a check is done: the unknown objects, and how many more there are than kUnknownMax.
     std::vector<ObjectNumbers> unknown{};
     std::uint64_t more_unknown = 0;
+    // When a list is done: a line for each loss. One more line sums up those beyond kLossesMax.
+    std::vector<std::string> losses{};
     bool operator==(const ChoreReport&) const = default;
 };
 

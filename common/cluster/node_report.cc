@@ -70,6 +70,7 @@ void set_report(records::NodeReport* record, const NodeReport& report) {
         row.set_obstacle(chore.obstacle);
         for (const ObjectNumbers& name : chore.unknown) row.mutable_unknown()->Add(name.begin(), name.end());
         row.set_more_unknown(chore.more_unknown);
+        for (const std::string& loss : chore.losses) row.add_losses(loss);
     }
 }
 
@@ -93,6 +94,7 @@ NodeReport to_report(const records::NodeReport& record) {
         for (int at = 0; at + 3 <= row.unknown_size(); at += 3)
             chore.unknown.push_back({row.unknown(at), row.unknown(at + 1), row.unknown(at + 2)});
         chore.more_unknown = row.more_unknown();
+        chore.losses.assign(row.losses().begin(), row.losses().end());
     }
     if (!record.has_bookie()) return report;
     const records::NodeReport::Bookie& bookie = record.bookie();

@@ -116,6 +116,7 @@ Obstacles ChoreTally::add(const Status& status, std::uint64_t request) {
             if (!report.obstacle.empty()) left_.insert(report.obstacle);
             unknown_.insert(report.unknown.begin(), report.unknown.end());
             more_unknown_ += report.more_unknown;
+            losses_.insert(report.losses.begin(), report.losses.end());
         }
         if (chore_ == Chore::kSweep && node.state != NodeState::kGone && !nodes_.contains(node.id))
             missing.push_back("node " + std::to_string(node.id) + " has restarted");

@@ -43,12 +43,14 @@ public:
     // The unknown objects that a check has named, and how many more it has found.
     const std::set<ObjectNumbers>& unknown() const { return unknown_; }
     std::uint64_t more_unknown() const { return more_unknown_; }
+    const std::set<std::string>& losses() const { return losses_; }
 
 private:
     const Chore chore_;
     std::set<ContainerId> containers_;
     std::set<NodeId> nodes_;
     std::set<std::string> left_;
+    std::set<std::string> losses_;
     std::set<ObjectNumbers> unknown_;
     std::uint64_t more_unknown_ = 0;
 };

@@ -99,6 +99,14 @@ groups:
           summary: "{{ $labels.instance }} cannot move events to long-term storage."
           runbook: docs/troubleshooting.md#millracetieringfails
 
+      - alert: MillraceStorageDamaged
+        expr: sum by (job, instance) (millrace_segmentstore_damaged_objects_count) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage in long-term storage."
+          runbook: docs/troubleshooting.md#millracestoragedamaged
+
       - alert: MillraceStorageBehind
         expr: max by (job, instance) (millrace_segmentstore_untiered_age_seconds) > 1800
         for: 5m

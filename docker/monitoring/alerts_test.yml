@@ -220,6 +220,24 @@ tests:
               summary: The disk for data of bad has only 10% free.
               runbook: docs/troubleshooting.md#millracespacelow
 
+  - name: MillraceStorageDamaged
+    interval: 1m
+    input_series:
+      - series: 'millrace_segmentstore_damaged_objects_count{job="millrace", instance="bad", container="3"}'
+        values: 0 1x4 0x3
+      - series: 'millrace_segmentstore_damaged_objects_count{job="millrace", instance="mended", container="3"}'
+        values: 0 0 0 1 0x5
+    alert_rule_test:
+      - {eval_time: 2m, alertname: MillraceStorageDamaged, exp_alerts: []}
+      - eval_time: 3m
+        alertname: MillraceStorageDamaged
+        exp_alerts:
+          - exp_labels: {severity: critical, job: millrace, instance: bad}
+            exp_annotations:
+              summary: bad has found damage in long-term storage.
+              runbook: docs/troubleshooting.md#millracestoragedamaged
+      - {eval_time: 7m, alertname: MillraceStorageDamaged, exp_alerts: []}
+
   - name: MillraceTieringFails
     interval: 1m
     input_series:

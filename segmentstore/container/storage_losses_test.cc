@@ -179,6 +179,7 @@ TEST_P(StorageMistakes, AStorageThatGoesBackIsNoticedAndGetsANewSnapshot) {
     fill(1);
     const StoredObjects replica = storage.objects();
     fill(1);
+    restart();  // or else the cache would mend the object
     const ObjectName newest = all_with(ObjectTable::Role::kData).back();
     const Bytes bytes = storage.objects().at(newest);
     for (const auto& [name, contents] : StoredObjects{storage.objects()}) lose(name);
@@ -232,6 +233,7 @@ TEST_F(StorageLosses, EitherObjectOfASnapshotIsEnoughAndTheOtherIsReplaced) {
 
 TEST_F(StorageLosses, AnOwnerNamesALostMemberOfAnIndexUntilItReturnsOrIsDeleted) {
     fill(9);
+    restart();  // or else the cache would mend the object
     const ObjectName member = members_of(index()).front();
     const Bytes bytes = lose(member);
     lose(name_of(*container->anchored_snapshot()));

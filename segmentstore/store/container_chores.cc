@@ -3,11 +3,13 @@
 // Does the chores of single containers, and removes the local tables of containers that have moved away.
 #include <utility>
 
+#include "common/base/text.h"
 #include "segmentstore/log/erasure_timer.h"
 #include "segmentstore/store/container_host.h"
 #include "segmentstore/tables/shared.h"
 #include "segmentstore/tables/tables.h"
 #include "segmentstore/topics/cleaner.h"
+#include "segmentstore/topics/loss_plan.h"
 
 namespace millrace::segmentstore {
 
@@ -22,6 +24,21 @@ std::string describe_unknown(const std::vector<storage::ObjectName>& objects) {
     const std::string more = objects.size() > 1 ? " and " + std::to_string(objects.size() - 1) + " more" : "";
     return "long-term storage holds the unknown object " + objects.front().to_string() + more +
            " (see 'millrace storage unknown')";
+}
+
+// Adds the examination of the suspects to a check.
+Task<Result<tiering::StorageFindings>> check_and_examine(container::Container& container) {
+    MR_CO_TRY(const Gate::Pass pass, container.enter());
+    MR_CO_TRY(tiering::StorageFindings found, co_await container.check_storage());
+    MR_CO_TRY(const bool is_mending, co_await container.scrubber().examine());
+    // The compactor may have replaced a lost object between the two steps.
+    if (!found.losses.empty() && !found.is_mending && !is_mending) {
+        MR_CO_TRY(found, co_await container.check_storage());
+    }
+    found.is_mending = found.is_mending || is_mending;
+    if (const std::string damage = container.scrubber().report(); !damage.empty())
+        found.losses += (found.losses.empty() ? "" : "; ") + damage;
+    co_return found;
 }
 
 }  // namespace
@@ -100,22 +117,66 @@ Task<void> ContainerHost::do_chore(Place& place, Chore chore, WorkPtr work) {
     }
     // A failure also closes the container, which ends the work.
     if (!co_await container->wait_settled(container->fact(container->admitted())) || !is_wanted()) co_return;
-    const container::Ticket ticket = chore == Chore::kFlush ? container->flush() : container->erase_now();
+    const container::Ticket ticket = chore == Chore::kErase ? container->erase_now() : container->flush();
     while (is_wanted()) {
         std::string missing = container->missing(ticket);
         if (missing.empty()) break;
         work->obstacle = std::move(missing);
         co_await sleep_for(clock, kChorePoll);
     }
+    if (chore == Chore::kFlush || chore == Chore::kVerify) co_await find_suspects(place, chore, work);
+    if (chore >= Chore::kVerify) co_return co_await settle_losses(place, chore, work);
     co_await check_storage(place, chore, work);
+}
+
+Task<void> ContainerHost::find_suspects(Place& place, Chore chore, WorkPtr work) {
+    const ContainerHandle container = parts_.directory.find(place.id);
+    const std::function<bool()> is_wanted = [&] { return place.chores[chore] == work; };
+    container::ObjectId done;
+    const auto look = [&]() -> Task<Result<void>> {
+        MR_CO_TRY(const Gate::Pass pass, container->enter());
+        if (chore == Chore::kFlush) co_return co_await container->scrubber().check_sizes();
+        // A lost index hides its members.
+        MR_CO_TRY(const tiering::StorageFindings found, co_await container->check_storage());
+        if (found.is_mending) co_return Error{ErrorCode::kUnavailable, "a lost object is being replaced"};
+        work->obstacle = "its objects are being read";
+        co_return co_await container->scrubber().read_all(done, is_wanted);
+    };
+    while (is_wanted()) {
+        const Result<void> looked = co_await look();
+        if (looked) break;
+        work->obstacle = "its objects cannot be checked: " + looked.error().detail();
+        co_await sleep_for(parts_.runtime.clock, kListingRetry);
+    }
+}
+
+// The operator has confirmed the result of the last list. A container that has moved since has none.
+Task<void> ContainerHost::settle_losses(Place& place, Chore chore, WorkPtr work) {
+    const ContainerHandle container = parts_.directory.find(place.id);
+    const WorkPtr confirmed = chore == Chore::kAcceptLosses ? place.chores[Chore::kListLosses] : nullptr;
+    const auto settle = [&]() -> Task<Result<void>> {
+        MR_CO_TRY(const tiering::StorageFindings found, co_await check_and_examine(*container));
+        if (found.is_mending) co_return Error{ErrorCode::kUnavailable, "a damaged object is being replaced"};
+        MR_CO_TRY(topics::LossPlan plan, co_await topics::plan_losses(*container));
+        work->left_behind = plan.lines.empty() && plan.refusals.empty() ? found.losses : join(plan.refusals, "; ");
+        if (chore != Chore::kAcceptLosses) work->losses = plan.lines;
+        if (!confirmed || confirmed->losses != plan.lines || place.chores[chore] != work) co_return ok();
+        co_return co_await topics::accept_losses(*container, std::move(plan));
+    };
+    while (place.chores[chore] == work) {
+        const Result<void> settled = co_await settle();
+        if (settled) co_return work->obstacle.clear();
+        work->obstacle = settled.error().detail();
+        co_await sleep_for(parts_.runtime.clock, kListingRetry);
+    }
 }
 
 Task<void> ContainerHost::check_storage(Place& place, Chore chore, WorkPtr work) {
     const ContainerHandle container = parts_.directory.find(place.id);
     while (place.chores[chore] == work) {
-        Result<tiering::StorageFindings> found = co_await container->check_storage();
+        Result<tiering::StorageFindings> found = co_await check_and_examine(*container);
         if (!found || found->is_mending) {
-            work->obstacle = found ? found->losses + "; a new snapshot or index is being made"
+            work->obstacle = found ? found->losses + "; a replacement is being made"
                                    : "its objects cannot be checked: " + found.error().detail();
             co_await sleep_for(parts_.runtime.clock, kListingRetry);
             continue;
@@ -156,6 +217,7 @@ void ContainerHost::add_progress(Chore chore, ChoreProgress& progress) const {
             progress.covered.insert(place.id);
             if (!work->left_behind.empty()) progress.left_behind.push_back(work->left_behind);
             progress.unknown.insert(progress.unknown.end(), work->unknown.begin(), work->unknown.end());
+            progress.losses.insert(progress.losses.end(), work->losses.begin(), work->losses.end());
         }
         if (!work && chore == Chore::kSweep && place.needs_sweep)
             obstacle = place.halted ? "it is halted, and keeps its tables"

@@ -213,9 +213,11 @@ std::string ContainerHost::halted() const {
             all.push_back("the tables of container " + to_string(place.id) + " do not open: " + its_tables->trouble());
         }
         if (const ContainerHandle& serving = parts_.directory.find(place.id)) {
-            if (std::string losses = serving->storage_check().losses(); !losses.empty())
-                all.push_back(std::move(losses) +
-                              ". Restore the storage from a backup, or delete the affected streams");
+            std::vector<std::string> found{serving->storage_check().losses(), serving->scrubber().report()};
+            std::erase(found, "");
+            if (!found.empty())
+                all.push_back(join(found, "; ") +
+                              ". Restore the objects from a backup, or run 'millrace storage accept-loss'");
         }
         const bool does_not_open = place.failing && place.wanted && place.error;
         if (!place.halted && !does_not_open) continue;

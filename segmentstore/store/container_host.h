@@ -43,6 +43,7 @@ struct ChoreProgress {
     std::string obstacle;  // what the first unfinished container waits for; empty if all have finished
     std::vector<std::string> left_behind;
     std::vector<storage::ObjectName> unknown;
+    std::vector<std::string> losses;
 };
 
 class ContainerHost {
@@ -120,6 +121,7 @@ private:
         std::string obstacle;  // empty once the work is done
         std::string left_behind{};
         std::vector<storage::ObjectName> unknown{};  // the result of a check
+        std::vector<std::string> losses{};           // the result of a list
     };
     using WorkPtr = std::shared_ptr<Work>;
     struct Place {
@@ -161,6 +163,8 @@ private:
     void begin_work(Place& place, cluster::Chore chore);
     Task<void> do_chore(Place& place, cluster::Chore chore, WorkPtr work);
     Task<void> check_storage(Place& place, cluster::Chore chore, WorkPtr work);
+    Task<void> find_suspects(Place& place, cluster::Chore chore, WorkPtr work);
+    Task<void> settle_losses(Place& place, cluster::Chore chore, WorkPtr work);
     Task<void> remove_unknown(Place& place, WorkPtr work);
 
     const Parts parts_;

@@ -224,6 +224,8 @@ void SegmentStoreImpl::make_hosts() {
     options.tiering.erase_within = options_.erase_after / 2;
     options.tiering.grace = options_.compaction_grace;
     options.tiering.compaction_bytes_per_second = options_.compaction_rate;
+    options.tiering.scrub_every = options_.scrub_every;
+    options.tiering.scrub_bytes_per_second = options_.scrub_rate;
     options.logs_share_a_journal = journal_ != nullptr;
     if (journal_ != nullptr) {
         options.log_refusing = [this] { return journal_->stats().full; };

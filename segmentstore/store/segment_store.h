@@ -54,6 +54,8 @@ struct SegmentStoreOptions {
     static constexpr TunableTime kEraseAfter{
         .initial = std::chrono::hours{24}, .min = std::chrono::seconds{4}, .max = std::chrono::days{365}};
     static constexpr TunableNumber kCompactionRate{.initial = 64 << 20, .min = 1 << 20, .max = 16ull << 30};
+    static constexpr TunableTime kScrubEvery{.initial = std::chrono::days{30}, .max = std::chrono::days{365}};
+    static constexpr TunableNumber kScrubRate{.initial = 1 << 20, .min = 64 << 10, .max = 1 << 30};
     static constexpr TunableTime kCompactionGrace{.initial = std::chrono::minutes{15}, .max = std::chrono::days{7}};
     static constexpr TunableNumber kConnectionsMax{.initial = 10'000, .min = 1, .max = 1'000'000};
     static constexpr TunableNumber kAdmittedBytesMax{.initial = 64 << 20, .min = 32 << 20, .max = 16ull << 30};
@@ -87,6 +89,8 @@ struct SegmentStoreOptions {
     FeatureLevel level = [] { return kNewestLevel; };
     std::uint64_t compaction_rate = kCompactionRate.initial;  // in bytes per second, for each loop
     std::chrono::nanoseconds compaction_grace = kCompactionGrace.initial;
+    std::chrono::nanoseconds scrub_every = kScrubEvery.initial;
+    std::uint64_t scrub_rate = kScrubRate.initial;  // in bytes per second, for each container
     // Deleted data leaves all files within this time. It passes through up to three parts in turn: the tables, the log
     // and a bookie. So each of them gets a quarter of the time, and long-term storage, which follows the tables, half.
     std::chrono::nanoseconds erase_after = kEraseAfter.initial;

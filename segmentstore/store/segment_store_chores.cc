@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Gathers the containers' progress with a chore, and adds the step that concerns all logs.
+#include <algorithm>
 #include <utility>
 
+#include "common/base/crc32c.h"
 #include "common/base/text.h"
 #include "segmentstore/store/segment_store_impl.h"
 
@@ -42,6 +44,15 @@ cluster::ChoreStep SegmentStoreImpl::begin_chore(cluster::Chore chore) {
                 report.unknown.push_back({name.container.number(), name.epoch.number(), name.sequence});
             else
                 ++report.more_unknown;
+        }
+        report.losses = std::move(progress.losses);
+        if (const std::size_t count = report.losses.size(); count > cluster::ChoreReport::kLossesMax) {
+            // The operator's code must stand for the unlisted ones too.
+            std::ranges::sort(report.losses);
+            const std::uint32_t digest = crc32c(as_bytes(join(report.losses, "\n")));
+            report.losses.resize(cluster::ChoreReport::kLossesMax);
+            report.losses.push_back("unlisted: " + counted(count - report.losses.size(), "more range") + " (" +
+                                    hex_digits(digest, 8) + ")");
         }
         report.containers = std::move(progress.covered);
         report.obstacle = join(progress.left_behind, "; ");

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/node/cluster_operator.h"
 
+#include <algorithm>
 #include <optional>
 #include <set>
 #include <utility>
@@ -114,8 +115,9 @@ Task<Result<Status>> ClusterOperator::flush(Deadline deadline) {
     MR_CO_TRY(const Status status, co_await run_chore(flushed, deadline));
     const Obstacles losses = flushed.left_behind(status);
     if (losses.empty()) co_return status;
-    co_return Error{ErrorCode::kCorrupt, "the flush is incomplete: " + join(losses, "; ") +
-                                             ". Restore the objects from a backup, or delete the affected streams"};
+    co_return Error{ErrorCode::kCorrupt,
+                    "the flush is incomplete: " + join(losses, "; ") +
+                        ". Restore the objects from a backup, or run 'millrace storage accept-loss'"};
 }
 
 Task<Result<Status>> ClusterOperator::trust_disks(Deadline deadline, std::function<void(const std::string&)> lost) {
@@ -187,6 +189,35 @@ Task<Result<ClusterOperator::UnknownObjects>> ClusterOperator::remove_unknown(st
                         (refusals.empty() ? "a container has moved, or new objects have appeared. Run 'millrace "
                                             "storage unknown' again"
                                           : join(refusals, "; "))};
+}
+
+std::string ClusterOperator::Losses::code() const { return hex_digits(crc32c(as_bytes(join(ranges, "\n"))), 8); }
+
+Task<Result<ClusterOperator::Losses>> ClusterOperator::find_losses(bool reads_all, Deadline deadline) {
+    cluster::ChoreTally list{reads_all ? cluster::Chore::kVerify : cluster::Chore::kListLosses};
+    MR_CO_TRY(const Status status, co_await run_chore(list, deadline));
+    co_return Losses{{list.losses().begin(), list.losses().end()}, list.left_behind(status)};
+}
+
+Task<Result<ClusterOperator::Losses>> ClusterOperator::accept_losses(std::string code, Deadline deadline) {
+    MR_CO_TRY(Losses confirmed, co_await find_losses(false, deadline));
+    if (confirmed.ranges.empty()) co_return confirmed;
+    if (confirmed.code() != code) {
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "nothing was accepted, because the losses are not those that the code stands for. Run "
+                        "'millrace storage accept-loss' again"};
+    }
+    cluster::ChoreTally acceptance{cluster::Chore::kAcceptLosses};
+    MR_CO_TRY_VOID(co_await run_chore(acceptance, deadline));
+    // This list waits until the damaged objects are replaced, and the next one until a snapshot says so.
+    MR_CO_TRY_VOID(co_await find_losses(false, deadline));
+    MR_CO_TRY(Losses left, co_await find_losses(false, deadline));
+    std::erase_if(confirmed.ranges,
+                  [&left](const std::string& one) { return std::ranges::binary_search(left.ranges, one); });
+    if (!left.ranges.empty())
+        left.others.emplace_back(
+            "further events are lost, or a container has moved. Run 'millrace storage accept-loss' again");
+    co_return Losses{std::move(confirmed.ranges), std::move(left.others)};
 }
 
 }  // namespace millrace::server

@@ -57,6 +57,17 @@ public:
     // kFailedPrecondition: the list has changed, or some objects must stay.
     Task<Result<UnknownObjects>> remove_unknown(std::string code, Deadline deadline);
 
+    struct Losses {
+        std::vector<std::string> ranges;  // sorted
+        cluster::Obstacles others;        // the damage that remains after an acceptance
+        std::string code() const;         // a digest of the ranges, with which an operator accepts them
+    };
+    // Flushes, and mends what it can. Without `reads_all`, it finds only missing objects and known damage.
+    Task<Result<Losses>> find_losses(bool reads_all, Deadline deadline);
+    // Accepts the losses if their list still has this code, and returns those that it has accepted.
+    // kFailedPrecondition: the list has changed.
+    Task<Result<Losses>> accept_losses(std::string code, Deadline deadline);
+
 private:
     // Repeats the request until the tally is complete.
     Task<Result<cluster::Status>> run_chore(cluster::ChoreTally& tally, Deadline deadline);

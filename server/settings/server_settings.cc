@@ -122,6 +122,8 @@ segmentstore::SegmentStoreOptions ServerSettings::segment_store() const {
     options.erase_after = *erase_after;
     options.compaction_rate = compaction_rate->bytes;
     options.compaction_grace = *compaction_grace;
+    options.scrub_every = *scrub_every;
+    options.scrub_rate = scrub_rate->bytes;
     options.journal.batch_bytes_max = journal_batch->bytes;
     options.journal.sync_interval = *journal_sync_interval;
     options.journal.keep_free_bytes = journal_keep_free->bytes;

@@ -152,6 +152,10 @@ struct ServerSettings : config::SettingsSet {
                      "Longest time that data waits in the journal before it is moved to long-term storage");
     Time erase_after = time_setting("erase-after-seconds", Store::kEraseAfter,
                                     "Longest time that deleted events and old table values stay in any file");
+    Time scrub_every = time_setting("scrub-period-seconds", Store::kScrubEvery,
+                                    "Time in which the server reads all of long-term storage to find damage; 0: never");
+    Bytes scrub_rate = bytes_setting("scrub-bytes-per-second", Store::kScrubRate,
+                                     "Highest rate at which each container reads long-term storage to find damage");
     Bytes compaction_rate =
         bytes_setting("compaction-bytes-per-second", Store::kCompactionRate,
                       "Rate at which each event loop rewrites long-term storage to free dead bytes");

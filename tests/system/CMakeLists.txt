@@ -234,6 +234,8 @@ set_tests_properties(system.moves PROPERTIES PROCESSORS 2 TIMEOUT 1200)
 # The remedies of the manual. TEST_TIER=night adds what only scripts/nightly.sh runs.
 millrace_system_test(remedy_list remedies/list_test.py)
 millrace_system_test(remedy_damage remedies/damage_test.py)
+millrace_system_test(remedy_rot remedies/rot_test.py)
+set_property(TEST system.remedy_rot APPEND PROPERTY LABELS second)
 millrace_system_test(remedy_restore remedies/restore_test.py)
 millrace_system_test(remedy_server remedies/server_test.py)
 set_property(TEST system.remedy_server APPEND PROPERTY LABELS second)

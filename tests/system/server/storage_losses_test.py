@@ -90,6 +90,9 @@ class StandaloneTest(LossCase):
         replica = shutil.copytree(f"{self.storage}/00000000", self.path("replica"))
         self.cli("write", "s/a", stdin=b"the newest event\n")
         self.cli("storage", "flush")
+        # The server would mend the object from its cache.
+        server.kill()
+        server.start()
         (lost,) = files_with([b"the newest event"], self.storage)
         saved = shutil.copy(lost, self.path("saved"))
         shutil.rmtree(f"{self.storage}/00000000")
@@ -137,6 +140,9 @@ class ClusterTest(LossCase, ClusterCase):
         self.check_unknown_objects(lambda: str([node.get("/health")[1] for node in nodes.nodes.values()]))
 
         (lost,) = files_with([b"old"], *glob.glob(f"{self.storage}/0*"))
+        # A container would mend the object from its cache, which a move leaves behind.
+        for node in ("1", "2", "any"):
+            self.cli("cluster", "move", str(int(self.name_of(lost).split("/")[0])), node)
         os.rename(lost, self.path("saved"))
         self.refused(self.command("storage", "flush"), 1, "has lost the object", self.name_of(lost))
         self.refused(self.command("cluster", "wait-healthy", "--timeout-seconds", "1"), 1, self.name_of(lost))

@@ -1,0 +1,193 @@
+# SPDX-License-Identifier: Apache-2.0
+"""docs/operate/damage.md: objects of long-term storage rot or vanish below streams, topics and Kafka's groups."""
+
+import json
+import re
+import shutil
+import unittest
+from pathlib import Path
+
+from lib import tiers
+from lib.harness import Server, run, wait_for
+from lib.kafka import NO_DELAY, KafkaCase, kcat
+from lib.nodes import needs_zookeeper
+from lib.pages import words_of
+from lib.remedies import reasons
+
+SMALL = ("--containers", "1", "--journal-file-bytes", "4MiB", *NO_DELAY)
+DATA = 1
+
+
+def lines_of(name: str, window: int) -> list[bytes]:
+    return [f"{name}-{window}-{number}".encode() for number in range(20)]
+
+
+def flip(path: Path, at: bytes | int) -> None:
+    content = bytearray(path.read_bytes())
+    content[content.index(at) if isinstance(at, bytes) else at] ^= 1
+    path.write_bytes(content)
+
+
+class RotCase(KafkaCase):
+    def fill(self, directory: str) -> None:
+        """Writes three windows to a stream and to a topic."""
+        self.storage = Path(directory, "storage")
+        self.create_topic("topic", 1)
+        self.cli("stream", "create", "kafka/stream", "--segments", 1)
+        for window in range(3):
+            self.write(window)
+            self.cli("storage", "flush")
+
+    def write(self, window: int) -> None:
+        self.cli("write", "kafka/stream", stdin=b"\n".join(lines_of("stream", window)))
+        kcat(self.brokers, "-P", "-t", "topic", stdin=b"\n".join(lines_of("topic", window)))
+
+    def objects(self, text: bytes = b"") -> list[Path]:
+        found = ((path, path.read_bytes()) for path in sorted(self.storage.glob(f"0*/*/{'?' * 16}")))
+        return [path for path, content in found if content[12] == DATA and text in content]
+
+    def fails(self, command: str, *parts: str) -> None:
+        self.refused(run(*command.split(), controller=self.controller), 1, *parts)
+
+    def accept(self) -> bytes:
+        """Follows the manual, and returns the list of losses."""
+        section = ("damage.md", "Accept a loss")
+        verify = words_of(*section, "millrace storage verify")[1:]
+        listed = run(*verify, controller=self.controller)
+        code = re.search(r"--confirm (\w+)", listed.err)
+        self.assertEqual(listed.code, 1 if code else 0, listed)
+        if code:
+            self.fails("storage accept-loss --confirm 00000000", "nothing was accepted")
+            accept = words_of(*section, "millrace storage accept-loss", {"CODE": code[1]})[1:]
+            self.assertEqual(self.cli(*accept), listed.out)
+        self.cli(*verify)
+        return listed.out
+
+    def expect_all_but(self, lost: bytes, server: Server) -> None:
+        """Checks each kind of reader. `lost` has the first line of each lost part."""
+        for name in ("stream", "topic"):
+            parts = [lines_of(name, window) for window in range(4)]
+            kept = [line for part in parts if part[0] not in lost for line in part]
+            read = self.done(run("read", f"kafka/{name}", controller=self.controller))
+            self.assertEqual((read.out.split(), "truncated" in read.err), (kept, len(kept) < 80))
+            self.assertEqual(self.cli("read", f"kafka/{name}", "--group", f"of-{name}").split(), kept)
+            route = f"/api/v1/streams/kafka/{name}/page?from="
+            pages = [json.loads(server.get(route + "head")[1])]
+            while not pages[-1]["at_tail"] and len(pages) < 100:
+                pages.append(json.loads(server.get(route + pages[-1]["position"])[1]))
+            self.assertEqual([event["text"].encode() for page in pages for event in page["events"]], kept)
+            self.assertEqual(any(page["truncated"] for page in pages), len(kept) < 80)
+        records = enumerate(line for part in parts for line in part)
+        consumed = kcat(self.brokers, "-C", "-t", "topic", "-e", "-f", "%o:%s\n").split()
+        self.assertEqual(consumed, [b"%d:%s" % record for record in records if record[1] in kept])
+
+
+class StandaloneTest(RotCase):
+    def setUp(self) -> None:
+        super().setUp()
+        self.running = self.kafka_server(*SMALL, *(("--scrub-period-seconds", "1") if "scrub" in self.id() else ()))
+        self.fill(self.running.directory)
+
+    def test_each_object_in_turn(self) -> None:
+        server = self.running
+        server.terminate()
+        sound = shutil.copytree(server.directory, self.path("sound"))
+        cases: list[tuple[Path, bytes | int | None]] = []
+        for path in self.objects():
+            extents = re.findall(rb"(?:stream|topic)-\d-0", path.read_bytes())
+            cases += [(path, at) for at in (None, 20, -70, -40, *extents)]
+        sample = [(self.objects(b"stream-0-0")[0], None), (self.objects(b"topic-1-0")[0], b"topic-1-0")]
+        for path, at in cases if tiers.AT_NIGHT else sample:
+            with self.subTest(object=path.name, at=at):
+                shutil.rmtree(server.directory)
+                shutil.copytree(sound, server.directory)
+                if at is None:
+                    lost = path.read_bytes()
+                    path.unlink()
+                else:
+                    lost = at if isinstance(at, bytes) else b""
+                    flip(path, at)
+                server.start()
+                self.write(3)
+                self.accept()
+                server.kill()
+                self.done(run("admin", "verify", server.directory))
+                server.start()
+                self.expect_all_but(lost, server)
+                self.cli("storage", "erase")
+                self.assertEqual((reasons(server), path.exists()), ("", False))
+            server.kill()
+
+    def test_the_scrub_names_damage_and_later_records_stay_readable(self) -> None:
+        server = self.running
+        server.kill()
+        (path,) = self.objects(b"topic-1-0")
+        sound = path.read_bytes()
+        flip(path, b"topic-1-0")
+        server.start()
+        wait_for(
+            lambda: re.search(rf"bytes \d+ to \d+ of segment kafka/topic/.*{path.name}", reasons(server)), "damage"
+        )
+        self.assertEqual(server.metrics()['millrace_segmentstore_damaged_objects_count{container="0"}'], 1)
+        self.write(3)
+        later = kcat(self.brokers, "-C", "-t", "topic", "-e", "-o", 40).split()
+        self.assertEqual(later, lines_of("topic", 2) + lines_of("topic", 3))
+        self.fails("storage flush", path.name)
+        path.write_bytes(sound)
+        self.cli("storage", "flush")
+        wait_for(lambda: not reasons(server), "a sound storage")
+
+    def test_a_flush_finds_an_emptied_object_and_an_outage_is_no_loss(self) -> None:
+        self.running.kill()
+        (path,) = self.objects(b"stream-1-0")
+        sound = path.read_bytes()
+        path.write_bytes(b"")
+        self.running.start()
+        self.fails("storage flush", path.name, "kafka/stream")
+        listed = json.loads(run("storage", "accept-loss", "--output", "json", controller=self.controller).out)
+        path.write_bytes(sound)
+        away = self.storage.rename(self.path("away"))
+        self.fails(f"storage accept-loss --confirm {listed['code']} --timeout-seconds 1", "the time is up")
+        away.rename(self.storage)
+        self.assertEqual(self.accept(), b"")
+        self.assertEqual(len(self.cli("read", "kafka/stream").split()), 60)
+
+    def consume(self) -> bytes:
+        line = kcat(self.brokers, "-G", "billing", "-X", "auto.offset.reset=earliest", "-c", 1, "topic").strip()
+        self.cli("storage", "flush")
+        return line
+
+    def test_groups_outlive_damage_in_an_old_commit(self) -> None:
+        self.assertEqual([self.consume(), self.consume()], [b"topic-0-0", b"topic-0-1"])
+        self.running.kill()
+        flip(self.objects(b"billing")[0], b"billing")
+        self.running.start()
+        self.assertIn(b"kafka-groups", self.accept())
+        self.assertEqual(self.consume(), b"topic-0-2")
+
+
+@tiers.night
+@needs_zookeeper
+class ClusterTest(RotCase):
+    def test_a_loss_is_accepted_and_outlasts_a_takeover(self) -> None:
+        nodes = self.kafka_cluster("--containers", "2", "--journal-file-bytes", "8MiB")
+        self.fill(nodes.directory)
+
+        def move_to(node: int) -> None:
+            for container in range(2):
+                self.cli("cluster", "move", container, node)
+
+        # A container leaves its cache behind.
+        move_to(1)
+        move_to(2)
+        for first in (b"stream-1-0", b"topic-1-0"):
+            flip(self.objects(first)[0], first)
+        self.write(3)
+        self.assertIn(b"offsets 20 to 40", self.accept())
+        move_to(3)
+        self.expect_all_but(b"stream-1-0 topic-1-0", nodes.nodes[3])
+        self.cli("cluster", "wait-healthy")
+
+
+if __name__ == "__main__":
+    unittest.main()
