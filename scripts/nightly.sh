@@ -225,6 +225,7 @@ night_remedies() {
     may_skip python3 -uB tests/system/remedies/damage_test.py -v
     may_skip python3 -uB tests/system/remedies/restore_test.py -v
     may_skip python3 -uB tests/system/remedies/rot_test.py -v
+    may_skip python3 -uB tests/system/remedies/server_test.py -v
 }
 night_zones() {
     prepare scripts/build.sh release millrace millrace_check_history millrace_sim_moves_test

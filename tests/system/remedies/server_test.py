@@ -2,6 +2,7 @@
 """docs/operate/backup.md: the recovery of a standalone server, with a stream and a topic."""
 
 import itertools
+import json
 import shutil
 import unittest
 from pathlib import Path
@@ -154,10 +155,16 @@ class SweepTest(ServerCase):
                 self.assertEqual(check.out.count(b" has lost "), losses, check)
                 self.recover(server, has_directory=False)
                 try:
-                    if losses:
+                    lost = {"all": (STREAM, TOPIC), "body": (TOPIC,)}[place] if losses else ()
+                    if lost:
+                        self.wait_for_reason(server, path.name)
                         self.refused(self.attempt("read", TOPIC), 1, "cannot be read")
-                        path.write_bytes(intact)
-                    self.count_both()
+                        listed = json.loads(self.attempt("storage", "accept-loss", "--output", "json").out)
+                        self.cli("storage", "accept-loss", "--confirm", listed["code"], "--timeout-seconds", "20")
+                    for stream, lines in self.acknowledged.items():
+                        kept = [line for line in lines if stream not in lost or line not in intact]
+                        self.expect(self.cli("read", stream), kept)
+                    self.cli("storage", "verify", "--timeout-seconds", "20")
                 finally:
                     server.kill()
 
