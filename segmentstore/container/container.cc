@@ -88,10 +88,13 @@ Task<Result<void>> Container::replay_log() {
     if (!options_.read_only && !log_.is_exclusive()) {
         settlement_.start_proofs(executor_, log_, [this](Error error) { on_failed(std::move(error)); });
     }
-    if (log_.has_lost_tail()) skip_lost_offsets();
+    if (log_.has_lost_tail()) {
+        topics_.skip_lost_offsets();
+        mover_.flush(false);
+    }
     mover_.start(executor_, options_.storage != nullptr && !options_.read_only ? &gate_ : nullptr);
     abandon_transients();
-    abandon_fronts();
+    topics_.abandon_fronts();
     if (options_.storage != nullptr && !options_.read_only)
         gate_.spawn(executor_, [this] { return digest_loader_.run(); });
     co_return ok();
@@ -166,7 +169,7 @@ std::int64_t Container::wall_ms(MonotonicTime now) {
 Outcome Container::create(std::string_view name, const ScalePolicy& policy) {
     if (stopped_) return {Status::kStopped, Lsn{}};
     if (!legal_segment_name(name)) return {Status::kInvalidArgument, Lsn{}};
-    return create_named(name, policy, inherited_topic(name));
+    return create_named(name, policy, topics_.inherited_topic(name));
 }
 
 Outcome Container::create_for_append(std::string_view name) {
@@ -193,8 +196,8 @@ Outcome Container::seal(std::string_view name) {
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(segment->admitted.newest)};
     if (segment->admitted.sealed) return {Status::kSealed, fact(segment->admitted.newest)};
     if (const auto refused = refusal()) return {*refused, Lsn{}};
-    if (segment->topic && !end_transactions_in(*segment)) return {Status::kConditionFailed, Lsn{}};
-    if (segment->topic) admit_due_indexes(segment, true);
+    if (segment->topic && !topics_.end_transactions_in(*segment)) return {Status::kConditionFailed, Lsn{}};
+    if (segment->topic) topics_.admit_due_indexes(segment, true);
     return {Status::kOk, done(admit(segment, SealSegment{segment->key, segment->admitted.length}))};
 }
 
@@ -205,7 +208,7 @@ Outcome Container::remove(std::string_view name) {
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(segment->admitted.newest)};
     if (const auto refused = refusal()) return {*refused, Lsn{}};
     const Lsn lsn = admit(segment, DeleteSegment{segment->key});
-    if (segment->topic) remove_front(*segment, segment->topic->admitted.front);
+    if (segment->topic) topics_.remove_front(*segment, segment->topic->admitted.front);
     return {Status::kOk, done(lsn)};
 }
 
@@ -264,6 +267,24 @@ Task<Result<void>> Container::recall(std::string name, std::vector<AttributeId> 
     if (!recalled && recalled.error().is(ErrorCode::kCorrupt)) MR_CO_TRY_VOID(co_await prove_ownership());
     co_return recalled;
 }
+
+Task<Result<tiering::ShelvedSegments>> Container::recall_offsets(std::string partition, RecordOffset from,
+                                                                 std::int64_t time_ms) {
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    // The work may outlive this call.
+    const auto found = std::make_shared<tiering::ShelvedSegments>();
+    Recall::Work lend = [this, found, partition, from, time_ms]() -> Task<Result<void>> {
+        MR_CO_TRY(*found, co_await shelf_loader_.lend_offsets(partition, from, time_ms));
+        co_return ok();
+    };
+    const Result<void> recalled = co_await recall_.run(std::move(lend));
+    // A new owner may have removed the object.
+    if (!recalled && recalled.error().is(ErrorCode::kCorrupt)) MR_CO_TRY_VOID(co_await prove_ownership());
+    if (!recalled) co_return recalled.error();
+    co_return std::move(*found);
+}
+
+const Partitions& Container::partitions() const { return table_.topics().committed; }
 
 void Container::begin_recall(std::string name, std::vector<AttributeId> ids) {
     gate_.spawn(executor_, [this, name = std::move(name), ids = std::move(ids)]() -> Task<void> {
@@ -335,7 +356,7 @@ AppendOutcome Container::append(const WriterHandle& handle, const EventNumbers& 
         !MR_MUTANT("mirror.copy_takes_any_writer")) {
         return {Status::kInvalidEventNumber, fact(newest), 0};
     }
-    if (segment->topic) return append_events(handle, events, pieces, expected_offset);
+    if (segment->topic) return topics_.append_events(segment, handle.writer_, events, pieces, expected_offset);
     if (expected_offset && *expected_offset != segment->admitted.length) {
         return {Status::kConditionFailed, fact(newest), segment->admitted.length, record->second.value};
     }
@@ -359,7 +380,7 @@ TruncateOutcome Container::truncate(std::string_view name, std::int64_t offset) 
     if (!segment) return {absence(name), fact(Lsn{}), 0};
     const Lsn newest = segment->admitted.newest;
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, fact(newest), 0};
-    if (segment->topic) return truncate_events(*segment, EventPosition{offset});
+    if (segment->topic) return topics_.truncate_events(*segment, EventPosition{offset});
     const std::int64_t start = segment->admitted.start_offset;
     // An empty copy begins where its source does.
     const bool may_skip = is_copy(segment->policy) && segment->admitted.length == 0 && !segment->admitted.sealed;
@@ -376,7 +397,7 @@ AttributeOutcome Container::attribute(std::string_view name, AttributeId id) con
     if (!segment) return {absence(name), fact(Lsn{})};
     const Dependency since = fact(segment->admitted.newest);
     if (segment->admitted.deleted) return {Status::kNoSuchSegment, since};
-    if (segment->topic && is_offset_attribute(id)) return partition_offset(*segment, id);
+    if (segment->topic && is_offset_attribute(id)) return topics_.partition_offset(*segment, id);
     if (recall_.lacks(*segment, id)) return {Status::kNotRecalled, Lsn{}};
     const auto found = segment->attributes.find(id);
     return {Status::kOk, since, found == segment->attributes.end() ? kNoAttributeValue : found->second.value};
@@ -388,7 +409,7 @@ AttributeOutcome Container::set_attribute(std::string_view name, AttributeId id,
     const auto segment = table_.find(name);
     if (!segment || segment->admitted.deleted || recall_.lacks(*segment, id)) return attribute(name, id);
     if (segment->topic && is_offset_attribute(id)) {
-        AttributeOutcome computed = partition_offset(*segment, id);
+        AttributeOutcome computed = topics_.partition_offset(*segment, id);
         computed.status = Status::kConditionFailed;
         return computed;
     }
@@ -443,7 +464,7 @@ Lsn Container::admit(const std::shared_ptr<Segment>& segment, Operation::What wh
     // A stop costs one restart. In the log, the operation would halt the container at every start, on every node.
     if (!accepted) MR_LOG_ERROR("a replay would refuse this operation", {"reason", accepted.error().to_string()});
     MR_CHECK(accepted.ok());
-    if (pending.topic) on_admitted(pending, admitted_);
+    if (pending.topic) topics_.on_admitted(pending, admitted_);
 
     parts_.clear();
     const std::size_t pieces_before = table_.pieces.size();

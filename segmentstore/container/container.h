@@ -8,6 +8,7 @@
 //
 // SegmentTable holds the committed state, LogWriter sends operations to the log, Replay rebuilds the state from the
 // log, Reader serves reads, Settlement tracks dependencies, and tiering::Mover moves bytes to long-term storage.
+// TopicAdmission has the rules of topics.
 //
 // Thread rule: everything on one executor.
 // Lifetime: close() must have completed before destruction. Log, storage, credits and cache must live until then, and
@@ -40,6 +41,7 @@
 #include "segmentstore/container/reader.h"
 #include "segmentstore/container/recall.h"
 #include "segmentstore/container/settlement.h"
+#include "segmentstore/container/topic_admission.h"
 #include "segmentstore/log/durable_log.h"
 #include "segmentstore/state/container_metrics.h"
 #include "segmentstore/state/data_cache.h"
@@ -49,19 +51,6 @@
 #include "segmentstore/tiering/shelf_loader.h"
 
 namespace millrace::container {
-
-// See topic_outcomes.h.
-struct CheckedBatch;
-struct CopiedBatches;
-struct CopyOutcome;
-struct FrontOutcome;
-struct OpenTransaction;
-struct Partition;
-struct ProduceOutcome;
-struct ScannedFrames;
-struct TransactionOutcome;
-class Layout;
-class Partitions;
 
 using tiering::Ticket;
 using tiering::TieringOptions;
@@ -78,7 +67,7 @@ struct ContainerOptions {
     bool read_only = false;
 };
 
-class Container final : private tiering::TieredContainer {
+class Container final : private tiering::TieredContainer, private TopicHost {
 public:
     // A disk that is full for less than this counts as a transient error, such as a delay in creating a file. The log
     // writer retries five times meanwhile. New operations wait this long; then the container refuses them.
@@ -118,7 +107,7 @@ public:
     // REQUIRES: is_internal_name(name).
     Outcome create_internal(std::string_view name) { return create_named(name, {}); }
     // kConditionFailed: a Kafka transaction still uses the segment, so call again.
-    Outcome seal(std::string_view name);
+    Outcome seal(std::string_view name) override;
     Outcome remove(std::string_view name);
     // While the disk is full, this returns the committed state, so the outcome waits for no operation.
     InfoOutcome info(std::string_view name) const;
@@ -147,7 +136,7 @@ public:
     // Appends all of `source` to `target`, changes the target's attributes and deletes the source, in one step.
     MergeOutcome merge(std::string_view target, std::string_view source, std::span<const AttributeChange> changes = {});
     // Deletes a segment without reporting an outcome. On a full disk, defers the deletion until there is space.
-    void abandon(std::string name);
+    void abandon(std::string name) override;
     // Removes the bytes before `offset`, which lies in [start offset, length]. Allowed on sealed segments, too.
     TruncateOutcome truncate(std::string_view name, std::int64_t offset);
     // The value is kNoAttributeValue if the attribute was never set.
@@ -164,49 +153,15 @@ public:
     void release(WriterHandle& handle);
 
     // Topics (docs/formats/topics.md). On a topic's segment, the calls above take and return event positions, and the
-    // reads below use stored positions. append() takes only whole events and records. truncate() answers kNotRecalled
+    // reads below use stored positions. append() takes only whole events and records. truncate() answers kNotLocated
     // for a position between the start and the end: look it up, and call truncate_topic(). The segments of transactions
     // and large events belong to the topic of their parent.
-    //
-    // Creates a segment of a partition, and the partition with its first one. A partition has the name of its first
-    // segment. kInvalidArgument also says that the name belongs to a segment outside this partition, or that too many
-    // are open. kNoSuchSegment: the partition has passed the segment's epoch, so a deposed controller asks.
-    Outcome create_in_partition(std::string_view name, const ScalePolicy& policy, const PartitionSpec& spec);
-    // Changes the settings of the segment's partition, unless they are not newer. kInvalidArgument: it has none.
-    Outcome configure_partition(std::string_view name, const PartitionSettings& settings);
-    // Appends a copy of the batch, or all of its pieces in one step, with the first offset filled in.
-    ProduceOutcome produce(std::string_view partition, const CheckedBatch& batch);
-    // Both may be repeated. A higher number aborts the producer's open transaction, and an end may raise its epoch.
-    TransactionOutcome begin_transaction(std::string_view partition, const TransactionName& name,
-                                         std::int32_t timeout_ms);
-    TransactionOutcome end_transaction(std::string_view partition, const TransactionName& name, bool commit);
-    // Appends the batches, raises the end and stores the note in one step. Only a mirror's copy takes this.
-    CopyOutcome copy_batches(std::string_view partition, const CopiedBatches& copied);
-    // Raises the partition's start, but cuts no segment. kTruncated: the offset lies beyond the end.
-    Outcome raise_start(std::string_view partition, RecordOffset start);
+    TopicAdmission& topics() { return topics_; }
     // See ShelfLoader::lend_offsets(). It has the errors of recall().
     Task<Result<tiering::ShelvedSegments>> recall_offsets(std::string partition, RecordOffset from,
                                                           std::int64_t time_ms);
     // The committed partitions. An answer based on them must wait for fact().
     const Partitions& partitions() const;
-    // Moves each part of the segment's start up to that of `cut`, and deletes a front that this leaves behind.
-    // kTruncated: the cut lies beyond the end. REQUIRES: a walk of this segment has found `cut.frame`.
-    TruncateOutcome truncate_topic(const Segment& segment, const TopicCut& cut);
-    // Creates an empty front, whose frames count from `begin`. Delete it with abandon() if it is not switched to; the
-    // next owner does that too.
-    FrontOutcome create_front(const Segment& segment, TopicPlace begin);
-    // Takes whole frames of any type but an index, whose offsets rise.
-    AppendOutcome append_to_front(const Segment& front, std::span<const Bytes> pieces);
-    // Seals the front, and waits until long-term storage has all of it. Otherwise a backup could hold the switch and
-    // neither copy of the records. Returns kOk, kNoSuchSegment, kFull or kStopped; kConditionFailed once `gives_up`
-    // holds.
-    Task<Status> finish_front(std::shared_ptr<const Segment> front, std::function<bool()> gives_up = nullptr);
-    // Gives the segment this front, or none, moves its start to `cut`, and deletes the old front.
-    // kConditionFailed: the start is no longer `expected`, or the segment has a newer front. kInvalidArgument:
-    // finish_front() has not succeeded, or the cut lies outside the segment. `log_suffices` allows a front on which
-    // finish_front() has given up.
-    Outcome switch_front(const Segment& segment, const Segment* front, const TopicCut& expected, const TopicCut& cut,
-                         const FrontTimes& times = {}, bool log_suffices = false);
 
     // Starts a read. Reading has separate steps so that the caller controls waiting and memory use.
     ReadCursor open_read(std::string_view name, std::int64_t offset) const { return reader_.open(name, offset); }
@@ -234,13 +189,13 @@ public:
     std::shared_ptr<const Segment> find(SegmentKey key) const { return table_.find(key); }
     Dependency fact(Lsn lsn) const { return settlement_.fact(lsn); }
     // Returns the reason why the container admits nothing now, or empty if it admits operations.
-    std::optional<Status> refusal() const;
+    std::optional<Status> refusal() const override;
 
     // Whether an outcome with this dependency may be sent to a client.
     bool settled(const Dependency& on) const { return settlement_.settled(on); }
     bool committed(Lsn lsn) const { return lsn <= table_.committed(); }
     Lsn committed() const { return table_.committed(); }
-    Lsn admitted() const { return admitted_; }
+    Lsn admitted() const override { return admitted_; }
     // Notifies `listener` of every commit until its on_committed() returns false, it is removed, or it gets
     // on_stopped(). If the container will commit nothing more, calls on_stopped() before returning.
     // REQUIRES: `listener` is not registered yet.
@@ -262,7 +217,7 @@ public:
     }
 
     // Frees log space: moves all untiered data to long-term storage soon, however little there is.
-    void tier_now() { mover_.tier_now(); }
+    void tier_now() override { mover_.tier_now(); }
     // Starts to move all that is committed now to long-term storage and a snapshot, and out of the log.
     Ticket flush() { return mover_.flush(false); }
     // Like flush(), and then removes all bytes that are dead now from long-term storage, without a grace.
@@ -317,46 +272,15 @@ private:
 
     Dependency done(Lsn lsn) const { return settlement_.done(lsn); }
     // The status for a name that the table does not find.
-    Status absence(std::string_view name) const {
+    Status absence(std::string_view name) const override {
         return table_.may_be_shelved(name) ? Status::kNotRecalled : Status::kNoSuchSegment;
     }
-    Outcome create_named(std::string_view name, const ScalePolicy& policy, std::optional<TopicCreation> topic = {});
-    std::int64_t wall_ms(MonotonicTime now);
+    Outcome create_named(std::string_view name, const ScalePolicy& policy,
+                         std::optional<TopicCreation> topic = {}) override;
+    std::int64_t wall_ms(MonotonicTime now) override;
     // Changes the admitted state, and queues the operation. REQUIRES: accept_operation() takes it.
     Lsn admit(const std::shared_ptr<Segment>& segment, Operation::What what, std::span<const Bytes> data = {},
-              Operands operands = {});
-
-    // Defined in container_topics.cc.
-    std::optional<TopicCreation> inherited_topic(std::string_view name) const;
-    // Returns null if the segment is deleted.
-    std::shared_ptr<Segment> admitted_segment(const Segment& segment) const;
-    void on_admitted(const TableChange& change, Lsn lsn);
-    Lsn admit_frames(const std::shared_ptr<Segment>& segment, WriterId writer, std::int64_t event_number,
-                     std::span<const Bytes> pieces, ScannedFrames frames, bool joined = false);
-    void admit_own_frame(const std::shared_ptr<Segment>& segment, ByteView frame);
-    void admit_due_indexes(const std::shared_ptr<Segment>& segment, bool closing);
-    Lsn admit_cut(const std::shared_ptr<Segment>& segment, TopicTruncation truncation);
-    ByteBuffer due_stamp(const Segment& segment, bool needs_time);
-    AppendOutcome append_events(const WriterHandle& handle, const EventNumbers& events, std::span<const Bytes> pieces,
-                                std::optional<std::int64_t> expected_position);
-    TruncateOutcome truncate_events(const Segment& segment, EventPosition position);
-    AttributeOutcome partition_offset(const Segment& segment, AttributeId id) const;
-    void remove_front(const Segment& segment, SegmentKey front);
-    void abandon_fronts();
-    void skip_lost_offsets();
-    bool is_late_creation(std::string_view name, const Partition& partition) const;
-
-    // Defined in container_batches.cc.
-    // Returns null if some keys have no open segment.
-    std::shared_ptr<const Layout> layout_of(std::string_view name, const Partition& partition,
-                                            std::optional<SegmentKey> horizon);
-    // Returns nothing if the partition has no segment in memory that could carry the operation.
-    std::optional<Lsn> admit_partition_change(const Partition& partition, PartitionChange change);
-
-    // Defined in container_transactions.cc.
-    Lsn admit_end(const Partition& partition, OpenTransaction transaction, bool commit);
-    // Returns false if the segment's seal must wait.
-    bool end_transactions_in(const Segment& segment);
+              Operands operands = {}) override;
 
     Task<Result<void>> replay_log();
     void abandon_transients();
@@ -401,6 +325,7 @@ private:
                                 options_.tiering};
     tiering::ShelfLoader shelf_loader_{{*this, options_.id, clock_, options_.storage, &cache_, table_}};
     tiering::Mover mover_;
+    TopicAdmission topics_{*this, clock_, table_, settlement_, gate_, options_.storage != nullptr};
     std::unique_ptr<LogWriter> writer_;  // exists from recover() until close()
 
     // Admission state.

@@ -92,7 +92,8 @@ MergeOutcome Container::merge(std::string_view target_name, std::string_view sou
     if (!attributes) return {Status::kConditionFailed, fact(newest), offset};
     if (const auto refused = refusal()) return {*refused, Lsn{}};
 
-    if (target->topic && source->admitted.length > 0) admit_own_frame(target, due_stamp(*target, true).view());
+    if (target->topic && source->admitted.length > 0)
+        topics_.admit_own_frame(target, topics_.due_stamp(*target, true).view());
     const std::int64_t stored_at = target->admitted.length;
     target->merge_depth = std::max(target->merge_depth, static_cast<std::uint8_t>(source->merge_depth + 1));
     table_.take_back(source->key, wall_ms(clock_.now()));
@@ -101,7 +102,7 @@ MergeOutcome Container::merge(std::string_view target_name, std::string_view sou
         target->key, stored_at, source->key, source->admitted.length, {attributes->begin(), attributes->end()}};
     source->admitted.newest = admit(target, std::move(operation), {}, {.source = source.get()});
     for (const auto& [id, value] : *attributes) target->attributes[id].set_at = source->admitted.newest;
-    if (target->topic) admit_due_indexes(target, false);
+    if (target->topic) topics_.admit_due_indexes(target, false);
     return {Status::kOk, done(source->admitted.newest), admitted_visible_length(*target)};
 }
 

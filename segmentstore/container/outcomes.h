@@ -31,6 +31,8 @@ enum class Status : std::uint8_t {
     kTruncated,           // the offset is outside the segment, or was truncated
     kFull,                // the disk is full; nothing new is admitted
     kNotRecalled,         // the attribute or the segment is in long-term storage; see Container::must_recall()
+    kNotDivided,          // the batch needs pieces for the partition's present segments; see ProduceOutcome
+    kNotLocated,          // the position in a topic needs a lookup; see TopicAdmission::truncate_topic()
     kStopped,             // the log has failed, or the container is closing or closed
 };
 

@@ -35,7 +35,7 @@ struct CheckedBatch {
 
 // kOk: the partition has the batch, also if `sequence` is kDuplicate. kConditionFailed: see `sequence`.
 // kNoSuchSegment: the container has no such partition. kInvalidArgument: see `problem`. Also kSealed, kFull, kStopped.
-// kNotRecalled: divide the batch by `layout`, and call again.
+// kNotDivided: divide the batch by `layout`, and call again.
 struct ProduceOutcome {
     Status status = Status::kStopped;
     Dependency depends_on{};

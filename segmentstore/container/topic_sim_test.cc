@@ -139,7 +139,7 @@ private:
             batch.producer = batches.back().first.producer;
             batch.producer.sequence += batches.back().first.records;
         }
-        const ProduceOutcome outcome = machine_.container->produce(test_segment(number_), batch.make());
+        const ProduceOutcome outcome = machine_.container->topics().produce(test_segment(number_), batch.make());
         expect(outcome.sequence == SequenceCheck::kNext && outcome.first.number() == partition().end,
                "a new batch got a wrong answer");
         batches.emplace_back(batch, partition().end);
@@ -152,7 +152,7 @@ private:
     void retry() {
         if (partition().batches.empty() || !has_producer()) return;
         const auto& [batch, offset] = partition().batches[pick(partition().batches.size())];
-        const ProduceOutcome outcome = machine_.container->produce(test_segment(number_), batch.make());
+        const ProduceOutcome outcome = machine_.container->topics().produce(test_segment(number_), batch.make());
         expect(outcome.sequence == SequenceCheck::kDuplicate && outcome.first.number() == offset,
                "a retry was not recognised");
         ++counts["retries"];
@@ -241,7 +241,7 @@ private:
         std::erase_if(segment.frames, [&first](const Listed& one) { return one.offset < first.offset; });
         segment.start = std::max(segment.start, cut.event.number());
         partition().start = std::max(partition().start, cut.offset.number());
-        admitted(machine_.container->truncate_topic(*machine_.container->find(segment.name), cut));
+        admitted(machine_.container->topics().truncate_topic(*machine_.container->find(segment.name), cut));
         ++counts["truncations"];
     }
 
@@ -258,19 +258,20 @@ private:
         const TopicPlace cut = places[1 + pick(places.size() - 1)];
         ByteBuffer bytes = old ? machine_.stored(*old) : ByteBuffer{};
         bytes.append(tail.view().first(static_cast<std::size_t>(cut.stored - state.start.frame.stored)));
-        const auto front =
-            container.create_front(*segment, old ? old->topic->committed.start.frame : state.start.frame).front;
+        const auto front = container.topics()
+                               .create_front(*segment, old ? old->topic->committed.start.frame : state.start.frame)
+                               .front;
         for (ByteView rest = bytes.view(); !rest.empty();) {
             const FrameHead head = parse_frame(rest).value();
             const Bytes frame{nullptr, rest.first(static_cast<std::size_t>(head.stored_bytes))};
             rest = rest.subspan(frame.size());
-            if (head.type != TopicFrame::kIndex) admitted(container.append_to_front(*front, {&frame, 1}));
+            if (head.type != TopicFrame::kIndex) admitted(container.topics().append_to_front(*front, {&frame, 1}));
         }
-        expect(machine_.world.run([&] { return container.finish_front(front); }) == Status::kOk,
+        expect(machine_.world.run([&] { return container.topics().finish_front(front); }) == Status::kOk,
                "a front was not finished");
         if (random_.one_in(3)) return take_over();
-        admitted(
-            container.switch_front(*segment, front.get(), state.start, {cut, state.start.event, state.start.offset}));
+        admitted(container.topics().switch_front(*segment, front.get(), state.start,
+                                                 {cut, state.start.event, state.start.offset}));
         ++counts["fronts"];
     }
 

@@ -32,12 +32,12 @@ class Topic : public ::testing::Test, protected TopicMachine {
 protected:
     Topic() { create(); }
 
-    ProduceOutcome produce(const TestBatch& batch) { return container->produce(name, batch.make()); }
+    ProduceOutcome produce(const TestBatch& batch) { return container->topics().produce(name, batch.make()); }
     std::shared_ptr<const Segment> finished_front(const ByteBuffer& bytes, const TopicPlace& begin) {
-        std::shared_ptr<const Segment> front = container->create_front(*container->find(name), begin).front;
+        std::shared_ptr<const Segment> front = container->topics().create_front(*container->find(name), begin).front;
         const Bytes piece{nullptr, bytes.view()};
-        EXPECT_EQ(container->append_to_front(*front, {&piece, 1}).status, Status::kOk);
-        EXPECT_EQ(world.run([&] { return container->finish_front(front); }), Status::kOk);
+        EXPECT_EQ(container->topics().append_to_front(*front, {&piece, 1}).status, Status::kOk);
+        EXPECT_EQ(world.run([&] { return container->topics().finish_front(front); }), Status::kOk);
         return front;
     }
 
@@ -64,12 +64,12 @@ TEST_F(Topic, RefusesBadBatchesAndStoresNothing) {
          {CheckedBatch{good.bytes.slice(0, 60), 16}, CheckedBatch{good.bytes.slice(0, 62), 16},
           CheckedBatch{good.bytes, 15}, TestBatch{1, 0}.make(), TestBatch{.producer = {1, 0, -1}}.make(),
           TestBatch{.attributes = 0x10}.make(), TestBatch{.attributes = 0x20}.make()}) {
-        const ProduceOutcome outcome = container->produce(name, bad);
+        const ProduceOutcome outcome = container->topics().produce(name, bad);
         EXPECT_EQ(outcome.status, Status::kInvalidArgument);
         EXPECT_THAT(outcome.problem, HasSubstr("batch"));
         EXPECT_EQ(outcome.first, RecordOffset{-1});
     }
-    EXPECT_EQ(container->produce(test_segment(1), good).status, Status::kNoSuchSegment);
+    EXPECT_EQ(container->topics().produce(test_segment(1), good).status, Status::kNoSuchSegment);
     EXPECT_EQ(container->admitted(), before);
 }
 
@@ -182,8 +182,8 @@ TEST_F(Topic, MergesOnlyWholeEventsOfItsOwn) {
 }
 
 TEST_F(Topic, KeepsItsNewestSettingsAndWantsKeysIfItCompacts) {
-    EXPECT_EQ(container->configure_partition(name, {.version = 2, .compacts = true}).status, Status::kOk);
-    EXPECT_EQ(container->configure_partition(name, {.version = 1}).status, Status::kOk);
+    EXPECT_EQ(container->topics().configure_partition(name, {.version = 2, .compacts = true}).status, Status::kOk);
+    EXPECT_EQ(container->topics().configure_partition(name, {.version = 1}).status, Status::kOk);
     container->create(test_transaction(name), {});
     for (const bool from_snapshot : {false, true}) {
         wait();
@@ -201,9 +201,9 @@ TEST_F(Topic, APartitionThatIsMadeAgainInheritsNothing) {
     ++later.topic_id;
     produce({1, 3, 0, {1, 0, 0}});
     EXPECT_EQ(create().status, Status::kAlreadyExists);
-    EXPECT_EQ(container->create_in_partition(name, {}, later).status, Status::kInvalidArgument);
+    EXPECT_EQ(container->topics().create_in_partition(name, {}, later).status, Status::kInvalidArgument);
     container->remove(name);
-    EXPECT_EQ(container->create_in_partition(name, {}, later).status, Status::kOk);
+    EXPECT_EQ(container->topics().create_in_partition(name, {}, later).status, Status::kOk);
     const ProduceOutcome first = produce({2, 3, 0, {1, 0, 0}});
     EXPECT_EQ(first.sequence, SequenceCheck::kNext);
     EXPECT_EQ(first.first, RecordOffset{0});
@@ -231,19 +231,21 @@ TEST_F(Topic, AFrontKeepsTheRestOfABatchUntilATruncationPassesIt) {
     wait();
     const std::shared_ptr<const Segment> segment = container->find(name);
     const FrameList all = list();
-    EXPECT_EQ(container->truncate(name, 1000).status, Status::kNotRecalled);
+    EXPECT_EQ(container->truncate(name, 1000).status, Status::kNotLocated);
     const TopicCut inside{all.places[0], EventPosition{1000}, RecordOffset{1}};
-    EXPECT_EQ(container->truncate_topic(*segment, inside).start_offset, 1000);
+    EXPECT_EQ(container->topics().truncate_topic(*segment, inside).start_offset, 1000);
 
     const TopicCut cut{all.places[1], inside.event, inside.offset};
-    const auto unfinished = container->create_front(*segment, {}).front;
-    EXPECT_EQ(container->switch_front(*segment, unfinished.get(), inside, cut).status, Status::kInvalidArgument);
+    const auto unfinished = container->topics().create_front(*segment, {}).front;
+    EXPECT_EQ(container->topics().switch_front(*segment, unfinished.get(), inside, cut).status,
+              Status::kInvalidArgument);
     const auto front = finished_front(TestBatch{1, 2}.frame(1), {{}, inside.event, inside.offset});
     EXPECT_EQ(front->tiered.end(), front->committed.length);
-    EXPECT_EQ(container->switch_front(*segment, front.get(), {}, cut).status, Status::kConditionFailed);
-    EXPECT_EQ(container->switch_front(*segment, front.get(), inside, cut, {5, 6}).status, Status::kOk);
-    EXPECT_EQ(container->truncate_topic(*segment, {all.places[0], EventPosition{2000}, RecordOffset{2}}).status,
-              Status::kOk);
+    EXPECT_EQ(container->topics().switch_front(*segment, front.get(), {}, cut).status, Status::kConditionFailed);
+    EXPECT_EQ(container->topics().switch_front(*segment, front.get(), inside, cut, {5, 6}).status, Status::kOk);
+    EXPECT_EQ(
+        container->topics().truncate_topic(*segment, {all.places[0], EventPosition{2000}, RecordOffset{2}}).status,
+        Status::kOk);
     ASSERT_TRUE(flush() && take_over().ok());
     wait();
     EXPECT_EQ(fronts(), 1u);
@@ -263,12 +265,13 @@ std::pair<std::size_t, std::size_t> snapshot_bytes_in(int months, bool keeps_all
     std::vector<std::size_t> greatest(static_cast<std::size_t>(months));
     std::deque<TopicPlace> kept;
     for (std::uint32_t hour = 0; hour < greatest.size() * 720; ++hour) {
-        machine.container->produce(test_segment(), TestBatch{hour, 2, hour, {hour, 0, 0}}.make());
+        machine.container->topics().produce(test_segment(), TestBatch{hour, 2, hour, {hour, 0, 0}}.make());
         machine.jump(1h);
         if (hour % 90 != 89) continue;
         kept.push_back(machine.frames().end);
         if (!keeps_all && kept.size() > 2) {
-            machine.container->truncate_topic(*machine.container->find(test_segment()), TopicCut::at(kept.front()));
+            machine.container->topics().truncate_topic(*machine.container->find(test_segment()),
+                                                       TopicCut::at(kept.front()));
             kept.pop_front();
         }
         EXPECT_TRUE(machine.flush());

@@ -47,10 +47,12 @@ ByteBuffer error_frame(container::Status status, const Asked& asked, std::int64_
         case kFull:
             return encoded(error_message(asked.request, asked.segment, kFullMessage, kUnspecifiedError));
         case kNotRecalled:
+        case kNotLocated:
             return encoded(wrong_host(asked, kStorageAwayMessage));
         case kOk:
         case kInvalidEventNumber:
         case kConditionFailed:
+        case kNotDivided:
         case kStopped:
             break;
     }

@@ -23,7 +23,7 @@ protected:
     }
     void produce(const TestRecords& records) {
         const auto batch = topics::as_batch(records, kafka::Compression::kGzip);
-        ASSERT_EQ(container_->produce(kSegment, batch).status, container::Status::kOk);
+        ASSERT_EQ(container_->topics().produce(kSegment, batch).status, container::Status::kOk);
         settle();
     }
     wire::StreamSegmentInfo info() {
@@ -86,7 +86,7 @@ TEST_F(SessionTopicsTest, CreatesAndConfiguresAPartitionFromLevel4On) {
 
 TEST_F(SessionTopicsTest, TheSealOfAScaleWaitsForAKafkaTransaction) {
     create_topic();
-    container_->begin_transaction(kSegment, {1, 0, 1}, 60'000);
+    container_->topics().begin_transaction(kSegment, {1, 0, 1}, 60'000);
     wire::CreatePartitionSegment successor = creation();
     successor.segment = segment_name(parse_segment_name(kSegment)->stream, SegmentId::of(1, StreamEpoch{1}));
     send(client_, successor);
@@ -100,7 +100,7 @@ TEST_F(SessionTopicsTest, TheSealOfAScaleWaitsForAKafkaTransaction) {
     EXPECT_EQ(take_one<wire::ErrorMessage>(client_).error_code, wire::kSealWaits);
     send(client_, seal);
     EXPECT_TRUE(taken(client_).empty());
-    container_->end_transaction(kSegment, {1, 0, 1}, true);
+    container_->topics().end_transaction(kSegment, {1, 0, 1}, true);
     world_.run_for(100ms);
     (void)take_one<wire::SegmentSealed>(client_);
 }
@@ -228,7 +228,7 @@ TEST_F(SessionTopicsTest, ATruncationAtADamagedBatchStopsAtTheMarkBefore) {
     std::string damaged{as_text(batch.bytes.view())};
     damaged[kafka::kBatchHeaderBytes] ^= 1;
     batch.bytes = Bytes::copy_of(damaged);
-    (void)container_->produce(kSegment, batch);
+    (void)container_->topics().produce(kSegment, batch);
     send(client_, truncation(std::ssize(events_) + 1));
     (void)take_one<wire::SegmentTruncated>(client_);
     EXPECT_EQ(info().start_offset, std::ssize(events_));

@@ -40,7 +40,7 @@ void TopicRequests::on(const wire::CreatePartitionSegment& message) {
     } else if (shared_.throttle.may_free()) {
         const container::ScalePolicy policy{message.target_rate, message.scale_type,
                                             std::max<std::int64_t>(0, message.rollover_size_bytes)};
-        outcome = container->create_in_partition(message.segment, policy, message.partition);
+        outcome = container->topics().create_in_partition(message.segment, policy, message.partition);
     }
     if (outcome.status == container::Status::kInvalidArgument) {
         return refuse_argument(container, outcome.depends_on, asked,
@@ -58,7 +58,8 @@ void TopicRequests::on(const wire::UpdatePartition& message) {
     if (refuse(asked)) return;
     const ContainerHandle& container = shared_.container_for(message.segment);
     container::Outcome outcome{container::Status::kFull, {}};
-    if (shared_.throttle.may_free()) outcome = container->configure_partition(message.segment, message.settings);
+    if (shared_.throttle.may_free())
+        outcome = container->topics().configure_partition(message.segment, message.settings);
     if (outcome.status == container::Status::kInvalidArgument)
         return refuse_argument(container, outcome.depends_on, asked, "the segment belongs to no partition");
     wire::SegmentPolicyUpdated updated;
@@ -115,7 +116,7 @@ void TopicRequests::on(const wire::CopyBatches& message, const Permit& permit) {
     const ContainerHandle& container = shared_.container_for(message.segment);
     const Result<std::vector<container::CheckedBatch>> batches = topics::check_copied_batches(message.batches);
     if (!batches) return refuse_argument(container, {}, asked, batches.error().detail());
-    const container::CopyOutcome outcome = container->copy_batches(
+    const container::CopyOutcome outcome = container->topics().copy_batches(
         message.segment,
         {topics::RecordOffset{message.expected_end}, topics::RecordOffset{message.new_end}, message.note, *batches});
     if (outcome.status == container::Status::kInvalidArgument)
@@ -235,7 +236,7 @@ Task<void> TopicRequests::truncate(ContainerHandle container, topics::SegmentHan
     const container::AdmissionCredits::Claim claim{shared_.credits, 0};
     container::TruncateOutcome outcome;
     outcome.status = container::Status::kFull;
-    if (shared_.throttle.may_free()) outcome = container->truncate_topic(*segment, *cut);
+    if (shared_.throttle.may_free()) outcome = container->topics().truncate_topic(*segment, *cut);
     wire::SegmentTruncated truncated;
     truncated.request_id = request;
     truncated.segment = segment->name;

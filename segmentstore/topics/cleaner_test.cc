@@ -69,7 +69,7 @@ TEST_F(CleanerTest, FinishesTheCutsOfARecoveryWhichKnowsOnlyTheirEventPositions)
     const std::vector positions{position_of(1), position_of(2), position_of(2) + 3};
     for (std::size_t gone = 1; gone <= positions.size(); ++gone) {
         const TopicCut cut{frames().start.frame, positions[gone - 1], frames().start.offset};
-        commit(container->truncate_topic(*segment(), cut));
+        commit(container->topics().truncate_topic(*segment(), cut));
         erase();
         EXPECT_FALSE(has_in_files(*records[gone - 1].value));
         EXPECT_EQ(offsets().size(), records.size() - gone);
@@ -205,7 +205,7 @@ TEST_F(CleanerTest, ReportsAFullDiskAndGoesOnAfterIt) {
     start({.compacts = true});
     produce({{"key", "1"}, {"key", "2"}});
     log->set_full(true);
-    (void)container->produce(kName, as_batch({{"other", "3"}}));
+    (void)container->topics().produce(kName, as_batch({{"other", "3"}}));
     world.run_for(2s);
     cleaner->erase();
     world.run_for(10s);

@@ -313,7 +313,7 @@ Task<Result<void>> finish_cut(CleanerShared& shared, container::Container& conta
         co_return Error{ErrorCode::kNotFound, "the segment was truncated or deleted during the cleaning"};
     // The copy chooses its records by their offsets, so the first offset must agree with the first event position.
     if (exact.event > start.event || exact.offset > start.offset) {
-        const container::TruncateOutcome raised = container.truncate_topic(*segment, exact);
+        const container::TruncateOutcome raised = container.topics().truncate_topic(*segment, exact);
         if (raised.status == container::Status::kFull) co_return Error{ErrorCode::kNoSpace, "the disk is full"};
         if (raised.status == container::Status::kOk && co_await container.wait_settled(raised.depends_on))
             co_return ok();

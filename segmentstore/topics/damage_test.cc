@@ -135,10 +135,10 @@ TEST_F(DamageTest, RecordsBehindALostObjectAreFetchedReadAndCut) {
 TEST_F(DamageTest, ANewRecordNeedsNoStorage) {
     start();
     const auto transact = [this](std::int32_t number, bool commits) {
-        commit(container->begin_transaction(kName, {7, 0, number + 1}, 60'000));
+        commit(container->topics().begin_transaction(kName, {7, 0, number + 1}, 60'000));
         commit(offer(batch_of(
             {{"k", "t"}}, {.transactional = true, .producer_id = 7, .producer_epoch = 0, .base_sequence = number})));
-        commit(container->end_transaction(kName, {7, 0, number + 1}, commits));
+        commit(container->topics().end_transaction(kName, {7, 0, number + 1}, commits));
     };
     transact(0, false);
     produce_windows({"a"});
@@ -180,7 +180,8 @@ void check_loss_of_window(std::uint64_t seed, std::size_t damaged) {
     for (std::size_t window = 0; window < 6; ++window, rig.flush()) {
         const auto end = [&](Producer& producer) {
             if (producer.open.empty()) return;
-            rig.commit(rig.container->end_transaction(rig.kName, producer.name, rig.world.random().next() % 2 == 0));
+            rig.commit(
+                rig.container->topics().end_transaction(rig.kName, producer.name, rig.world.random().next() % 2 == 0));
             for (const std::string& value : std::exchange(producer.open, {})) ended_in[value] = window;
             ++producer.name.number;
         };
@@ -194,7 +195,7 @@ void check_loss_of_window(std::uint64_t seed, std::size_t damaged) {
             if (kind == 3) rig.commit(rig.append(as_events(records)));
             if (kind >= 2) continue;
             Producer& producer = producers.at(kind);
-            rig.commit(rig.container->begin_transaction(rig.kName, producer.name, 600'000));
+            rig.commit(rig.container->topics().begin_transaction(rig.kName, producer.name, 600'000));
             rig.commit(rig.offer(rig.batch_of(records, {.transactional = true,
                                                         .producer_id = producer.name.producer,
                                                         .producer_epoch = 0,

@@ -277,17 +277,19 @@ private:
         }
         end_ += one_in(3) ? 5 : 0;
         const container::CopiedBatches copied{expected, RecordOffset{end_}, std::to_string(++numbers_), batches};
-        const container::CopyOutcome outcome = surely([&] { return store().copy_batches(ElasticRig::kName, copied); });
+        const container::CopyOutcome outcome =
+            surely([&] { return store().topics().copy_batches(ElasticRig::kName, copied); });
         expect(outcome.end.number() == end_ && outcome.note == copied.note, "a copy has another end or note", end_);
         if (expected.number() < end_)
-            expect(store().copy_batches(ElasticRig::kName, copied).status == container::Status::kConditionFailed,
-                   "a copy repeats", end_);
+            expect(
+                store().topics().copy_batches(ElasticRig::kName, copied).status == container::Status::kConditionFailed,
+                "a copy repeats", end_);
     }
 
     void begin(Sender& sender) {
         ++sender.name.number;
         const auto outcome =
-            surely([&] { return store().begin_transaction(ElasticRig::kName, sender.name, INT32_MAX); });
+            surely([&] { return store().topics().begin_transaction(ElasticRig::kName, sender.name, INT32_MAX); });
         expect(outcome.status == container::Status::kOk, "a begin fails", end_);
         sender.horizon = parts_.size();
     }
@@ -298,7 +300,8 @@ private:
                       0,
                       {},
                       sender.offsets};
-        const auto outcome = surely([&] { return store().end_transaction(ElasticRig::kName, sender.name, commits); });
+        const auto outcome =
+            surely([&] { return store().topics().end_transaction(ElasticRig::kName, sender.name, commits); });
         expect(outcome.status == container::Status::kOk && outcome.check == container::TransactionCheck::kDone,
                "an end fails", end_);
         for (const std::int64_t offset : std::exchange(sender.offsets, {})) {
@@ -313,8 +316,8 @@ private:
         container::TransactionName old = sender.name;
         if (sender.horizon) --old.number;
         if (old.number == 0) return;
-        store().begin_transaction(ElasticRig::kName, old, 0);
-        if (sender.horizon) store().end_transaction(ElasticRig::kName, old, one_in(2));
+        store().topics().begin_transaction(ElasticRig::kName, old, 0);
+        if (sender.horizon) store().topics().end_transaction(ElasticRig::kName, old, one_in(2));
         if (!sender.horizon)
             expect(rig_.offer(batch_of(sender, some_records())).sequence == container::SequenceCheck::kWrongTransaction,
                    "a batch is stored outside a transaction", end_);

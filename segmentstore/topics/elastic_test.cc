@@ -107,8 +107,8 @@ TEST(ElasticPartition, ACutAtASegmentsEndIgnoresTheEndOfAnEmptyTransaction) {
     rig.start_with(2);
     rig.commit(rig.offer(as_batch({{.value = "cut"}}), 0.1));
     rig.commit(rig.offer(as_batch({{.value = "kept"}}), 0.9));
-    rig.commit(rig.container->begin_transaction(kPartition, {1, 0, 1}, 1000));
-    rig.commit(rig.container->end_transaction(kPartition, {1, 0, 1}, true));
+    rig.commit(rig.container->topics().begin_transaction(kPartition, {1, 0, 1}, 1000));
+    rig.commit(rig.container->topics().end_transaction(kPartition, {1, 0, 1}, true));
     rig.truncate_in(kPartition, rig.frames().end.event.number());
     EXPECT_EQ(rig.partition().start, RecordOffset{1});
 }
@@ -116,12 +116,12 @@ TEST(ElasticPartition, ACutAtASegmentsEndIgnoresTheEndOfAnEmptyTransaction) {
 TEST(ElasticPartition, LeavesTheKeysOfANewPartition) {
     ElasticRig rig;
     rig.start_with(1);
-    rig.commit(rig.container->begin_transaction(kPartition, {1, 0, 1}, 1000));
+    rig.commit(rig.container->topics().begin_transaction(kPartition, {1, 0, 1}, 1000));
     rig.keys = {0, 0.5};
     rig.commit(rig.create(ElasticRig::name_of(1, 1), rig.keys));
-    rig.commit(rig.container->begin_transaction(kPartition, {2, 0, 1}, 1000));
+    rig.commit(rig.container->topics().begin_transaction(kPartition, {2, 0, 1}, 1000));
     EXPECT_EQ(rig.container->seal(kPartition).status, Stored::kConditionFailed);
-    rig.commit(rig.container->end_transaction(kPartition, {1, 0, 1}, true));
+    rig.commit(rig.container->topics().end_transaction(kPartition, {1, 0, 1}, true));
     rig.commit(rig.container->seal(kPartition));
     rig.commit(rig.offer(as_batch(keyed_records(9))));
     EXPECT_EQ(rig.find(ElasticRig::name_of(1, 1))->visible_length(), std::ssize(as_events(keyed_records(9))));
@@ -200,10 +200,10 @@ protected:
         start_with(1);
     }
     container::TransactionOutcome begin(const TransactionName& name) {
-        return container->begin_transaction(kName, name, 60'000);
+        return container->topics().begin_transaction(kName, name, 60'000);
     }
     container::TransactionOutcome end(const TransactionName& name, bool commits) {
-        return commit(container->end_transaction(kName, name, commits));
+        return commit(container->topics().end_transaction(kName, name, commits));
     }
     std::string all_events() { return bytes_of(read(frames().start.event.number(), 1000)); }
 };
@@ -250,9 +250,9 @@ TEST_F(KafkaTransactions, AreBoundedAndKeepTheirProducers) {
     for (std::int64_t producer = 0; producer < 1000; ++producer) ASSERT_EQ(begin({producer, 0, 1}).status, Stored::kOk);
     EXPECT_EQ(begin({1000, 0, 1}).check, TransactionCheck::kTooMany);
     for (std::int64_t producer = 1; producer < 1000; ++producer)
-        container->end_transaction(kName, {producer, 0, 1}, true);
+        container->topics().end_transaction(kName, {producer, 0, 1}, true);
     end({0, 0, 1}, true);
-    commit(container->begin_transaction(kName, {0, 0, 2}, INT32_MAX));
+    commit(container->topics().begin_transaction(kName, {0, 0, 2}, INT32_MAX));
     for (int hours = 0; hours < 26; ++hours) {
         world.run_for(1h);
         produce({{"k", "v"}});
@@ -291,7 +291,7 @@ TEST(KafkaTransactionsErasure, DropsTruncatedRecordsBehindABatchThatCommitsLater
     const auto events_after_two_cuts = [] {
         ElasticRig rig;
         rig.start_with(1);
-        rig.commit(rig.container->begin_transaction(kPartition, {1, 0, 1}, INT32_MAX));
+        rig.commit(rig.container->topics().begin_transaction(kPartition, {1, 0, 1}, INT32_MAX));
         rig.commit(rig.offer(pending_batch(1, 0, "kept")));
         for (const std::string secret : {"secret-1", "secret-2"}) {
             rig.produce({{"k", secret}});
@@ -299,7 +299,7 @@ TEST(KafkaTransactionsErasure, DropsTruncatedRecordsBehindABatchThatCommitsLater
             rig.erase();
             EXPECT_EQ(rig.files().find(secret), std::string::npos);
         }
-        rig.commit(rig.container->end_transaction(kPartition, {1, 0, 1}, true));
+        rig.commit(rig.container->topics().end_transaction(kPartition, {1, 0, 1}, true));
         return TopicRig::bytes_of(rig.read(32, 100));
     };
     EXPECT_EQ(events_after_two_cuts(), as_events(TestRecords{{.value = "kept"}}));
@@ -313,12 +313,12 @@ TEST(KafkaTransactionsErasure, AFrontWithALaterPieceCanBeReplayed) {
     TestRecords records;
     for (int key = 0; key < 20; ++key) records.push_back({std::to_string(key), "value"});
     for (const std::int64_t producer : {1, 2}) {
-        rig.commit(rig.container->begin_transaction(kPartition, {producer, 0, 1}, INT32_MAX));
+        rig.commit(rig.container->topics().begin_transaction(kPartition, {producer, 0, 1}, INT32_MAX));
         rig.commit(rig.offer(ElasticRig::batch_of(
             records, {.transactional = true, .producer_id = producer, .producer_epoch = 0, .base_sequence = 0})));
     }
     for (const std::int64_t producer : {1, 2})
-        rig.commit(rig.container->end_transaction(kPartition, {producer, 0, 1}, true));
+        rig.commit(rig.container->topics().end_transaction(kPartition, {producer, 0, 1}, true));
     for (const std::int32_t number : {0, 1}) rig.truncate_in(ElasticRig::name_of(number, 0), 1);
     rig.clean();
     EXPECT_EQ(rig.container->counts().segments, 4u) << "each segment has a front";
@@ -340,7 +340,8 @@ TEST(CopiedBatches, NeedACopyAndOffsetsAboveItsEnd) {
     rig.commit(rig.create(kPartition, {}, {.scale_type = kCopyScaleType}));
     const auto copy = [&rig](std::int64_t expected, std::int64_t end, const kafka::BatchHeader& header = {}) {
         const container::CheckedBatch batch = ElasticRig::batch_of({{"k", "v"}}, header);
-        return rig.container->copy_batches(kPartition, {RecordOffset{expected}, RecordOffset{end}, "", {&batch, 1}})
+        return rig.container->topics()
+            .copy_batches(kPartition, {RecordOffset{expected}, RecordOffset{end}, "", {&batch, 1}})
             .status;
     };
     EXPECT_EQ(copy(0, 0), Stored::kInvalidArgument);
@@ -348,10 +349,10 @@ TEST(CopiedBatches, NeedACopyAndOffsetsAboveItsEnd) {
     EXPECT_EQ(copy(0, 1, {.producer_id = 1, .producer_epoch = 0, .base_sequence = 0}), Stored::kInvalidArgument);
     EXPECT_EQ(copy(0, 5), Stored::kOk);
     EXPECT_EQ(copy(5, 9), Stored::kInvalidArgument) << "the batch has offset 0";
-    EXPECT_EQ(rig.container->begin_transaction(kPartition, {1, 0, 1}, 0).status, Stored::kInvalidArgument);
+    EXPECT_EQ(rig.container->topics().begin_transaction(kPartition, {1, 0, 1}, 0).status, Stored::kInvalidArgument);
     EXPECT_EQ(rig.offer(as_batch({{"k", "v"}})).status, Stored::kInvalidArgument);
     rig.commit(rig.container->set_policy(kPartition, {}));
-    EXPECT_EQ(rig.container->copy_batches(kPartition, {RecordOffset{5}, RecordOffset{6}}).status,
+    EXPECT_EQ(rig.container->topics().copy_batches(kPartition, {RecordOffset{5}, RecordOffset{6}}).status,
               Stored::kInvalidArgument);
 }
 

@@ -98,7 +98,7 @@ Task<Result<bool>> FrontWriter::store() {
         return is_urgent() && shared_.runtime.clock.now() >= tried_by && !container_.tiering_trouble().empty() &&
                (gains_space() || shared_.credits.log_short());
     };
-    const container::Status finished = co_await container_.finish_front(front_, gives_up);
+    const container::Status finished = co_await container_.topics().finish_front(front_, gives_up);
     if (finished == container::Status::kConditionFailed) {
         if (!gains_space()) co_return no_room_for_front();
         co_return false;
@@ -113,14 +113,14 @@ Task<Result<void>> FrontWriter::write(std::size_t kept) {
         MR_CO_TRY(const bool may_write, co_await wait_for_room(kept == 0));
         if (!may_write) break;
         if (!front_) {
-            container::FrontOutcome created = container_.create_front(*segment_, begin_);
+            container::FrontOutcome created = container_.topics().create_front(*segment_, begin_);
             front_ = std::move(created.front);
             MR_CO_TRY_VOID(co_await settle(created.status, created.depends_on));
             continue;
         }
         const Bytes frames{std::move(appends_.front())};
         appends_.pop_front();
-        const container::AppendOutcome appended = container_.append_to_front(*front_, {&frames, 1});
+        const container::AppendOutcome appended = container_.topics().append_to_front(*front_, {&frames, 1});
         MR_CO_TRY_VOID(co_await settle(appended.status, appended.depends_on));
         shared_.metrics.written_bytes.add(frames.size());
     }
@@ -140,7 +140,7 @@ Task<Result<void>> FrontWriter::finish(TopicCut expected, TopicCut cut, EventPos
     if (!segment_->committed.deleted && partition_of(container_, *segment_).spec.settings != settings_)
         co_return Error{ErrorCode::kNotFound, "the topic's settings have changed during the cleaning"};
     const container::Outcome switched =
-        container_.switch_front(*segment_, front_.get(), expected, cut, times_, !is_stored);
+        container_.topics().switch_front(*segment_, front_.get(), expected, cut, times_, !is_stored);
     if (switched.status == container::Status::kOk) front_ = nullptr;
     co_return co_await settle(switched.status, switched.depends_on);
 }

@@ -130,7 +130,8 @@ private:
         container::Outcome outcome;
         const auto keep = [&outcome](const auto& given) { outcome = {given.status, given.depends_on}; };
         if (is_batch)
-            keep(rig_.container->produce(TopicRig::kName, as_batch(records, kafka::Compression(between(0, 4)))));
+            keep(rig_.container->topics().produce(TopicRig::kName,
+                                                  as_batch(records, kafka::Compression(between(0, 4)))));
         else if (transaction.empty())
             keep(rig_.append(frames));
         else
@@ -184,7 +185,7 @@ private:
             --reads;
         });
         rig_.world.run_for(1ms);
-        rig_.commit(rig_.container->truncate_topic(*rig_.segment(), cut));
+        rig_.commit(rig_.container->topics().truncate_topic(*rig_.segment(), cut));
         start_ = std::max(start_, cut.offset.number());
         expect(cut.offset.number() == offset || has_compacted_, "a cut has the wrong offset", position);
         rig_.storage.hold_reads(false);

@@ -183,13 +183,13 @@ Task<Result<void>> cut_segments(container::Container& container, std::string_vie
             if (offset < start || (offset == start && !for_all)) continue;
             auto lookup = for_all ? find_cut_for_all(container, segment, offset) : find_cut(container, segment, offset);
             MR_CO_TRY(const TopicCut cut, co_await std::move(lookup));
-            const container::TruncateOutcome outcome = container.truncate_topic(*segment, cut);
+            const container::TruncateOutcome outcome = container.topics().truncate_topic(*segment, cut);
             MR_CO_TRY_VOID(co_await settle_cut(container, outcome.status, outcome.depends_on));
         }
         from = window.until;
     }
     // The offset may lie in a gap.
-    const container::Outcome raised = container.raise_start(partition, goal);
+    const container::Outcome raised = container.topics().raise_start(partition, goal);
     co_return co_await settle_cut(container, raised.status, raised.depends_on);
 }
 

@@ -2,8 +2,8 @@
 //
 // The partitions of topics as Kafka's clients see them: in offsets and batches
 // (docs/internals/decisions/topic-reads.md). A call names a partition by its first segment, and sees committed records
-// only. Container::produce() writes. Thread rule: one event loop, which also runs the containers. Lifetime: the calls
-// must have ended before destruction.
+// only. TopicAdmission::produce() writes. Thread rule: one event loop, which also runs the containers. Lifetime: the
+// calls must have ended before destruction.
 #pragma once
 
 #include <cstddef>

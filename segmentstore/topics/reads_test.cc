@@ -147,7 +147,7 @@ TEST_F(TopicReadsTest, ManyColdReadersOfALargeBatchLoadItInTurns) {
 TEST_F(TopicReadsTest, APartitionGoesOnInItsNextSegment) {
     start();
     produce({{"a", "1", 100}, {"b", "2", 200}});
-    commit(container->create_in_partition("shop/orders/0.#epoch.1", {}, test_partition()));
+    commit(container->topics().create_in_partition("shop/orders/0.#epoch.1", {}, test_partition()));
     commit(container->seal(kName));
     WokenReader reader;
     Partitions::wait(*container, kName, reader);
@@ -199,7 +199,7 @@ TEST_F(TopicReadsTest, ReportsLostAndDamagedBatches) {
     start();
     container::CheckedBatch lying = as_batch({{"key", "value"}});
     ++lying.event_bytes;
-    commit(container->produce(kName, lying));
+    commit(container->topics().produce(kName, lying));
     const container::ReadOutcome damaged = read(0, 100);
     ASSERT_EQ(damaged.status, ReadStatus::kFailed);
     EXPECT_TRUE(damaged.error.value().is(ErrorCode::kCorrupt));

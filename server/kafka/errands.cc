@@ -88,8 +88,9 @@ Task<void> step_partitions(Visit& visit, const Errand& errand, std::span<const s
             admitted.push_back(
                 {place, container,
                  errand.act == Act::kBegin
-                     ? container->begin_transaction(partition, name, static_cast<std::int32_t>(errand.timeout.count()))
-                     : container->end_transaction(partition, name, errand.act == Act::kCommit)});
+                     ? container->topics().begin_transaction(partition, name,
+                                                             static_cast<std::int32_t>(errand.timeout.count()))
+                     : container->topics().end_transaction(partition, name, errand.act == Act::kCommit)});
         });
     }
     co_await visit.finish_held(deadline);

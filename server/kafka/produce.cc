@@ -291,14 +291,14 @@ Failure Production::append(Loop& loop, const ContainerHandle& container, const T
         limits::Tenants& tenants = exchange_.loop().shard.commons().options.limits->tenants();
         return {Code::kPolicyViolation, tenants.note_refusal(*permit_.tenant, limits::Limit::kStored)};
     }
-    batch.outcome = container->produce(target.partition().name, batch.checked);
-    if (batch.outcome.status == container::Status::kNotRecalled) {
+    batch.outcome = container->topics().produce(target.partition().name, batch.checked);
+    if (batch.outcome.status == container::Status::kNotDivided) {
         // Dividing here, and not after a way back, keeps the order of the connection's batches.
         const Result<void> divided =
             topics::divide(batch.checked, batch.outcome.layout, batch.keyless_position, loop.decompressor);
         loop.decompressor.trim(2 * kLoopExpansionBytes);
         if (!divided) return {Code::kCorruptMessage, divided.error().detail()};
-        batch.outcome = container->produce(target.partition().name, batch.checked);
+        batch.outcome = container->topics().produce(target.partition().name, batch.checked);
     }
     batch.checked.pieces = {};
     const container::ProduceOutcome& outcome = batch.outcome;

@@ -42,14 +42,15 @@ void make_source(sim::World& world, Runtime runtime, bool has_topic = false) {
     source.release(setup.handle);
     const std::string partition = container::test_segment(1);
     if (has_topic) {
-        ASSERT_EQ(source.create_in_partition(partition, {}, container::test_spec(1)).status, container::Status::kOk);
+        ASSERT_EQ(source.topics().create_in_partition(partition, {}, container::test_spec(1)).status,
+                  container::Status::kOk);
         setup = source.setup_append(partition, WriterId{{std::byte{1}}});
         const Bytes frame{container::test_event(1)};
         ASSERT_EQ(source.append(setup.handle, {1, 1, 1}, {&frame, 1}).status, container::Status::kOk);
         source.release(setup.handle);
     }
     world.run_for(std::chrono::minutes{30});
-    if (has_topic) source.produce(partition, container::TestBatch{2, 3, 0, {9, 0, 0}}.make());
+    if (has_topic) source.topics().produce(partition, container::TestBatch{2, 3, 0, {9, 0, 0}}.make());
     world.run([&] { return source.close(); });
     world.run([&] { return log->close(); });
     world.run([&] { return journal->close(); });

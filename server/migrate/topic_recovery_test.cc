@@ -19,7 +19,7 @@ class TopicRecovery : public OldLogTest {
 protected:
     TopicRecovery() {
         for (const std::int32_t number : {2, 3})
-            owner().create_in_partition(container::test_segment(number), {}, container::test_spec(number));
+            owner().topics().create_in_partition(container::test_segment(number), {}, container::test_spec(number));
         settle();
     }
 
@@ -28,8 +28,8 @@ protected:
     void produce(int batches = 1, std::size_t padding = 100'000) {
         for (; batches > 0; --batches) {
             ++id_;
-            owner().produce(name,
-                            TestBatch{id_, 2, id_, {5, 0, std::exchange(sequence_, sequence_ + 2)}, padding}.make());
+            owner().topics().produce(
+                name, TestBatch{id_, 2, id_, {5, 0, std::exchange(sequence_, sequence_ + 2)}, padding}.make());
             settle();
         }
     }
@@ -61,13 +61,13 @@ protected:
 
     // Adds a batch of two records to the producer's transaction.
     void produce_pending(std::int64_t producer, std::int32_t sequence = 0) {
-        owner().begin_transaction(name, {producer, 0, 1}, 1000);
+        owner().topics().begin_transaction(name, {producer, 0, 1}, 1000);
         ++id_;
-        owner().produce(name, TestBatch{id_, 2, id_, {producer, 0, sequence}, 100'000, 0x10}.make());
+        owner().topics().produce(name, TestBatch{id_, 2, id_, {producer, 0, sequence}, 100'000, 0x10}.make());
         settle();
     }
     void end(std::int64_t producer, bool commit) {
-        owner().end_transaction(name, {producer, 0, 1}, commit);
+        owner().topics().end_transaction(name, {producer, 0, 1}, commit);
         settle();
     }
     // Each end as "+PRODUCER" for a commit, and "-PRODUCER" for an abort.
@@ -100,17 +100,17 @@ TEST_P(TopicRecoveryFromLog, HasExactlyTheCommittedState) {
         [&] { create(transaction); },
         [&] { append_event(transaction); },
         [&] {
-            owner().truncate_topic(*owner().find(name),
-                                   {start().frame, container::EventPosition{1000}, RecordOffset{1}});
+            owner().topics().truncate_topic(*owner().find(name),
+                                            {start().frame, container::EventPosition{1000}, RecordOffset{1}});
         },
         [&] { merge(name, transaction); },
-        [&] { owner().configure_partition(name, {.version = 3}); },
-        [&] { owner().create_in_partition(container::test_segment(2, 1), {}, container::test_spec(2)); },
+        [&] { owner().topics().configure_partition(name, {.version = 3}); },
+        [&] { owner().topics().create_in_partition(container::test_segment(2, 1), {}, container::test_spec(2)); },
         [&] { owner().seal(name); },
         [&] { produce(2, 10); },
         [&] { owner().remove(other); },
-        [&] { owner().end_transaction(name, {8, 0, 1}, false); },
-        [&] { owner().raise_start(name, RecordOffset{2}); }};
+        [&] { owner().topics().end_transaction(name, {8, 0, 1}, false); },
+        [&] { owner().topics().raise_start(name, RecordOffset{2}); }};
     for (std::size_t step = 0; step < steps.size(); ++step) {
         if (step == GetParam()) {
             // The snapshot follows the window, so it includes this step, whose bytes only the log has.
@@ -140,10 +140,10 @@ INSTANTIATE_TEST_SUITE_P(Steps, TopicRecoveryFromLog, ::testing::Values(1, 3, 4,
 
 TEST_F(TopicRecovery, ARefusedOperationEndsOnlyItsPartition) {
     produce(2, 10);
-    owner().raise_start(name, RecordOffset{1});
+    owner().topics().raise_start(name, RecordOffset{1});
     settle();
     const std::size_t first_change = written_.size() - 1;
-    owner().raise_start(name, RecordOffset{2});
+    owner().topics().raise_start(name, RecordOffset{2});
     settle();
     // The second change now has a number that the rules of topics refuse.
     written_[first_change] = written_.back();
@@ -248,7 +248,7 @@ TEST_F(TopicRecovery, AbortsTheOpenTransactions) {
     for (const std::int64_t producer : {1, 2}) produce_pending(producer);
     tier();
     produce_pending(3);
-    owner().begin_transaction(name, {4, 0, 1}, 1000);
+    owner().topics().begin_transaction(name, {4, 0, 1}, 1000);
     end(2, true);
     add_ledger(0);
     const Recovered result = recovered();
@@ -290,13 +290,13 @@ TEST_F(TopicRecovery, AbortsBeforeALaterCommitThatOnlyTheLogHas) {
     produce(4);
     tier();
     end(1, true);
-    owner().create_in_partition(container::test_segment(2, 1), {}, container::test_spec(2));
+    owner().topics().create_in_partition(container::test_segment(2, 1), {}, container::test_spec(2));
     owner().seal(name);
     tier();
     const container::ObjectId lost = newest_object();
-    owner().begin_transaction(name, {1, 0, 2}, 1000);
-    owner().produce(name, TestBatch{9, 2, 9, {1, 0, 2}, 10, 0x10}.make());
-    owner().end_transaction(name, {1, 0, 2}, true);
+    owner().topics().begin_transaction(name, {1, 0, 2}, 1000);
+    owner().topics().produce(name, TestBatch{9, 2, 9, {1, 0, 2}, 10, 0x10}.make());
+    owner().topics().end_transaction(name, {1, 0, 2}, true);
     settle();
     add_ledger(0);
     lose(lost);
@@ -344,7 +344,7 @@ TEST_F(TopicRecovery, TakesSegmentsFromShelvesAndSurvivesALostOne) {
     owner_.emplace(node.runtime(), *log_, container::ContainerOptions{kContainer, storage.get(), shelving});
     ASSERT_TRUE(world.run([&] { return owner().recover(); }).ok());
     produce(2, 10);
-    owner().create_in_partition(container::test_segment(2, 1), {}, container::test_spec(2));
+    owner().topics().create_in_partition(container::test_segment(2, 1), {}, container::test_spec(2));
     for (const std::string& segment : {name, other}) owner().seal(segment);
     produce(1, 10);
     world.run_for(1h);
@@ -385,12 +385,13 @@ TEST_F(TopicRecovery, KeepsTheFrontThatItsSegmentUses) {
     const Bytes kept{TestBatch{2, 1}.frame(3)};
     std::shared_ptr<const container::Segment> front;
     for (int attempt = 0; attempt < 2; ++attempt) {
-        front = owner().create_front(*segment, {}).front;
-        owner().append_to_front(*front, {&kept, 1});
+        front = owner().topics().create_front(*segment, {}).front;
+        owner().topics().append_to_front(*front, {&kept, 1});
     }
-    ASSERT_EQ(world.run([&] { return owner().finish_front(front); }), container::Status::kOk);
-    ASSERT_EQ(owner().switch_front(*segment, front.get(), before.start, {before.end, before.end.event, {}}).status,
-              container::Status::kOk);
+    ASSERT_EQ(world.run([&] { return owner().topics().finish_front(front); }), container::Status::kOk);
+    ASSERT_EQ(
+        owner().topics().switch_front(*segment, front.get(), before.start, {before.end, before.end.event, {}}).status,
+        container::Status::kOk);
     world.run_for(5s);
     produce(1);
     tier();

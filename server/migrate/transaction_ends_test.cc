@@ -33,14 +33,14 @@ public:
             records.push_back({value + std::to_string(key), value + "." + std::to_string(key)});
         kafka::BatchHeader header;
         if (producer > 0) {
-            commit(container->begin_transaction(kName, {producer, 0, ended_[producer] + 1}, 1000));
+            commit(container->topics().begin_transaction(kName, {producer, 0, ended_[producer] + 1}, 1000));
             header = {.transactional = true, .producer_id = producer, .producer_epoch = 0};
             header.base_sequence = std::exchange(sent_[producer], sent_[producer] + static_cast<int>(records.size()));
         }
         commit(offer(batch_of(records, header), (std::max(segment, 0) + 0.5) / segments_));
     }
     void end(std::int64_t producer, bool commits) {
-        commit(container->end_transaction(kName, {producer, 0, ++ended_[producer]}, commits));
+        commit(container->topics().end_transaction(kName, {producer, 0, ++ended_[producer]}, commits));
     }
     // Returns the object with the segment's newest bytes.
     storage::ObjectName tier(int segment = 0) {

@@ -51,7 +51,7 @@ public:
     }
 
     Outcome create(std::int32_t number = 0, std::int32_t epoch = 0) {
-        return container->create_in_partition(test_segment(number, epoch), {}, test_spec(number));
+        return container->topics().create_in_partition(test_segment(number, epoch), {}, test_spec(number));
     }
     AppendOutcome append(const std::string& name, ByteView bytes, std::optional<std::int64_t> expected = {}) {
         const WriterId writer{{std::byte{7}}};

@@ -63,7 +63,7 @@ public:
         spec.keys = keys;
         spec.segment_keys = segment_keys;
         find(name);
-        return container->create_in_partition(name, policy, spec);
+        return container->topics().create_in_partition(name, policy, spec);
     }
     // Opens the container, and divides the partition evenly.
     void start_with(std::int32_t segments) {
@@ -95,10 +95,10 @@ public:
     // Takes the steps that the Kafka port takes.
     container::ProduceOutcome offer(container::CheckedBatch batch, double keyless_position = 0) {
         if (layout_) divide(batch, layout_, keyless_position, decompressor_).value();
-        container::ProduceOutcome outcome = container->produce(kName, batch);
-        if (outcome.status == container::Status::kNotRecalled) {
+        container::ProduceOutcome outcome = container->topics().produce(kName, batch);
+        if (outcome.status == container::Status::kNotDivided) {
             divide(batch, outcome.layout, keyless_position, decompressor_).value();
-            outcome = container->produce(kName, batch);
+            outcome = container->topics().produce(kName, batch);
         }
         if (outcome.layout) layout_ = outcome.layout;
         return outcome;
@@ -117,10 +117,10 @@ public:
     void truncate_in(const std::string& name, std::int64_t position) {
         const SegmentHandle segment = find(name);
         container::TruncateOutcome outcome = container->truncate(name, position);
-        if (outcome.status == container::Status::kNotRecalled) {
+        if (outcome.status == container::Status::kNotLocated) {
             const TopicCut cut =
                 world.run([&] { return find_cut(*container, segment, EventPosition{position}); }).value();
-            outcome = container->truncate_topic(*segment, cut);
+            outcome = container->topics().truncate_topic(*segment, cut);
         }
         commit(outcome);
     }

@@ -31,7 +31,7 @@ public:
     // Call this once, after setting the options.
     void start(const PartitionSettings& settings = {}) {
         open();
-        commit(container->create_in_partition(kName, {}, test_partition(settings)));
+        commit(container->topics().create_in_partition(kName, {}, test_partition(settings)));
     }
     void open() {
         cache = caches_.emplace_back(std::make_unique<container::DataCache>(cache_bytes)).get();
@@ -75,7 +75,7 @@ public:
         return outcome;
     }
     void produce(const TestRecords& records, kafka::Compression compression = kafka::Compression::kNone) {
-        commit(container->produce(kName, as_batch(records, compression)));
+        commit(container->topics().produce(kName, as_batch(records, compression)));
     }
     // Each call is a new writer.
     container::AppendOutcome append(std::string_view bytes, const std::string& segment = kName) {
@@ -89,12 +89,14 @@ public:
     }
     void configure(PartitionSettings settings) {
         settings.version = ++settings_version_;
-        commit(container->configure_partition(kName, settings));
+        commit(container->topics().configure_partition(kName, settings));
     }
     TopicCut cut_at(std::int64_t position) {
         return world.run([&] { return find_cut(*container, segment(), EventPosition{position}); }).value();
     }
-    void truncate_at(std::int64_t position) { commit(container->truncate_topic(*segment(), cut_at(position))); }
+    void truncate_at(std::int64_t position) {
+        commit(container->topics().truncate_topic(*segment(), cut_at(position)));
+    }
 
     bool try_clean() {
         cleaner->erase();

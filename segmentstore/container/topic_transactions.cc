@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of Container that begins and ends Kafka's transactions (docs/formats/topics.md, "Transactions").
+// The part of TopicAdmission that begins and ends Kafka's transactions (docs/formats/topics.md, "Transactions").
 #include <algorithm>
 #include <utility>
 
 #include "common/model/copy.h"
 #include "common/runtime/mutant.h"
-#include "segmentstore/container/container.h"
+#include "segmentstore/container/topic_admission.h"
 #include "segmentstore/container/topic_outcomes.h"
 #include "segmentstore/state/topic_change.h"
 #include "segmentstore/state/topic_codec.h"
@@ -25,9 +25,9 @@ bool is_closing(const TopicTable& topics, std::string_view partition, MonotonicT
 
 }  // namespace
 
-TransactionOutcome Container::begin_transaction(std::string_view partition_name, const TransactionName& name,
-                                                std::int32_t timeout_ms) {
-    if (stopped_) return {};
+TransactionOutcome TopicAdmission::begin_transaction(std::string_view partition_name, const TransactionName& name,
+                                                     std::int32_t timeout_ms) {
+    if (host_.stopped()) return {};
     const TopicTable& topics = table_.topics();
     const Partition* const partition = topics.admitted.find(partition_name);
     if (partition == nullptr) return {Status::kNoSuchSegment, fact(topics.newest)};
@@ -46,16 +46,16 @@ TransactionOutcome Container::begin_transaction(std::string_view partition_name,
         return {Status::kInvalidArgument, fact(topics.newest)};
     if (!is_open && partition->transactions.size() >= Partitions::kTransactionsMax)
         return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
-    if (const auto refused = refusal()) return {*refused};
+    if (const auto refused = host_.refusal()) return {*refused};
     if (is_open) admit_end(*partition, open->second, false);
     admit_partition_change(*partition,
                            {.kind = PartitionChange::Kind::kBegin, .transaction = name, .timeout_ms = timeout_ms});
-    return {Status::kOk, done(admitted_)};
+    return {Status::kOk, done(host_.admitted())};
 }
 
-TransactionOutcome Container::end_transaction(std::string_view partition_name, const TransactionName& name,
-                                              bool commit) {
-    if (stopped_) return {};
+TransactionOutcome TopicAdmission::end_transaction(std::string_view partition_name, const TransactionName& name,
+                                                   bool commit) {
+    if (host_.stopped()) return {};
     const TopicTable& topics = table_.topics();
     const Partition* const partition = topics.admitted.find(partition_name);
     if (partition == nullptr) return {Status::kNoSuchSegment, fact(topics.newest)};
@@ -70,7 +70,7 @@ TransactionOutcome Container::end_transaction(std::string_view partition_name, c
     const TransactionCheck check =
         has_ended && commit && !producer.has_committed ? TransactionCheck::kAborted : TransactionCheck::kDone;
     if (has_ended && name.epoch <= producer.epoch) return {Status::kOk, fact(topics.newest), check};
-    if (const auto refused = refusal()) return {*refused};
+    if (const auto refused = host_.refusal()) return {*refused};
     if (is_open) {
         OpenTransaction transaction = open->second;
         const bool is_named = name.number <= transaction.name.number;
@@ -85,7 +85,7 @@ TransactionOutcome Container::end_transaction(std::string_view partition_name, c
 }
 
 // Each segment with batches of the transaction gets an end, and all ends have one offset.
-Lsn Container::admit_end(const Partition& partition, OpenTransaction transaction, bool commit) {
+Lsn TopicAdmission::admit_end(const Partition& partition, OpenTransaction transaction, bool commit) {
     std::vector<std::shared_ptr<Segment>> segments;
     for (const OpenSegment& open : partition.open) {
         if (transaction.part_in(open.key) != nullptr) segments.push_back(table_.find(open.name));
@@ -95,7 +95,7 @@ Lsn Container::admit_end(const Partition& partition, OpenTransaction transaction
                  commit,
                  segments.size() == 1 ? Piece::kWhole : Piece::kFirst,
                  partition.end,
-                 std::max<std::int64_t>(wall_ms(clock_.now()), 0),
+                 std::max<std::int64_t>(host_.wall_ms(clock_.now()), 0),
                  transaction.first};
     Lsn lsn;
     for (const std::shared_ptr<Segment>& segment : segments) {
@@ -114,7 +114,7 @@ Lsn Container::admit_end(const Partition& partition, OpenTransaction transaction
     return lsn;
 }
 
-bool Container::end_transactions_in(const Segment& segment) {
+bool TopicAdmission::end_transactions_in(const Segment& segment) {
     TopicTable& topics = table_.topics();
     const std::string& name = segment.topic->admitted.partition;
     const Partition* const partition = topics.admitted.find(name);
@@ -128,9 +128,10 @@ bool Container::end_transactions_in(const Segment& segment) {
     // transactions go to the successors of a scale, and a stream that is being sealed refuses them.
     const std::shared_ptr<const Layout> newest = layout_of(name, *partition, partition->open.back().key);
     if (!newest || newest->has(segment.key)) topics.memos[name].closing_since = clock_.now();
-    if (!MR_MUTANT("topics.scale_aborts")) return false;
-    for (const auto& [id, transaction] : std::map{partition->transactions}) admit_end(*partition, transaction, false);
-    return true;
+    if (MR_MUTANT("topics.scale_aborts")) {
+        for (const auto& [id, open] : std::map{partition->transactions}) admit_end(*partition, open, false);
+    }
+    return partition->transactions.empty();
 }
 
 }  // namespace millrace::container

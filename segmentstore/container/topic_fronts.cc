@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of Container that moves the start of a topic's segment: by a truncation, or by a switch to a new front.
+// The part of TopicAdmission that moves the start of a topic's segment: by a truncation, or by a switch to a new front.
 // A front is deleted by an ordinary operation after the one that drops it. The next owner makes up for a crash between.
 #include <algorithm>
 #include <set>
 #include <utility>
 
 #include "common/runtime/mutant.h"
-#include "segmentstore/container/container.h"
+#include "segmentstore/container/topic_admission.h"
 #include "segmentstore/container/topic_outcomes.h"
 #include "segmentstore/state/topic_change.h"
 
@@ -25,11 +25,11 @@ bool has_role(const Segment& segment, TopicRole role) { return segment.topic && 
 
 }  // namespace
 
-std::shared_ptr<Segment> Container::admitted_segment(const Segment& segment) const {
+std::shared_ptr<Segment> TopicAdmission::admitted_segment(const Segment& segment) const {
     return segment.admitted.deleted ? nullptr : table_.find(segment.name);
 }
 
-TruncateOutcome Container::truncate_events(const Segment& segment, EventPosition position) {
+TruncateOutcome TopicAdmission::truncate_events(const Segment& segment, EventPosition position) {
     const SegmentFrames& state = segment.topic->admitted;
     const std::int64_t start = state.start.event.number();
     if (position < state.start.event || position > state.end.event)
@@ -38,11 +38,11 @@ TruncateOutcome Container::truncate_events(const Segment& segment, EventPosition
     if (state.role != TopicRole::kPartition) return {Status::kInvalidArgument, fact(segment.admitted.newest), start};
     // Batches of transactions may follow the last event.
     if (position == state.end.event && !state.has_transactions) return truncate_topic(segment, TopicCut::at(state.end));
-    return {Status::kNotRecalled, Lsn{}, start};
+    return {Status::kNotLocated, Lsn{}, start};
 }
 
-TruncateOutcome Container::truncate_topic(const Segment& wanted, const TopicCut& cut) {
-    if (stopped_) return {};
+TruncateOutcome TopicAdmission::truncate_topic(const Segment& wanted, const TopicCut& cut) {
+    if (host_.stopped()) return {};
     const Lsn newest = wanted.admitted.newest;
     const std::shared_ptr<Segment> segment = admitted_segment(wanted);
     if (!segment) return {Status::kNoSuchSegment, fact(newest), 0};
@@ -55,7 +55,7 @@ TruncateOutcome Container::truncate_topic(const Segment& wanted, const TopicCut&
     if (!state.may_cut(later) || later.offset > table_.topics().admitted.find(state.partition)->end)
         return {Status::kTruncated, fact(newest), start.event.number()};
     if (later == start) return {Status::kOk, fact(newest), start.event.number()};
-    if (const auto refused = refusal()) return {*refused, Lsn{}, start.event.number()};
+    if (const auto refused = host_.refusal()) return {*refused, Lsn{}, start.event.number()};
     const std::shared_ptr<Segment> front = table_.find(state.front);
     const bool has_pending =
         front && front->topic->admitted.has_transactions && !MR_MUTANT("topics.cut_drops_pending_front");
@@ -67,16 +67,17 @@ TruncateOutcome Container::truncate_topic(const Segment& wanted, const TopicCut&
     return {Status::kOk, done(lsn), later.event.number()};
 }
 
-Lsn Container::admit_cut(const std::shared_ptr<Segment>& segment, TopicTruncation truncation) {
+Lsn TopicAdmission::admit_cut(const std::shared_ptr<Segment>& segment, TopicTruncation truncation) {
     const SegmentKey old_front = segment->topic->admitted.front;
     truncation.number = segment->topic->admitted.truncations + 1;
-    const Lsn lsn = admit(segment, TruncateSegment{segment->key, truncation.cut.frame.stored.number(), truncation});
+    const Lsn lsn =
+        host_.admit(segment, TruncateSegment{segment->key, truncation.cut.frame.stored.number(), truncation});
     if (truncation.front != old_front) remove_front(*segment, old_front);
     return lsn;
 }
 
-FrontOutcome Container::create_front(const Segment& segment, TopicPlace begin) {
-    if (stopped_) return {};
+FrontOutcome TopicAdmission::create_front(const Segment& segment, TopicPlace begin) {
+    if (host_.stopped()) return {};
     if (segment.admitted.deleted) return {Status::kNoSuchSegment, fact(segment.admitted.newest)};
     if (!has_role(segment, TopicRole::kPartition) || begin.event < EventPosition{0} || begin.offset < RecordOffset{0} ||
         begin.event > segment.topic->admitted.end.event || begin.offset.number() > kTopicNumberMax) {
@@ -84,13 +85,13 @@ FrontOutcome Container::create_front(const Segment& segment, TopicPlace begin) {
     }
     begin.stored = StoredPosition{0};
     begin.stamp_ms = std::max<std::int64_t>(begin.stamp_ms, 0);
-    const std::string name = front_name(segment.key, SegmentKey{next(admitted_).number()});
-    const Outcome created = create_named(name, {}, TopicCreation{.role = TopicRole::kFront, .begin = begin});
+    const std::string name = front_name(segment.key, SegmentKey{next(host_.admitted()).number()});
+    const Outcome created = host_.create_named(name, {}, TopicCreation{.role = TopicRole::kFront, .begin = begin});
     return {created.status, created.depends_on, created.status == Status::kOk ? table_.find(name) : nullptr};
 }
 
-AppendOutcome Container::append_to_front(const Segment& wanted, std::span<const Bytes> pieces) {
-    if (stopped_) return {};
+AppendOutcome TopicAdmission::append_to_front(const Segment& wanted, std::span<const Bytes> pieces) {
+    if (host_.stopped()) return {};
     const std::shared_ptr<Segment> front = admitted_segment(wanted);
     if (!front) return {Status::kNoSuchSegment, fact(wanted.admitted.newest)};
     if (front->admitted.sealed) return {Status::kSealed, fact(front->admitted.newest)};
@@ -107,22 +108,20 @@ AppendOutcome Container::append_to_front(const Segment& wanted, std::span<const 
         place = place_after(place, head);
     }
     if (std::cmp_greater(place.stored - state.end.stored, kMaxOperationBytes - kAppendHeadBytes)) return invalid;
-    if (const auto refused = refusal()) return {*refused, Lsn{}};
+    if (const auto refused = host_.refusal()) return {*refused, Lsn{}};
     return {Status::kOk, done(admit_frames(front, topic_writer(), 0, pieces, std::move(*frames))),
             place.event.number()};
 }
 
-Task<Status> Container::finish_front(std::shared_ptr<const Segment> front, std::function<bool()> gives_up) {
+Task<Status> TopicAdmission::finish_front(std::shared_ptr<const Segment> front, std::function<bool()> gives_up) {
     const auto pass = gate_.enter();
     if (!pass) co_return Status::kStopped;
     if (front->admitted.deleted) co_return Status::kNoSuchSegment;
-    const Outcome sealed = seal(front->name);
+    const Outcome sealed = host_.seal(front->name);
     if (sealed.status != Status::kOk && sealed.status != Status::kSealed) co_return sealed.status;
     if (!co_await settlement_.wait_settled(sealed.depends_on)) co_return Status::kStopped;
-    const auto is_stored = [&] {
-        return options_.storage == nullptr || front->tiered.end() >= front->committed.length;
-    };
-    if (!is_stored()) mover_.tier_now();
+    const auto is_stored = [&] { return !has_storage_ || front->tiered.end() >= front->committed.length; };
+    if (!is_stored()) host_.tier_now();
     while (!front->admitted.deleted && !is_stored()) {
         if (settlement_.ended()) co_return Status::kStopped;
         if (gives_up && gives_up()) co_return Status::kConditionFailed;
@@ -131,34 +130,35 @@ Task<Status> Container::finish_front(std::shared_ptr<const Segment> front, std::
     co_return front->admitted.deleted ? Status::kNoSuchSegment : Status::kOk;
 }
 
-Outcome Container::switch_front(const Segment& wanted, const Segment* front, const TopicCut& expected,
-                                const TopicCut& cut, const FrontTimes& times, bool log_suffices) {
-    if (stopped_) return {};
+Outcome TopicAdmission::switch_front(const Segment& wanted, const Segment* front, const TopicCut& expected,
+                                     const TopicCut& cut, const FrontTimes& times, bool log_suffices) {
+    if (host_.stopped()) return {};
     const std::shared_ptr<Segment> segment = admitted_segment(wanted);
-    if (!segment || (front != nullptr && front->admitted.deleted)) return {Status::kNoSuchSegment, fact(admitted_)};
+    if (!segment || (front != nullptr && front->admitted.deleted))
+        return {Status::kNoSuchSegment, fact(host_.admitted())};
     if (!has_role(*segment, TopicRole::kPartition)) return {Status::kInvalidArgument, Lsn{}};
     const SegmentFrames& state = segment->topic->admitted;
     if (state.start != expected || (front != nullptr && front->key <= state.front))
         return {Status::kConditionFailed, fact(segment->admitted.newest)};
     const auto is_finished = [&] {
         return front->name == front_name(segment->key, front->key) && front->committed.sealed &&
-               (log_suffices || options_.storage == nullptr || front->tiered.end() >= front->committed.length);
+               (log_suffices || !has_storage_ || front->tiered.end() >= front->committed.length);
     };
     if ((front != nullptr && !is_finished()) || !state.may_cut(cut) ||
         cut.offset > table_.topics().admitted.find(state.partition)->end) {
         return {Status::kInvalidArgument, Lsn{}};
     }
-    if (const auto refused = refusal()) return {*refused, Lsn{}};
+    if (const auto refused = host_.refusal()) return {*refused, Lsn{}};
     return {Status::kOk, done(admit_cut(segment, {0, cut, front != nullptr ? front->key : SegmentKey{}, times}))};
 }
 
-void Container::remove_front(const Segment& segment, SegmentKey front) {
+void TopicAdmission::remove_front(const Segment& segment, SegmentKey front) {
     // A recovery may have renamed the segment, but it keeps all keys.
-    if (front != SegmentKey{}) abandon(front_name(segment.key, front));
+    if (front != SegmentKey{}) host_.abandon(front_name(segment.key, front));
 }
 
 // Deletes the fronts that an earlier owner has not switched to, or has dropped just before it ended.
-void Container::abandon_fronts() {
+void TopicAdmission::abandon_fronts() {
     if (!table_.may_have_topics() || MR_MUTANT("topics.unused_fronts_stay")) return;
     std::set<SegmentKey> used;
     std::vector<std::shared_ptr<Segment>> fronts;
@@ -167,7 +167,7 @@ void Container::abandon_fronts() {
         if (has_role(*segment, TopicRole::kPartition)) used.insert(segment->topic->admitted.front);
     });
     for (const std::shared_ptr<Segment>& front : fronts) {
-        if (!used.contains(front->key)) abandon(front->name);
+        if (!used.contains(front->key)) host_.abandon(front->name);
     }
 }
 

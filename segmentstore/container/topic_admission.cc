@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of Container that admits the creation of partitions and the appends to topics. Stamps and index frames are
-// ordinary appends, and a crash after any of these operations leaves a valid state.
+// The part of TopicAdmission that admits the creation of partitions and the appends to topics. Stamps and index frames
+// are ordinary appends, and a crash after any of these operations leaves a valid state.
+#include "segmentstore/container/topic_admission.h"
+
 #include <algorithm>
 #include <utility>
 
+#include "common/model/store_attributes.h"
 #include "common/runtime/mutant.h"
-#include "segmentstore/container/container.h"
 #include "segmentstore/container/topic_outcomes.h"
 #include "segmentstore/container/transient.h"
 #include "segmentstore/state/topic_change.h"
@@ -33,11 +35,9 @@ const char* events_problem(const Result<ScannedFrames>& frames, TopicRole role, 
 
 }  // namespace
 
-const Partitions& Container::partitions() const { return table_.topics().committed; }
-
 // A transaction may outlive the epoch that its segments name, and their parent may be shelved or deleted. Only while a
 // stream becomes a topic does it have open segments outside its partitions.
-std::optional<TopicCreation> Container::inherited_topic(std::string_view name) const {
+std::optional<TopicCreation> TopicAdmission::inherited_topic(std::string_view name) const {
     if (!table_.may_have_topics()) return std::nullopt;
     const bool is_large = is_transient(name);
     if (!is_large && name.find("#transaction.") == std::string_view::npos) return std::nullopt;
@@ -50,7 +50,7 @@ std::optional<TopicCreation> Container::inherited_topic(std::string_view name) c
 }
 
 // A controller may repeat a creation long after the segment was deleted. Records must not go there.
-bool Container::is_late_creation(std::string_view name, const Partition& partition) const {
+bool TopicAdmission::is_late_creation(std::string_view name, const Partition& partition) const {
     const auto is_later = [epoch = parse_segment_name(name)->segment.epoch()](std::string_view other) {
         const Result<ParsedSegmentName> parsed = parse_segment_name(other);
         return parsed && parsed->segment.epoch() > epoch && !MR_MUTANT("topics.late_creation_counts");
@@ -62,8 +62,9 @@ bool Container::is_late_creation(std::string_view name, const Partition& partiti
     });
 }
 
-Outcome Container::create_in_partition(std::string_view name, const ScalePolicy& policy, const PartitionSpec& spec) {
-    if (stopped_) return {Status::kStopped, Lsn{}};
+Outcome TopicAdmission::create_in_partition(std::string_view name, const ScalePolicy& policy,
+                                            const PartitionSpec& spec) {
+    if (host_.stopped()) return {Status::kStopped, Lsn{}};
     const std::string partition_is = partition_name(name, spec);
     if (partition_is.empty() || !is_valid_spec(spec) || policy.is_table()) return {Status::kInvalidArgument, Lsn{}};
     const TopicTable& topics = table_.topics();
@@ -73,35 +74,36 @@ Outcome Container::create_in_partition(std::string_view name, const ScalePolicy&
     const bool is_taken = existing && !existing->admitted.deleted && !existing->topic;
     if (is_taken || (parent != nullptr && parent != partition) ||
         (partition != nullptr && partition->spec.topic_id != spec.topic_id)) {
-        return {Status::kInvalidArgument, fact(admitted_)};
+        return {Status::kInvalidArgument, fact(host_.admitted())};
     }
     if (partition != nullptr && (!existing || existing->admitted.deleted) && !table_.may_be_shelved(name)) {
-        if (is_late_creation(name, *partition)) return {Status::kNoSuchSegment, fact(admitted_)};
-        if (partition->open.size() >= Partitions::kOpenSegmentsMax) return {Status::kInvalidArgument, fact(admitted_)};
+        if (is_late_creation(name, *partition)) return {Status::kNoSuchSegment, fact(host_.admitted())};
+        if (partition->open.size() >= Partitions::kOpenSegmentsMax)
+            return {Status::kInvalidArgument, fact(host_.admitted())};
     }
     // The stamp is never absent here, so that its absence always means a transaction's frames.
     const TopicPlace begin{.offset = partition != nullptr ? partition->end : RecordOffset{spec.first_offset},
                            .stamp_ms = 0};
     TopicCreation creation{TopicRole::kPartition, spec, begin};
     creation.spec.first_offset = 0;  // the log keeps it only as the place
-    return create_named(name, policy, std::move(creation));
+    return host_.create_named(name, policy, std::move(creation));
 }
 
-Outcome Container::configure_partition(std::string_view name, const PartitionSettings& settings) {
-    if (stopped_) return {Status::kStopped, Lsn{}};
+Outcome TopicAdmission::configure_partition(std::string_view name, const PartitionSettings& settings) {
+    if (host_.stopped()) return {Status::kStopped, Lsn{}};
     const auto segment = table_.find(name);
     const Lsn newest = segment ? segment->admitted.newest : Lsn{};
-    if (!segment || segment->admitted.deleted) return {absence(name), fact(newest)};
+    if (!segment || segment->admitted.deleted) return {host_.absence(name), fact(newest)};
     if (!segment->topic || segment->topic->admitted.role != TopicRole::kPartition)
         return {Status::kInvalidArgument, fact(newest)};
     const TopicTable& topics = table_.topics();
     if (settings.version <= topics.admitted.find(segment->topic->admitted.partition)->spec.settings.version)
         return {Status::kOk, fact(topics.newest)};
-    if (const auto refused = refusal()) return {*refused, Lsn{}};
-    return {Status::kOk, done(admit(segment, ConfigurePartition{segment->key, settings}))};
+    if (const auto refused = host_.refusal()) return {*refused, Lsn{}};
+    return {Status::kOk, done(host_.admit(segment, ConfigurePartition{segment->key, settings}))};
 }
 
-AttributeOutcome Container::partition_offset(const Segment& segment, AttributeId id) const {
+AttributeOutcome TopicAdmission::partition_offset(const Segment& segment, AttributeId id) const {
     const TopicTable& topics = table_.topics();
     // Admitted operations may take long to commit while the disk is full.
     const bool is_committed = segment.committed.exists;
@@ -113,13 +115,13 @@ AttributeOutcome Container::partition_offset(const Segment& segment, AttributeId
             (id.bytes == start_offset_attribute().bytes ? partition->start : partition->end).number()};
 }
 
-AppendOutcome Container::append_events(const WriterHandle& handle, const EventNumbers& events,
-                                       std::span<const Bytes> pieces, std::optional<std::int64_t> expected_position) {
-    const std::shared_ptr<Segment>& segment = handle.segment_;
+AppendOutcome TopicAdmission::append_events(const std::shared_ptr<Segment>& segment, WriterId writer,
+                                            const EventNumbers& events, std::span<const Bytes> pieces,
+                                            std::optional<std::int64_t> expected_position) {
     const SegmentFrames& state = segment->topic->admitted;
     if (expected_position && *expected_position != state.end.event.number()) {
         return {Status::kConditionFailed, fact(segment->admitted.newest), state.end.event.number(),
-                segment->attributes.at(handle.writer_).value};
+                segment->attributes.at(writer).value};
     }
     std::size_t bytes = 0;
     for (const Bytes& piece : pieces) bytes += piece.size();
@@ -131,7 +133,7 @@ AppendOutcome Container::append_events(const WriterHandle& handle, const EventNu
     Result<ScannedFrames> frames = scan_append(pieces, state);
     if (const char* problem = events_problem(frames, state.role, table_.topics().admitted.find_relative(segment->name)))
         return {.status = Status::kInvalidArgument, .depends_on = Lsn{}, .problem = problem};
-    if (const auto refused = refusal()) return {*refused, Lsn{}, 0};
+    if (const auto refused = host_.refusal()) return {*refused, Lsn{}, 0};
 
     const bool needs_time = std::ranges::any_of(frames->heads, &FrameHead::takes_stamp);
     const ByteBuffer stamp = bytes > 0 ? due_stamp(*segment, needs_time) : ByteBuffer{};
@@ -143,23 +145,23 @@ AppendOutcome Container::append_events(const WriterHandle& handle, const EventNu
         pieces = stamped;
         frames->heads.insert(frames->heads.begin(), parse_frame(stamp.view()).value());
     }
-    const Lsn lsn = admit_frames(segment, handle.writer_, events.last, pieces, std::move(*frames));
+    const Lsn lsn = admit_frames(segment, writer, events.last, pieces, std::move(*frames));
     return {Status::kOk, done(lsn), state.end.event.number()};
 }
 
 // Returns the stamp that must precede the next events or records, or nothing.
-ByteBuffer Container::due_stamp(const Segment& segment, bool needs_time) {
+ByteBuffer TopicAdmission::due_stamp(const Segment& segment, bool needs_time) {
     const SegmentFrames& state = segment.topic->admitted;
     ByteBuffer stamp;
     if (state.role != TopicRole::kPartition) return stamp;
     const RecordOffset next = table_.topics().admitted.find(state.partition)->end;
-    const std::int64_t now_ms = std::max<std::int64_t>(wall_ms(clock_.now()), 0);
+    const std::int64_t now_ms = std::max<std::int64_t>(host_.wall_ms(clock_.now()), 0);
     const bool has_gap = next != state.end.offset && !MR_MUTANT("topics.stamp_only_for_time");
     if (has_gap || (needs_time && now_ms != state.end.stamp_ms)) encode_stamp_frame(next, now_ms, stamp);
     return stamp;
 }
 
-void Container::on_admitted(const TableChange& change, Lsn lsn) {
+void TopicAdmission::on_admitted(const TableChange& change, Lsn lsn) {
     const Segment& segment = *change.segment;
     TopicTable& topics = table_.topics();
     topics.newest = lsn;
@@ -174,8 +176,8 @@ void Container::on_admitted(const TableChange& change, Lsn lsn) {
     }
 }
 
-Lsn Container::admit_frames(const std::shared_ptr<Segment>& segment, WriterId writer, std::int64_t event_number,
-                            std::span<const Bytes> pieces, ScannedFrames frames, bool joined) {
+Lsn TopicAdmission::admit_frames(const std::shared_ptr<Segment>& segment, WriterId writer, std::int64_t event_number,
+                                 std::span<const Bytes> pieces, ScannedFrames frames, bool joined) {
     const SegmentFrames& state = segment->topic->admitted;
     const std::int64_t offset = segment->admitted.length;
     std::int32_t records = 0;
@@ -185,21 +187,21 @@ Lsn Container::admit_frames(const std::shared_ptr<Segment>& segment, WriterId wr
     }
     const bool is_index = !frames.heads.empty() && frames.heads.front().type == TopicFrame::kIndex;
     const std::size_t marks = state.marks.size();
-    const Lsn lsn = admit(segment, Append{segment->key, offset, writer, event_number, records, joined}, pieces,
-                          {.frames = &frames});
+    const Lsn lsn = host_.admit(segment, Append{segment->key, offset, writer, event_number, records, joined}, pieces,
+                                {.frames = &frames});
     // After joined appends, the caller adds the indexes.
     if (!is_index && !joined && state.marks.size() != marks) admit_due_indexes(segment, false);
     return lsn;
 }
 
 // Does nothing for an empty frame.
-void Container::admit_own_frame(const std::shared_ptr<Segment>& segment, ByteView frame) {
+void TopicAdmission::admit_own_frame(const std::shared_ptr<Segment>& segment, ByteView frame) {
     if (frame.empty()) return;
     const Bytes piece{nullptr, frame};
     admit_frames(segment, topic_writer(), 0, {&piece, 1}, {{parse_frame(frame).value()}, {}});
 }
 
-void Container::admit_due_indexes(const std::shared_ptr<Segment>& segment, bool closing) {
+void TopicAdmission::admit_due_indexes(const std::shared_ptr<Segment>& segment, bool closing) {
     if (MR_MUTANT("topics.marks_never_fold")) return;
     for (ByteBuffer frame; !(frame = segment->topic->admitted.due_index(closing)).empty();)
         admit_own_frame(segment, frame.view());

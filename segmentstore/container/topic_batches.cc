@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The part of Container that admits Kafka's batches: whole or in pieces from producers, and at given offsets from a
-// mirror.
+// The part of TopicAdmission that admits Kafka's batches: whole or in pieces from producers, and at given offsets from
+// a mirror.
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -10,7 +10,7 @@
 #include "common/model/copy.h"
 #include "common/model/offset_gap.h"
 #include "common/runtime/mutant.h"
-#include "segmentstore/container/container.h"
+#include "segmentstore/container/topic_admission.h"
 #include "segmentstore/container/topic_outcomes.h"
 #include "segmentstore/state/topic_change.h"
 
@@ -88,8 +88,8 @@ std::vector<BatchFrame> frames_of_pieces(const CheckedBatch& batch, const FrameH
 
 }  // namespace
 
-std::shared_ptr<const Layout> Container::layout_of(std::string_view name, const Partition& partition,
-                                                   std::optional<SegmentKey> horizon) {
+std::shared_ptr<const Layout> TopicAdmission::layout_of(std::string_view name, const Partition& partition,
+                                                        std::optional<SegmentKey> horizon) {
     if (partition.open.empty()) return nullptr;
     auto& memos = table_.topics().memos;
     auto memo = memos.find(name);
@@ -101,8 +101,8 @@ std::shared_ptr<const Layout> Container::layout_of(std::string_view name, const 
     return entry->second;
 }
 
-ProduceOutcome Container::produce(std::string_view name, const CheckedBatch& batch) {
-    if (stopped_) return {};
+ProduceOutcome TopicAdmission::produce(std::string_view name, const CheckedBatch& batch) {
+    if (host_.stopped()) return {};
     const TopicTable& topics = table_.topics();
     const Partition* const partition = topics.admitted.find(name);
     if (partition == nullptr) return {Status::kNoSuchSegment, fact(topics.newest)};
@@ -130,7 +130,7 @@ ProduceOutcome Container::produce(std::string_view name, const CheckedBatch& bat
     if (is_copy(oldest->policy)) return invalid(kIsACopy);
     if (sequence != SequenceCheck::kNext)
         return {Status::kConditionFailed, fact(topics.newest), sequence, RecordOffset{-1}, partition->start};
-    if (const auto refused = refusal()) return {*refused};
+    if (const auto refused = host_.refusal()) return {*refused};
 
     if (layout->segments().size() == 1) {
         const Lsn lsn = admit_frames(oldest, topic_writer(), 0, whole.pieces(), {{head}, {}});
@@ -139,7 +139,7 @@ ProduceOutcome Container::produce(std::string_view name, const CheckedBatch& bat
     const bool is_current = batch.layout == layout || (batch.layout && *batch.layout == *layout) ||
                             (batch.layout && MR_MUTANT("topics.any_layout_is_current") &&
                              batch.layout->segments().size() <= layout->segments().size());
-    if (!is_current) return {.status = Status::kNotRecalled, .layout = std::move(layout)};
+    if (!is_current) return {.status = Status::kNotDivided, .layout = std::move(layout)};
     const std::vector<BatchFrame> frames = frames_of_pieces(batch, head);
     if (frames.empty()) return invalid("the pieces of the batch do not add up");
     std::vector<std::shared_ptr<Segment>> marked;
@@ -155,7 +155,7 @@ ProduceOutcome Container::produce(std::string_view name, const CheckedBatch& bat
     return {Status::kOk, done(lsn), sequence, first, partition->start, "", std::move(layout)};
 }
 
-std::optional<Lsn> Container::admit_partition_change(const Partition& partition, PartitionChange change) {
+std::optional<Lsn> TopicAdmission::admit_partition_change(const Partition& partition, PartitionChange change) {
     std::shared_ptr<Segment> segment;
     if (!partition.open.empty())
         segment = table_.find(partition.open.front().name);
@@ -163,21 +163,20 @@ std::optional<Lsn> Container::admit_partition_change(const Partition& partition,
         segment = table_.find(partition.segments.back());
     if (!segment) return std::nullopt;
     change.number = partition.changes + 1;
-    return admit(segment, ChangePartition{segment->key, std::move(change)});
+    return host_.admit(segment, ChangePartition{segment->key, std::move(change)});
 }
 
 // These operations precede the plan of the snapshot with which the log forgets its loss.
-void Container::skip_lost_offsets() {
+void TopicAdmission::skip_lost_offsets() {
     for (const auto& [name, partition] : table_.topics().admitted.all()) {
         // A mirror brings the lost records of a copy again, at their offsets.
         if (partition.open.empty() || is_copy(table_.find(partition.open.front().name)->policy)) continue;
         admit_partition_change(partition, {.end = partition.end + kRecoveryOffsetGap, .note = partition.note});
     }
-    mover_.flush(false);
 }
 
-CopyOutcome Container::copy_batches(std::string_view name, const CopiedBatches& copied) {
-    if (stopped_) return {};
+CopyOutcome TopicAdmission::copy_batches(std::string_view name, const CopiedBatches& copied) {
+    if (host_.stopped()) return {};
     const TopicTable& topics = table_.topics();
     const Partition* const partition = topics.admitted.find(name);
     if (partition == nullptr) return {Status::kNoSuchSegment, fact(topics.newest)};
@@ -218,40 +217,24 @@ CopyOutcome Container::copy_batches(std::string_view name, const CopiedBatches& 
     const std::string& note = copied.note.empty() ? partition->note : copied.note;
     const bool changes = copied.new_end > end || note != partition->note;
     if (frames.empty() && !changes) return state(Status::kOk, fact(topics.newest));
-    if (const auto refused = refusal()) return {*refused};
+    if (const auto refused = host_.refusal()) return {*refused};
     if (!frames.empty()) admit_frames(segment, topic_writer(), 0, pieces, std::move(scanned), changes);
     if (changes) admit_partition_change(*partition, {.end = copied.new_end, .note = note});
     admit_due_indexes(segment, false);
-    return state(Status::kOk, done(admitted_));
+    return state(Status::kOk, done(host_.admitted()));
 }
 
-Outcome Container::raise_start(std::string_view name, RecordOffset start) {
-    if (stopped_) return {};
+Outcome TopicAdmission::raise_start(std::string_view name, RecordOffset start) {
+    if (host_.stopped()) return {};
     const TopicTable& topics = table_.topics();
     const Partition* const partition = topics.admitted.find(name);
     if (partition == nullptr) return {Status::kNoSuchSegment, fact(topics.newest)};
     if (start > partition->end) return {Status::kTruncated, fact(topics.newest)};
     if (start <= partition->start) return {Status::kOk, fact(topics.newest)};
-    if (const auto refused = refusal()) return {*refused, Lsn{}};
+    if (const auto refused = host_.refusal()) return {*refused, Lsn{}};
     const std::optional<Lsn> lsn =
         admit_partition_change(*partition, {.start = start, .end = partition->end, .note = partition->note});
     return {Status::kOk, lsn ? done(*lsn) : fact(topics.newest)};
-}
-
-Task<Result<tiering::ShelvedSegments>> Container::recall_offsets(std::string partition, RecordOffset from,
-                                                                 std::int64_t time_ms) {
-    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
-    // The work may outlive this call.
-    const auto found = std::make_shared<tiering::ShelvedSegments>();
-    Recall::Work lend = [this, found, partition, from, time_ms]() -> Task<Result<void>> {
-        MR_CO_TRY(*found, co_await shelf_loader_.lend_offsets(partition, from, time_ms));
-        co_return ok();
-    };
-    const Result<void> recalled = co_await recall_.run(std::move(lend));
-    // A new owner may have removed the object.
-    if (!recalled && recalled.error().is(ErrorCode::kCorrupt)) MR_CO_TRY_VOID(co_await prove_ownership());
-    if (!recalled) co_return recalled.error();
-    co_return std::move(*found);
 }
 
 }  // namespace millrace::container
