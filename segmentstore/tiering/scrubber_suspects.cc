@@ -45,16 +45,21 @@ Task<void> Scrubber::watch() {
         wake();
     });
     damage.review();
+    bool is_settled = false;
     for (MonotonicTime due; check_running();) {
         if (!is_review_due_ && damage.suspects().empty()) {
             co_await wake_.wait();
         } else if (!is_review_due_ && clock.now() < due) {
             co_await wake_.wait_until(clock, due);
+        } else if (!is_review_due_ && is_settled && !parts_.check.losses().empty()) {
+            // The check watches for a restore at a lower price, and then asks for a review.
+            due = clock.now() + options_.max_age;
         } else {
             is_review_due_ = false;
             const MonotonicTime began = clock.now();
             const Result<bool> is_mending = co_await examine();
-            due = clock.now() + (!is_mending ? 10 * options_.retry : *is_mending ? options_.retry : options_.max_age);
+            is_settled = is_mending && !*is_mending;
+            due = clock.now() + (is_settled ? 2 * options_.max_age : (is_mending ? 1 : 10) * options_.retry);
             const auto pause = kPausePerExamination * (clock.now() - began);
             co_await pause_until(clock.now() + options_.retry + std::min(pause, options_.max_age));
         }

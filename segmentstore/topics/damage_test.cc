@@ -331,7 +331,7 @@ TEST_F(DamageTest, TheScrubAndItsFindingsOutlastRestartsUntilTheObjectIsRestored
     world.run_for(1s);
     EXPECT_NE(container->scrubber().report().find(object_of(extents()[1]).to_string()), std::string::npos);
     flip(extents()[1]);
-    world.run_for(6min);
+    world.run_for(11min);
     EXPECT_EQ(container->scrubber().report(), "");
     EXPECT_EQ(container->segments().size(), 1u);
 }
