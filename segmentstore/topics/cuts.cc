@@ -81,6 +81,8 @@ Task<Result<EventPosition>> pass_commits(StoredFrames& frames, RecordOffset goal
     std::int64_t kept_bytes = 0;  // of that producer's records from the offset on
     for (FrameHead head; !frames.is_end(place); place = container::place_after(place, head)) {
         while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
+        // Lost batches would be missing from the count.
+        if (frames.loss_at(place) != nullptr) break;
         if (head.type == TopicFrame::kStamp || head.type == TopicFrame::kIndex) continue;
         if (kept_bytes > 0 && head.producer.id != producer && !MR_MUTANT("topics.cut_passes_other_producers")) break;
         if (head.is_transactional()) {
@@ -99,11 +101,17 @@ Task<Result<EventPosition>> pass_commits(StoredFrames& frames, RecordOffset goal
 
 Task<Result<TopicCut>> cut_with_commits(container::Container& container, SegmentHandle segment, RecordOffset goal) {
     MR_CO_TRY(TopicCut cut, co_await find_cut(container, segment, goal));
-    if (segment->committed.deleted || goal < frames_of(*segment).start.offset || cut.event < cut.frame.event)
-        co_return cut;
+    const TopicCut start = frames_of(*segment).start;
+    if (segment->committed.deleted || goal < start.offset) co_return cut;
     const std::uint64_t truncations = frames_of(*segment).truncations;
-    if (cut.event < frames_of(*segment).start.frame.event)
-        co_return Error{ErrorCode::kNotFound, "the segment was cleaned during the search"};
+    cut.event = std::max(cut.event, start.event);
+    if (cut.event < start.frame.event) {
+        // After a cut by position, a front may have events below the partition's start.
+        StoredFrames front{container, front_of(container, *segment), kCutAhead};
+        MR_CO_TRY(const TopicCut inside, co_await cut_in(front, goal));
+        cut.event = std::max(cut.event, inside.event);
+        if (cut.event < start.frame.event) co_return cut;
+    }
     StoredFrames frames{container, segment, kCutAhead};
     MR_CO_TRY(const EventPosition passed, co_await pass_commits(frames, goal));
     if (passed <= cut.event) co_return cut;

@@ -67,7 +67,7 @@ public:
         return *this;
     }
 
-    // Mixes the controller's cuts at offsets in.
+    // Mixes the controller's cuts at offsets in, also those of both retentions.
     std::string run_with_offset_cuts() {
         cuts_at_offsets_ = true;
         return run();
@@ -75,7 +75,8 @@ public:
     // Returns the first violation, or nothing.
     std::string run() {
         for (int steps = 0; steps < 90 && violation_.empty(); ++steps) {
-            if (cuts_at_offsets_ && one_in(8)) cut_at_offset();
+            if (cuts_at_offsets_ && one_in(8)) one_in(2) ? retain() : cut_at_offset(between(start_, end_));
+            ends_at_.emplace_back(rig_.now_ms(), end_);
             mix_.empty() ? step() : any_of(mix_)();
             rig_.world.run_for(one_in(12) ? 20min : 3ms);
             if (one_in(20)) check(false);
@@ -429,6 +430,7 @@ private:
     }
     void delete_records() { delete_before(between(start_, (start_ + end_) / 2)); }
     void delete_before(std::int64_t offset) {
+        if (cuts_at_offsets_) return cut_at_offset(offset);
         learn_cleanings();
         const Position found =
             rig_.world.run([&] { return Partitions::position_of(rig_.container, ElasticRig::kName, offset); });
@@ -453,10 +455,28 @@ private:
         const auto answer = rig_.world.run([&] { return answer_query(rig_.container, segment, {kind, number}); });
         return expect(answer.ok(), answer ? "" : answer.error().detail(), number) ? *answer : 0;
     }
-    void cut_at_offset() {
+    void retain() {
         using enum wire::PartitionQuery::Kind;
         learn_cleanings();
-        const std::int64_t offset = between(start_, end_);
+        if (one_in(2) || ends_at_.empty()) {
+            const std::int64_t bytes = between(0, query(parts_.back(), kBytes, 0));
+            const std::int64_t offset = query(parts_.back(), kLeavingBytes, bytes);
+            return cut_at_offset(std::max(offset, start_), bytes);
+        }
+        const auto [time_ms, end] = any_of(ends_at_);
+        const std::int64_t offset = query(parts_.back(), kStoredBefore, time_ms);
+        auto young = list_.lower_bound(std::max(end, start_));
+        while (young != list_.end() && may_be_cleaned(young->first)) ++young;
+        expect(young == list_.end() || offset <= young->first, "a young record expires", offset);
+        if (kind_ == kScaling && std::ranges::all_of(senders_, [](const Sender& one) { return one.offsets.empty(); })) {
+            const std::int64_t all = query(parts_.back(), kStoredBefore, rig_.now_ms() + 2000);
+            expect(std::max(all, start_) == end_, "an old record never expires", all);
+        }
+        cut_at_offset(std::max(offset, start_));
+    }
+    void cut_at_offset(std::int64_t offset, std::int64_t least_bytes = 0) {
+        using enum wire::PartitionQuery::Kind;
+        learn_cleanings();
         std::vector<std::pair<Part*, std::int64_t>> positions;
         for (Part& part : parts_) {
             if (part.deleted) continue;
@@ -468,6 +488,7 @@ private:
                 expect(event.end <= from || event.offset >= first, "an event lies before the first kept offset", first);
         }
         query(parts_.back(), kCut, offset);
+        const bool keeps_enough = offset == start_ || query(parts_.back(), kBytes, 0) >= least_bytes;
         start_ = offset;
         for (const auto& [part, position] : positions) {
             const std::int64_t start = rig_.find(part->name)->visible_start();
@@ -483,6 +504,9 @@ private:
             }
             part->start = start;
         }
+        // The frame of a commit counts, but goes with its last record.
+        expect(keeps_enough || cut_commits_.lower_bound(offset) != cut_commits_.end(), "a size keeps too little",
+               offset);
         if (one_in(2)) erase();
         check(false);
     }
@@ -635,6 +659,7 @@ private:
     std::set<std::int64_t> cut_commits_;      // the cleaner drops a commit that a truncation has cut into
     std::vector<std::function<void()>> mix_;  // has each kind of step as often as its weight
     bool cuts_at_offsets_ = false;
+    std::vector<std::pair<std::int64_t, std::int64_t>> ends_at_;  // the wall time and the end before each step
     std::int32_t epoch_ = 0;
     std::int64_t start_ = 0;
     std::int64_t end_ = 0;

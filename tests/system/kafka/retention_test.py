@@ -181,7 +181,7 @@ class AgeTest(RetentionCase):
         abort(self.side, "t", values(range(5, 10)))
         shrunk(self.side, "t", 0)
 
-    @tiers.second
+    @tiers.night
     def test_a_copy_of_a_millrace_ignores_timestamps_as_its_source_does(self) -> None:
         target = self.controller
         self.start_source()
@@ -272,7 +272,7 @@ class DeletionTest(RetentionCase):
         self.cli("stream", "truncate", "shop/t", "--at", times[1])
         self.assert_holds("t", [b"newest"])
 
-    @tiers.second
+    @tiers.night
     def test_delete_records_is_exact_in_a_prelude_that_has_scaled(self) -> None:
         self.cli("stream", "create", "shop/t", "--segments", 2)
         scales = (
@@ -365,7 +365,11 @@ class RealKafkaTest(RetentionCase):
         kafka.change("moved", "retention.ms", str(HOUR_MS))
         kafka.create("expiring", 1, {"retention.ms": str(HOUR_MS)})
         write(kafka, "expiring", [b"soon"], timestamp=now_ms - HOUR_MS + 20_000)
-        self.done(self.run_mirror("--finish", topics="moved|expiring"))
+        kafka.change("moved", "retention.bytes", str(limit))
+        finish = self.done(self.run_mirror("--finish", topics="moved|expiring"))
+        self.assertIn(
+            f"once moved is finished, each partition keeps its retention.bytes of {limit}", finish.out.decode()
+        )
         self.assertEqual(shrunk(self.side, "moved", 1), [b"young"])
         write(self.side, "expiring", [b"written here"], timestamp=1000)
         shrunk(kafka, "expiring", 0)
