@@ -76,8 +76,7 @@ std::string settings_of(const CLI::App& command) {
                "server](settings.md#server).\n\n";
     }
     const bool is_node = std::find(names.begin(), names.end(), "`--zookeeper`") != names.end();
-    if (is_node && command.get_option_no_throw("--data-dir") != nullptr)
-        return "Takes the [settings of a node](settings.md#node).\n\n";
+    if (command.get_name() == "node") return "Takes the [settings of a node](settings.md#node).\n\n";
     if (!is_node && names.size() > kNamed) return "Takes every [setting of a server](settings.md#server).\n\n";
     if (takes_profile(command) && command.get_option_no_throw("--controller") != nullptr) {
         names.emplace_back("and those for [security](settings.md#client-security)");
