@@ -97,6 +97,8 @@ class ServerRecoveryTest(ServerCase):
         self.count("s/empty")
         server.terminate()
         self.expect_refusal(Server(self.path("newer"), *server.options), "another store")
+        again = self.attempt(*recover, self.path("again"), "--node-dir", self.path("newer"))
+        self.refused(again, 1, "is not the long-term storage of")
 
     def test_old_limits_wait_and_the_gap_is_no_lag(self) -> None:
         port = reserve_port()
@@ -157,8 +159,8 @@ class SweepTest(ServerCase):
                 try:
                     lost = {"all": (STREAM, TOPIC), "body": (TOPIC,)}[place] if losses else ()
                     if lost:
-                        self.wait_for_reason(server, path.name)
                         self.refused(self.attempt("read", TOPIC), 1, "cannot be read")
+                        self.wait_for_reason(server, path.name)
                         listed = json.loads(self.attempt("storage", "accept-loss", "--output", "json").out)
                         self.cli("storage", "accept-loss", "--confirm", listed["code"], "--timeout-seconds", "20")
                     for stream, lines in self.acknowledged.items():
