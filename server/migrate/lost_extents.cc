@@ -6,6 +6,7 @@
 
 #include "segmentstore/container/transient.h"
 #include "segmentstore/groups/group_log.h"
+#include "segmentstore/state/damage.h"
 
 namespace millrace::migrate {
 
@@ -124,8 +125,7 @@ const SnapshotSegment& visible_row(const SnapshotSegment& row, ContainerImage& i
 
 void mark_damaged(const std::set<container::ObjectId>& objects, ContainerImage& image) {
     std::set<std::string> names;
-    for (const container::ObjectId id : objects)
-        names.insert("#internal damage 1 " + std::to_string(id.epoch.number()) + " " + std::to_string(id.sequence));
+    for (const container::ObjectId id : objects) names.insert(container::note_of(id));
     for (const SnapshotSegment& row : image.segments) names.erase(row.name);
     for (const std::string& name : names) add_empty_row(name, image);
 }

@@ -311,7 +311,9 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
                 return one.first.bytes == mark_attribute().bytes && one.second >= end;
             });
         }
-        if (damaged) complete_ms = 0;
+        // On a full disk, a segment may begin to use a front that only the log has.
+        const bool is_cut_front = is_topic && is_internal && segment.length < stored_length;
+        if (damaged || is_cut_front) complete_ms = 0;
         if (!segment.name.starts_with(tables::kFilePrefix)) into.complete_ms = std::min(into.complete_ms, complete_ms);
         if (damaged && !is_internal) {
             into.findings.push_back({"segment " + segment.name, "objects are missing or damaged: of " +
@@ -321,6 +323,10 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
             into.findings.push_back(
                 {"container " + to_string(id),
                  "objects are missing or damaged, so a topic has lost records that its cleaner had kept"});
+        } else if (is_cut_front) {
+            into.findings.push_back(
+                {"container " + to_string(id),
+                 "a topic has lost records of any age, because its cleaner's copy was never tiered"});
         } else if (lost > 0 && segment.name == kafka::groups::kGroupSegment) {
             into.findings.push_back(
                 {"container " + to_string(id), damaged ? "objects are missing or damaged, so Kafka's groups may have "

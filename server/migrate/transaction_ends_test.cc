@@ -136,7 +136,8 @@ private:
     Task<Result<void>> recovering(std::vector<storage::ObjectName> lost, std::int64_t truncation) {
         for (const storage::ObjectName& name : lost) MR_CO_TRY_VOID(co_await storage.remove(name));
         MR_CO_TRY(const auto listed, co_await storage.list(kId));
-        MR_CO_TRY(SalvagedContainer salvaged, co_await salvage(storage, kId, listed, {generation_}));
+        MR_CO_TRY(SalvagedContainer salvaged,
+                  co_await salvage(storage, kId, listed, {.generation = generation_, .cuts_all = true}));
         ContainerImage& image = salvaged.image;
         for (const container::SnapshotSegment& row : image.segments) {
             const auto place = image.before_ends.find(row.key);
