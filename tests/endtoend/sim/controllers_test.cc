@@ -120,7 +120,7 @@ TEST_F(Controllers, IdleStreamsAreNotCheckedUntilTheyGrowOrChangeOrComeOfAge) {
 
 TEST_F(Controllers, RecognizeARepeatedCreateAfterARestartFromTheFifthLevel) {
     namespace api = io::pravega::controller::stream::api::grpc::v1;
-    start_with({});
+    start_with({}, {.serves_tables = true});
     // Returns how many of a scope, a stream and a table count as created.
     const auto create = [this](const std::string& name, std::uint64_t id) {
         const auto call = [&](const char* method, auto request, auto reply) {

@@ -68,7 +68,7 @@ private:
 class LateCreation : public NodesFixture, metadata::Sessions {
 protected:
     void SetUp() override {
-        start_with({});
+        start_with({}, {.serves_tables = true});
         session_ = {&nodes_->zookeeper(), [](metadata::MetadataStore*) {}};
         world_.run([this]() -> Task<void> {
             metadata::Sessions& sessions = *this;

@@ -9,6 +9,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/text.h"
 #include "common/cluster/records.h"
+#include "common/keyvalue/testing/fake_engine.h"
 #include "common/model/segment_name.h"
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/port/data_port.h"
@@ -443,6 +444,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
             options.store.ports.front() =
                 segmentstore::data_port({host, kStorePort}, process.kafka->transaction_steps());
         }
+        if (options_.serves_tables) options.store.table_engine = keyvalue::make_fake_engine();
         options.store.cache_bytes = 8 * 1024 * 1024;
         if (world_.seed() % 3 == 0)
             options.store.loops = &process.loops.emplace(world_, process.runtime, 2, world_.fork_seed()).loops();

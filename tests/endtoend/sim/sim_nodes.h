@@ -60,6 +60,7 @@ public:
         bool guards_storage = false;                        // the nodes keep a history in the storage's documents
         bool may_refuse = false;    // a node that refuses its storage stays down; otherwise that fails the test
         bool serves_kafka = false;  // every node has a Kafka port, and needs both roles
+        bool serves_tables = false;
         // These two make a second timeline: a copy of `original`, with the same storage, on hosts named "copy-...".
         SimNodes* original = nullptr;
         const Image* image = nullptr;
