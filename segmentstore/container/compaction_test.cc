@@ -412,6 +412,7 @@ TEST_F(CompactionTest, ALostObjectIsNamedAndStopsNothingElse) {
     EXPECT_FALSE(storage_has("secret"));
     EXPECT_NE(container->missing(ticket).find(name.to_string() + " cannot be read"), std::string::npos);
     EXPECT_EQ(read_all(32, "kept"), reading(0, 1) + reading(0, 2));
+    world.run_for(20min);  // the note of the damage goes into a snapshot
     const std::size_t calls = storage.reads() + storage.tried();
     const Lsn committed = container->committed();
     world.run_for(24h);

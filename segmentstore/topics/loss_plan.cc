@@ -62,7 +62,8 @@ public:
                 MR_CO_TRY(const std::vector<Loss> aborted, co_await aborted_in(loss));
                 for (const Loss& batches : aborted) all_.add(plan.losses.emplace_back(batches));
                 if (!aborted.empty())
-                    line += ", and transactions that count as aborted from offset " + to_string(aborted[0].from.offset);
+                    line += ", and transactions that count as aborted from offset " +
+                            to_string(aborted[0].from.offset) + " to " + to_string(aborted.back().to.offset);
             }
             plan.losses.push_back(loss);
             plan.lines.push_back(std::move(line));
@@ -104,7 +105,7 @@ private:
             if (span.aborted_from >= loss.from.stored || (!span.has_index() && span.begin.stored < loss.from.stored))
                 continue;
             firsts.insert(span.aborted_from);
-            is_in_doubt = is_in_doubt || span.has_index() || span.aborted_from < frames.state().start.frame.stored;
+            is_in_doubt = is_in_doubt || span.has_index();
         }
         std::vector<Loss> aborted;
         if (firsts.empty()) co_return aborted;
@@ -113,7 +114,6 @@ private:
         MR_CO_TRY(TopicPlace place, co_await find_place(frames, *firsts.begin()));
         for (FrameHead head; place.stored < loss.from.stored; place = container::place_after(place, head)) {
             while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
-            is_in_doubt = is_in_doubt || frames.loss_at(place) != nullptr;
             if (head.type == TopicFrame::kEnd) unended.erase(head.producer.id);
             if (!head.is_transactional()) continue;
             std::vector<Loss>& runs = unended[head.producer.id];
@@ -132,10 +132,14 @@ private:
         };
         for (EndSearch search{frames, {true, loss.to.stored, loss.from.stored}}; !search.run(spare_committed);)
             MR_CO_TRY_VOID(co_await frames.load());
-        for (const auto& [producer, runs] : unended) {
-            if (!runs.empty() && (is_in_doubt || firsts.contains(runs.front().from.stored)))
-                aborted.insert(aborted.end(), runs.begin(), runs.end());
-        }
+        const auto is_first = [&firsts](const Loss& run) { return firsts.contains(run.from.stored); };
+        // A first batch that is truncated or lost does not show its producer.
+        std::ptrdiff_t shown = 0;
+        for (const auto& [producer, runs] : unended) shown += std::ranges::count_if(runs, is_first);
+        is_in_doubt = is_in_doubt || shown < std::ssize(firsts);
+        for (const auto& [producer, runs] : unended)
+            aborted.insert(aborted.end(), is_in_doubt ? runs.begin() : std::ranges::find_if(runs, is_first),
+                           runs.end());
         std::ranges::sort(aborted, {}, [](const Loss& run) { return run.from.stored; });
         co_return aborted;
     }

@@ -212,9 +212,20 @@ Task<Result<void>> Preludes::Reading::learn_times(std::int64_t from, std::int64_
 Task<Result<void>> Preludes::Reading::take_window(const Span& span, std::int64_t end) {
     std::int64_t& at = *place_.boundary;
     const std::int64_t begin = at;
-    const std::int64_t read_end = std::min(end, begin + static_cast<std::int64_t>(window_));
+    std::int64_t read_end = std::min(end, begin + static_cast<std::int64_t>(window_));
     client::SegmentQuestions questions{state_.client->core()};
-    MR_CO_TRY(const ByteBuffer window, co_await questions.bytes(stream_, span.segment, begin, read_end));
+    // The segment has only plain events, but only a read of records learns where an accepted loss ends.
+    Result<ByteBuffer> read = co_await questions.records(stream_, span.segment, begin, read_end, window_);
+    if (!read && questions.gap().from > begin) {
+        read_end = questions.gap().from;
+        read = co_await questions.records(stream_, span.segment, begin, read_end, window_);
+    }
+    if (!read && questions.gap().from == begin && questions.gap().to > begin) {
+        at = std::min(questions.gap().to, end);
+        offset_ = std::max(offset_, span.offset_of(at));
+        co_return ok();
+    }
+    MR_CO_TRY(const ByteBuffer window, std::move(read));
     // The end of the event at the boundary. It is empty if the window lacks its head, and negative for other bytes.
     const auto event_end = [&]() -> std::optional<std::int64_t> {
         if (at + kEventHead > read_end) return at < end && read_end == end ? std::optional{-1} : std::nullopt;

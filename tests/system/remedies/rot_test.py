@@ -152,6 +152,15 @@ class StandaloneTest(RotCase):
         self.assertEqual(self.accept(), b"")
         self.assertEqual(len(self.cli("read", "kafka/stream").split()), 60)
 
+    def test_consumers_pass_a_loss_in_a_stream_that_has_become_a_topic(self) -> None:
+        self.cli("stream", "update", "kafka/stream", "--partitions", 1, "--yes")
+        self.running.kill()
+        flip(self.objects(b"stream-1-0")[0], b"stream-1-0")
+        self.running.start()
+        self.accept()
+        consumed = kcat(self.brokers, "-C", "-t", "stream", "-e").split()
+        self.assertEqual(consumed, lines_of("stream", 0) + lines_of("stream", 2))
+
     def consume(self) -> bytes:
         line = kcat(self.brokers, "-G", "billing", "-X", "auto.offset.reset=earliest", "-c", 1, "topic").strip()
         self.cli("storage", "flush")
