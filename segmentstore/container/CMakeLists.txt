@@ -2,10 +2,9 @@
 #
 # container: one container's segments, operation order, commit, reads, replay, on one durable log.
 millrace_library(container
-  SOURCES acceptance.cc container.cc container_merges.cc
-    digest_loader.cc extent_loader.cc
-    borders.cc load_meter.cc log_writer.cc ownership.cc reader.cc recall.cc replay.cc settlement.cc
-    topic_admission.cc topic_batches.cc topic_fronts.cc topic_transactions.cc
+  SOURCES acceptance.cc borders.cc container.cc container_merges.cc digest_loader.cc extent_loader.cc load_meter.cc
+    log_writer.cc ownership.cc reader.cc recall.cc replay.cc settlement.cc topic_admission.cc topic_batches.cc
+    topic_fronts.cc topic_transactions.cc
   USES state tiering storage log telemetry model runtime base)
 millrace_test(container SOURCES codec_test.cc container_test.cc container_tiering_test.cc extent_loader_test.cc
           tiering_test.cc time_index_test.cc many_segments_test.cc large_appends_test.cc USES container sim)
