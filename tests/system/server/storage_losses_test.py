@@ -146,6 +146,8 @@ class ClusterTest(LossCase, ClusterCase):
         os.rename(lost, self.path("saved"))
         self.refused(self.command("storage", "flush"), 1, "has lost the object", self.name_of(lost))
         self.refused(self.command("cluster", "wait-healthy", "--timeout-seconds", "1"), 1, self.name_of(lost))
+        # The empty folder of a past epoch goes with its last snapshot.
+        os.makedirs(os.path.dirname(lost), exist_ok=True)
         os.rename(self.path("saved"), lost)
         snapshots = self.objects(SNAPSHOT)
         for path in snapshots:
