@@ -95,6 +95,8 @@ TEST_F(Failover, TheLeaderDiesWithItsBookieAndReturns) {
 TEST_F(Failover, AQuickRestartOrALostSessionMovesNothing) {
     start();
     const std::vector<cluster::NodeId> before = assigned();
+    // The simulator may hide a death from a peer for five seconds, while a kernel resets the connections at once.
+    world_.network().cut("client", "node1");
     nodes_->kill(1);
     nodes_->start(1);
     EXPECT_TRUE(writes_within(2s));
