@@ -224,6 +224,15 @@ class DamagedDirectoryTest(FaultTest):
         store.start()
         self.assert_has(store, 1)
 
+    def test_a_damaged_mark_of_the_storage_is_restored(self):
+        store = self.stopped(*KEPT, events=1)
+        path = os.path.join(store.directory, "storage/STORAGE")
+        change(path, os.path.getsize(path) - 1, lambda byte: byte ^ 1)
+        self.assert_refuses_to_start(store, path)
+        self.make_whole(store)
+        store.start()
+        self.assert_has(store, 1)
+
     def test_parts_that_are_gone(self):
         store = self.stopped(*MOVED)
         for part in ("journal", "storage", "segmentstore.format"):
