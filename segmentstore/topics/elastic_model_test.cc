@@ -446,6 +446,11 @@ private:
         for (Part& part : parts_) {
             for (const Event& event : part.events) {
                 if (event.visible < offset) part.start = std::max(part.start, event.end);
+                // The cleaner copies the rest of a cut commit as plain records, which then go by their own offsets.
+                const bool may_go = event.offset < offset && cut_commits_.contains(event.visible);
+                if (event.end <= part.start) continue;
+                if (!may_go || rig_.find(part.name)->visible_start() < event.end) break;
+                part.start = event.end;
             }
         }
     }
@@ -672,6 +677,10 @@ class ElasticModelTest : public sim::SeededTest {};
 TEST_P(ElasticModelTest, AgreesWithPlainLists) { EXPECT_EQ(ElasticModel{seed()}.run(), ""); }
 
 TEST_P(ElasticModelTest, AgreesWithThemInAnyMix) { EXPECT_EQ(ElasticModel{seed()}.mixed().run(), ""); }
+
+TEST(ElasticModelSeeds, DeleteRecordsTakesTheRestOfACutCommit) {
+    for (const std::uint64_t seed : {2486, 5076}) EXPECT_EQ(ElasticModel{seed}.mixed().run(), "") << seed;
+}
 
 TEST_P(ElasticModelTest, CutsAtOffsetsForAllReaders) {
     ElasticModel model{seed()};
