@@ -19,6 +19,8 @@
 #   merges          merges of segments among truncations, tiering and crashes
 #   tables          table segments through crashes and takeovers, checked for linearizability
 #   topics          a partition among truncations, cleanings and crashes, compared with a plain list
+#   elastic         the same with scales and transactions, and a replay of the whole log
+#   mixed           a server whose topic uses its features in random combinations
 #   transactions    all or none, once and in order, on one server and in a cluster
 #   history         streams that drop old epochs, with crashes and a feature level that rises
 #   mirror          two mirrors of a stream that scales, rolls and is truncated, under kills
@@ -29,7 +31,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks merges tables topics transactions history mirror tls ledger)
+workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks merges tables topics elastic mixed transactions history mirror tls ledger)
 [[ ${1:-} != --list ]] || { say "${workloads[*]}" && exit; }
 count=${1:-2000}
 [[ $count =~ ^[1-9][0-9]*$ ]] || die "seeds.sh: '$count' is not a number of seeds."
@@ -48,6 +50,8 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [merges]=segmentstore/container/millrace_container_merges_test
     [tables]=segmentstore/tables/millrace_table_segments_test
     [topics]=segmentstore/topics/millrace_topics_test
+    [elastic]=segmentstore/topics/millrace_elastic_topics_test
+    [mixed]=server/kafka/millrace_mixed_features_test
     [transactions]=tests/endtoend/sim/millrace_sim_transactions_test
     [history]=controller/millrace_controller_workflow_test
     [timelines]=tests/endtoend/sim/millrace_sim_timelines_test

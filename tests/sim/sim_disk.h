@@ -65,6 +65,8 @@ struct DiskFaults {
     // One call in N stalls for up to stall_max. 0: never.
     std::uint32_t stall_one_in = 0;
     std::chrono::milliseconds stall_max{5000};
+    // No file whose path begins with this opens, as on a mount that has gone away. Empty: all do.
+    std::string unreachable{};
 };
 
 // The Disk of one process. After die() every call ends in kClosed and changes nothing.

@@ -241,6 +241,8 @@ public:
         path = clean_path(path);
         co_await pause();
         if (!session_->alive) co_return process_is_dead(path);
+        if (!disk_->faults.unreachable.empty() && path.starts_with(disk_->faults.unreachable))
+            co_return disk_error(ErrorCode::kIo, "cannot reach", path);
         InodePtr inode = disk_->find(path);
         const bool creates = options.mode == OpenMode::kCreate || options.mode == OpenMode::kCreateNew;
         if (inode == nullptr) {

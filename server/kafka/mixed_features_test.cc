@@ -1,0 +1,341 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Goal: in any mix of features, a topic loses only the records that its user has given up, and loses those for all
+// readers. Method: a seed gives each kind of step a weight, often 0, and applies the steps to a whole server through
+// its ports. A plain list says which records must stay, and which must go.
+#include <map>
+#include <set>
+#include <thread>
+
+#include "client/client_core.h"
+#include "client/reader/consumer.h"
+#include "client/reader/reader_core.h"
+#include "common/model/topic.h"
+#include "common/runtime/crossing.h"
+#include "controller/service/protocol.h"
+#include "proto/controller/methods.h"
+#include "server/kafka/testing/rig/port_fixture.h"
+#include "server/kafka/testing/transactor.h"
+#include "tests/sim/rpc/sim_rpc.h"
+#include "tests/sim/seeded_test.h"
+
+namespace millrace::kafka::testing {
+namespace {
+
+class MixedFeatures : public sim::SeededTest, protected PortRig {
+protected:
+    MixedFeatures() : PortRig{seed() % 3 == 0 ? 3u : 1u, seed()} {
+        if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
+        store_options_.journal.file_bytes = 4 << 20;
+    }
+
+    void run() {
+        begin();
+        std::vector<std::function<void()>> mix{4, [this] { write(nullptr); }};
+        const auto draw = [&](std::uint64_t weight_max, const std::function<void()>& step) {
+            if (!random_.one_in(3)) mix.insert(mix.end(), 1 + below(weight_max), step);
+        };
+        draw(24, [this] { transact(); });
+        draw(4, [this] { scale(); });
+        draw(2, [this] { add_partitions(); });
+        draw(2, [this] { set_policy(std::array{"delete", "compact", "compact,delete"}[below(3)]); });
+        draw(2, [this] { set_limit("retention.ms", age_ms_, random_.one_in(4) ? -1 : 20'000 + below(200'000)); });
+        draw(2, [this] { set_limit("retention.bytes", size_, random_.one_in(4) ? -1 : 1000 + below(20'000)); });
+        draw(3, [this] { delete_records(); });
+        draw(2, [this] { erase(); });
+        draw(1, [this] { lose_storage(); });
+        draw(1, [this] { restart(); });
+        draw(3, [this] { pass(65s); });
+        for (int step = 0; step < 60 && !HasFailure(); ++step) {
+            mix[below(mix.size())]();
+            pass(5ms);
+            if (random_.one_in(10)) consume();
+        }
+        if (!HasFailure()) finish();
+    }
+
+private:
+    enum class Fate : std::uint8_t { kOpen, kCommitted, kAborted };
+    struct Entry {
+        std::int32_t partition = 0;
+        std::int64_t offset = 0;
+        std::string key;
+        std::int64_t sent_ms = 0;
+        Fate fate = Fate::kCommitted;
+        bool may_go = false;
+        bool must_go = false;
+    };
+    struct Sender {
+        Transactor transactor;
+        std::vector<std::size_t> open{};
+    };
+    static constexpr std::int64_t kValueBytes = 1000;
+    // With a batch of its own, and the begin and the end of a transaction.
+    static constexpr std::int64_t kStoredBytesMax = kValueBytes + 400;
+
+    std::int64_t below(std::uint64_t bound) { return static_cast<std::int64_t>(random_.between(0, bound)); }
+    std::int64_t now_ms() { return client_node_.runtime().clock.wall_now().time_since_epoch().count(); }
+    void note(const std::string& step) { MR_LOG_INFO("step", {"what", step}); }
+
+    void begin() {
+        start();
+        client_ = &connect();
+        ASSERT_EQ(create(*client_, "t", partitions_, {{"retention.ms", "-1"}}).error_code, Code::kNone);
+        if (random_.one_in(4)) set_policy("compact,delete");
+        for (const char* id : {"a", "b", "c"}) {
+            Transactor& one = senders_.emplace_back(Transactor{id, 900'000}).transactor;
+            ASSERT_EQ(one.accept(call<InitProducerIdResponse>(*client_, one.init())), Code::kNone);
+        }
+    }
+
+    // A value begins with its record's place in the list.
+    void write(Sender* sender) {
+        const auto partition = static_cast<std::int32_t>(below(partitions_));
+        const std::string key = std::to_string(partition) + "/" + std::to_string(below(6));
+        Values values;
+        for (std::int64_t count = 1 + below(3); count > 0; --count)
+            values.emplace_back(std::to_string(list_.size() + values.size())).resize(kValueBytes, '.');
+        BatchHeader header;
+        if (sender != nullptr) {
+            Transactor& one = sender->transactor;
+            ASSERT_EQ(code_of(call<AddPartitionsToTxnResponse>(*client_, one.add("t", {partition}))), Code::kNone);
+            std::int32_t& next = one.sequences[{"t", partition}];
+            header = {.transactional = true, .producer_id = one.producer, .producer_epoch = one.epoch};
+            header.base_sequence = std::exchange(next, next + static_cast<std::int32_t>(values.size()));
+        }
+        ProduceRequest request = produce_request("t", partition, batch_of(values, header, key));
+        if (sender != nullptr) request.transactional_id = sender->transactor.id;
+        const std::int64_t sent_ms = now_ms();
+        client_->send(request);
+        const ProduceResponse::Partition done = acknowledgement(*client_);
+        ASSERT_EQ(done.error_code, Code::kNone);
+        note(request.transactional_id.value_or("-") + " writes " + key + " at " + std::to_string(done.base_offset));
+        for (std::int64_t i = 0; i < std::ssize(values); ++i) {
+            if (sender != nullptr) sender->open.push_back(list_.size());
+            list_.push_back({partition, done.base_offset + i, key, sent_ms, sender ? Fate::kOpen : Fate::kCommitted});
+        }
+    }
+    void transact() {
+        Sender& sender = senders_[below(senders_.size())];
+        random_.one_in(3) ? end(sender) : write(&sender);
+    }
+    void end(Sender& sender) {
+        if (sender.open.empty()) return;
+        const bool commits = !random_.one_in(3);
+        note(sender.transactor.id + (commits ? " commits" : " aborts"));
+        ASSERT_EQ(call<EndTxnResponse>(*client_, sender.transactor.end(commits)).error_code, Code::kNone);
+        for (const std::size_t place : std::exchange(sender.open, {}))
+            list_[place].fate = commits ? Fate::kCommitted : Fate::kAborted;
+        world_.run_for(200ms);
+    }
+
+    // The controller may refuse: the segments belong to two partitions, or another scale is under way.
+    void scale() {
+        namespace pb = controller::service::pb;
+        const auto ask = [this](const char* method, const google::protobuf::Message& request) {
+            return call_controller({proto::controller_method(method), request.SerializeAsString(), {}, {}});
+        };
+        pb::ScaleRequest request;
+        request.mutable_streaminfo()->set_scope("kafka");
+        request.mutable_streaminfo()->set_stream("t");
+        pb::SegmentRanges all;
+        ASSERT_TRUE(all.ParseFromString(ask("getCurrentSegments", request.streaminfo()).value()));
+        const int first = static_cast<int>(below(all.segmentranges_size()));
+        const int last = std::min(first + (random_.one_in(3) ? 1 : 0), all.segmentranges_size() - 1);
+        for (int i = first; i <= last; ++i) request.add_sealedsegments(all.segmentranges(i).segmentid().segmentid());
+        const KeyRange keys{all.segmentranges(first).minkey(), all.segmentranges(last).maxkey()};
+        const std::vector<KeyRange> ranges = divide_partitions({keys}, first == last ? 2 : 1).value();
+        for (const KeyRange& range : ranges) {
+            auto& one = *request.add_newkeyranges();
+            one.set_start(range.low);
+            one.set_end(range.high);
+        }
+        note(ask("scale", request) ? "scale" : "no scale");
+    }
+    void add_partitions() {
+        if (partitions_ >= 5) return;
+        const CreatePartitionsRequest request{{{"t", partitions_ + 1}}};
+        note("growth: " +
+             std::string{to_string(call<CreatePartitionsResponse>(*client_, request).results.at(0).error_code)});
+        partitions_ = static_cast<std::int32_t>(look_up(*client_, "t").partitions.size());
+    }
+
+    Code set(const std::string& name, const std::string& value) {
+        note(name + "=" + value);
+        const IncrementalAlterConfigsRequest request{
+            {{ResourceType::kTopic, "t", {{name, ConfigOperation::kSet, value}}}}};
+        const Code code = call<IncrementalAlterConfigsResponse>(*client_, request).responses.at(0).error_code;
+        give_up_records();
+        return code;
+    }
+    void set_limit(const std::string& name, std::int64_t& limit, std::int64_t value) {
+        ASSERT_EQ(set(name, std::to_string(value)), Code::kNone);
+        limit = value;
+    }
+    void set_policy(const std::string& policy) {
+        const Code code = set("cleanup.policy", policy);
+        // A partition of several segments cannot be compacted.
+        if (code == Code::kInvalidConfig && policy != "delete") return;
+        ASSERT_EQ(code, Code::kNone);
+        compacts_ = policy != "delete";
+        deletes_ = policy != "compact";
+    }
+    void delete_records() {
+        if (list_.empty() || !deletes_) return;
+        const Entry first_kept = list_[below(list_.size())];
+        note("delete " + std::to_string(first_kept.partition) + " before " + std::to_string(first_kept.offset));
+        const DeleteRecordsRequest request{{{"t", {{first_kept.partition, first_kept.offset}}}}, 30'000};
+        const Code code = call<DeleteRecordsResponse>(*client_, request).topics.at(0).partitions.at(0).error_code;
+        ASSERT_EQ(code, Code::kNone);
+        for (Entry& one : list_) {
+            if (one.partition == first_kept.partition && one.offset < first_kept.offset)
+                one.may_go = one.must_go = true;
+        }
+    }
+
+    void erase() {
+        note("erasure");
+        const cluster::ChoreStep step = store().begin_chore(cluster::Chore::kErase);
+        cluster::ChoreReport report;
+        const auto is_done = [&] { return on(node_.runtime().executor, [&] { return step(report); }); };
+        for (int turn = 0; turn < 20 && !world_.run(is_done); ++turn) world_.run_for(100ms);
+    }
+    // No snapshot covers what happens meanwhile, so a restart replays it.
+    void lose_storage() {
+        note("the storage goes away");
+        expect_error_lines("cannot reach");
+        node_.disk().faults().unreachable = "/data/storage/";
+        write(nullptr);
+        erase();
+        pass(random_.one_in(2) ? 65s : 1s);
+        node_.disk().faults().unreachable.clear();
+        random_.one_in(2) ? restart() : pass(35s);
+    }
+    void restart() {
+        note("crash");
+        node_.crash();
+        stop();
+        start();
+        client_ = &connect();
+        pass(5s);
+    }
+    void pass(std::chrono::milliseconds time) {
+        world_.run_for(time);
+        // The port closes a connection that stays idle for long.
+        if (time > 1s) look_up(*client_, "t");
+        for (Sender& sender : senders_) {
+            if (!sender.open.empty() && now_ms() - list_[sender.open.front()].sent_ms > 400'000) end(sender);
+        }
+        give_up_records();
+    }
+
+    // Marks the records that the present settings allow the server to delete.
+    void give_up_records() {
+        std::map<std::int32_t, std::int64_t> later_bytes;
+        std::set<std::string> later_keys;
+        for (auto one = list_.rbegin(); one != list_.rend(); ++one) {
+            const bool is_old = age_ms_ >= 0 && now_ms() - one->sent_ms >= age_ms_;
+            // The ends of transactions with earlier records count too.
+            const bool is_excess = size_ >= 0 && later_bytes[one->partition] + 400 >= size_;
+            one->may_go |= (deletes_ && (is_old || is_excess)) || (compacts_ && later_keys.contains(one->key));
+            later_bytes[one->partition] += kStoredBytesMax;
+            if (one->fate == Fate::kCommitted) later_keys.insert(one->key);
+        }
+    }
+    void check(const std::string& reader, const std::multiset<std::size_t>& seen) {
+        give_up_records();
+        std::set<std::int32_t> held;  // the partitions with an open transaction before the record
+        for (std::size_t place = 0; place < list_.size(); ++place) {
+            const Entry& one = list_[place];
+            if (one.fate == Fate::kOpen) held.insert(one.partition);
+            const bool may_come = one.fate == Fate::kCommitted && !one.must_go;
+            const bool must_come = may_come && !one.may_go && !held.contains(one.partition);
+            ASSERT_LE(seen.count(place), may_come ? 1u : 0u) << reader << ": " << one.key << " at " << one.offset;
+            ASSERT_GE(seen.count(place), must_come ? 1u : 0u) << reader << ": " << one.key << " at " << one.offset;
+        }
+    }
+    std::multiset<std::size_t> consume() {
+        std::multiset<std::size_t> seen;
+        for (std::int32_t partition = 0; partition < partitions_; ++partition) {
+            for (std::int64_t offset = 0, before = -1; std::exchange(before, offset) < offset;) {
+                const auto fetched = fetch(*client_, committed_fetch_request("t", partition, offset));
+                if (fetched.error_code == Code::kOffsetOutOfRange) {
+                    const ListOffsetsRequest request{
+                        .topics = {{"t", {{.partition_index = partition, .timestamp = kEarliestOffset}}}}};
+                    offset = call<ListOffsetsResponse>(*client_, request).topics.at(0).partitions.at(0).offset;
+                    continue;
+                }
+                EXPECT_EQ(fetched.error_code, Code::kNone);
+                const std::vector<FetchedRecord> records = committed_records_of(fetched, offset).value();
+                for (const FetchedRecord& record : records) {
+                    const Entry& one = list_.at(*seen.insert(std::stoul(record.value)));
+                    EXPECT_EQ(std::pair(one.partition, one.offset), std::pair(partition, record.offset));
+                }
+            }
+        }
+        check("a consumer", seen);
+        return seen;
+    }
+    std::multiset<std::size_t> read_stream() {
+        const Runtime runtime = client_node_.runtime();
+        sim::SimRpc rpc{world_, client_node_};
+        client::ClientCore core{runtime,
+                                {runtime.executor, std::this_thread::get_id()},
+                                rpc,
+                                {{"server", 9090}},
+                                {.connect = 10s, .retry = 0s}};
+        std::multiset<std::size_t> seen;
+        const auto read = [&]() -> Task<Result<void>> {
+            MR_CO_TRY(const auto reader, co_await client::ReaderCore::open(core, {"kafka", "t"}, {}));
+            client::Consumer consumer{reader->handover(), reader->start_position(), [reader] { reader->resume(); }};
+            Result<void> outcome = ok();
+            for (const auto until = runtime.clock.now() + 5s; outcome && runtime.clock.now() < until;) {
+                const auto next = consumer.poll();
+                if (!next) co_await reader->wait_arrived(until);
+                if (next && !*next) outcome = next->error();
+                if (next && *next) seen.insert(std::stoul(std::string{as_text((*next)->event.payload)}));
+            }
+            co_await reader->stop();
+            co_return outcome;
+        };
+        const Result<void> done = world_.run([&] { return on(runtime.executor, read); });
+        world_.run([&] { return core.close(); });
+        EXPECT_TRUE(done.ok()) << done.error().to_string();
+        check("a stream reader", seen);
+        return seen;
+    }
+
+    void finish() {
+        for (Sender& sender : senders_) end(sender);
+        pass(65s);
+        set_limit("retention.ms", age_ms_, -1);
+        set_limit("retention.bytes", size_, -1);
+        erase();
+        restart();
+        EXPECT_EQ(read_stream(), consume());
+
+        set_policy(compacts_ ? "compact,delete" : "delete");
+        set_limit("retention.ms", age_ms_, 1000);
+        pass(3min);
+        for (Entry& one : list_) one.must_go = true;
+        consume();
+        read_stream();
+    }
+
+    Random& random_ = world_.random();
+    Client* client_ = nullptr;
+    std::vector<Entry> list_;  // in the order of the writes
+    std::vector<Sender> senders_;
+    std::int32_t partitions_ = random_.one_in(2) ? 1 : 2;
+    bool compacts_ = false;
+    bool deletes_ = true;
+    std::int64_t age_ms_ = -1;
+    std::int64_t size_ = -1;
+};
+
+TEST_P(MixedFeatures, LoseOnlyWhatTheUserHasGivenUp) { run(); }
+
+INSTANTIATE_TEST_SUITE_P(Seeds, MixedFeatures, sim::seeds(12), sim::seed_name);
+
+}  // namespace
+}  // namespace millrace::kafka::testing
