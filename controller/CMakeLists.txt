@@ -19,7 +19,7 @@ millrace_library(controller
     service/cut_calls.cc service/handlers.cc service/mark_calls.cc service/partition_calls.cc
     service/protocol.cc service/reader_group_calls.cc
     service/scale_calls.cc service/scope_calls.cc service/segment_calls.cc service/stream_calls.cc
-    service/subscriber_calls.cc service/table_service.cc service/topic_calls.cc service/uuid.cc
+    service/subscriber_calls.cc service/table_service.cc service/topic_calls.cc service/topic_copies.cc service/uuid.cc
     service/writer_calls.cc tables/lifecycle.cc
     tables/table_store.cc time/mark_log.cc time/seek.cc time/watermark.cc time/watermarks.cc transactions/book.cc
     transactions/calls.cc transactions/coordinator.cc transactions/coordinator_begin.cc

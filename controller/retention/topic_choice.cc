@@ -5,6 +5,7 @@
 #include <array>
 
 #include "controller/retention/tail.h"
+#include "controller/store/copied_ages.h"
 #include "controller/store/topics.h"
 #include "controller/time/seek.h"
 
@@ -119,6 +120,11 @@ Task<Result<TopicChoice::Reaches>> TopicChoice::by_wall_time() {
     if (topic_.has_prelude()) outcome_.ages_unseen = true;
     co_return co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
         Reach reach = in_prelude ? partitions_.prelude_before(index, *in_prelude) : Reach{};
+        if (store::copied_before(topic_.copied_ages(), index, INT64_MAX) > partitions_.partitions()[index].start) {
+            outcome_.ages_unseen = true;
+            const std::int64_t offset = store::copied_before(topic_.copied_ages(), index, ages_.expired_ms);
+            if (offset > 0) reach.widen({offset});
+        }
         const std::array searches{
             std::pair{Query::Kind::kStoredBefore, first == ages_.cuts.rend() ? -1 : end_at(*first, index)},
             std::pair{Query::Kind::kStampedBefore, partitions_.record_of(index).copied_end()}};

@@ -9,14 +9,13 @@
 #include <set>
 
 #include "common/model/copy.h"
-#include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
+#include "controller/service/topic_copies.h"
 #include "controller/store/cuts.h"
 #include "controller/store/paths.h"
 #include "controller/store/records.h"
-#include "controller/store/topics.h"
 #include "proto/records/copy_calls.pb.h"
 
 namespace millrace::controller::service {
@@ -141,6 +140,7 @@ Result<bool> decide_for_copy(const StreamName& name, const store::StoredStream& 
         }
         return true;
     }
+    if (now.has_topic() && request.change() == CopyRequest::NOTE) return note_in_copy(request, now);
     if (now.has_topic()) return Error{ErrorCode::kInvalidArgument, "'" + name.to_string() + "' is a topic"};
     if (request.change() == CopyRequest::ADVANCE) return begin_given_scale(name, was, request, now_ms, now);
     if (request.change() == CopyRequest::SEAL) {
@@ -153,20 +153,6 @@ Result<bool> decide_for_copy(const StreamName& name, const store::StoredStream& 
         return Error{ErrorCode::kInvalidArgument, "the change " + std::to_string(request.change()) + " is unknown"};
     MR_TRY(*now.mutable_config(), given_config(request));
     return now.config().SerializeAsString() != was.record.config().SerializeAsString();
-}
-
-Task<Result<void>> note_copied_ends(segments::Segments& stores, StreamName name, StreamRecord& record,
-                                    Deadline deadline) {
-    const std::vector<SegmentId> ids = store::segment_for_each_partition(record);
-    const auto note = [&](std::size_t index) -> Task<Result<void>> {
-        MR_CO_TRY(const std::int64_t end,
-                  co_await stores.query_partition(segment_name(name, ids[index]), {wire::PartitionQuery::Kind::kEnd},
-                                                  deadline));
-        record.mutable_topic()->mutable_partitions(static_cast<int>(index))->set_copied_end(end);
-        co_return ok();
-    };
-    const Executor executor = co_await this_executor();
-    co_return co_await for_each_at_once(executor, ids.size(), note);
 }
 
 records::CopySegment& add_copy_segment(const records::SegmentRecord& segment, CopySegments& to) {
@@ -189,6 +175,7 @@ Task<Result<records::Copy>> copy_reply(store::StreamStore& streams, StreamName n
     copy.set_topic(record.topic().name());
     for (const auto& segment : record.current().segments()) add_copy_segment(segment, *copy.mutable_segments());
     const records::CopyRecord& noted = record.copy();
+    describe_notes(noted, copy);
     for (int i = 0; i < noted.head_segments_size(); ++i)
         add_copy_segment(noted.head_segments(i), *copy.mutable_head()).set_offset(noted.head().offsets(i));
     MR_CO_TRY(const auto origin, co_await streams.epoch_record(name, shared, 0));
@@ -240,11 +227,20 @@ Task<Result<records::Copy>> Service::describe_copy(CopyRequest request) {
         MR_CO_TRY_VOID(co_await engine_.settled(name, workflow_deadline()));
         MR_CO_TRY(stream, co_await store_.load(name));
     }
-    co_return co_await copy_reply(store_, name, std::move(stream));
+    std::vector<std::int64_t> reaches;
+    if (!request.limits().empty() && store_.allows(feature::kOffsetCuts)) {
+        MR_CO_TRY(reaches, co_await find_reaches(segments_, name, stream.record, request, workflow_deadline()));
+    }
+    MR_CO_TRY(records::Copy copy, co_await copy_reply(store_, name, std::move(stream)));
+    copy.mutable_reaches()->Add(reaches.begin(), reaches.end());
+    co_return copy;
 }
 
 Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
     MR_CO_TRY(const StreamName name, copy_name(request));
+    // A released controller refuses a NOTE with the same code.
+    if (request.change() == CopyRequest::NOTE && !store_.allows(feature::kOffsetCuts))
+        co_return Error{ErrorCode::kInvalidArgument, "the notes of a copy need feature level 5"};
     const Deadline deadline = workflow_deadline();
     std::optional<Error> last;
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
@@ -269,8 +265,8 @@ Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
             now.mutable_copy()->Clear();
         } else if (changes) {
             MR_CO_TRY(changes, decide_for_copy(name, stream, request, now_ms(), now));
-            if (now.has_topic() && request.ages_by_timestamps() && store_.allows(feature::kOffsetCuts))
-                MR_CO_TRY_VOID(co_await note_copied_ends(segments_, name, now, deadline));
+            if (request.change() == CopyRequest::FINISH)
+                MR_CO_TRY_VOID(co_await settle_copied_ages(segments_, name, now, deadline));
         }
         if (!changes) co_return co_await copy_reply(store_, name, std::move(stream));
         if (busy(now)) {
@@ -278,6 +274,8 @@ Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
             continue;
         }
         const Result<void> stored = co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs);
+        // Two mirrors that note different ages must not undo each other in turns.
+        if (stored) request.clear_ages();
         if (stored) continue;
         if (!decide_again(stored.error())) co_return stored.error();
         last = stored.error();

@@ -78,7 +78,6 @@ public:
             records::CopyRequest request;
             request.set_id(topic->id);
             request.set_change(records::CopyRequest::FINISH);
-            request.set_ages_by_timestamps(is_surely_kafka_);
             MR_CO_TRY_VOID(co_await change_copy(context_.target.controller, topic->stream, std::move(request)));
             copies_.stop(*topic, Progress::State::kFinished, "");
             co_return ok();
