@@ -15,6 +15,7 @@ namespace {
 // A cleaning of a compacted topic takes 32 bytes for each new key.
 constexpr std::size_t kKeyMapBytesMin = 1024 * 1024;
 constexpr std::size_t kKeyMapBytesMax = 128 * 1024 * 1024;
+constexpr std::size_t kMarkBytesMin = 8 * 1024 * 1024;
 
 BufferPoolOptions pool_options(std::size_t loops, std::size_t received_bytes_max) {
     constexpr std::size_t kLeastIdleBytes = 4 * 1024 * 1024;
@@ -35,6 +36,10 @@ std::size_t unsent_share(const ShardCommons& commons, std::size_t loop) {
 }
 
 }  // namespace
+
+std::size_t key_map_bytes(const SegmentStoreOptions& options) {
+    return std::clamp(options.cache_bytes / 8, kKeyMapBytesMin, kKeyMapBytesMax);
+}
 
 Shard::Shard(Runtime runtime, ShardCommons& commons, std::size_t loop)
     : runtime_{runtime},
@@ -125,9 +130,12 @@ void Shard::make_host(log::Logs& logs, storage::ObjectStorage& storage, Containe
         });
     }
     topics::CleanerOptions cleaning{.erase_every = options.erase_every(), .turn = host_options.tiering.turn};
-    // The map exists only during a cleaning, and a small server gets a small one.
-    cleaning.key_map_bytes =
-        std::clamp(options.cache_bytes / commons_.container_loops / 8, kKeyMapBytesMin, kKeyMapBytesMax);
+    cleaning.key_map_bytes = commons_.large_map.bytes();
+    cleaning.marked_records_max = 8 * std::max(cleaning.key_map_bytes, kMarkBytesMin);
+    if (commons_.container_loops > 1) {
+        cleaning.key_map_bytes = std::max(cleaning.key_map_bytes / 4 / commons_.container_loops, kKeyMapBytesMin);
+        cleaning.large_map = &commons_.large_map;
+    }
     cleaners_.reset(new topics::CleanerShared{runtime(), credits_, cache_.pace(), cleaning});
     host_options.cleaners = cleaners_.get();
     events.changed = [this, changed = std::move(events.changed)](ContainerId id) {

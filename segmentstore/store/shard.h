@@ -26,8 +26,12 @@
 #include "segmentstore/store/server_metrics.h"
 #include "segmentstore/store/session_factory.h"
 #include "segmentstore/tables/shared.h"
+#include "segmentstore/topics/large_map.h"
 
 namespace millrace::segmentstore {
+
+// The size of the store's largest map of keys. It exists only during a cleaning.
+std::size_t key_map_bytes(const SegmentStoreOptions& options);
 
 // All shards of a store use this object, so it must outlive them. Any thread.
 struct ShardCommons {
@@ -41,6 +45,7 @@ struct ShardCommons {
     const std::shared_ptr<MemoryBudget> received = std::make_shared<MemoryBudget>(options.received_bytes_max);
     const std::shared_ptr<std::atomic<std::size_t>> table_hot_bytes = std::make_shared<std::atomic<std::size_t>>();
     std::atomic<std::size_t> admitted_bytes{0};
+    topics::LargeMap large_map{key_map_bytes(options)};
 };
 
 class Shard {

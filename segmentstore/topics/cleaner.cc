@@ -20,6 +20,10 @@ using std::chrono::milliseconds;
 
 // While a tail waits for its compaction lag, the cleaner looks at it at least this often.
 constexpr milliseconds kLaggingCheckMax = std::chrono::minutes{10};
+// So many fronts of up to this size share a window. They wait only briefly, because a truncation voids a front.
+constexpr std::size_t kSharingFrontsMax = 256;
+constexpr std::int64_t kSharingFrontBytes = 1024 * 1024;
+constexpr std::chrono::seconds kSharingWait{5};
 
 std::int64_t in_ms(std::chrono::nanoseconds time) { return std::chrono::duration_cast<milliseconds>(time).count(); }
 
@@ -98,7 +102,7 @@ std::string Cleaner::trouble() const {
     for (const auto& [key, note] : notes_) {
         if (!note.failure.empty()) return "container " + to_string(container_.id()) + ": " + note.failure;
     }
-    const bool works = !shared_.queue.empty() && shared_.queue.front() == this;
+    const bool works = !shared_.queue.empty() && shared_.queue.front().first == this;
     if (works && container_.is_space_short() && shared_.credits.log_short() && !is_erasing())
         return "the cleaning of a topic waits for room. Run 'millrace storage erase', which may use the reserve";
     return "";
@@ -115,15 +119,46 @@ Task<void> Cleaner::run() {
         std::map<container::SegmentKey, Note> notes;
         for (const SegmentHandle& segment : segments) notes[segment->key] = std::move(notes_[segment->key]);
         notes_ = std::move(notes);
-        for (const SegmentHandle& segment : segments) {
-            if (container_.stopped()) co_return;
-            if (!segment->committed.deleted && clock.now() >= notes_.at(segment->key).not_before)
-                co_await serve(segment);
-        }
+        for (std::size_t served = 0; served < segments.size() && !container_.stopped();)
+            served += co_await serve_some(std::span{segments}.subspan(served));
+        if (container_.stopped()) co_return;
         const MonotonicTime next = std::min(clock.now() + shared_.options.check_every, rounds_.due());
         if (!has_work_ && !gate_.closed()) co_await work_.wait_until(clock, next);
         has_work_ = false;
     }
+}
+
+Task<std::size_t> Cleaner::serve_some(std::span<const SegmentHandle> segments) {
+    Clock& clock = shared_.runtime.clock;
+    collects_until_ = clock.now() + kSharingWait;
+    Gate serving;
+    std::size_t count = 0;
+    while (count < segments.size() && serving.inside() < kSharingFrontsMax && clock.now() < collects_until_) {
+        const SegmentHandle& segment = segments[count++];
+        if (clock.now() < notes_.at(segment->key).not_before) continue;
+        ++busy_;
+        serving.spawn(shared_.runtime.executor, [this, segment]() -> Task<void> {
+            if (!container_.stopped() && !segment->committed.deleted) co_await serve(segment);
+            --busy_;
+            less_busy_.notify_all();
+        });
+        while (busy_ > 0) co_await less_busy_.wait();
+    }
+    collects_until_ = clock.now();
+    collected_.notify_all();
+    co_await serving.close();
+    co_return count;
+}
+
+Task<void> Cleaner::share_window(container::SegmentKey segment, std::int64_t front_bytes) {
+    // On a full disk, each switch frees the room for the next front.
+    if (front_bytes > kSharingFrontBytes || container_.is_space_short()) co_return;
+    Clock& clock = shared_.runtime.clock;
+    leave_queue(segment);
+    --busy_;
+    less_busy_.notify_all();
+    while (clock.now() < collects_until_) co_await collected_.wait_until(clock, collects_until_);
+    ++busy_;
 }
 
 Task<void> Cleaner::serve(SegmentHandle segment) {
@@ -131,7 +166,8 @@ Task<void> Cleaner::serve(SegmentHandle segment) {
     Note& note = notes_.at(segment->key);
     const std::uint64_t raised = note.raised;
     const Result<void> cleaned = co_await clean(segment, note.urgency);
-    leave_queue();
+    leave_queue(segment->key);
+    note.was_overtaken = !cleaned && cleaned.error().is(ErrorCode::kNotFound);
     if (cleaned) {
         note.failure.clear();
         // A call of erase() during the cleaning covers newer records.
@@ -150,15 +186,16 @@ Task<void> Cleaner::serve(SegmentHandle segment) {
     }
 }
 
-Task<Result<void>> Cleaner::wait_for_turn() {
-    if (std::ranges::find(shared_.queue, this) == shared_.queue.end()) shared_.queue.push_back(this);
-    while (shared_.queue.front() != this && !gate_.closed()) co_await shared_.queue_changed.wait();
+Task<Result<void>> Cleaner::wait_for_turn(container::SegmentKey segment) {
+    const std::pair<const Cleaner*, container::SegmentKey> mine{this, segment};
+    if (std::ranges::find(shared_.queue, mine) == shared_.queue.end()) shared_.queue.push_back(mine);
+    while (shared_.queue.front() != mine && !gate_.closed()) co_await shared_.queue_changed.wait();
     if (gate_.closed() || container_.stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
     co_return ok();
 }
 
-void Cleaner::leave_queue() {
-    if (shared_.queue.remove(this) > 0) shared_.queue_changed.notify_all();
+void Cleaner::leave_queue(container::SegmentKey segment) {
+    if (shared_.queue.remove({this, segment}) > 0) shared_.queue_changed.notify_all();
 }
 
 Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
@@ -172,7 +209,9 @@ Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
         MR_CO_TRY(const TopicPlace decided, co_await first_pending(stored, due));
         limit = decided.stored;
     }
-    // A cleaning may stop early because its map is full. The next one goes on from there.
+    const CleaningHooks hooks{[this] { return is_erasing(); },
+                              [this, key = segment->key](std::int64_t bytes) { return share_window(key, bytes); }};
+    // A cleaning may stop early because its memory is full. The next one goes on from there.
     for (std::optional<TopicCut> before; !segment->committed.deleted && before != frames.start;) {
         before = frames.start;
         // A front with the rest of a batch belongs to the tail, unless it also has batches that may still commit.
@@ -185,24 +224,27 @@ Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
         bool front_is_due = false;
         CleaningRules rules = rules_for(*segment, urgency, front_is_due);
         rules.until = tail_is_due ? std::max(limit, frames.start.frame.stored) : frames.start.frame.stored;
+        // Frequent truncations would void each long cleaning.
+        rules.is_brief = notes_.at(segment->key).was_overtaken;
         if (!tail_is_due && !cut_is_due && !front_is_due) break;
-        MR_CO_TRY_VOID(co_await wait_for_turn());
+        MR_CO_TRY_VOID(co_await wait_for_turn(segment->key));
         if (segment->committed.deleted || frames.start != *before) continue;
         if (partition_of(container_, *segment).spec.settings != settings)
             co_return Error{ErrorCode::kNotFound, "the topic's settings have changed"};
         if (cut_is_due) {
-            MR_CO_TRY_VOID(co_await finish_cut(shared_, container_, segment));
+            MR_CO_TRY_VOID(co_await finish_cut(shared_, container_, segment, hooks));
             before.reset();
         } else {
-            MR_CO_TRY_VOID(co_await clean_records(shared_, container_, segment, rules));
+            MR_CO_TRY_VOID(co_await clean_records(shared_, container_, segment, rules, hooks));
+            notes_.at(segment->key).was_overtaken = false;
             if (tail_is_due) notes_.at(segment->key).tail_since.reset();
         }
-        leave_queue();
+        leave_queue(segment->key);
     }
     const auto has_cut_aborts = [&] { return !segment->committed.deleted && may_store_cut_aborts(frames); };
     if (urgency == Urgency::kRoutine || !has_cut_aborts()) co_return ok();
-    MR_CO_TRY_VOID(co_await wait_for_turn());
-    if (has_cut_aborts()) MR_CO_TRY_VOID(co_await finish_cut(shared_, container_, segment));
+    MR_CO_TRY_VOID(co_await wait_for_turn(segment->key));
+    if (has_cut_aborts()) MR_CO_TRY_VOID(co_await finish_cut(shared_, container_, segment, hooks));
     co_return ok();
 }
 

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 
 #include "common/runtime/gate.h"
@@ -46,20 +47,24 @@ private:
         MonotonicTime not_before{};
         std::optional<MonotonicTime> tail_since{};  // when the cleaner first saw records in the tail
         std::string failure{};
+        bool was_overtaken = false;  // the segment has changed under the last cleaning
     };
 
     // The segments that may need a cleaning.
     std::vector<SegmentHandle> candidates() const;
     void raise(Urgency urgency);
     Task<void> run();
+    // Serves the first of these segments, whose small fronts then share a window. Returns how many.
+    Task<std::size_t> serve_some(std::span<const SegmentHandle> segments);
+    Task<void> share_window(container::SegmentKey segment, std::int64_t front_bytes);
     Task<void> serve(SegmentHandle segment);
     Task<Result<void>> clean(SegmentHandle segment, Urgency urgency);
     // The position up to which the tail should be cleaned now; the segment's start if it should stay.
     Task<Result<EventPosition>> due_part_of_tail(SegmentHandle segment, PartitionSettings settings, Urgency urgency);
     // The rules for the front. Sets `is_due` if they drop enough to justify a cleaning.
     CleaningRules rules_for(const container::Segment& segment, Urgency urgency, bool& is_due) const;
-    Task<Result<void>> wait_for_turn();
-    void leave_queue();
+    Task<Result<void>> wait_for_turn(container::SegmentKey segment);
+    void leave_queue(container::SegmentKey segment);
     std::int64_t wall_ms() const { return shared_.runtime.clock.wall_now().time_since_epoch().count(); }
 
     CleanerShared& shared_;
@@ -68,6 +73,10 @@ private:
     std::map<container::SegmentKey, Note> notes_;
     bool has_work_ = false;  // whether the next check must not wait
     Signal work_;
+    std::size_t busy_ = 0;  // the calls of serve() that do not wait for further fronts
+    Signal less_busy_;
+    MonotonicTime collects_until_{};
+    Signal collected_;
     Gate gate_;
 };
 

@@ -7,17 +7,21 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <list>
+#include <utility>
 
 #include "common/runtime/runtime.h"
 #include "common/runtime/signal.h"
 #include "common/telemetry/metrics.h"
 #include "segmentstore/container/admission.h"
+#include "segmentstore/state/operation.h"
 #include "segmentstore/state/pace.h"
 
 namespace millrace::topics {
 
 class Cleaner;
+class LargeMap;
 
 struct CleanerOptions {
     // The period of the rounds that erase replaced, deleted and truncated records. 0: there are none.
@@ -31,6 +35,17 @@ struct CleanerOptions {
     std::int64_t tail_bytes_min = 1024 * 1024;
     // See TieringOptions::turn.
     std::chrono::nanoseconds turn = std::chrono::microseconds{200};
+    // A cleaning whose keys exceed key_map_bytes waits for this map, if there is one.
+    LargeMap* large_map = nullptr;
+    // Keys that exceed the map cost one bit for each record. Beyond this many, they cost another cleaning.
+    std::uint64_t marked_records_max = 256 * 1024 * 1024;
+};
+
+// What a cleaning needs from its cleaner.
+struct CleaningHooks {
+    std::function<bool()> is_erasing;
+    // Runs when the log has a whole front of this size, before tiering is asked to move it.
+    std::function<Task<void>(std::int64_t bytes)> on_written;
 };
 
 struct CleanerMetrics {
@@ -52,8 +67,8 @@ struct CleanerShared {
     CleanerOptions options;
 
     CleanerMetrics metrics{};
-    // Only the first cleaner works, so a loop has one map of keys at a time.
-    std::list<const Cleaner*> queue{};
+    // Only the first cleaning reads and copies, so a loop has one map of keys at a time.
+    std::list<std::pair<const Cleaner*, container::SegmentKey>> queue{};
     Signal queue_changed{};
 };
 

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "segmentstore/topics/key_map.h"
+#include "segmentstore/topics/large_map.h"
 #include "segmentstore/topics/testing/topic_rig.h"
 #include "tests/sim/scoped_mutant.h"
 
@@ -176,7 +177,67 @@ TEST_F(CleanerTest, FindsTheReplacedRecordsInTheRestOfACutBatch) {
     EXPECT_EQ(records_left(), 2u);
 }
 
+TEST_F(CleanerTest, WritesOnceHoweverManyMapsTheKeysFill) {
+    cleaning.key_map_bytes = 100 * 32;
+    start({.compacts = true});
+    std::map<std::uint64_t, std::int64_t> newest;
+    std::int64_t offset = 0;
+    // The second round also replaces records of the front, whose offsets have gaps.
+    for (int round = 0; round < 2; ++round) {
+        for (int batch = 0; batch < 120; ++batch) {
+            TestRecords records;
+            for (int i = 0; i < 25; ++i) {
+                const std::uint64_t key = world.random().between(0, 4000);
+                records.push_back({std::to_string(key), "value"});
+                newest[key] = offset++;
+            }
+            produce(records);
+        }
+        make_cold();
+        const std::uint64_t before = shared->metrics.written_bytes.value();
+        clean();
+        EXPECT_EQ(shared->metrics.written_bytes.value() - before, front_of(*container, *segment())->live_bytes());
+        std::vector<std::int64_t> expected;
+        for (const auto& [key, at] : newest) expected.push_back(at);
+        std::ranges::sort(expected);
+        EXPECT_EQ(offsets(), expected);
+    }
+}
+
+TEST_F(CleanerTest, OnlyManyKeysWaitForTheMapThatAllLoopsShare) {
+    LargeMap large{1000 * 32};
+    cleaning = {.key_map_bytes = 10 * 32, .large_map = &large, .marked_records_max = 0};
+    start({.compacts = true});
+    std::optional<LargeMap::Place> other_loop{std::in_place, large};
+    for (int i = 0; i < 60; ++i) produce({{std::to_string(i % 3), "value"}});
+    clean();
+    for (int i = 0; i < 60; ++i) produce({{std::to_string(i % 30), "value"}});
+    const std::uint64_t before = cleanings();
+    cleaner->erase();
+    world.run_for(1min);
+    EXPECT_EQ(offsets().size(), 63u);
+    other_loop.reset();
+    clean();
+    EXPECT_EQ(cleanings(), before + 1);
+    EXPECT_EQ(offsets().size(), 30u);
+    EXPECT_TRUE(LargeMap::Place{large}.is_first());
+}
+
+TEST_F(CleanerTest, TheFrontsOfManyPartitionsShareWindows) {
+    open();
+    for (int topic = 0; topic < 300; ++topic) {
+        const std::string name = "shop/t" + std::to_string(topic) + "/0.#epoch.0";
+        commit(container->topics().create_in_partition(name, {}, test_partition({.compacts = true})));
+        commit(container->topics().produce(name, as_batch({{"key", "old"}, {"key", "new"}})));
+    }
+    const std::uint64_t before = shared->metrics.dropped_records.value();
+    clean();
+    EXPECT_EQ(shared->metrics.dropped_records.value() - before, 300u);
+    EXPECT_LE(container->counts().windows, 4u);
+}
+
 TEST_F(CleanerTest, AFullMapOfKeysOnlyCostsMoreCleanings) {
+    cleaning.marked_records_max = 5;
     cleaning.key_map_bytes = 10 * 32;
     start({.compacts = true});
     for (int i = 0; i < 60; ++i) produce({{std::to_string(i % 30), "value"}});

@@ -2,7 +2,10 @@
 #include "segmentstore/topics/cleaning.h"
 
 #include <algorithm>
+#include <bitset>
+#include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <utility>
 
@@ -12,6 +15,7 @@
 #include "segmentstore/topics/cuts.h"
 #include "segmentstore/topics/front_writer.h"
 #include "segmentstore/topics/key_map.h"
+#include "segmentstore/topics/large_map.h"
 #include "segmentstore/topics/records.h"
 #include "segmentstore/topics/transactions.h"
 
@@ -23,23 +27,43 @@ constexpr std::size_t kCleaningAhead = 1024 * 1024;
 constexpr std::size_t kTailAhead = 64 * 1024;
 // A rebuilt batch may compress worse than the original, and must still fit into an append. So it ends at this size.
 constexpr std::size_t kRebuiltBytes = 4 * 1024 * 1024;
+constexpr std::chrono::milliseconds kLargeMapPoll{100};
+constexpr std::size_t kMarksInBlock = 4096;
+
+// The last step of a cleaning. Many of them may wait for one window, so it keeps none of the cleaning's buffers.
+struct FrontSwitch {
+    std::unique_ptr<FrontWriter> writer{};  // null if nothing changes
+    TopicCut expected{};
+    TopicCut cut{};
+    EventPosition skipped_until{};
+    std::uint64_t dropped = 0;
+};
+
+Task<Result<void>> make_switch(CleanerShared& shared, FrontSwitch last) {
+    if (!last.writer) co_return ok();
+    MR_CO_TRY_VOID(co_await last.writer->finish(last.expected, last.cut, last.skipped_until));
+    shared.metrics.cleanings.add();
+    shared.metrics.dropped_records.add(last.dropped);
+    co_return ok();
+}
 
 class Cleaning {
 public:
     // With `keeps_positions`, the new front has the event positions of its records.
-    Cleaning(CleanerShared& shared, container::Container& container, SegmentHandle segment, bool keeps_positions)
+    Cleaning(CleanerShared& shared, container::Container& container, SegmentHandle segment, bool keeps_positions,
+             CleaningHooks hooks)
         : shared_{shared},
           container_{container},
           segment_{std::move(segment)},
-          writer_{
-              shared,
-              container,
-              segment_,
-              {.event = keeps_positions ? start_.event : EventPosition{0},
-               // The batches of a later commit may lie below the start.
-               .offset = keeps_positions && frames_of(*segment_).has_transactions ? RecordOffset{0} : start_.offset}} {}
+          writer_{std::make_unique<FrontWriter>(
+              shared, container, segment_,
+              TopicPlace{
+                  .event = keeps_positions ? start_.event : EventPosition{0},
+                  // The batches of a later commit may lie below the start.
+                  .offset = keeps_positions && frames_of(*segment_).has_transactions ? RecordOffset{0} : start_.offset},
+              std::move(hooks))} {}
 
-    Task<Result<void>> finish_cut() {
+    Task<Result<FrontSwitch>> finish_cut() {
         TopicPlace until = start_.frame;
         if (start_.event > until.event) {
             MR_CO_TRY(until, co_await find_place(tail_, start_.event + -1));
@@ -52,20 +76,20 @@ public:
         if (until.event == start_.event && until.offset < start_.offset && frames_of(*segment_).has_transactions) {
             MR_CO_TRY(until, co_await pass_aborts(until));
         }
-        if (until == start_.frame && !stores_cut_batch(container_, *segment_)) co_return ok();
+        if (until == start_.frame && !stores_cut_batch(container_, *segment_)) co_return FrontSwitch{};
         MR_CO_TRY_VOID(co_await find_pending(until));
         // A front cannot say which batches of a commit are lost.
         if ((cut_commit_ || !pending_.empty()) && tail_.losses().previous(until.stored.number()) != nullptr)
             co_return Error{ErrorCode::kCorrupt,
                             "a transaction spans both a loss and the cut. Truncate behind its end"};
         MR_CO_TRY_VOID(co_await copy(until));
-        if (writer_.event_bytes() != until.event - start_.event)
+        if (writer_->event_bytes() != until.event - start_.event)
             co_return Error{ErrorCode::kCorrupt, "the rest of a truncated batch does not have the expected size"};
         MR_PROBE("topics.finishes_cut");
-        co_return co_await switch_to({until, start_.event, start_.offset}, {});
+        co_return switch_to({until, start_.event, start_.offset}, {});
     }
 
-    Task<Result<void>> clean(CleaningRules rules) {
+    Task<Result<FrontSwitch>> clean(CleaningRules rules) {
         rules_ = rules;
         const EndSearch::Visit note_abort = [this](const TopicPlace&, const FrameHead& abort) {
             aborted_.emplace(std::pair{abort.producer.id, *abort.offset}, abort.begun_at);
@@ -79,9 +103,8 @@ public:
         };
         MR_CO_TRY_VOID(co_await visit_ends(tail_, {true, until.stored, until.stored}, pass_commit));
         MR_CO_TRY_VOID(co_await copy(until));
-        keys_.reset();
-        co_return co_await switch_to({until, readable, start_.offset},
-                                     readable > until.event ? readable : EventPosition{0});
+        if (!marks_fit()) co_return lost_meanwhile();
+        co_return switch_to({until, readable, start_.offset}, readable > until.event ? readable : EventPosition{0});
     }
 
 private:
@@ -135,18 +158,89 @@ private:
                *head.offset >= cut_commit_->begun_at && *head.offset < cut_commit_->ended_at;
     }
 
-    // Notes the keys of the records that no cleaning has seen, and returns the place where it stopped.
+    // Finds out which records the tail replaces, and returns the place up to which it has looked. The keys of the last
+    // part stay in the map. Each earlier part marks the records that it replaces, so the front is written only once.
     Task<Result<TopicPlace>> map_keys() {
+        MR_CO_TRY(TopicPlace until, co_await map_first_keys());
+        if (!is_mapped(until) && shared_.options.large_map != nullptr) {
+            keys_.reset();
+            for (large_map_.emplace(*shared_.options.large_map); !large_map_->is_first();) {
+                if (container_.stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+                co_await sleep_for(shared_.runtime.clock, kLargeMapPoll);
+            }
+            MR_CO_TRY(until, co_await map_first_keys());
+        }
+        while (!is_mapped(until) && !rules_.is_brief) {
+            MR_CO_TRY_VOID(co_await mark_replaced(until));
+            if (walked_ > shared_.options.marked_records_max) break;
+            MR_PROBE("topics.maps_next_part");
+            make_map();
+            MR_CO_TRY(until, co_await map_keys_of(segment_, until, true));
+        }
+        co_return until;
+    }
+    bool is_mapped(const TopicPlace& until) const { return until.stored >= rules_.until || tail_.is_end(until); }
+
+    void make_map() {
         const container::SegmentFrames& state = frames_of(*segment_);
         // Each record has at least eight event bytes.
         const auto records = std::min(state.end.offset - start_.offset, (state.end.event - start_.event) / 8);
         Random& random = shared_.runtime.random;
-        keys_.emplace(Hash128{random.next(), random.next()}, shared_.options.key_map_bytes,
+        keys_.emplace(Hash128{random.next(), random.next()},
+                      large_map_ ? shared_.options.large_map->bytes() : shared_.options.key_map_bytes,
                       static_cast<std::size_t>(std::max<std::int64_t>(records, 0)));
+    }
+
+    Task<Result<TopicPlace>> map_first_keys() {
+        make_map();
         if (front_ && !front_is_clean_ && !MR_MUTANT("topics.cut_batch_counts_as_clean"))
             MR_CO_TRY_VOID(co_await map_keys_of(front_, frames_of(*front_).start.frame, false));
         co_return co_await map_keys_of(segment_, start_.frame, true);
     }
+
+    Task<Result<void>> mark_replaced(TopicPlace until) {
+        if (container_.stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+        if (frames_of(*segment_).start != start_)
+            co_return Error{ErrorCode::kNotFound, "the segment was truncated during the cleaning"};
+        walked_ = 0;
+        if (front_) {
+            const container::SegmentFrames& old = frames_of(*front_);
+            MR_CO_TRY_VOID(co_await mark_replaced_of(front_, old.start.frame, old.end.stored));
+        }
+        MR_CO_TRY_VOID(co_await mark_replaced_of(segment_, start_.frame, until.stored));
+        if (!marks_fit()) co_return lost_meanwhile();
+        numbered_ = walked_;
+        co_return ok();
+    }
+
+    Task<Result<void>> mark_replaced_of(SegmentHandle holder, TopicPlace place, StoredPosition end) {
+        StoredFrames frames{container_, std::move(holder), kCleaningAhead};
+        std::uint64_t number = 0;
+        const auto mark = [&](RecordOffset offset, const kafka::Record& record) {
+            if (number >= shared_.options.marked_records_max) return false;
+            if (record.key && !is_marked(number) && keys_->is_replaced(*record.key, offset)) {
+                if (number / kMarksInBlock >= marks_.size()) marks_.resize(number / kMarksInBlock + 1);
+                marks_[number / kMarksInBlock].set(number % kMarksInBlock);
+            }
+            ++number;
+            return true;
+        };
+        for (FrameHead head; place.stored < end; place = container::place_after(place, head)) {
+            while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
+            for (number = walked_; !is_aborted(head) && !records_.each(frames, place, head, mark); number = walked_)
+                MR_CO_TRY_VOID(co_await frames.load());
+            walked_ += static_cast<std::uint64_t>(head.records);
+            if (turns_.is_over()) co_await turns_.rest();
+        }
+        co_return ok();
+    }
+
+    bool is_marked(std::uint64_t number) const {
+        return number / kMarksInBlock < marks_.size() && marks_[number / kMarksInBlock][number % kMarksInBlock];
+    }
+    // A loss that is accepted between two walks hides records, so the later marks would hit the wrong ones.
+    bool marks_fit() const { return !numbered_ || *numbered_ == walked_; }
+    static Error lost_meanwhile() { return {ErrorCode::kNotFound, "a loss was accepted during the cleaning"}; }
 
     Task<Result<TopicPlace>> map_keys_of(SegmentHandle holder, TopicPlace place, bool may_stop) {
         StoredFrames frames{container_, std::move(holder), kCleaningAhead};
@@ -166,6 +260,7 @@ private:
             while (!is_aborted(head) && !records_.each(frames, place, head, note))
                 MR_CO_TRY_VOID(co_await frames.load());
             has_records = has_records || head.records > 0;
+            if (numbered_) *numbered_ += static_cast<std::uint64_t>(head.records);
             place = after;
             if (turns_.is_over()) co_await turns_.rest();
         }
@@ -173,6 +268,7 @@ private:
     }
 
     Task<Result<void>> copy(TopicPlace until) {
+        walked_ = 0;
         if (front_) {
             const container::SegmentFrames& old = frames_of(*front_);
             MR_CO_TRY_VOID(co_await copy_of(front_, old.start.frame, old.end.stored, front_is_clean_));
@@ -185,7 +281,8 @@ private:
         for (FrameHead head; place.stored < end; place = container::place_after(place, head)) {
             while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
             while (!copy_frame(frames, place, head, is_clean)) MR_CO_TRY_VOID(co_await frames.load());
-            if (writer_.is_due()) MR_CO_TRY_VOID(co_await writer_.flush());
+            walked_ += static_cast<std::uint64_t>(head.records);
+            if (writer_->is_due()) MR_CO_TRY_VOID(co_await writer_->flush());
             if (turns_.is_over()) co_await turns_.rest();
         }
         co_return ok();
@@ -207,7 +304,7 @@ private:
             MR_PROBE("topics.front_takes_pending");
             ByteView frame;
             if (!frames.view(place.stored, static_cast<std::size_t>(head.stored_bytes), frame)) return false;
-            writer_.add_pending(frame);
+            writer_->add_pending(frame);
             return true;
         }
         const bool is_cut = is_of_cut_commit(head);
@@ -225,11 +322,12 @@ private:
         };
         std::vector<Part> parts;
         std::int32_t kept = 0;
+        std::uint64_t number = walked_;
         const bool read = records_.each(frames, place, head, [&](RecordOffset offset, const kafka::Record& record) {
             const auto bytes =
                 static_cast<std::int64_t>(container::kFramePrefixBytes + record.value.value_or(ByteView{}).size());
             const bool is_truncated = std::exchange(position, position + bytes) < start_.event;
-            if (keys_ ? !keeps(offset, record, cleaned_ms) : is_truncated) return true;
+            if (keys_ ? is_marked(number++) || !keeps(offset, record, cleaned_ms) : is_truncated) return true;
             if (parts.empty() || parts.back().bytes + record.size > kRebuiltBytes) parts.emplace_back();
             parts.back().offsets.push_back(offset);
             parts.back().bytes += record.size;
@@ -242,9 +340,9 @@ private:
         if (head.type == TopicFrame::kBatch && kept == head.records && kept > 0) {
             ByteView frame;
             if (!frames.view(place.stored, static_cast<std::size_t>(head.stored_bytes), frame)) return false;
-            writer_.add(frame.subspan(container::kBatchBeginsAt), head.event_bytes + head.pending_bytes,
-                        container::first_offset(place, head), stamp_ms,
-                        std::ranges::any_of(parts, &Part::has_tombstone));
+            writer_->add(frame.subspan(container::kBatchBeginsAt), head.event_bytes + head.pending_bytes,
+                         container::first_offset(place, head), stamp_ms,
+                         std::ranges::any_of(parts, &Part::has_tombstone));
             if (is_cut) cut_commit_->next = position;
             return true;
         }
@@ -256,19 +354,16 @@ private:
             if (!records_.keep(frames, place, head, is_in_part, batches[i].first, batches[i].second)) return false;
         }
         for (std::size_t i = 0; i < parts.size(); ++i) {
-            writer_.add(batches[i].first.view(), batches[i].second.event_bytes, parts[i].offsets.front(), stamp_ms,
-                        parts[i].has_tombstone);
+            writer_->add(batches[i].first.view(), batches[i].second.event_bytes, parts[i].offsets.front(), stamp_ms,
+                         parts[i].has_tombstone);
         }
         if (is_cut) cut_commit_->next = position;
         dropped_ += static_cast<std::uint64_t>(head.records - kept);
         return true;
     }
 
-    Task<Result<void>> switch_to(TopicCut cut, EventPosition skipped_until) {
-        MR_CO_TRY_VOID(co_await writer_.finish(start_, cut, skipped_until));
-        shared_.metrics.cleanings.add();
-        shared_.metrics.dropped_records.add(dropped_);
-        co_return ok();
+    FrontSwitch switch_to(const TopicCut& cut, EventPosition skipped_until) {
+        return {std::move(writer_), start_, cut, skipped_until, dropped_};
     }
 
     CleanerShared& shared_;
@@ -279,9 +374,14 @@ private:
     const bool front_is_clean_ = has_clean_front(container_, *segment_);
     StoredFrames tail_{container_, segment_, kTailAhead};
     const std::int64_t now_ms_ = std::max<std::int64_t>(shared_.runtime.clock.wall_now().time_since_epoch().count(), 1);
-    FrontWriter writer_;
+    std::unique_ptr<FrontWriter> writer_;
     CleaningRules rules_;
+    std::optional<LargeMap::Place> large_map_;
     std::optional<KeyMap> keys_;  // empty if only truncated records go
+    // The replaced records, by their number in a walk over front and tail. Offsets would be too sparse in a front.
+    std::deque<std::bitset<kMarksInBlock>> marks_;
+    std::uint64_t walked_ = 0;               // the records before the present frame of a walk
+    std::optional<std::uint64_t> numbered_;  // the records that the next walk must find
     std::optional<CutCommit> cut_commit_;
     std::map<std::int64_t, RecordOffset> pending_;  // the first offset of a transaction, by its producer
     std::map<std::pair<std::int64_t, RecordOffset>, RecordOffset> aborted_;  // the same, by producer and abort
@@ -306,7 +406,8 @@ bool stores_cut_batch(const container::Container& container, const container::Se
     return front && !has_clean_front(container, segment) && frames_of(*front).start.event < frames.start.event;
 }
 
-Task<Result<void>> finish_cut(CleanerShared& shared, container::Container& container, SegmentHandle segment) {
+Task<Result<void>> finish_cut(CleanerShared& shared, container::Container& container, SegmentHandle segment,
+                              CleaningHooks hooks) {
     const TopicCut start = frames_of(*segment).start;
     MR_CO_TRY(const TopicCut exact, co_await find_exact_start(container, segment));
     if (segment->committed.deleted || frames_of(*segment).start != start)
@@ -319,14 +420,18 @@ Task<Result<void>> finish_cut(CleanerShared& shared, container::Container& conta
             co_return ok();
         co_return Error{ErrorCode::kNotFound, "the segment has changed during the cleaning"};
     }
-    Cleaning cleaning{shared, container, std::move(segment), true};
-    co_return co_await cleaning.finish_cut();
+    auto cleaning = std::make_unique<Cleaning>(shared, container, std::move(segment), true, std::move(hooks));
+    MR_CO_TRY(FrontSwitch last, co_await cleaning->finish_cut());
+    cleaning.reset();
+    co_return co_await make_switch(shared, std::move(last));
 }
 
 Task<Result<void>> clean_records(CleanerShared& shared, container::Container& container, SegmentHandle segment,
-                                 CleaningRules rules) {
-    Cleaning cleaning{shared, container, std::move(segment), false};
-    co_return co_await cleaning.clean(rules);
+                                 CleaningRules rules, CleaningHooks hooks) {
+    auto cleaning = std::make_unique<Cleaning>(shared, container, std::move(segment), false, std::move(hooks));
+    MR_CO_TRY(FrontSwitch last, co_await cleaning->clean(rules));
+    cleaning.reset();
+    co_return co_await make_switch(shared, std::move(last));
 }
 
 }  // namespace millrace::topics

@@ -21,21 +21,24 @@ bool has_clean_front(const container::Container& container, const container::Seg
 bool stores_cut_batch(const container::Container& container, const container::Segment& segment);
 // Drops these records. All other records keep their event positions. After a recovery, the first call may only correct
 // the segment's start. It also drops the aborted transactions before the start, and does nothing if it finds neither.
-Task<Result<void>> finish_cut(CleanerShared& shared, container::Container& container, SegmentHandle segment);
+Task<Result<void>> finish_cut(CleanerShared& shared, container::Container& container, SegmentHandle segment,
+                              CleaningHooks hooks);
 
 struct CleaningRules {
-    // The cleaning takes the frames before this position from the tail, or as many as its map of keys allows.
+    // The cleaning takes the frames before this position from the tail, or as many as its memory allows.
     // No transaction with a batch before it is open.
     StoredPosition until{};
     // Records and tombstones go if they were first cleaned at or before these times.
     std::int64_t records_expire_ms = -1;
     std::int64_t tombstones_expire_ms = -1;
+    // Whether the cleaning ends with its first full map of keys.
+    bool is_brief = false;
 };
 
 // Keeps only the newest committed record of each key. Moves the start for stream clients behind the cleaned frames, and
 // behind the commits of their batches.
 // REQUIRES: !stores_cut_batch(); `until` does not lie before the segment's first frame.
 Task<Result<void>> clean_records(CleanerShared& shared, container::Container& container, SegmentHandle segment,
-                                 CleaningRules rules);
+                                 CleaningRules rules, CleaningHooks hooks);
 
 }  // namespace millrace::topics

@@ -39,6 +39,7 @@ public:
                          .key_map_bytes = one_in(2) ? 300u : 1u << 20,
                          .check_every = 10min,
                          .tail_bytes_min = 2000};
+        if (seed % 3 != 0) rig_.cleaning.marked_records_max = seed % 3 == 1 ? 0 : 30;
         rig_.settings = {.compacts = kind_ == kCompacted, .delete_retention_ms = INT32_MAX};
         rig_.keys = {0.25, 0.75};
         rig_.open();

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "segmentstore/container/topic_outcomes.h"
-#include "segmentstore/topics/cleaner.h"
 
 namespace millrace::topics {
 
@@ -28,8 +27,8 @@ Error no_room_for_front() {
 }  // namespace
 
 FrontWriter::FrontWriter(CleanerShared& shared, container::Container& container, SegmentHandle segment,
-                         const TopicPlace& begin)
-    : shared_{shared}, container_{container}, segment_{std::move(segment)}, begin_{begin} {}
+                         const TopicPlace& begin, CleaningHooks hooks)
+    : shared_{shared}, container_{container}, segment_{std::move(segment)}, begin_{begin}, hooks_{std::move(hooks)} {}
 
 FrontWriter::~FrontWriter() {
     if (front_) container_.abandon(front_->name);
@@ -70,9 +69,7 @@ Task<Result<void>> FrontWriter::settle(container::Status status, container::Depe
     co_return Error{ErrorCode::kInternal, "the container has refused the new front"};
 }
 
-bool FrontWriter::is_urgent() const {
-    return container_.is_space_short() && !shared_.queue.empty() && shared_.queue.front()->is_erasing();
-}
+bool FrontWriter::is_urgent() const { return container_.is_space_short() && hooks_.is_erasing(); }
 
 Task<Result<bool>> FrontWriter::wait_for_room(bool is_complete) {
     Clock& clock = shared_.runtime.clock;
@@ -134,6 +131,7 @@ Task<Result<void>> FrontWriter::finish(TopicCut expected, TopicCut cut, EventPos
     MR_CO_TRY_VOID(co_await write(0));
     bool is_stored = true;
     if (front_) {
+        co_await hooks_.on_written(bytes_);
         MR_CO_TRY(is_stored, co_await store());
     }
     // A user who has turned compaction off must not lose records to a cleaning that began before.

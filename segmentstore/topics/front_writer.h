@@ -16,7 +16,8 @@ namespace millrace::topics {
 // Errors of all calls: kNotFound (the segment was truncated, deleted or configured meanwhile), kNoSpace, kClosed.
 class FrontWriter {
 public:
-    FrontWriter(CleanerShared& shared, container::Container& container, SegmentHandle segment, const TopicPlace& begin);
+    FrontWriter(CleanerShared& shared, container::Container& container, SegmentHandle segment, const TopicPlace& begin,
+                CleaningHooks hooks);
     FrontWriter(const FrontWriter&) = delete;
     FrontWriter& operator=(const FrontWriter&) = delete;
     // Deletes a front that was not switched to.
@@ -56,6 +57,7 @@ private:
     container::Container& container_;
     const SegmentHandle segment_;
     const TopicPlace begin_;
+    const CleaningHooks hooks_;
     const PartitionSettings settings_ = partition_of(container_, *segment_).spec.settings;
     SegmentHandle front_;  // null before the first append, and after the switch
     std::deque<ByteBuffer> appends_;

@@ -27,6 +27,7 @@ public:
                          .key_map_bytes = one_in(2) ? random_.between(100, 600) : 1 << 20,
                          .check_every = 10min,
                          .tail_bytes_min = one_in(2) ? 2000 : 1 << 20};
+        if (seed % 3 == 0) rig_.cleaning.marked_records_max = 20;
         settings_ = {.compacts = one_in(2),
                      .retention_ms = one_in(3) ? 30 * kHourMs : -1,
                      .delete_retention_ms = one_in(2) ? 5 * kHourMs : 1000 * kHourMs,
