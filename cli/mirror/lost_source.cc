@@ -21,9 +21,10 @@ constexpr int kGapAttempts = 30;
 constexpr std::chrono::seconds kGapRetry{1};
 
 // The source may have given out later offsets. Returns the offset at which the copied records end.
-Task<Result<std::int64_t>> skip_lost_offsets(BatchCalls& calls, StreamName stream, SegmentId partition, bool is_retry) {
+Task<Result<std::int64_t>> skip_lost_offsets(BatchCalls& calls, StreamName stream, SegmentId partition,
+                                             std::int64_t now_ms, bool is_retry) {
     MR_CO_TRY(const wire::BatchesCopied found, co_await calls.call(stream, partition, {}, is_retry));
-    const wire::CopyBatches skip{.expected_end = found.end, .new_end = found.end + kRecoveryOffsetGap};
+    const wire::CopyBatches skip{.expected_end = found.end, .new_end = offset_behind_gap(found.end, now_ms)};
     const Result<wire::BatchesCopied> skipped = co_await calls.call(stream, partition, skip, false);
     if (skipped && !skipped->stored)
         co_return Error{ErrorCode::kUnavailable, "a mirror still writes this copy. Stop it"};
@@ -46,12 +47,13 @@ Task<Result<std::string>> end_topic(client::ClientCore& target, BatchCalls& call
     if (!topic.ParseFromString(reply))
         co_return Error{ErrorCode::kBadRequest, "the controller's description of topic " + name + " is malformed"};
     std::vector<std::string> ends(static_cast<std::size_t>(topic.partitions_size()));
+    const std::int64_t now_ms = target.runtime.clock.wall_now().time_since_epoch().count();
     const auto end_partition = [&](std::size_t index) -> Task<Result<void>> {
         const SegmentId partition{topic.partitions(static_cast<int>(index)).first_segment()};
-        Result<std::int64_t> end = co_await skip_lost_offsets(calls, stream, partition, false);
+        Result<std::int64_t> end = co_await skip_lost_offsets(calls, stream, partition, now_ms, false);
         for (int attempt = 1; !end && client::is_worth_retry(end.error()) && attempt < kGapAttempts; ++attempt) {
             co_await sleep_for(target.runtime.clock, kGapRetry);
-            end = co_await skip_lost_offsets(calls, stream, partition, true);
+            end = co_await skip_lost_offsets(calls, stream, partition, now_ms, true);
         }
         if (!end)
             co_return std::move(end).error().while_doing("partition " + std::to_string(index) + " of topic " + name);
@@ -59,7 +61,7 @@ Task<Result<std::string>> end_topic(client::ClientCore& target, BatchCalls& call
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(target.runtime.executor, ends.size(), end_partition));
-    co_return "its partitions end at the offsets " + join(ends, " ") + ", and go on " +
+    co_return "its partitions end at the offsets " + join(ends, " ") + ", and go on at least " +
         std::to_string(kRecoveryOffsetGap) + " higher";
 }
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "common/model/offset_gap.h"
 #include "common/model/store_attributes.h"
 
 namespace millrace {
@@ -55,5 +56,13 @@ Result<std::vector<KeyRange>> divide_partitions(std::vector<KeyRange> partitions
 
 AttributeId start_offset_attribute() { return tagged_attribute("mr-offst", 0); }
 AttributeId end_offset_attribute() { return tagged_attribute("mr-offst", 1); }
+AttributeId gap_bound_attribute(int index) { return tagged_attribute("mr-offst", 2 + index); }
+
+int offset_attribute_number(const AttributeId& id) {
+    BigEndianReader in{id.bytes};
+    const bool is_tagged = as_text(in.bytes(8)) == "mr-offst";
+    const std::uint64_t number = in.u64();
+    return is_tagged && number < 2 + kGapBoundsMax ? static_cast<int>(number) : -1;
+}
 
 }  // namespace millrace

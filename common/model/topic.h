@@ -68,5 +68,9 @@ struct PartitionSpec {
 // committed record. Other segments have no value for them.
 AttributeId start_offset_attribute();
 AttributeId end_offset_attribute();
+// Likewise the bounds of its gaps (offset_gap.h), from 0. Those behind the last one have no value.
+AttributeId gap_bound_attribute(int index);
+// Returns 0 for the start, 1 for the end, 2 and more for the bounds of gaps, and -1 for any other attribute.
+int offset_attribute_number(const AttributeId& id);
 
 }  // namespace millrace

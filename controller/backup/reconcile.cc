@@ -505,8 +505,6 @@ private:
             segment.sealed = sealed;
             segment.start = std::max(segment.start, start);
             segment.length = std::max(segment.length, start);
-            if (segment.gap_offset >= 0 && record.has_topic())
-                note_gap(*history.record().mutable_topic(), segment.policy.partition->index, segment.gap_offset);
             segment.policy = {static_cast<std::int8_t>(config.scale_type()), config.target_rate(),
                               config.rollover_bytes()};
             if (record.has_copy()) segment.policy.scale_type = kCopyScaleType;

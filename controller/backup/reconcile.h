@@ -42,7 +42,6 @@ struct SegmentState {
     bool voids_writers = false;         // set by reconcile(): its stream may lack parts of requests that it confirms
     bool is_mirrored = false;           // it belongs to a copy, or a mirror has appended to it
     std::int64_t modified_ms = 0;       // the wall time of its last change; 0: unknown
-    std::int64_t gap_offset = -1;       // the recovery has left a gap in its partition from this offset on; -1: none
 };
 // By name.
 using SegmentStates = std::map<std::string, SegmentState>;

@@ -107,16 +107,6 @@ Result<void> follow_partitions(records::StreamRecord& record, const FoundPartiti
     return ok();
 }
 
-void note_gap(records::TopicRecord& topic, std::int32_t partition, std::int64_t offset) {
-    // The record of a topic with the most partitions has no room to spare.
-    constexpr int kGapsMax = kMaxPartitions / 2;
-    if (partition >= topic.partitions_size()) return;
-    auto& gaps = *topic.mutable_partitions(partition)->mutable_gaps();
-    while (!gaps.empty() && *gaps.rbegin() >= offset) gaps.RemoveLast();
-    gaps.Add(offset);
-    while (gaps.size() > kGapsMax / topic.partitions_size()) gaps.erase(gaps.begin());
-}
-
 void follow_settings(records::StreamRecord& record, const FoundPartitions& found) {
     if (found.empty() || MR_MUTANT("recover.topic_keeps_old_settings")) return;
     const auto version_of = [](const auto& one) { return one.second.settings.version; };

@@ -22,7 +22,4 @@ Result<void> follow_partitions(records::StreamRecord& record, const FoundPartiti
 // Takes the settings of the stores if they are newer. If a store still has others, adds the intent to send them.
 void follow_settings(records::StreamRecord& record, const FoundPartitions& found);
 
-// Pure. Remembers a gap in a partition's offsets, so that no group's lag counts it.
-void note_gap(records::TopicRecord& topic, std::int32_t partition, std::int64_t offset);
-
 }  // namespace millrace::controller::backup

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
+#include "common/model/offset_gap.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/at_once.h"
 #include "common/telemetry/log.h"
@@ -125,7 +126,6 @@ records::Topic to_topic(const StreamRecord& record) {
         partition.set_high(stored.high());
         partition.set_first_offset(stored.first_offset());
         partition.set_prelude_bytes(stored.prelude_bytes());
-        *partition.mutable_gaps() = stored.gaps();
         partition.set_start_offset(-1);
         partition.set_end_offset(-1);
     }
@@ -228,6 +228,14 @@ Task<Result<records::Topic>> Service::describe_topic(TopicRequest request) {
         const std::int64_t start = co_await offset_of(segment, start_offset_attribute());
         partition.set_start_offset(start == partition.first_offset() ? start - partition.prelude_bytes() : start);
         partition.set_end_offset(co_await offset_of(segment, end_offset_attribute()));
+        const bool may_have_gaps = partition.end_offset() >= partition.first_offset() + kRecoveryOffsetGap;
+        for (int next = 0; may_have_gaps && next < kGapBoundsMax; ++next) {
+            const auto bound = co_await segments::attribute(segments_, segment, gap_bound_attribute(next), deadline);
+            // Without the gaps, a group's lag would be wrong by far.
+            if (!bound) partition.set_end_offset(-1);
+            if (!bound || *bound < 0) break;
+            partition.add_gaps(*bound);
+        }
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await for_each_at_once(runtime_.executor, static_cast<std::size_t>(topic.partitions_size()), ask,

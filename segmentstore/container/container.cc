@@ -27,9 +27,7 @@ bool legal_segment_name(std::string_view name) {
            std::all_of(name.begin(), name.end(), [](char c) { return c > ' ' && c < 0x7f; });
 }
 
-bool is_offset_attribute(const AttributeId& id) {
-    return id.bytes == start_offset_attribute().bytes || id.bytes == end_offset_attribute().bytes;
-}
+bool is_offset_attribute(const AttributeId& id) { return offset_attribute_number({id.bytes}) >= 0; }
 
 }  // namespace
 
@@ -88,10 +86,8 @@ Task<Result<void>> Container::replay_log() {
     if (!options_.read_only && !log_.is_exclusive()) {
         settlement_.start_proofs(executor_, log_, [this](Error error) { on_failed(std::move(error)); });
     }
-    if (log_.has_lost_tail()) {
-        topics_.skip_lost_offsets();
-        mover_.flush(false);
-    }
+    if (log_.has_lost_tail() || options_.is_restored) topics_.skip_lost_offsets();
+    if (log_.has_lost_tail()) mover_.flush(false);
     mover_.start(executor_, options_.storage != nullptr && !options_.read_only ? &gate_ : nullptr);
     abandon_transients();
     topics_.abandon_fronts();

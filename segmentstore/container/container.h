@@ -65,6 +65,8 @@ struct ContainerOptions {
     std::function<bool()> log_refusing{};
     // For inspection: nothing is admitted, and nothing moves to long-term storage.
     bool read_only = false;
+    // The log comes from a backup, so clients may have seen later records.
+    bool is_restored = false;
 };
 
 class Container final : private tiering::TieredContainer, private TopicHost {
@@ -278,6 +280,9 @@ private:
     Outcome create_named(std::string_view name, const ScalePolicy& policy,
                          std::optional<TopicCreation> topic = {}) override;
     std::int64_t wall_ms(MonotonicTime now) override;
+    bool may_note_gaps() const override {
+        return options_.tiering.level && allows(options_.tiering.level(), feature::kContainedDamage);
+    }
     // Changes the admitted state, and queues the operation. REQUIRES: accept_operation() takes it.
     Lsn admit(const std::shared_ptr<Segment>& segment, Operation::What what, std::span<const Bytes> data = {},
               Operands operands = {}) override;

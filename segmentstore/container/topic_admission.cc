@@ -111,8 +111,9 @@ AttributeOutcome TopicAdmission::partition_offset(const Segment& segment, Attrib
         (is_committed ? topics.committed : topics.admitted).find(segment.topic->admitted.partition);
     const Dependency since = fact(is_committed ? Lsn{} : topics.newest);
     if (partition == nullptr) return {Status::kOk, since};
-    return {Status::kOk, since,
-            (id.bytes == start_offset_attribute().bytes ? partition->start : partition->end).number()};
+    const auto number = static_cast<std::size_t>(offset_attribute_number({id.bytes}));
+    if (number < 2) return {Status::kOk, since, (number == 0 ? partition->start : partition->end).number()};
+    return {Status::kOk, since, number - 2 < partition->gaps.size() ? partition->gaps[number - 2] : kNoAttributeValue};
 }
 
 AppendOutcome TopicAdmission::append_events(const std::shared_ptr<Segment>& segment, WriterId writer,

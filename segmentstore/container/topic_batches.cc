@@ -171,7 +171,12 @@ void TopicAdmission::skip_lost_offsets() {
     for (const auto& [name, partition] : table_.topics().admitted.all()) {
         // A mirror brings the lost records of a copy again, at their offsets.
         if (partition.open.empty() || is_copy(table_.find(partition.open.front().name)->policy)) continue;
-        admit_partition_change(partition, {.end = partition.end + kRecoveryOffsetGap, .note = partition.note});
+        const RecordOffset end{offset_behind_gap(partition.end.number(), clock_.wall_now().time_since_epoch().count())};
+        if (host_.may_note_gaps())
+            admit_partition_change(partition,
+                                   {.kind = PartitionChange::Kind::kSkip, .start = partition.end, .end = end});
+        else
+            admit_partition_change(partition, {.end = end, .note = partition.note});
     }
 }
 
@@ -201,12 +206,18 @@ CopyOutcome TopicAdmission::copy_batches(std::string_view name, const CopiedBatc
     ScannedFrames scanned;
     RecordOffset end = partition->end;
     std::int64_t bytes = 0;
+    std::vector<PartitionChange> gaps;
+    const auto note_gap = [&](RecordOffset next) {
+        if (next - end >= kRecoveryOffsetGap && host_.may_note_gaps())
+            gaps.push_back({.kind = PartitionChange::Kind::kSkip, .start = end, .end = next});
+    };
     for (const CheckedBatch& batch : copied.batches) {
         const RecordOffset first{BigEndianReader{batch.bytes.view()}.i64()};
         const BatchFrame& frame = frames.emplace_back(batch.bytes, batch.event_bytes, first, Piece::kWhole);
         if (frame.problem() != nullptr) return invalid(frame.problem());
         if (frame.head().producer.id >= 0) return invalid("a copied batch must not name a producer");
         if (first < end) return invalid("a batch begins below the end of the partition");
+        note_gap(first);
         end = first + frame.head().offsets;
         bytes += frame.head().stored_bytes;
         std::ranges::copy(frame.pieces(), std::back_inserter(pieces));
@@ -220,6 +231,8 @@ CopyOutcome TopicAdmission::copy_batches(std::string_view name, const CopiedBatc
     if (const auto refused = host_.refusal()) return {*refused};
     if (!frames.empty()) admit_frames(segment, topic_writer(), 0, pieces, std::move(scanned), changes);
     if (changes) admit_partition_change(*partition, {.end = copied.new_end, .note = note});
+    note_gap(copied.new_end);
+    for (const PartitionChange& gap : gaps) admit_partition_change(*partition, gap);
     admit_due_indexes(segment, false);
     return state(Status::kOk, done(host_.admitted()));
 }

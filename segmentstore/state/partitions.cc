@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "common/model/offset_gap.h"
 #include "common/runtime/mutant.h"
 
 namespace millrace::container {
@@ -33,6 +34,16 @@ void note_pending(Partition& partition, SegmentKey segment, StoredPosition posit
     auto part = std::ranges::find(transaction.parts, segment, &OpenTransaction::Part::segment);
     if (part == transaction.parts.end()) part = transaction.parts.insert(part, {segment, position});
     part->event_bytes += batch.pending_bytes;
+}
+
+void skip_offsets(Partition& partition, RecordOffset from, RecordOffset to) {
+    std::vector<std::int64_t>& gaps = partition.gaps;
+    partition.end = std::max(partition.end, to);
+    if (!gaps.empty() && gaps.back() >= from.number())
+        gaps.back() = std::max(gaps.back(), to.number());
+    else if (from < to)
+        gaps.insert(gaps.end(), {from.number(), to.number()});
+    if (std::ssize(gaps) > kGapBoundsMax) gaps.erase(gaps.begin(), gaps.begin() + 2);
 }
 
 }  // namespace
@@ -199,6 +210,7 @@ void Partitions::change(const std::string& name, const PartitionChange& change, 
     Partition& partition = partitions_.at(name);
     partition.changes = change.number;
     const TransactionName& transaction = change.transaction;
+    if (change.kind == Kind::kSkip) return skip_offsets(partition, change.start, change.end);
     if (change.kind == Kind::kRaise) {
         partition.start = std::max(partition.start, change.start);
         partition.end = std::max(partition.end, change.end);
@@ -295,7 +307,7 @@ void Partitions::forget_expired() {
 
 void Partitions::skip_to(const std::string& name, RecordOffset end) {
     Partition& partition = partitions_.at(name);
-    partition.end = std::max(partition.end, end);
+    skip_offsets(partition, partition.end, end);
     abort_all(partition);
     while (!partition.producers.empty()) forget_oldest(partition);
 }

@@ -81,6 +81,7 @@ struct Partition {
     std::uint64_t shelved = 0;           // it has so many more segments on shelves
     std::uint64_t changes = 0;           // see PartitionChange::number
     std::string note{};                  // a mirror keeps its own state here
+    std::vector<std::int64_t> gaps{};    // see kGapBoundsMax
     std::map<std::int64_t, Producer> producers{};
     std::set<std::pair<std::int64_t, std::int64_t>> by_activity{};  // active_at and id, unless it has a transaction
     std::map<std::int64_t, OpenTransaction> transactions{};         // by producer

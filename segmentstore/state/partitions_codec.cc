@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/base/error_reasons.h"
+#include "common/model/offset_gap.h"
 #include "common/runtime/mutant.h"
 #include "segmentstore/state/partitions.h"
 #include "segmentstore/state/topic_codec.h"
@@ -12,7 +13,8 @@ namespace millrace::container {
 
 namespace {
 
-constexpr std::uint8_t kPartitionsVersion = 1;
+// Version 2 adds the gaps, which exist only from feature level 5 on.
+constexpr std::uint8_t kPartitionsVersion = 2;
 // These share a byte with the number of a producer's batches.
 constexpr std::uint8_t kHasTransaction = 0x40;
 constexpr std::uint8_t kHasCommitted = 0x80;
@@ -83,12 +85,27 @@ void take_open_transaction(LittleEndianReader& in, Partition& partition) {
     partition.transactions.emplace(id, std::move(transaction));
 }
 
+void take_gaps(LittleEndianReader& in, Partition& partition) {
+    std::vector<std::int64_t>& gaps = partition.gaps;
+    gaps.resize(2 * std::size_t{in.u8()});
+    for (std::int64_t& bound : gaps) bound = take_topic_number(in);
+    if (std::ssize(gaps) > kGapBoundsMax || !std::ranges::is_sorted(gaps) ||
+        (!gaps.empty() && gaps.back() > partition.end.number()))
+        in.fail();
+}
+
+std::uint8_t version_for(const Partitions& partitions) {
+    const auto has_gaps = [](const auto& one) { return !one.second.gaps.empty(); };
+    return std::ranges::any_of(partitions.all(), has_gaps) ? kPartitionsVersion : 1;
+}
+
 }  // namespace
 
 ByteBuffer Partitions::encode() const {
     ByteBuffer bytes;
     LittleEndianWriter out{bytes};
-    out.u8(kPartitionsVersion);
+    const std::uint8_t version = version_for(*this);
+    out.u8(version);
     out.i64(age_ms_);
     out.i64(wall_ms_);
     out.u32(static_cast<std::uint32_t>(partitions_.size()));
@@ -99,6 +116,8 @@ ByteBuffer Partitions::encode() const {
         out.i64(partition.end.number());
         out.u64(partition.changes);
         put_topic_text(partition.note, out);
+        if (version > 1) out.u8(static_cast<std::uint8_t>(partition.gaps.size() / 2));
+        for (const std::int64_t bound : partition.gaps) out.i64(bound);
         const bool omits = MR_MUTANT("topics.snapshot_without_producers") && partition.transactions.empty();
         out.u32(omits ? 0 : static_cast<std::uint32_t>(partition.producers.size()));
         for (auto one = partition.producers.begin(); one != partition.producers.end() && !omits; ++one)
@@ -126,6 +145,7 @@ Result<Partitions> Partitions::decode(ByteView bytes) {
         partition.end = RecordOffset{take_topic_number(in)};
         partition.changes = in.u64();
         partition.note = take_topic_text(in);
+        if (version > 1) take_gaps(in, partition);
         if (partition.start > partition.end || partition.note.size() > PartitionChange::kNoteBytesMax) in.fail();
         for (std::uint32_t producers = in.u32(); producers > 0 && !in.failed(); --producers)
             take_producer(in, partition);
@@ -133,7 +153,7 @@ Result<Partitions> Partitions::decode(ByteView bytes) {
             take_open_transaction(in, partition);
         all.producers_ += partition.producers.size();
     }
-    if (version == 0 || in.failed() || in.remaining() > 0)
+    if (version != version_for(all) || in.failed() || in.remaining() > 0)
         return Error{ErrorCode::kCorrupt, "the partitions in the snapshot are damaged"};
     return all;
 }

@@ -27,7 +27,7 @@ Result<TopicChange> read_creation(const CreateSegment& create, const Partitions&
 
 Result<TopicChange> read_partition_change(const PartitionChange& change, const Partition& partition) {
     const bool is_open = partition.transactions.contains(change.transaction.producer);
-    if (change.number != partition.changes + 1 || (change.kind != PartitionChange::Kind::kRaise && is_open) ||
+    if (change.number != partition.changes + 1 || (change.kind < PartitionChange::Kind::kRaise && is_open) ||
         (change.kind == PartitionChange::Kind::kBegin && partition.open.empty())) {
         return topic_mismatch("a change does not fit its partition");
     }

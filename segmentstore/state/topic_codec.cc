@@ -158,7 +158,7 @@ bool is_valid_name(const TransactionName& name) { return name.producer >= 0 && n
 void put_partition_change(const PartitionChange& change, LittleEndianWriter& out) {
     out.u8(static_cast<std::uint8_t>(change.kind));
     out.u64(change.number);
-    if (change.kind != PartitionChange::Kind::kRaise) {
+    if (change.kind < PartitionChange::Kind::kRaise) {
         put_transaction_name(change.transaction, out);
         return out.i32(change.timeout_ms);
     }
@@ -170,7 +170,7 @@ void put_partition_change(const PartitionChange& change, LittleEndianWriter& out
 PartitionChange take_partition_change(LittleEndianReader& in) {
     using Kind = PartitionChange::Kind;
     PartitionChange change{static_cast<Kind>(in.u8()), in.u64()};
-    if (change.kind == Kind::kRaise) {
+    if (change.kind >= Kind::kRaise) {
         change.start = RecordOffset{take_topic_number(in)};
         change.end = RecordOffset{take_topic_number(in)};
         change.note = take_topic_text(in);
@@ -178,8 +178,8 @@ PartitionChange take_partition_change(LittleEndianReader& in) {
         change.transaction = take_transaction_name(in);
         change.timeout_ms = in.i32();
     }
-    if (change.kind < Kind::kBegin || change.kind > Kind::kRaise || change.timeout_ms < 0 ||
-        change.start > change.end || change.note.size() > PartitionChange::kNoteBytesMax) {
+    if (change.kind < Kind::kBegin || change.kind > Kind::kSkip || change.timeout_ms < 0 || change.start > change.end ||
+        change.note.size() > PartitionChange::kNoteBytesMax) {
         in.fail();
     }
     return change;

@@ -100,6 +100,7 @@ struct PartitionChange {
         kCommit = 2,  // this kind and the next end a transaction that is not open, so that no late begin opens it
         kAbort = 3,
         kRaise = 4,
+        kSkip = 5,  // no record gets the offsets from `start` up to `end`; from level 5
     };
     static constexpr std::size_t kNoteBytesMax = 32;
 
@@ -107,7 +108,7 @@ struct PartitionChange {
     std::uint64_t number = 0;  // counts the partition's changes from 1
     TransactionName transaction{};
     std::int32_t timeout_ms = 0;  // of a begin
-    RecordOffset start{};         // this field and the next two belong to kRaise
+    RecordOffset start{};         // this field and the next two belong to kRaise and kSkip
     RecordOffset end{};
     std::string note{};
     bool operator==(const PartitionChange&) const = default;

@@ -100,10 +100,7 @@ void add_lag(records::KafkaGroup& group, records::KafkaGroup::Topic& topic, cons
             continue;
         }
         const std::int64_t next = std::max(one.offset(), stored->start_offset());
-        std::int64_t lag = one.end() - next;
-        for (const std::int64_t gap : stored->gaps())
-            lag -= std::clamp<std::int64_t>(gap + kRecoveryOffsetGap - next, 0, kRecoveryOffsetGap);
-        one.set_lag(std::max<std::int64_t>(0, lag));
+        one.set_lag(offsets_between(next, one.end(), stored->gaps()));
         group.set_lag(group.lag() + one.lag());
     }
 }

@@ -183,7 +183,8 @@ private:
             MR_CO_TRY(stretches, co_await server_->stretches_of(id, report_.findings));
         }
         OldLog& log = logs_.emplace_back(std::move(stretches), server_ != nullptr);
-        const SalvageOptions options{base_, request_.verify, report_.has_read_logs ? &log : nullptr};
+        SalvageOptions options{base_, request_.verify, report_.has_read_logs ? &log : nullptr};
+        options.now_ms = runtime_.clock.wall_now().time_since_epoch().count();
         Result<SalvagedContainer> salvaged = co_await salvage(*storage_, id, listed, options);
         for (int attempt = 1; !salvaged && salvaged.error().is(ErrorCode::kNotFound) && attempt < kSalvageAttempts;
              ++attempt) {

@@ -183,13 +183,6 @@ Task<Result<void>> end_and_report(const RowSource& source, const container::Snap
     co_return ok();
 }
 
-void note_gaps(const container::Partitions& before, SalvagedContainer& into) {
-    for (const auto& [name, partition] : before.all()) {
-        for (const container::OpenSegment& open : partition.open)
-            into.states.at(open.name).gap_offset = partition.end.number();
-    }
-}
-
 void note_finding(ContainerId id, std::string text, SalvagedContainer& into) {
     into.findings.push_back({"container " + to_string(id), std::move(text)});
 }
@@ -414,10 +407,10 @@ Task<Result<SalvagedContainer>> salvage(storage::ObjectStorage& storage, Contain
     result.image.topics = topics;
     cut_to_storage(id, std::move(*snapshot), missing, result, event_ends, kept);
     MR_CO_TRY_VOID(co_await report_lost_extents(source, lost_extents, result));
-    if (const std::size_t gaps = settle_partitions(topics, result.coverage == LogCoverage::kWhole, result.image)) {
+    if (const std::size_t gaps =
+            settle_partitions(topics, result.coverage == LogCoverage::kWhole, options.now_ms, result.image)) {
         note("Kafka's clients may have seen records that are lost, so the offsets of " + counted(gaps, "partition") +
-             " go on " + std::to_string(kRecoveryOffsetGap) + " higher");
-        note_gaps(topics.partitions, result);
+             " go on at least " + std::to_string(kRecoveryOffsetGap) + " higher");
     }
     MR_CO_TRY(result.decided, co_await read_decided_commits(source, result.image));
     result.awaits_decisions = result.coverage == LogCoverage::kWhole &&

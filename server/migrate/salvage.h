@@ -43,6 +43,7 @@ struct SalvageOptions {
     bool verify = false;        // read all objects
     OldLog* log = nullptr;      // null: use the storage alone
     bool cuts_all = false;      // cut every damaged segment to its longest run, and not only those that need it
+    std::int64_t now_ms = 0;    // see offset_behind_gap()
 };
 
 // Starts from the newest intact snapshot, replays the log, and cuts off the bytes that were never tiered.

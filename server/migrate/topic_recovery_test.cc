@@ -153,7 +153,7 @@ TEST_F(TopicRecovery, ARefusedOperationEndsOnlyItsPartition) {
     add_ledger(0);
     const Recovered result = recovered();
     EXPECT_EQ(listed(result, name), (std::vector{batch(1), batch(2)}));
-    EXPECT_EQ(partition(result).end.number(), 4 + kRecoveryOffsetGap);
+    EXPECT_EQ(partition(result).gaps, (std::vector<std::int64_t>{4, offset_behind_gap(4, 0)}));
     EXPECT_EQ(listed(result, other).size(), 1u);
     const std::string& said = result.salvaged.findings.at(0).text;
     EXPECT_NE(said.find("does not fit its partition); the partition of segment " + name), std::string::npos) << said;
@@ -172,7 +172,8 @@ TEST_F(TopicRecovery, WithoutTheLogCutsAtATieredFrameAndSkipsOffsets) {
     const Recovered result = recovered({});
     EXPECT_EQ(result.salvaged.lost_bytes, 2000);
     EXPECT_EQ(listed(result, name), (std::vector{batch(1), batch(2), batch(3), batch(4)}));
-    EXPECT_EQ(partition(result).end.number(), 10 + kRecoveryOffsetGap);
+    EXPECT_EQ(partition(result).end.number(), offset_behind_gap(10, 0));
+    EXPECT_EQ(partition(result).gaps.at(0), 10);
     EXPECT_TRUE(partition(result).producers.empty()) << "a lost batch must not count as a duplicate";
     EXPECT_EQ(result.partitions.find(other)->end, RecordOffset{0});
     const sim::ScopedMutant mutant{"recover.offsets_are_reused"};
@@ -374,8 +375,8 @@ TEST_F(TopicRecovery, FinishesACommitWithOffsetsThatNoRecordHasHad) {
     const std::vector<Listed> frames = listed(result, name);
     ASSERT_EQ(frames.size(), 2u);
     EXPECT_EQ(frames[1].id, 2u);
-    EXPECT_EQ(frames[1].offset, 1 + kRecoveryOffsetGap);
-    EXPECT_EQ(partition(result).end.number(), 2 + kRecoveryOffsetGap);
+    EXPECT_EQ(frames[1].offset, offset_behind_gap(1, 0));
+    EXPECT_EQ(partition(result).end.number(), offset_behind_gap(1, 0) + 1);
 }
 
 TEST_F(TopicRecovery, KeepsTheFrontThatItsSegmentUses) {

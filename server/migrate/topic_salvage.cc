@@ -77,8 +77,9 @@ void create_partition_segment(const controller::backup::SegmentState& state, con
         .creation = {TopicRole::kPartition, spec, {StoredPosition{0}, EventPosition{state.length}, first, 0}}};
     apply_topic_change(creation, image.wall_ms, {row.key, row.name, image.topics.segments[row.key]},
                        image.topics.partitions);
-    if (follows_prelude)
-        image.topics.partitions.skip_to(container::partition_name(row.name, spec), first + image.first_new_offset);
+    if (follows_prelude && image.first_new_offset > 0)
+        image.topics.partitions.skip_to(container::partition_name(row.name, spec),
+                                        RecordOffset{offset_behind_gap(first.number(), image.wall_ms)});
 }
 
 }  // namespace
@@ -145,10 +146,11 @@ void fit_row(const SegmentFrames& frames, SnapshotSegment& row) {
     });
 }
 
-std::size_t settle_partitions(const container::SnapshotTopics& before, bool is_whole, ContainerImage& image) {
+std::size_t settle_partitions(const container::SnapshotTopics& before, bool is_whole, std::int64_t now_ms,
+                              ContainerImage& image) {
     container::SnapshotTopics& topics = image.topics;
-    const std::int64_t gap = is_whole || MR_MUTANT("recover.offsets_are_reused") ? 0 : kRecoveryOffsetGap;
-    image.first_new_offset = gap;
+    const bool needs_gaps = !is_whole && !MR_MUTANT("recover.offsets_are_reused");
+    image.first_new_offset = needs_gaps ? offset_behind_gap(0, now_ms) : 0;
     std::size_t gaps = 0;
     for (const auto& [name, partition] : before.partitions.all()) {
         keep_older_records(partition, before, topics);
@@ -159,9 +161,10 @@ std::size_t settle_partitions(const container::SnapshotTopics& before, bool is_w
             if (frames.start != before.segments.at(key).start) topics.partitions.follow(key, frames, {}, image.wall_ms);
         }
         // A sealed partition has given out all its offsets.
-        const bool may_have_grown = gap > 0 && !partition.open.empty();
+        const bool may_have_grown = needs_gaps && !partition.open.empty();
         if (may_have_grown) ++gaps;
-        if (may_have_grown || is_cut) topics.partitions.skip_to(name, partition.end + (may_have_grown ? gap : 0));
+        const RecordOffset behind{offset_behind_gap(partition.end.number(), now_ms)};
+        if (may_have_grown || is_cut) topics.partitions.skip_to(name, may_have_grown ? behind : partition.end);
     }
     return gaps;
 }

@@ -25,7 +25,8 @@ void fit_row(const container::SegmentFrames& frames, container::SnapshotSegment&
 
 // Makes each partition fit its segments, after they were cut. `before` has them as they were. `is_whole`: the recovery
 // has seen all committed operations. Returns the number of partitions whose offsets now have a gap.
-std::size_t settle_partitions(const container::SnapshotTopics& before, bool is_whole, ContainerImage& image);
+std::size_t settle_partitions(const container::SnapshotTopics& before, bool is_whole, std::int64_t now_ms,
+                              ContainerImage& image);
 
 // The spec of a partition's segment; empty for any other.
 std::optional<PartitionSpec> spec_of(const container::SnapshotTopics& topics, container::SegmentKey key);

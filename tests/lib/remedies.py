@@ -7,6 +7,7 @@ import json
 import os
 import re
 import subprocess
+import time
 import urllib.error
 
 from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
@@ -33,6 +34,7 @@ class RemedyCase(SystemTest):
         super().setUp()
         self.controller = None
         self.environment = {}
+        self.began_us = time.time_ns() // 1000
         self.acknowledged = collections.defaultdict(list)
         self.numbers = itertools.count()
         self.writer_numbers = itertools.count()
@@ -105,6 +107,16 @@ class RemedyCase(SystemTest):
     def count(self, stream=STREAM):
         """Checks that the stream has exactly the acknowledged events."""
         self.expect(self.cli("read", stream), self.acknowledged[stream])
+
+    def expect_gaps(self, topic, records, gaps=(1,)):
+        """Checks that the partitions have had one of these numbers of gaps, and under 1,000 `records` since."""
+        ends = [int(one["end_offset"]) for one in self.json("stream", "describe", topic)["topic"]["partitions"]]
+        for end in ends:
+            earlier = (end - self.began_us) // 2**32
+            self.assertIn(earlier + 1, gaps, ends)
+            # A gap ends at a whole millisecond.
+            records -= (end - earlier * 2**32) % 1000
+        self.assertEqual(records, 0, ends)
 
     def wait_for_reason(self, server, words):
         try:

@@ -124,9 +124,8 @@ class RepairTest(NodesCase):
             self.cli("cluster", "move", "0", str(number))
             self.cli("cluster", "move", "1", str(number))
         self.count("s/topic")
-        (partition,) = self.json("stream", "describe", "s/topic")["topic"]["partitions"]
         # A container that moves before its next snapshot gets a second gap.
-        self.assertIn(partition["end_offset"], (2**32 + 400, 2**33 + 400))
+        self.expect_gaps("s/topic", 200, gaps=(1, 2))
 
     def test_an_old_disk_returns_with_the_last_copy(self):
         nodes = self.start_three(containers=1)

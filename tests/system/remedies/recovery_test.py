@@ -127,7 +127,7 @@ class RecoveryTest(RemedyCase, ClusterCase):
         self.assertIn("4294967296 higher", self.recover())
         self.write()
         self.count()
-        self.assertEqual(self.end_offsets(), 2 * 2**32 + 400)
+        self.expect_gaps(STREAM, 200)
 
     @tiers.night
     def test_a_topic_keeps_its_offsets_with_the_old_disks(self):

@@ -17,7 +17,6 @@ from lib.remedies import RemedyCase, reasons
 
 TOPIC = "s/topic"
 SMALL = ("--containers", "1", "--journal-file-bytes", "4MiB", "--retention-period-seconds", "1")
-GAP = 2**32
 
 
 def flip(path: Path, position: int) -> None:
@@ -72,7 +71,7 @@ class ServerRecoveryTest(ServerCase):
                     flip(file, position - position % 4096 if is_in_header else position)
             self.assertIn("the journal lacks a part of its log", self.recover(server))
             self.count_both()
-            self.assertEqual(self.end_offset(), recoveries * GAP + len(self.acknowledged[TOPIC]))
+            self.expect_gaps(TOPIC, 0, gaps=(recoveries,))
         self.cli("storage", "erase")
         self.cli("admin", "verify", server.directory)
 
