@@ -61,6 +61,8 @@ void add_topic_creation_options(CLI::App& command, TopicWords& words) {
             ->type_name("N")
             ->excludes("--segments");
     add_set_option(command, words)->needs(partitions);
+command.add_option("--hash", words.hash, "Choose each key's partition as Kafka's Java producer does (kafka), or by its position (millrace, the default)")
+->check(CLI::IsMember({"kafka", "millrace"}))->type_name("NAME")->needs(partitions);
 }
 
 void add_topic_update_options(CLI::App& command, TopicWords& words) {
@@ -102,7 +104,7 @@ int create_topic(const CommandLine& line, const std::string& text, const TopicWo
     if (!name) return fail_usage(line, name.error());
     const auto settings = parse_settings(words);
     if (!settings) return fail_usage(line, settings.error());
-    TopicConfig wanted{.partitions = words.partitions, .stream = config};
+    TopicConfig wanted{.partitions = words.partitions, .stream = config, .kafka_hash = words.hash == "kafka"};
     for (const auto& [setting, value] : *settings) wanted.settings.emplace(setting, value.value_or(""));
 
     const auto client = connect(line);
@@ -124,7 +126,7 @@ Result<void> set_partitions(const CommandLine& line, const StreamName& name, Str
     if (change.partitions_before > 0) {
         remark(line,
                "keys change their partition now, so Kafka's consumers may get a key's new records before its old "
-               "ones. Other readers may too, if a Kafka producer writes that key");
+               "ones. Other readers may too, if a Kafka producer writes that key, or the topic has Kafka's hash");
     } else {
         remark(line, conversion_notice(name, words.partitions, change));
         if (!words.confirmed) MR_TRY_VOID(ask_to_confirm("Make it a topic?"));
@@ -136,7 +138,8 @@ Result<void> set_partitions(const CommandLine& line, const StreamName& name, Str
 std::string spelled(const TopicDescription& topic, const std::vector<SegmentDescription>& segments) {
     std::string text = "topic " + topic.name + ": " + counted(topic.partitions.size(), "partition");
     for (const auto& [name, value] : topic.settings) text += ", " + name + "=" + value;
-    if (topic.scale_waits) text += "\na scale waits for the open transaction of a Kafka producer";
+    if (topic.kafka_hash) text += "\nwriters choose partitions with Kafka's hash";
+if (topic.scale_waits) text += "\na scale waits for the open transaction of a Kafka producer";
     const bool has_prelude = std::ranges::any_of(topic.partitions, [](auto& one) { return one.prelude_bytes > 0; });
     std::vector<std::vector<std::string>> rows{{"PARTITION", "SEGMENTS", "START_OFFSET", "END_OFFSET"}};
     if (has_prelude) rows.front().emplace_back("PRELUDE_BYTES");

@@ -16,12 +16,13 @@ struct TopicWords {
     std::vector<std::string> set;    // NAME=VALUE
     std::vector<std::string> unset;  // NAME
     bool confirmed = false;
+std::string hash{};
 };
 
 // Asks on the terminal. kFailedPrecondition: the user declines, or there is no terminal.
 Result<void> ask_to_confirm(const std::string& question);
 
-// `words` outlives the parse. Creation gets --partitions and --set, and an update also --unset and --yes.
+// `words` outlives the parse. Creation gets --hash, an update --unset and --yes, and both the others.
 void add_topic_creation_options(CLI::App& command, TopicWords& words);
 void add_topic_update_options(CLI::App& command, TopicWords& words);
 

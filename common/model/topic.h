@@ -48,6 +48,7 @@ struct PartitionSettings {
     std::int64_t delete_retention_ms = 86'400'000;
     std::int64_t min_compaction_lag_ms = 0;
     std::int64_t max_compaction_lag_ms = INT64_MAX;
+    bool kafka_hash = false;  // never changes; a store keeps it only for a recovery
     bool operator==(const PartitionSettings&) const = default;
 };
 
@@ -68,6 +69,8 @@ struct PartitionSpec {
 // committed record. Other segments have no value for them.
 AttributeId start_offset_attribute();
 AttributeId end_offset_attribute();
+// The position from which a reader that takes gaps gets the segment's cleaned records. No value if it has none.
+AttributeId cleaned_from_attribute();
 // Likewise the bounds of its gaps (offset_gap.h), from 0. Those behind the last one have no value.
 AttributeId gap_bound_attribute(int index);
 // Returns 0 for the start, 1 for the end, 2 and more for the bounds of gaps, and -1 for any other attribute.

@@ -5,6 +5,7 @@
 #include "common/telemetry/log.h"
 #include "controller/service/decisions.h"
 #include "controller/service/service.h"
+#include "controller/service/topic_requests.h"
 #include "controller/store/records.h"
 #include "controller/store/topics.h"
 #include "controller/stream/companions.h"
@@ -256,6 +257,8 @@ Task<Result<pb::StreamConfig>> Service::get_stream_configuration(pb::StreamInfo 
     if (stream.record.has_topic()) proto::set_topic_name(reply, stream.record.topic().name());
     if (!stream.record.has_topic() && stream.record.has_partitioning())
         proto::set_coming_topic_name(reply, stream.record.partitioning().topic().name());
+if (const std::string routing = serialized_routing(stream.record); !routing.empty())
+reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kTopicRoutingField, routing);
     if (stream.record.has_copy()) {
         reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kCopyOfField,
                                                                                 stream.record.copied_from());

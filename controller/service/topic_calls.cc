@@ -114,10 +114,24 @@ Error topics_need_upgrade() {
                                                 ". Upgrade all nodes, and then run 'millrace cluster finish-upgrade'"};
 }
 
+std::string serialized_routing(const StreamRecord& record) {
+    records::TopicRouting routing;
+    // With Millrace's hash, a key's position does not depend on the partitions.
+    if (record.has_topic() && !record.topic().kafka_hash()) return "";
+    routing.set_changing(record.has_partitioning() && record.scale().published());
+    for (const records::PartitionRecord& one : record.topic().partitions()) {
+        routing.set_epoch(std::max(routing.epoch(), SegmentId{one.first_segment()}.epoch().number()));
+        routing.add_bounds(one.low());
+        routing.add_bounds(one.high());
+    }
+    return routing.SerializeAsString();
+}
+
 records::Topic to_topic(const StreamRecord& record) {
     records::Topic topic;
     topic.set_name(record.topic().name());
     topic.set_id(record.topic().id());
+topic.set_kafka_hash(record.topic().kafka_hash());
     topic.set_sealed(record.state() == StreamRecord::SEALED);
     for (const records::PartitionRecord& stored : record.topic().partitions()) {
         records::Topic::Partition& partition = *topic.add_partitions();
@@ -146,6 +160,7 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     topic.set_version(store::kTopicVersion);
     topic.set_name(request.topic());
     topic.set_request(request.request());
+topic.set_kafka_hash(request.kafka_hash() && store_.allows(feature::kWholeTopics));
     if (!request.copy_of().empty()) MR_CO_TRY_VOID(store::mark_as_copy(record, request.copy_of()));
     if (store_.allows(feature::kOffsetCuts)) {
         for (const std::string_view limit : {"retention.ms", "retention.bytes"}) store::renew_limit(topic, limit);

@@ -18,4 +18,7 @@ Error topic_is_sealed(const records::StreamRecord& record);
 Error topics_need_upgrade();
 records::Topic to_topic(const records::StreamRecord& record);
 
+// A TopicRouting, which is empty for most streams.
+std::string serialized_routing(const records::StreamRecord& record);
+
 }  // namespace millrace::controller::service

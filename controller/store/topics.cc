@@ -169,7 +169,9 @@ TopicSettings settings_of(const records::TopicRecord& topic) {
 }
 
 PartitionSettings partition_settings(const records::TopicRecord& topic) {
-    return to_partition_settings(settings_of(topic), topic.settings_version());
+    PartitionSettings settings = to_partition_settings(settings_of(topic), topic.settings_version());
+settings.kafka_hash = topic.kafka_hash();
+return settings;
 }
 
 void change_settings(StreamRecord& record, const TopicSettings& settings) {

@@ -14,6 +14,7 @@ namespace millrace::proto {
 inline constexpr int kRefusalReasonField = 1000;
 inline constexpr int kTopicNameField = 1001;
 inline constexpr int kComingTopicNameField = 1003;  // copy_calls.h has 1002
+inline constexpr int kTopicRoutingField = 1010;
 
 inline void set_refusal_reason(google::protobuf::Message& reply, const std::string& reason) {
     reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(kRefusalReasonField, reason);

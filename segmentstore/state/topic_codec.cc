@@ -10,6 +10,7 @@ namespace {
 constexpr std::uint8_t kSettingCompacts = 1;
 constexpr std::uint8_t kSettingDeletes = 2;
 constexpr std::uint8_t kSettingLogAppendTime = 4;
+constexpr std::uint8_t kSettingKafkaHash = 8;
 
 bool is_valid_range(const KeyRange& keys) { return keys.low >= 0 && keys.low < keys.high && keys.high <= 1; }
 
@@ -64,7 +65,7 @@ void put_partition_settings(const PartitionSettings& settings, LittleEndianWrite
     out.i64(settings.version);
     out.u8(static_cast<std::uint8_t>((settings.compacts ? kSettingCompacts : 0) |
                                      (settings.deletes ? kSettingDeletes : 0) |
-                                     (settings.log_append_time ? kSettingLogAppendTime : 0)));
+                                     (settings.log_append_time ? kSettingLogAppendTime : 0) | (settings.kafka_hash ? kSettingKafkaHash : 0)));
     out.i32(settings.max_batch_bytes);
     for (const std::int64_t ms : {settings.retention_ms, settings.delete_retention_ms, settings.min_compaction_lag_ms,
                                   settings.max_compaction_lag_ms}) {
@@ -75,7 +76,7 @@ void put_partition_settings(const PartitionSettings& settings, LittleEndianWrite
 PartitionSettings take_partition_settings(LittleEndianReader& in) {
     const std::int64_t version = in.i64();
     const std::uint8_t flags = in.u8();
-    if (flags > (kSettingCompacts | kSettingDeletes | kSettingLogAppendTime)) in.fail();
+    if (flags > (kSettingCompacts | kSettingDeletes | kSettingLogAppendTime | kSettingKafkaHash)) in.fail();
     return {.version = version,
             .compacts = (flags & kSettingCompacts) != 0,
             .deletes = (flags & kSettingDeletes) != 0,
@@ -84,7 +85,7 @@ PartitionSettings take_partition_settings(LittleEndianReader& in) {
             .retention_ms = in.i64(),
             .delete_retention_ms = in.i64(),
             .min_compaction_lag_ms = in.i64(),
-            .max_compaction_lag_ms = in.i64()};
+            .max_compaction_lag_ms = in.i64(), .kafka_hash = (flags & kSettingKafkaHash) != 0};
 }
 
 void put_partition_spec(const PartitionSpec& spec, LittleEndianWriter& out) {

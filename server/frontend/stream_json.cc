@@ -25,7 +25,7 @@ nlohmann::ordered_json topic_json(const TopicDescription& topic) {
     return {{"name", topic.name},
             {"settings", topic.settings},
             {"partitions", std::move(partitions)},
-            {"scale_waits", topic.scale_waits}};
+            {"scale_waits", topic.scale_waits}, {"hash", topic.kafka_hash ? "kafka" : "millrace"}};
 }
 
 }  // namespace
