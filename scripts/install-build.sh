@@ -9,7 +9,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 packages=(
     # The compiler, its sanitizers' runtime and symbolizer, and g++ for libstdc++.
     clang-19 libclang-rt-19-dev llvm-19 g++
-    mold ccache ninja-build cmake pkg-config ca-certificates
+    mold ccache ninja-build cmake patchelf pkg-config ca-certificates
     'libboost1.83-dev|libboost1.81-dev'
     libgrpc++-dev protobuf-compiler-grpc libprotobuf-dev libprotoc-dev protobuf-compiler
     librocksdb-dev libzookeeper-mt-dev

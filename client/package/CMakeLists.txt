@@ -6,6 +6,7 @@
 # (client.exports.in); the headers are C++20 and the standard library.
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
+include(MillraceLicences)
 
 set(exports ${CMAKE_CURRENT_BINARY_DIR}/client.exports)
 configure_file(client.exports.in ${exports} @ONLY)
@@ -22,6 +23,26 @@ target_link_libraries(millrace_client_shared PRIVATE millrace_client millrace_ba
 target_link_options(millrace_client_shared PRIVATE
   -Wl,--version-script=${exports} -Wl,--no-undefined -Wl,--as-needed)
 target_compile_features(millrace_client_shared INTERFACE cxx_std_20)
+
+# A program may have other versions of our libraries (docs/internals/decisions/foundations.md#private-libraries).
+# A project that builds the client from source gives it its own.
+set(private "")
+if(NOT MILLRACE_CLIENT_ONLY AND NOT MILLRACE_SANITIZER AND NOT CMAKE_CROSSCOMPILING)
+  set(private millrace-${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
+  find_program(MILLRACE_PATCHELF patchelf REQUIRED)
+  # Options come before the libraries, so these archives supply gRPC, and --as-needed drops its shared libraries.
+  find_library(MILLRACE_GRPC_ARCHIVE libgrpc.a REQUIRED)
+  cmake_path(GET MILLRACE_GRPC_ARCHIVE PARENT_PATH folder)
+  file(GLOB upb ${folder}/libupb*.a)
+  target_link_options(millrace_client_shared PRIVATE
+    ${folder}/libgrpc++.a ${folder}/libgrpc.a ${folder}/libgpr.a ${folder}/libaddress_sorting.a ${upb})
+  set_target_properties(millrace_client_shared PROPERTIES BUILD_WITH_INSTALL_RPATH ON INSTALL_RPATH $ORIGIN/${private})
+  set_property(TARGET millrace_client_shared APPEND PROPERTY LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/private_names.py)
+  add_custom_command(TARGET millrace_client_shared POST_BUILD VERBATIM
+    COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/private_names.py $<TARGET_FILE:millrace_client_shared> ${private})
+endif()
+set(bundled libabsl-dev libboost1.*[0-9]-dev libc-ares-dev libfmt-dev libgrpc-dev libprotobuf-dev libre2-dev libspdlog-dev
+  nlohmann-json3-dev)
 
 # Inside of this tree the public headers include common/..., a name too common for other people's include paths: they are
 # installed as one family below millrace/.
@@ -84,6 +105,16 @@ function(install_client library development directory)
     DESTINATION ${directory}/cmake/Millrace COMPONENT ${development} ${ARGN})
   install(FILES MillraceConfig.cmake ${CMAKE_CURRENT_BINARY_DIR}/MillraceConfigVersion.cmake
     DESTINATION ${directory}/cmake/Millrace COMPONENT ${development} ${ARGN})
+  cmake_path(ABSOLUTE_PATH directory BASE_DIRECTORY ${CMAKE_INSTALL_PREFIX} OUTPUT_VARIABLE whole)
+  file(RELATIVE_PATH include_from_library ${whole} ${CMAKE_INSTALL_FULL_INCLUDEDIR})
+  configure_file(millrace.pc.in ${development}/millrace.pc @ONLY)
+  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${development}/millrace.pc DESTINATION ${directory}/pkgconfig
+    COMPONENT ${development} ${ARGN})
+  if(private)
+    install(DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/${private} DESTINATION ${directory} COMPONENT ${library} ${ARGN})
+    millrace_install_licences(share/doc/libmillrace-client${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR}/licences
+      "${bundled}" COMPONENT ${library} ${ARGN})
+  endif()
 endfunction()
 install_client(client client ${CMAKE_INSTALL_LIBDIR})
 # cmake/debian calls this too. It puts the runtime files and the development files into separate packages.

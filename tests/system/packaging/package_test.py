@@ -79,6 +79,18 @@ class ExamplesTest(unittest.TestCase):
         self.assertEqual(server.terminate(), 0)
 
 
+OWN_CALLS = """
+#include <google/protobuf/wrappers.pb.h>
+#include <grpc/grpc.h>
+static const bool ran = [] {
+    grpc_init();
+    google::protobuf::StringValue one, other;
+    one.set_value("own");
+    return other.ParseFromString(one.SerializeAsString()) && std::cout << other.value() << std::endl;
+}();
+"""
+
+
 class PackageTest(ExamplesTest):
     @classmethod
     def setUpClass(cls):
@@ -186,6 +198,33 @@ class PackageTest(ExamplesTest):
         self.assertEqual(
             command(self.link(COMPILERS[0], text.replace("127.0.0.1:9090", server.controller))), "hello\nworld\n"
         )
+
+    def test_pkg_config_finds_the_library(self):
+        (file,) = glob.glob(f"{self.prefix}/**/millrace.pc", recursive=True)
+        for variable, name in (("includedir", "millrace/client.h"), ("libdir", "libmillrace_client.so")):
+            folder = command("pkg-config", f"--variable={variable}", file).strip()
+            self.assertTrue(os.path.exists(os.path.join(folder, name)), folder)
+
+    def test_a_programs_own_libraries_get_none_of_our_calls(self):
+        files = glob.glob(f"{self.prefix}/**/*.so.*", recursive=True)
+        names = command("nm", "-D", "--format=just-symbols", *files).split()
+        self.assertGreater(len(names), 1000)
+        self.assertEqual([name for name in names if re.search(r"google|grpc|gpr_|upb_|[Aa]bsl|spdlog|3fmt", name)], [])
+
+    @unittest.skipUnless(os.environ.get("OTHER_LIBRARIES"), "needs a prefix with another protobuf, gRPC and spdlog")
+    def test_the_first_program_runs_beside_other_versions(self):
+        other = os.environ["OTHER_LIBRARIES"]
+        server = Server(os.path.join(self.directory, "beside")).start()
+        self.addCleanup(server.close)
+        (text,) = code_of("cpp.md", "c++")
+        text = text.replace("127.0.0.1:9090", server.controller) + OWN_CALLS
+        theirs = [f"-I{other}/include", f"-L{other}/lib", f"-Wl,-rpath,{other}/lib", "-lprotobuf", "-lgrpc", "-lspdlog"]
+        ours = command("pkg-config", "--cflags", "--libs", f"{self.prefix}/lib/pkgconfig/millrace.pc").split()
+        program = os.path.join(self.directory, "program")
+        options = ("-std=c++20", "-DNDEBUG", "-Wl,--copy-dt-needed-entries", f"-Wl,-rpath,{self.prefix}/lib")
+        for libraries in (theirs + ours, ours + theirs):
+            command("g++", *options, "-o", program, "-x", "c++", "-", *libraries, input=text)
+            self.assertEqual(command(program), "own\nhello\nworld\n")
 
     @tiers.second
     def test_the_pages_code_compiles(self):
