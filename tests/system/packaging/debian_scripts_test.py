@@ -29,8 +29,8 @@ class DebianScriptsTest(SystemTest):
             (self.root / name).mkdir(parents=True)
         for name in ("etc/os-release", "var/lib/dpkg/status"):
             (self.root / name).touch()
-        # These two would change the machine that runs the test.
-        for name in ("adduser", "deb-systemd-helper"):
+        # These would change the machine that runs the test.
+        for name in ("addgroup", "adduser", "deb-systemd-helper"):
             (self.root / "stubs" / name).symlink_to(shutil.which("true"))
 
     def dpkg(self, *arguments):
@@ -63,6 +63,12 @@ class DebianScriptsTest(SystemTest):
         server = Server(str(self.data), "--config", str(self.settings))
         self.addCleanup(server.close)
         return server.start()
+
+    def test_an_existing_account_stays(self):
+        for name, program in (("getent", "true"), ("addgroup", "false"), ("adduser", "false")):
+            (self.root / "stubs" / name).unlink(missing_ok=True)
+            (self.root / "stubs" / name).symlink_to(shutil.which(program))
+        self.assertIn(FIRST_CALL, self.install(2))
 
     def test_a_first_installation_is_secure_and_stays_so(self):
         self.assertIn(FIRST_CALL, self.install(2))
