@@ -243,6 +243,10 @@
           </relocations>
           <transformers>
             <transformer implementation="org.apache.maven.plugins.shade.resource.ServicesResourceTransformer"/>
+            <transformer implementation="org.apache.maven.plugins.shade.resource.IncludeResourceTransformer">
+              <resource>META-INF/THIRD-PARTY.txt</resource>
+              <file>${project.basedir}/THIRD-PARTY.txt</file>
+            </transformer>
           </transformers>
         </configuration>
         <executions>
