@@ -303,12 +303,15 @@ fi
 
 announce "measuring throughput on another stream: 1,000,000 events of 100 bytes, durable"
 "$millrace" stream create quickstart/bench --segments 4 >/dev/null
-"$millrace" bench write quickstart/bench --events 1000000 --size 100 --writers 2 | indent
+# At full speed, the latencies measure only the writer's own queue.
+"$millrace" bench write quickstart/bench --events 1000000 --size 100 --writers 2 | grep -v '^latency' | indent
 begin=$(date +%s%N)
 events=$("$millrace" read quickstart/bench | wc -l)
 ((events == 1000000)) || die "Only $events of 1000000 events came back."
 took=$((($(date +%s%N) - begin) / 1000000 + 1))
 result "read back: $events events in $took ms, $((events * 1000 / took)) events/s"
+announce "measuring the latency of a lone event, until it is on disk"
+"$millrace" bench latency quickstart/bench --events 500 | grep '^latency' | indent
 
 announce "stopping the server"
 kill "$server"
