@@ -6,6 +6,8 @@
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 logs=$root/build/logs
+# The scripts call each other, and a message names the one that the user typed.
+export FIRST_SCRIPT=${FIRST_SCRIPT:-scripts/${0##*/}}
 
 say() { printf '%s\n' "$*"; }
 die() {
@@ -31,7 +33,8 @@ install_packages() {
     local -a missing=() as_root=() names=()
     local package name
     { command -v dpkg-query && command -v apt-get; } >/dev/null ||
-        die "This needs Debian 12 or 13 (or something with their packages): apt-get and dpkg-query are not here."
+        die "This needs Debian 12 or 13 (or something with their packages): apt-get and dpkg-query are not here. With Docker:
+  docker run --rm -it -v $(printf %q "$root"):/millrace -w /millrace debian:12 $FIRST_SCRIPT"
     for package in "$@"; do
         for name in ${package//|/ }; do
             ! installed "$name" || continue 2
