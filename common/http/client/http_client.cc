@@ -22,6 +22,12 @@ Error given_up() { return {ErrorCode::kClosed, "the HTTP client is closing"}; }
 
 bool has_system_bundle() { return curl_version_info(CURLVERSION_NOW)->cainfo != nullptr; }
 
+// OpenSSL heeds this variable, but libcurl knows only the file of the system that it was built for.
+std::string or_system_bundle(std::string bundle) {
+    const char* const named = std::getenv("SSL_CERT_FILE");
+    return bundle.empty() && named != nullptr ? named : std::move(bundle);
+}
+
 std::string part_of(CURLU* url, CURLUPart part, unsigned flags = 0) {
     char* text = nullptr;
     if (curl_url_get(url, part, &text, flags) != CURLUE_OK) return {};
@@ -123,7 +129,7 @@ struct Http::Transfer {
 };
 
 Http::Http(Clock& clock, std::string ca_bundle, std::string ca_setting)
-    : clock_{clock}, ca_bundle_{std::move(ca_bundle)}, ca_setting_{std::move(ca_setting)} {
+    : clock_{clock}, ca_bundle_{or_system_bundle(std::move(ca_bundle))}, ca_setting_{std::move(ca_setting)} {
     static const CURLcode initialized = curl_global_init(CURL_GLOBAL_DEFAULT);
     MR_CHECK(initialized == CURLE_OK);
 }

@@ -1,0 +1,48 @@
+#!/usr/bin/env bash
+# SPDX-License-Identifier: Apache-2.0
+#
+# tarball.sh [DIRECTORY]: packs what build/release has, with all its libraries and their licences, into a tarball that
+# runs without root. Build millrace and millrace_client_shared first. The default directory is build/release/packages.
+set -euo pipefail
+source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
+
+build=$root/build/release
+target=${1:-$build/packages}
+[[ -x $build/bin/millrace ]] || die "tarball.sh: nothing is built; run scripts/package.sh first."
+install_packages "packaging tools" install-tarball.log python3-pip xz-utils >&2
+name=millrace-$(sed -n 's/^CMAKE_PROJECT_VERSION:STATIC=//p' "$build/CMakeCache.txt")-linux-$(uname -m)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+tree=$work/$name
+licences=$tree/share/doc/millrace/licences
+mkdir -p "$tree/libexec/lib" "$licences" "$target"
+
+cmake --install "$build" --component client --prefix "$tree" --strip >/dev/null
+install -D "$root/scripts/tarball_launcher.sh" "$tree/bin/millrace"
+install --strip "$build/bin/millrace" "$tree/libexec/lib/"
+# The process takes the name of the loader's file.
+install "$(patchelf --print-interpreter "$build/bin/millrace")" "$tree/libexec/millrace"
+# Not the bundle of this machine, which may trust private authorities.
+cat /usr/share/ca-certificates/mozilla/*.crt >"$tree/libexec/ca-certificates.crt"
+
+# Debian's librdkafka cannot log in to Kafka 4. Its makers' wheel has a recent one, with its own OpenSSL and curl.
+/usr/bin/python3 -m pip install --quiet --no-deps --only-binary :all: --target "$work/wheel" confluent-kafka==2.16.1 >&2
+cp "$work"/wheel/confluent_kafka.libs/librdkafka-* "$tree/libexec/lib/librdkafka.so.1"
+cp "$work"/wheel/confluent_kafka-*/licenses/LICENSE "$licences/librdkafka.txt"
+
+mapfile -t libraries < <(ldd "$tree"/libexec/lib/* | awk '$2 == "=>" { print $3 }' | sort -u)
+cp --dereference "${libraries[@]}" "$tree/libexec/lib/"
+# dpkg knows some of the files below /lib, and others below /usr/lib.
+mapfile -t patterns < <(realpath "${libraries[@]}" | sed -E 's|^(/usr)?|*|')
+mapfile -t packages < <(dpkg-query --search "${patterns[@]}" /usr/share/ca-certificates/mozilla \
+    /usr/include/{boost/asio.hpp,CLI/CLI.hpp,nlohmann/json.hpp} | cut -d: -f1 | sort -u)
+for package in "${packages[@]}"; do cp "/usr/share/doc/$package/copyright" "$licences/$package.txt"; done
+cp -r /usr/share/common-licenses "$licences/"
+{
+    say "Debian publishes the sources of the bundled libraries. This command fetches them:"
+    say "apt-get source $(dpkg-query -W -f='${source:Package}=${source:Version}\n' "${packages[@]}" | sort -u | xargs)"
+} >"$licences/SOURCES.txt"
+cp -r "$root/docs/." "$root/LICENSE" "$tree/share/doc/millrace/"
+
+tar -C "$work" --owner=0 --group=0 --mode=a+rX,go-w -cJf "$target/$name.tar.xz" "$name"
+say "$target/$name.tar.xz"
