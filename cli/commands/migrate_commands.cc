@@ -14,6 +14,7 @@
 #include "common/telemetry/log.h"
 #include "segmentstore/storage/open/open_storage.h"
 #include "server/migrate/import.h"
+#include "server/migrate/lost_mark.h"
 #include "server/migrate/new_server.h"
 #include "server/migrate/ownership.h"
 #include "server/migrate/recover.h"
@@ -63,8 +64,9 @@ struct Tool {
     bool dry_run = false;
     bool verify = false;
     std::string new_directory;  // of a recovered standalone server
+    bool uses_only_storage = false;
 
-    bool needs_zookeeper() const { return !dry_run && new_directory.empty(); }
+    bool needs_zookeeper() const { return !uses_only_storage && !dry_run && new_directory.empty(); }
 };
 
 // The session is null unless the tool needs ZooKeeper.
@@ -196,6 +198,30 @@ Task<Result<void>> recover_action(Runtime runtime, metadata::MetadataStore* sess
     co_return ok();
 }
 
+Task<Result<void>> restore_mark_action(Runtime runtime, metadata::MetadataStore*, const CommandLine& line,
+                                       const Tool& tool) {
+    const std::string place = tool.settings.storage_root();
+    MR_CO_TRY(const bool is_written, co_await migrate::restore_mark(runtime, place, tool.data_directory));
+    report_done(line, "the mark of '" + place + (is_written ? "' is restored" : "' is intact"));
+    co_return ok();
+}
+
+void add_restore_mark_command(CLI::App& admin, CommandLine& line) {
+    const auto tool = std::make_shared<Tool>(false);
+    tool->uses_only_storage = true;
+    CLI::App* command =
+        add_tool(admin, line, tool, "restore-mark",
+                 "Write the lost or damaged file STORAGE of a long-term storage again", restore_mark_action);
+    command->add_option("--node-dir", tool->data_directory, "The data directory of the storage's standalone server")
+        ->transform(with_home)
+        ->type_name("DIR");
+    command->footer(
+        "The storage gets the id of its newest owner back, and running servers go on. It needs no ZooKeeper.\n"
+        "Examples:\n"
+        "  millrace admin restore-mark --storage file:/mnt/millrace\n"
+        "  millrace admin restore-mark --storage file:/var/lib/millrace/storage --node-dir /var/lib/millrace");
+}
+
 }  // namespace
 
 void add_import_commands(CLI::App& cluster, CommandLine& line) {
@@ -264,6 +290,7 @@ void add_recover_command(CLI::App& admin, CommandLine& line) {
         "  millrace admin recover --storage file:/mnt/millrace --dry-run\n"
         "  millrace admin recover --storage file:/mnt/millrace --data-dir /var/lib/millrace\n"
         "  millrace admin recover --storage file:/mnt/millrace --zookeeper zk1:2181/millrace-2");
+    add_restore_mark_command(admin, line);
 }
 
 }  // namespace millrace::cli

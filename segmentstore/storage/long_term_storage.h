@@ -18,6 +18,12 @@ namespace millrace::storage {
 // Random, given when the storage is formatted.
 using StorageId = std::array<std::byte, 16>;
 
+// The id of a storage that was opened without its mark. Its calls work for as long as the mark stays lost.
+inline constexpr StorageId kUnmarked{};
+// Whether this result of reading a mark shows it to be missing or damaged.
+bool is_lost_mark(const Result<StorageId>& read);
+inline constexpr const char* kMarkRemedy = "If only STORAGE is lost, run 'millrace admin restore-mark'";
+
 ByteBuffer encode_storage_mark(const StorageId& id);
 // kCorrupt, kUnsupported (a newer version).
 Result<StorageId> decode_storage_mark(ByteView bytes);

@@ -13,6 +13,10 @@ constexpr std::uint32_t kMarkVersion = 1;
 
 }  // namespace
 
+bool is_lost_mark(const Result<StorageId>& read) {
+    return !read && (read.error().is(ErrorCode::kNotFound) || read.error().is(ErrorCode::kCorrupt));
+}
+
 ByteBuffer encode_storage_mark(const StorageId& id) {
     ByteBuffer bytes;
     LittleEndianWriter out{bytes};
@@ -31,7 +35,10 @@ Result<StorageId> decode_storage_mark(ByteView bytes) {
     const std::size_t checked = bytes.size() - in.remaining();
     const std::uint32_t crc = in.u32();
     if (in.failed() || as_text(text) != kMarkText) return Error{ErrorCode::kCorrupt, "it is not a storage mark"};
-    if (version > kMarkVersion) {
+    StorageId id;
+    std::memcpy(id.data(), id_bytes.data(), id.size());
+    // The checksum of our own version shows that damage has hit the version's field.
+    if (version > kMarkVersion && crc != crc32c(encode_storage_mark(id).view().first(checked))) {
         return Error{ErrorCode::kUnsupported, std::string{kNewerVersionWrote} + "it (version " +
                                                   std::to_string(version) + ", this one knows up to " +
                                                   std::to_string(kMarkVersion) + ")"};
@@ -39,8 +46,6 @@ Result<StorageId> decode_storage_mark(ByteView bytes) {
     if (crc != crc32c(bytes.first(checked)) || in.remaining() > 0 || version != kMarkVersion) {
         return Error{ErrorCode::kCorrupt, "its checksum does not match its contents"};
     }
-    StorageId id;
-    std::memcpy(id.data(), id_bytes.data(), id.size());
     return id;
 }
 

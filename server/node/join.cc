@@ -199,8 +199,9 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> open_cluster_storage(Run
     if (!storage && storage.error().is(ErrorCode::kNotFound)) {
         const bool in_s3 = storage::directory_of_place(root).empty();
         co_return refuse("'" + root + "' is not the long-term storage of the cluster: " +
-                         (in_s3 ? "it has no object STORAGE. Check the prefix and the endpoint"
-                                : "it has no file STORAGE. Is it mounted?"));
+                         (in_s3 ? "it has no object STORAGE. Check the prefix and the endpoint. "
+                                : "it has no file STORAGE. Is it mounted? ") +
+                         storage::kMarkRemedy);
     }
     if (!storage) co_return std::move(storage).error().while_doing("the cluster's long-term storage");
     if (as_text((*storage)->id()) == settings.storage()) co_return std::move(storage);

@@ -65,8 +65,9 @@ Task<Result<void>> FileStorage::change_id(StorageId id) {
     co_return ok();
 }
 
-Task<Result<std::unique_ptr<FileStorage>>> FileStorage::open(Runtime runtime, std::string root) {
+Task<Result<std::unique_ptr<FileStorage>>> FileStorage::open(Runtime runtime, std::string root, bool may_lack_mark) {
     Result<StorageId> id = co_await read_mark(runtime.remote_disk, root);
+    if (may_lack_mark && is_lost_mark(id)) id = kUnmarked;
     if (!id) co_return std::move(id).error().while_doing("open the long-term storage in '" + root + "'");
     co_return std::unique_ptr<FileStorage>{new FileStorage{runtime, std::move(root), *id}};
 }
@@ -139,7 +140,7 @@ Task<bool> FileStorage::make_space(ErrorCode error, Claim claim, std::uint64_t b
 
 Task<Result<void>> FileStorage::check_mark() {
     const Result<StorageId> id = co_await read_mark(runtime_.remote_disk, root_);
-    if (id && *id == id_) co_return ok();
+    if (id ? *id == id_ : id_ == kUnmarked && is_lost_mark(id)) co_return ok();
     co_return Error{ErrorCode::kUnavailable, "'" + root_ + "' is not this store's long-term storage any more" +
                                                  (id ? ": another one is there" : ": " + id.error().to_string()) +
                                                  "; is it mounted?"};

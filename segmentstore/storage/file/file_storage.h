@@ -26,7 +26,8 @@ public:
     // themselves. kFailedPrecondition, kIo, kNoSpace.
     static Task<Result<StorageId>> format(Runtime runtime, std::string root);
     // kNotFound: `root` is not a storage directory; kCorrupt, kUnsupported.
-    static Task<Result<std::unique_ptr<FileStorage>>> open(Runtime runtime, std::string root);
+    static Task<Result<std::unique_ptr<FileStorage>>> open(Runtime runtime, std::string root,
+                                                           bool may_lack_mark = false);
 
     // Reserves as much as is available. Both amounts are capped at a 16th of the disk.
     Task<void> keep_space(std::uint64_t reserve, std::uint64_t keep_free) override;

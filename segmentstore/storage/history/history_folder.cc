@@ -90,6 +90,18 @@ Task<std::string> HistoryFolder::new_owner(Runtime runtime) {
     co_return co_await writers(std::move(names));
 }
 
+Task<Result<std::map<std::string, bool>>> list_histories(LongTermStorage& storage) {
+    MR_CO_TRY(const std::vector<std::string> ids, co_await storage.list_documents("history"));
+    std::map<std::string, bool> histories;
+    for (const std::string& id : ids) {
+        if (id.size() != 2 * kUnmarked.size() || id.find_first_not_of("0123456789abcdef") != std::string::npos)
+            continue;
+        MR_CO_TRY(const std::vector<std::string> names, co_await storage.list_documents("history/" + id));
+        histories[id] = std::ranges::count(names, kTakenName) > 0;
+    }
+    co_return histories;
+}
+
 Task<Result<std::string>> living_servers(Runtime runtime, LongTermStorage& storage) {
     HistoryFolder folder{storage};
     MR_CO_TRY(HistoryListing listing, co_await folder.list());

@@ -57,6 +57,9 @@ private:
     const std::string folder_;
 };
 
+// Returns the ids that have a folder, in hex, each with whether a recovery or an import has announced a new owner.
+Task<Result<std::map<std::string, bool>>> list_histories(LongTermStorage& storage);
+
 // Asks through the storage which servers run on it, and returns their names; empty if none answers in time.
 Task<Result<std::string>> living_servers(Runtime runtime, LongTermStorage& storage);
 

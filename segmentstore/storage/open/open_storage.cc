@@ -10,6 +10,10 @@ namespace {
 
 constexpr std::string_view kFileScheme = "file:";
 
+Error with_mark_remedy(const Error& error) {
+    return is_lost_mark(error) ? Error{error.code(), error.detail() + ". " + kMarkRemedy} : error;
+}
+
 }  // namespace
 
 Result<void> check_place(std::string_view place) {
@@ -27,19 +31,21 @@ std::string directory_of_place(std::string_view place) {
 }
 
 Task<Result<std::unique_ptr<LongTermStorage>>> open_storage(Runtime runtime, std::string place, IfMissing if_missing) {
+    const bool may_lack_mark = if_missing == IfMissing::kOpenUnmarked;
     if (place.starts_with(s3::Place::kScheme)) {
         MR_CO_TRY(s3::Place parsed, s3::Place::parse(place));
-        MR_CO_TRY(auto storage,
-                  co_await s3::S3Storage::open(runtime, std::move(parsed), if_missing == IfMissing::kFormat));
-        co_return std::unique_ptr<LongTermStorage>{std::move(storage)};
+        auto storage = co_await s3::S3Storage::open(runtime, std::move(parsed), if_missing == IfMissing::kFormat, {},
+                                                    may_lack_mark);
+        if (!storage) co_return with_mark_remedy(storage.error());
+        co_return std::unique_ptr<LongTermStorage>{std::move(*storage)};
     }
     const std::string root = directory_of_place(place);
-    auto storage = co_await FileStorage::open(runtime, root);
+    auto storage = co_await FileStorage::open(runtime, root, may_lack_mark);
     if (!storage && storage.error().is(ErrorCode::kNotFound) && if_missing == IfMissing::kFormat) {
         MR_CO_TRY_VOID(co_await FileStorage::format(runtime, root));
         storage = co_await FileStorage::open(runtime, root);
     }
-    if (!storage) co_return std::move(storage).error();
+    if (!storage) co_return with_mark_remedy(storage.error());
     co_return std::unique_ptr<LongTermStorage>{std::move(*storage)};
 }
 

@@ -18,7 +18,8 @@ Result<void> check_place(std::string_view place);
 // The directory that `place` names; empty for S3.
 std::string directory_of_place(std::string_view place);
 
-enum class IfMissing : std::uint8_t { kFail, kFormat };
+// kOpenUnmarked also covers a damaged mark; see kUnmarked.
+enum class IfMissing : std::uint8_t { kFail, kFormat, kOpenUnmarked };
 
 // Errors: kNotFound (no storage is there, with kFail), kFailedPrecondition (kFormat found other things there),
 // kInvalidArgument, kCorrupt, kUnsupported, and those of the disk or of S3.

@@ -34,13 +34,16 @@ void S3Storage::limit_uploads(std::uint64_t bytes) {
     spare_parts_ = std::min(parts - writers, kSpareParts);
 }
 
-Task<Result<std::unique_ptr<S3Storage>>> S3Storage::open(Runtime runtime, Place place, bool format, Options options) {
+Task<Result<std::unique_ptr<S3Storage>>> S3Storage::open(Runtime runtime, Place place, bool format, Options options,
+                                                         bool may_lack_mark) {
     const std::uint64_t seed = runtime.random.next();
     auto client =
         co_await run_blocking(runtime.blocking, [&] { return Client::make(runtime.clock, place, options, seed); });
     if (!client) co_return std::move(client).error().while_doing("the settings for " + place.to_string());
     std::unique_ptr<S3Storage> storage{new S3Storage{runtime, std::move(*client)}};
-    MR_CO_TRY(storage->id_, co_await storage->on(storage->checks_, [&] { return storage->read_or_make_mark(format); }));
+    Result<StorageId> id = co_await storage->on(storage->checks_, [&] { return storage->read_or_make_mark(format); });
+    if (may_lack_mark && is_lost_mark(id)) id = kUnmarked;
+    MR_CO_TRY(storage->id_, std::move(id));
     co_return std::move(storage);
 }
 
@@ -73,7 +76,7 @@ Result<StorageId> S3Storage::read_or_make_mark(bool format) {
 
 Result<void> S3Storage::verify_mark() {
     const Result<StorageId> id = read_mark();
-    if (id && *id == id_) return ok();
+    if (id ? *id == id_ : id_ == kUnmarked && is_lost_mark(id)) return ok();
     if (id || id.error().is(ErrorCode::kNotFound)) {
         return Error{ErrorCode::kUnavailable, "'" + place_ + "' is not this store's long-term storage any more: " +
                                                   (id ? "another one is there" : "its object STORAGE is gone")};

@@ -23,7 +23,7 @@ public:
     // With `format`, an empty prefix becomes a storage. Errors: kNotFound (no storage is there), kFailedPrecondition
     // (the prefix is not empty), kCorrupt, kUnsupported, those of Client.
     static Task<Result<std::unique_ptr<S3Storage>>> open(Runtime runtime, Place place, bool format,
-                                                         Options options = {});
+                                                         Options options = {}, bool may_lack_mark = false);
     // Gives the aborts of abandoned uploads a moment to finish.
     ~S3Storage() override;
 

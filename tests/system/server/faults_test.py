@@ -218,6 +218,8 @@ class DamagedDirectoryTest(FaultTest):
             with self.subTest(name):
                 path = os.path.join(store.directory, name)
                 change(path, 8, lambda version: version + 100)
+                # With the old checksum, the version would count as damaged.
+                change(path, os.path.getsize(path) - 1, lambda byte: byte ^ 1)
                 self.assert_refuses_to_start(store, path, "newer version")
                 self.assertIn(b"upgrade Millrace", run("admin", "verify", store.directory).out)
                 self.make_whole(store)
