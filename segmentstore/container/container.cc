@@ -114,7 +114,7 @@ Task<void> Container::close() {
 void Container::end() {
     table_.finish_window();
     forget_give_up();
-    reader_.stop_proofs();
+    reader_.stop();
     digest_loader_.stop();
     settlement_.end();
     table_.wake_readers();

@@ -181,6 +181,8 @@ public:
     // Like read_now(), but loads data that is not cached. `cursor` must outlive the call. If the log stays unreachable,
     // returns kData with no data, and the client retries.
     Task<ReadOutcome> read_back(ReadCursor& cursor, std::size_t length) { return reader_.read_back(cursor, length); }
+    // Offers the calls that replay many segments side by side.
+    Reader& reader() { return reader_; }
     // Combines all the read steps above. `wait` must outlive the call.
     Task<ReadOutcome> read(std::string name, std::int64_t offset, std::size_t length, ReadWait& wait) {
         return reader_.read(std::move(name), offset, length, wait);

@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Reads and verifies extents from long-term storage. Concurrent readers of an extent share one read, and the cache
-// keeps the result. Sequential reads trigger read-ahead, so the disk works while replies are sent.
-// Thread rule: the container's executor. Lifetime: `gate` is closed before destruction; cache and storage outlive it.
+// keeps the result.
+// Thread rule: the container's executor. Lifetime: its calls end before destruction; cache and storage outlive it.
 #pragma once
 
 #include <map>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
 #include "common/model/ids.h"
-#include "common/runtime/executor.h"
-#include "common/runtime/gate.h"
 #include "common/runtime/signal.h"
 #include "segmentstore/state/data_cache.h"
 #include "segmentstore/state/tiered_map.h"
@@ -24,19 +23,24 @@ namespace millrace::container {
 class ExtentLoader {
 public:
     // `storage` may be null: then every load fails.
-    ExtentLoader(Executor executor, ContainerId container, DataCache& cache, storage::ObjectStorage* storage,
-                 Gate& gate)
-        : executor_{std::move(executor)}, container_{container}, cache_{cache}, storage_{storage}, gate_{gate} {}
+    ExtentLoader(ContainerId container, DataCache& cache, storage::ObjectStorage* storage)
+        : container_{container}, cache_{cache}, storage_{storage} {}
     ExtentLoader(const ExtentLoader&) = delete;
     ExtentLoader& operator=(const ExtentLoader&) = delete;
 
-    // Loads `extent`, which belongs to `map`. Uses the map only before the first suspension. Call it inside the gate.
     // Errors: those of tiering::read_extent(); kUnavailable if there is no storage.
-    Task<Result<Bytes>> load(const TieredMap& map, TieredExtent extent);
+    Task<Result<Bytes>> load(TieredExtent extent);
+    // Whether load() would need no new request.
+    bool has(const TieredExtent& extent) const {
+        return cache_.has_read(key_of(extent)) || loads_.contains(key_of(extent));
+    }
+    // Loads extents of one object with one request, and leaves it to the caller to keep them. An extent that cannot be
+    // read or is damaged gets no bytes. REQUIRES: they are sorted by position.
+    Task<std::vector<Bytes>> load_together(std::vector<TieredExtent> extents);
 
-    // Read-ahead limits. The number of extents is limited too, because each may lie in a separate object.
-    static constexpr std::size_t kAheadBytes = 3 * 1024 * 1024;
-    static constexpr std::size_t kAheadExtents = 8;
+    DataCache::ReadKey key_of(const TieredExtent& extent) const {
+        return {container_, extent.object.epoch, extent.object.sequence, extent.position};
+    }
 
 private:
     struct Load {
@@ -44,18 +48,9 @@ private:
         Signal done;
     };
 
-    DataCache::ReadKey key_of(const TieredExtent& extent) const {
-        return {container_, extent.object.epoch, extent.object.sequence, extent.position};
-    }
-    bool is_read_on(const TieredMap& map, const TieredExtent& extent) const;
-    void read_ahead(const TieredMap& map, const TieredExtent& extent);
-    Task<void> run(TieredExtent extent, std::shared_ptr<Load> load, std::optional<DataCache::AheadShare> share);
-
-    Executor executor_;
     const ContainerId container_;
     DataCache& cache_;
     storage::ObjectStorage* const storage_;
-    Gate& gate_;
     std::map<DataCache::ReadKey, std::shared_ptr<Load>> loads_;  // the loads in progress
 };
 

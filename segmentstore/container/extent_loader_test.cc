@@ -17,9 +17,9 @@ using namespace std::chrono_literals;
 constexpr ContainerId kContainer{3};
 constexpr ObjectId kObject{OwnerEpoch{2}, 7};
 constexpr std::size_t kMiB = 1024 * 1024;
-constexpr std::size_t kExtents = 40;
+constexpr std::size_t kExtents = 4;
 
-// One segment of 40 extents of 1 MiB, all in one object.
+// One segment of four extents of 1 MiB, all in one object.
 class ExtentLoaderTest : public ::testing::Test {
 protected:
     ExtentLoaderTest() {
@@ -44,7 +44,7 @@ protected:
     std::shared_ptr<std::optional<Result<Bytes>>> begin(std::size_t number) {
         auto result = std::make_shared<std::optional<Result<Bytes>>>();
         gate.spawn(node.runtime().executor, [this, number, result]() -> Task<void> {
-            result->emplace(co_await loader.load(map, extent(number)));
+            result->emplace(co_await loader.load(extent(number)));
         });
         settle();
         return result;
@@ -63,67 +63,20 @@ protected:
     TieredMap map;
     DataCache cache{256 * kMiB};
     Gate gate;
-    ExtentLoader loader{node.runtime().executor, kContainer, cache, &storage, gate};
+    ExtentLoader loader{kContainer, cache, &storage};
 };
 
-TEST_F(ExtentLoaderTest, WhoReadsOnFindsWhatFollowsInMemory) {
-    EXPECT_EQ(load(0).view().front(), std::byte{'a'});
-    EXPECT_EQ(storage.reads(), 4u) << "the first, and three ahead";
-    for (std::size_t i = 1; i < 20; ++i) {
-        storage.hold_reads(true);
-        EXPECT_EQ(load(i).view().front(), static_cast<std::byte>('a' + i)) << "nothing had to be waited for";
-        storage.hold_reads(false);
-        settle();
-    }
-    EXPECT_EQ(storage.reads(), 23u) << "each once";
-}
-
-TEST_F(ExtentLoaderTest, WhoReadsHereAndThereGetsNothingElse) {
-    for (const std::size_t number : {20u, 5u, 30u, 11u}) EXPECT_FALSE(load(number).empty());
-    EXPECT_EQ(storage.reads(), 4u);
-    EXPECT_FALSE(load(12).empty());
-    EXPECT_EQ(storage.reads(), 8u) << "now he reads on";
-}
-
-TEST_F(ExtentLoaderTest, TheReaderComesBeforeWhatIsReadAheadAndSharesIt) {
+TEST_F(ExtentLoaderTest, ReadersOfOneExtentShareItsRequest) {
     storage.hold_reads(true);
     const auto first = begin(0);
-    EXPECT_EQ(storage.reads_under_way(), 4u);
-    const auto second = begin(1);
     const auto again = begin(0);
-    EXPECT_EQ(storage.reads_under_way(), 4u) << "the second is one of those ahead";
-    EXPECT_FALSE(*first || *second || *again);
+    EXPECT_FALSE(*first || *again);
     storage.hold_reads(false);
     settle();
-    ASSERT_TRUE(*first && *second && *again);
-    EXPECT_EQ((*second)->value().view().front(), std::byte{'b'});
-    EXPECT_EQ((*again)->value().view().data(), (*first)->value().view().data());
-}
-
-TEST_F(ExtentLoaderTest, WhatIsReadAheadOfManyIsBounded) {
-    storage.hold_reads(true);
-    for (std::size_t i = 0; i < kExtents / 4; ++i) {
-        // Each reader starts next to a cached extent, which triggers read-ahead.
-        cache.keep_read({kContainer, kObject.epoch, kObject.sequence, extent(4 * i).position},
-                        Bytes::copy_of(as_bytes("x")));
-    }
-    std::size_t readers = 0;
-    for (std::size_t i = 0; i < kExtents / 4; ++i, ++readers) (void)begin(4 * i + 1);
-    EXPECT_EQ(storage.reads_under_way(), readers + 16) << "half of 32 MiB";
-    storage.hold_reads(false);
-    settle();
-    EXPECT_FALSE(cache.share_for_ahead(1)) << "all of it is kept for readers that have not come";
-    EXPECT_FALSE(load(2).empty());
-    EXPECT_TRUE(cache.share_for_ahead(kMiB));
-}
-
-TEST_F(ExtentLoaderTest, OfSmallExtentsOnlyAFewAreReadAhead) {
-    map = {};
-    const std::uint32_t crc = crc32c(as_bytes(std::string(100, 'a')));
-    for (std::size_t i = 0; i < 10'000; ++i) map.add({kObject, static_cast<std::int64_t>(i * 100), i * 100, 100, crc});
-    storage.hold_reads(true);
-    (void)begin(0);
-    EXPECT_EQ(storage.reads_under_way(), 1 + ExtentLoader::kAheadExtents);
+    ASSERT_TRUE(*first && *again);
+    EXPECT_EQ((*again)->value().data(), (*first)->value().data());
+    EXPECT_EQ(load(0).data(), (*first)->value().data());
+    EXPECT_EQ(storage.reads(), 1u);
 }
 
 TEST_F(ExtentLoaderTest, DamageAheadHarmsOnlyWhoReadsIt) {
@@ -134,6 +87,10 @@ TEST_F(ExtentLoaderTest, DamageAheadHarmsOnlyWhoReadsIt) {
         damaged.add(each);
     }
     map = damaged;
+    const std::vector<Bytes> together = world.run([&] { return loader.load_together(map.extents()); });
+    EXPECT_EQ(storage.reads(), 1u);
+    EXPECT_TRUE(together[2].empty());
+    EXPECT_EQ(together[3], load(3));
     EXPECT_FALSE(load(0).empty());
     EXPECT_FALSE(load(1).empty());
     const auto third = begin(2);
@@ -143,8 +100,8 @@ TEST_F(ExtentLoaderTest, DamageAheadHarmsOnlyWhoReadsIt) {
 }
 
 TEST_F(ExtentLoaderTest, WithoutAStorageThereIsNothingToLoad) {
-    ExtentLoader none{node.runtime().executor, kContainer, cache, nullptr, gate};
-    const Result<Bytes> result = world.run([&] { return none.load(map, extent(0)); });
+    ExtentLoader none{kContainer, cache, nullptr};
+    const Result<Bytes> result = world.run([&] { return none.load(extent(0)); });
     EXPECT_TRUE(result.error().is(ErrorCode::kUnavailable));
 }
 

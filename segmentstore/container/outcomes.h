@@ -196,12 +196,15 @@ public:
         other.offset_ = offset;
         return other;
     }
+    // Keeps read_back() from loading the bytes that follow.
+    void without_read_ahead() { reads_ahead_ = false; }
 
 private:
     friend class Reader;
     std::shared_ptr<Segment> segment_;  // null if the segment does not exist
     std::int64_t offset_ = 0;
     bool waited_ = false;
+    bool reads_ahead_ = true;
     bool needs_recall_ = false;  // the segment may be shelved
 };
 

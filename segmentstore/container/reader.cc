@@ -6,9 +6,11 @@
 
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
+#include "segmentstore/container/read_ahead.h"
 #include "segmentstore/state/entry.h"
 #include "segmentstore/state/index_page.h"
 #include "segmentstore/state/merges.h"
+#include "segmentstore/tiering/object_format.h"
 
 namespace millrace::container {
 
@@ -22,6 +24,8 @@ constexpr std::size_t kReadWhole = 256 * 1024;
 // For larger requests, a slice of one extent is enough for a reply if it has at least this size. The next reply then
 // needs no copy either.
 constexpr std::size_t kUncopiedReply = 64 * 1024;
+// A shorter read only looks at one place, for example to check a position.
+constexpr std::size_t kReplayBytesMin = 1024;
 
 ReadOutcome read_status(ReadStatus status) {
     ReadOutcome outcome;
@@ -75,9 +79,22 @@ struct Reader::Reply {
         const std::size_t wanted = left(segment);
         const std::size_t size = std::min(body.size() - skip, wanted);
         const std::size_t enough = wanted <= kReadWhole ? wanted : kUncopiedReply;
-        if (size >= enough && size >= body.size() / 2) uncopied = body.slice(skip, size);
+        if (size >= enough && size >= extent.length / 2) uncopied = body.slice(skip, size);
     }
 };
+
+Reader::Reader(Executor executor, ContainerId container, const Sources& sources, Settlement& settlement,
+               ContainerMetrics& metrics, Gate& gate)
+    : executor_{std::move(executor)},
+      container_{container},
+      sources_{sources},
+      settlement_{settlement},
+      metrics_{metrics},
+      gate_{gate},
+      extent_loader_{container, sources.cache, sources.storage},
+      read_ahead_{std::make_unique<ReadAhead>(executor_, sources.clock, sources.cache, extent_loader_, gate)} {}
+
+Reader::~Reader() = default;
 
 ReadCursor Reader::at(std::shared_ptr<Segment> segment, std::int64_t offset) {
     ReadCursor cursor;
@@ -168,6 +185,51 @@ void Reader::read_on(const ReadCursor& cursor, std::size_t length, ReadOutcome& 
     set_end(segment.committed, at, outcome);
 }
 
+Bytes Reader::find_loaded(const ReadCursor& cursor, std::size_t length) const {
+    const Bytes rest = read_ahead_->find(cursor.segment_->key, cursor.offset_);
+    return rest.slice(0, std::min(rest.size(), before_loss(cursor, length)));
+}
+
+void Reader::advance(const ReadCursor& cursor, std::int64_t to, std::size_t length, bool was_loaded) {
+    const std::int64_t from = std::min(cursor.offset_, to);
+    if (from >= cursor.segment_->tiered.end()) return;
+    if (was_loaded) metrics_.read_bytes_storage.add(static_cast<std::uint64_t>(to - from));
+    read_ahead_->advance(cursor.segment_, from, to, length);
+}
+
+bool Reader::wait_loaded(const ReadCursor& cursor, std::int64_t lacking, bool takes_turns, WaitingReader& reader) {
+    return read_ahead_->wait(cursor.segment_, cursor.offset_, lacking, takes_turns, reader);
+}
+
+ReadOutcome Reader::replay_now(const ReadCursor& cursor, std::size_t length, WaitingReader& reader) {
+    const Segment& segment = *cursor.segment_;
+    const std::size_t wanted =
+        std::min(before_loss(cursor, length), static_cast<std::size_t>(segment.committed.length - cursor.offset_));
+    std::vector<Bytes> pieces;
+    std::size_t size = 0;
+    const auto end = [&] { return cursor.offset_ + static_cast<std::int64_t>(size); };
+    while (size < wanted) {
+        const Bytes rest = read_ahead_->find(segment.key, end());
+        if (rest.empty()) break;
+        size += pieces.emplace_back(rest.slice(0, std::min(rest.size(), wanted - size))).size();
+    }
+    if (size == 0 || (size < (wanted <= kReadWhole ? wanted : kUncopiedReply) && pieces.size() < kMaxLoadsPerRead)) {
+        advance(cursor, cursor.offset_, length);
+        const bool waits = wait_loaded(cursor, end(), length >= kReplayBytesMin, reader);
+        return read_status(waits ? ReadStatus::kNotYet : ReadStatus::kNotCached);
+    }
+    advance(cursor, end(), length, true);
+    for (Bytes& piece : pieces) {
+        // A slice keeps its whole extent alive while the reply waits for a slow reader.
+        if (piece.size() < tiering::kMaxExtentBytes / 2) piece = Bytes::copy_of(piece.view());
+    }
+    ReadOutcome outcome = read_status(ReadStatus::kData);
+    set_end(segment.committed, end(), outcome);
+    outcome.data = pieces.front();
+    outcome.more.assign(pieces.begin() + 1, pieces.end());
+    return outcome;
+}
+
 void Reader::wait_readable(ReadCursor& cursor, WaitingReader& reader) {
     if (settlement_.ended()) return reader.on_readable();
     cursor.waited_ = true;
@@ -195,7 +257,8 @@ void Reader::prove_for_readers() {
     prove_while_read(read_at_tail_.front());
 }
 
-void Reader::stop_proofs() {
+void Reader::stop() {
+    read_ahead_->stop();
     if (proof_timer_) sources_.clock.cancel(*proof_timer_);
     proof_timer_.reset();
 }
@@ -227,12 +290,19 @@ Task<Result<Bytes>> Reader::load_entry(log::Index index) {
 Task<Result<Bytes>> Reader::load_tiered(const Segment& holder, std::int64_t offset, TieredExtent& extent) {
     const TieredExtent listed = extent;
     TieredMap page;
-    Result<Bytes> body = co_await extent_loader_.load(holder.tiered, extent);
-    while (body && extent.is_page()) {
+    Result<Bytes> body = Bytes{};
+    for (;;) {
+        co_await read_ahead_->finish_load(holder.key, offset);
+        if (Bytes rest = read_ahead_->find(holder.key, offset); !rest.empty()) {
+            extent.offset = offset;
+            extent.length = tiering::kMaxExtentBytes;  // the most that the slice keeps alive
+            co_return rest;
+        }
+        body = co_await extent_loader_.load(extent);
+        if (!body || !extent.is_page()) break;
         MR_CO_TRY(std::vector<TieredExtent> extents, decode_page(extent, body->view()));
         page.restore(std::move(extents), extent.end());
         extent = *page.find(offset);
-        body = co_await extent_loader_.load(page, extent);
     }
     if (body) co_return body;
     const bool is_missing = body.error().is(ErrorCode::kNotFound);
@@ -295,6 +365,7 @@ Task<ReadOutcome> Reader::read_back_once(ReadCursor& cursor, std::size_t length,
     const Permits::Permit permit = co_await sources_.cache.loads().take();
     const std::shared_ptr<Segment> segment = cursor.segment_;
     length = before_loss(cursor, length);
+    if (cursor.reads_ahead_) advance(cursor, cursor.offset_, length);
     Reply reply{cursor.offset_, length};
     for (std::size_t loads = 0; reply.uncopied.empty();) {
         // Everything may have changed while the last entry was read.
@@ -333,6 +404,7 @@ Task<ReadOutcome> Reader::read_back_once(ReadCursor& cursor, std::size_t length,
     if (before_loss(cursor, length) < length) co_return read_status(ReadStatus::kData);
     metrics_.read_bytes_storage.add(reply.uncopied.size());
     Bytes data = reply.uncopied.empty() ? Bytes{std::move(reply.bytes)} : std::move(reply.uncopied);
+    if (cursor.reads_ahead_) advance(cursor, cursor.offset_ + std::ssize(data), length);
     co_return read_data(segment->committed, cursor.offset_, std::move(data));
 }
 

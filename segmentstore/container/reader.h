@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Reads committed bytes: from the cache, from long-term storage or the log, or by waiting at the end of a segment.
-// Container offers the same calls and describes them.
+// Container offers most of the calls, and describes those.
 // Thread rule: the container's executor. Lifetime: `gate` is closed before destruction.
 #pragma once
 
@@ -23,6 +23,8 @@
 
 namespace millrace::container {
 
+class ReadAhead;
+
 class Reader {
 public:
     // How long a read retries while the log is unreachable.
@@ -39,14 +41,8 @@ public:
         const SegmentTable& table;
     };
     Reader(Executor executor, ContainerId container, const Sources& sources, Settlement& settlement,
-           ContainerMetrics& metrics, Gate& gate)
-        : executor_{executor},
-          container_{container},
-          sources_{sources},
-          settlement_{settlement},
-          metrics_{metrics},
-          gate_{gate},
-          extent_loader_{std::move(executor), container, sources.cache, sources.storage, gate} {}
+           ContainerMetrics& metrics, Gate& gate);
+    ~Reader();
 
     ReadCursor open(std::string_view name, std::int64_t offset) const;
     static ReadCursor at(std::shared_ptr<Segment> segment, std::int64_t offset);
@@ -62,8 +58,22 @@ public:
     Task<ReadOutcome> read_back_once(ReadCursor& cursor, std::size_t length, bool& log_unavailable);
     Task<ReadOutcome> read(std::string name, std::int64_t offset, std::size_t length, ReadWait& wait);
 
-    // Stops the periodic ownership checks when the container ends.
-    void stop_proofs();
+    // These replay long-term storage without a coroutine or a buffer for each read; see ReadAhead.
+    // Call this after read_now() has answered kNotCached. kNotYet means that `reader` now waits for a load, and
+    // kNotCached that read_back() is needed.
+    ReadOutcome replay_now(const ReadCursor& cursor, std::size_t length, WaitingReader& reader);
+    // Its steps. Returns bytes that were read ahead, as a slice of their extent. REQUIRES: the same as replay_now().
+    Bytes find_loaded(const ReadCursor& cursor, std::size_t length) const;
+    // Notes that a reader has gone on from the cursor to `to`, which may be the same, and reads `length` bytes at a
+    // time. Set `was_loaded` if find_loaded() gave the bytes between.
+    void advance(const ReadCursor& cursor, std::int64_t to, std::size_t length, bool was_loaded = false);
+    // Wakes `reader` when the bytes up to `lacking` are loaded, or cannot be. Returns false if read_back() is needed.
+    // With `takes_turns`, the load may wait until other segments of the stream have been read.
+    // REQUIRES: advance() has just named the cursor's offset, and `reader` is not waiting.
+    bool wait_loaded(const ReadCursor& cursor, std::int64_t lacking, bool takes_turns, WaitingReader& reader);
+
+    // Stops the periodic ownership checks and the read-ahead when the container ends.
+    void stop();
     // From now on every read answers kStopped.
     void close() { closed_ = true; }
 
@@ -91,6 +101,7 @@ private:
     ContainerMetrics& metrics_;
     Gate& gate_;
     ExtentLoader extent_loader_;
+    const std::unique_ptr<ReadAhead> read_ahead_;
     std::optional<Clock::TimerId> proof_timer_;
     std::vector<std::shared_ptr<Segment>> read_at_tail_;  // segments that may have a waiting tail read
     bool closed_ = false;

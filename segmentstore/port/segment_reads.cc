@@ -11,6 +11,11 @@ namespace millrace::segmentstore {
 
 namespace {
 
+// A connection looks up places in topics side by side, while their replies stay below this. Each counts with at least
+// the bytes that a lookup holds.
+constexpr std::size_t kLookupsBytesMax = 2 * 1024 * 1024;
+constexpr std::size_t kLookupBytesMin = 64 * 1024;
+
 Bytes joined(const container::ReadOutcome& outcome) {
     if (outcome.more.empty()) return outcome.data;
     ByteBuffer all;
@@ -61,18 +66,20 @@ void SegmentReads::read(const ContainerHandle& container, const Asked& asked, st
     count_.fetch_add(1, std::memory_order_relaxed);
     ++shared_.waiting_reads;
     shared_.metrics.waiting_reads.add(1);
-    if (at_once)
+    if (at_once && outcome.status == container::ReadStatus::kNotYet)
         put_by(read, outcome.status);
     else
         answer_soon();
 }
 
 container::ReadOutcome SegmentReads::read_cached(container::Container& container, container::ReadCursor& cursor,
-                                                 std::size_t limit, wire::ReadForm form) {
+                                                 std::size_t limit, wire::ReadForm form, Read* waker) {
     if (cursor.is_in_topic())
         return shared_.topic_reads.read_now(container, cursor.state(), topics::EventPosition{cursor.offset()}, limit,
-                                            form);
+form, waker);
     container::ReadOutcome outcome = container.read_now(cursor, limit);
+    if (waker != nullptr && outcome.status == container::ReadStatus::kNotCached)
+        return container.reader().replay_now(cursor, limit, *waker);
     container.read_on(cursor, limit, outcome);
     return outcome;
 }
@@ -191,46 +198,55 @@ Task<void> SegmentReads::answer_readable() {
             continue;
         }
         Read& read = readable_.front();
-        container::ReadOutcome outcome = read_cached(*read.container, read.cursor, read.limit, read.form);
-        if (answer(read, outcome))
-            forget_first(readable_);
+        container::ReadOutcome outcome = read_cached(*read.container, read.cursor, read.limit, read.form, &read);
+        if (read.is_linked() && read.terms && read.terms->permit.has_expired(shared_.runtime.clock)) read.unlink();
+        if (read.is_linked())
+            waiting_.splice(waiting_.end(), readable_, read.place);
+        else if (answer(read, outcome))
+            forget(readable_, read);
         else
             put_by(read, outcome.status);
     }
     answering_ = false;
 }
 
-// Loads one read at a time, because room_to_prepare() grants room for only one.
 Task<void> SegmentReads::read_back() {
     while (!uncached_.empty()) {
-        const auto drained = co_await outlet_.drained(kReadBelowQueued);
-        if (!drained || !co_await outlet_.room_to_prepare()) break;
         Read& read = uncached_.front();
-        container::ReadOutcome outcome;
-        {
-            const transport::SendReservation reserved{shared_.connections, read.limit};
-            if (read.cursor.is_in_topic()) {
-                const topics::EventPosition position{read.cursor.offset()};
-                outcome = co_await shared_.topic_reads.read_back(read.container, read.cursor.state(), position,
-                                                                 read.limit, read.form);
-            } else {
-                outcome = co_await read.container->read_back(read.cursor, read.limit);
-            }
-        }
-        if (outlet_.over()) break;
-        if (!read.cursor.is_in_topic()) read.container->read_on(read.cursor, read.limit, outcome);
-        if (answer(read, outcome)) {
-            forget_first(uncached_);
-        } else {
-            readable_.splice(readable_.end(), uncached_, read.place);
-            answer_soon();
-        }
+        const std::size_t bytes = read.cursor.is_in_topic() ? std::max(read.limit, kLookupBytesMin) : kLookupsBytesMax;
+        while (loading_bytes_ > 0 && loading_bytes_ + bytes > kLookupsBytesMax) co_await loaded_.wait();
+        const auto drained = co_await outlet_.drained(kReadBelowQueued);
+        if (!drained || !co_await outlet_.room_to_prepare() || gate_.closed()) break;
+        // room_to_prepare() grants room for one read, so the reservation cannot wait for the task.
+        auto reserved = std::make_unique<transport::SendReservation>(shared_.connections, read.limit);
+        loading_.splice(loading_.end(), uncached_, read.place);
+        loading_bytes_ += bytes;
+        gate_.spawn(shared_.runtime.executor, [this, &read, bytes, reserved = std::move(reserved)]() -> Task<void> {
+            co_await load(read);
+            loading_bytes_ -= bytes;
+            loaded_.notify_all();
+        });
     }
     reading_back_ = false;
 }
 
-void SegmentReads::forget_first(std::list<Read>& reads) {
-    reads.pop_front();
+Task<void> SegmentReads::load(Read& read) {
+    container::ReadOutcome outcome;
+    if (read.cursor.is_in_topic()) {
+        const topics::EventPosition position{read.cursor.offset()};
+        outcome = co_await shared_.topic_reads.read_back(read.container, read.cursor.state(), position, read.limit, read.form);
+    } else {
+        outcome = co_await read.container->read_back(read.cursor, read.limit);
+    }
+    if (outlet_.over()) co_return;
+    if (!read.cursor.is_in_topic()) read.container->read_on(read.cursor, read.limit, outcome);
+    if (answer(read, outcome)) co_return forget(loading_, read);
+    readable_.splice(readable_.end(), loading_, read.place);
+    answer_soon();
+}
+
+void SegmentReads::forget(std::list<Read>& reads, const Read& read) {
+    reads.erase(read.place);
     count_.fetch_sub(1, std::memory_order_relaxed);
     --shared_.waiting_reads;
     shared_.metrics.waiting_reads.add(-1);
@@ -259,8 +275,8 @@ void SegmentReads::stop() {
 }
 
 void SegmentReads::clear() {
-    for (std::list<Read>* const reads : {&waiting_, &readable_, &uncached_}) {
-        while (!reads->empty()) forget_first(*reads);
+    for (std::list<Read>* const reads : {&waiting_, &readable_, &uncached_, &loading_}) {
+        while (!reads->empty()) forget(*reads, reads->front());
     }
 }
 

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A connection's pending reads. They wait without a coroutine, because a client may wait at the end of every segment it
-// knows. One task answers reads in the order they become readable; another loads cache misses one at a time. Both pause
-// while the peer is not reading its replies, which bounds memory use.
+// knows. One task answers reads in the order they become readable; a read of long-term storage waits in the same way
+// while its container loads the bytes. Another task starts the reads of the log and the lookups. Both pause while the
+// peer is not reading its replies, which bounds memory use.
 // Thread rule: the shard's executor. Lifetime: close the gate and call clear() before destruction.
 #pragma once
 
@@ -87,9 +88,10 @@ private:
 
     void read(const ContainerHandle& container, const Asked& asked, std::size_t limit, const Permit& permit,
               wire::ReadForm form);
-    // Reads what the cache has. On a topic's segment, the cursor's offset is an event position.
+    // Reads what the cache has. On a topic's segment, the cursor's offset is an event position. With a `waker`, it also
+    // reads long-term storage, and may leave the waker waiting for a load.
     container::ReadOutcome read_cached(container::Container& container, container::ReadCursor& cursor,
-                                       std::size_t limit, wire::ReadForm form);
+                                       std::size_t limit, wire::ReadForm form, Read* waker = nullptr);
     // Moves a read from readable_ to waiting_ or uncached_.
     void put_by(Read& read, container::ReadStatus status);
     bool answer(const Read& read, container::ReadOutcome& outcome);
@@ -101,17 +103,21 @@ private:
     void answer_soon();
     Task<void> answer_readable();
     Task<void> read_back();
-    // Removes the first read after it has been answered.
-    void forget_first(std::list<Read>& reads);
+    Task<void> load(Read& read);
+    // Removes a read after it has been answered.
+    void forget(std::list<Read>& reads, const Read& read);
 
     SessionShared& shared_;
     Outlet& outlet_;
     Replies& replies_;
     Gate& gate_;
-    std::list<Read> waiting_;            // reads that wait at the end of a segment
+    std::list<Read> waiting_;            // reads that wait at the end of a segment, or for a load
     std::list<Read> readable_;           // ready to be answered; oldest first
     std::list<Read> uncached_;           // cache misses; oldest first
-    std::atomic<std::size_t> count_{0};  // of the reads in all three lists
+    std::list<Read> loading_;
+    std::atomic<std::size_t> count_{0};  // of the reads in all lists
+    std::size_t loading_bytes_ = 0;
+    Signal loaded_;
     bool answering_ = false;
     bool reading_back_ = false;
     bool stopped_ = false;

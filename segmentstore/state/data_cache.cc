@@ -9,6 +9,9 @@ namespace millrace::container {
 namespace {
 
 constexpr std::size_t kSmallestBlock = 256;
+constexpr std::size_t kBudgetPerLoad = 4 * 1024 * 1024;
+// Lending more wakes every loop, so caches that share a room lend it in this many steps.
+constexpr std::size_t kLendingSteps = 64;
 // Adopting a block wastes the room that is left in the previous one. The new block must be this many times as large.
 constexpr std::size_t kAdoptedPerUnused = 8;
 
@@ -25,15 +28,42 @@ std::size_t bytes_for_tiering(std::size_t budget, std::size_t waste) {
 
 }  // namespace
 
-DataCache::DataCache(std::size_t budget_bytes) { set_budget(budget_bytes); }
+DataCache::DataCache(std::size_t budget_bytes)
+ : loads_{std::clamp<std::size_t>(budget_bytes / kBudgetPerLoad, 16, 64)} { set_budget(budget_bytes); }
 
 DataCache::~DataCache() { MR_CHECK(blocks_.empty() && moved_.empty()); }
 
 void DataCache::set_budget(std::size_t bytes) {
-    budget_ = bytes;
+    own_room_.cache_bytes = budget_ = bytes;
     entry_budget_ = std::min<std::size_t>(bytes / 4, 32 * 1024 * 1024);
-    pace_.set_cache_bytes(bytes);
-    make_room(0);
+    pace_.set_cache_bytes(unlent_budget());
+    fit();
+}
+
+std::size_t DataCache::unlent_budget() const {
+    const std::size_t lent = room_->lent.load(std::memory_order_relaxed);
+    if (lent == 0) return budget_;
+    if (lent >= room_->cache_bytes) return 0;
+    const double part = static_cast<double>(budget_) / static_cast<double>(room_->cache_bytes);
+    return static_cast<std::size_t>(part * static_cast<double>(room_->cache_bytes - lent));
+}
+
+void DataCache::fit() { make_room(0); }
+
+void DataCache::lend(std::size_t bytes) {
+    lent_bytes_ += bytes;
+    traffic_ += bytes;
+    const std::size_t total = room_->bytes += bytes;
+    if (total <= room_->lent) return;
+    room_->lent = total + (room_->on_lent_more ? room_->cache_bytes / kLendingSteps : 0);
+    room_->on_lent_more ? room_->on_lent_more() : fit();
+}
+
+void DataCache::take_back(std::size_t bytes) {
+    lent_bytes_ -= bytes;
+    const std::size_t total = room_->bytes -= bytes;
+    const std::size_t step = room_->on_lent_more ? room_->cache_bytes / kLendingSteps : 0;
+    if (total + 2 * step < room_->lent) room_->lent = total + step;
 }
 
 void DataCache::count_filled(std::size_t bytes) {
@@ -42,28 +72,26 @@ void DataCache::count_filled(std::size_t bytes) {
     for (filled_ += bytes; filled_ >= fill_step_; filled_ -= fill_step_) on_filled_();
 }
 
-std::optional<DataCache::AheadShare> DataCache::share_for_ahead(std::size_t bytes) {
-    if (ahead_bytes_ + bytes > entry_budget_ / 2) return std::nullopt;
-    return AheadShare{*this, bytes};
-}
-
 Bytes DataCache::find_read(const ReadKey& key) {
     const auto found = entry_index_.find(key);
     if (found == entry_index_.end()) return {};
     entries_.splice(entries_.end(), entries_, found->second);
     found->second->used_at = ++uses_;
-    found->second->ahead.reset();
     traffic_ += found->second->body.size();
     return found->second->body;
 }
 
-void DataCache::keep_read(const ReadKey& key, Bytes body, std::optional<AheadShare> ahead) {
+void DataCache::keep_read(const ReadKey& key, Bytes body) {
     count_filled(body.size());
+    keep_replayed(key, std::move(body));
+}
+
+void DataCache::keep_replayed(const ReadKey& key, Bytes body) {
     if (body.size() > entry_budget_ || entry_index_.contains(key)) return;
     while (entry_bytes_ + body.size() > entry_budget_) drop_oldest_read();
     make_room(body.size());
     entry_bytes_ += body.size();
-    entries_.push_back({key, std::move(body), std::move(ahead), ++uses_});
+    entries_.push_back({key, std::move(body), ++uses_});
     entry_index_[key] = std::prev(entries_.end());
 }
 
@@ -96,17 +124,18 @@ DataCache::Blocks::iterator DataCache::new_block(SegmentCache& owner, std::int64
     owner.count_unmoved(true);
     // The overhead counts twice, to leave room for the blocks of the appends that are not committed yet.
     const std::size_t unused = growing_ * std::min(fair_block_bytes(), SegmentCache::kMaxBlock);
-    pace_.set_cache_bytes(bytes_for_tiering(budget_, unused + 2 * kBlockOverheadBytes * blocks_.size()));
+    pace_.set_cache_bytes(bytes_for_tiering(unlent_budget(), unused + 2 * kBlockOverheadBytes * blocks_.size()));
     return std::prev(blocks_.end());
 }
 
 void DataCache::make_room(std::size_t bytes) {
-    while (block_bytes_ + entry_bytes_ + bytes > budget_ && !(entries_.empty() && moved_.empty() && blocks_.empty()))
+    const std::size_t most = unlent_budget();
+    while (block_bytes_ + entry_bytes_ + bytes > most && !(entries_.empty() && moved_.empty() && blocks_.empty()))
         evict_one();
 }
 
 void DataCache::evict_one() {
-    // Evict reads and moved blocks by age, so that a writer's moved blocks do not displace fresh read-ahead. Evict
+    // Evict reads and moved blocks by age, so that a writer's moved blocks do not displace fresh reads. Evict
     // untiered blocks last, because tiering would have to read them from the log again.
     if (!entries_.empty() && (moved_.empty() || entries_.front().used_at < moved_.front().moved_at)) {
         drop_oldest_read();

@@ -25,6 +25,7 @@
 #include "segmentstore/log/durable_log.h"
 #include "segmentstore/state/appended_piece.h"
 #include "segmentstore/state/pace.h"
+#include "segmentstore/state/replay_room.h"
 
 namespace millrace::container {
 
@@ -40,8 +41,8 @@ public:
     // The bookkeeping of a block. It counts against the budget if the block is smaller than SegmentCache::kMinBlock.
     static constexpr std::size_t kBlockOverheadBytes = 160;
 
-    // The memory that blocks and entries actually occupy.
-    std::size_t bytes() const { return block_bytes_ + entry_bytes_; }
+    // The memory that blocks, entries and this loop's replays actually occupy.
+    std::size_t bytes() const { return block_bytes_ + entry_bytes_ + lent_bytes_; }
     std::size_t budget() const { return budget_; }
     // Changes the budget, and evicts down to it.
     void set_budget(std::size_t bytes);
@@ -68,31 +69,23 @@ public:
         std::uint64_t position = 0;  // the byte offset in the object
         auto operator<=>(const ReadKey&) const = default;
     };
-    // Reserves memory for read-ahead bytes that no reader has requested yet.
-    class AheadShare {
-    public:
-        AheadShare(DataCache& cache, std::size_t bytes) : cache_{&cache}, bytes_{bytes} { cache.ahead_bytes_ += bytes; }
-        AheadShare(AheadShare&& other) noexcept : cache_{std::exchange(other.cache_, nullptr)}, bytes_{other.bytes_} {}
-        AheadShare& operator=(AheadShare&&) = delete;
-        ~AheadShare() {
-            if (cache_ != nullptr) cache_->ahead_bytes_ -= bytes_;
-        }
-
-    private:
-        DataCache* cache_;
-        std::size_t bytes_;
-    };
-    // Returns empty when read-ahead already uses half of the memory for reads. Without this limit, many readers would
-    // evict each other's read-ahead before using it.
-    std::optional<AheadShare> share_for_ahead(std::size_t bytes);
-
     // Reads may use a quarter of the budget, at most 32 MiB. The least recently used are dropped first.
     Bytes find_read(const ReadKey& key);
-    // Pass `ahead` for read-ahead data. The first find_read() releases the share.
-    void keep_read(const ReadKey& key, Bytes body, std::optional<AheadShare> ahead = std::nullopt);
+    void keep_read(const ReadKey& key, Bytes body);
+    // Like keep_read(), but does not count towards on_filled(), so a replay takes no budget from the writers' loops.
+    void keep_replayed(const ReadKey& key, Bytes body);
     bool has_read(const ReadKey& key) const { return entry_index_.contains(key); }
     // Drops the read-back data of a container that has closed.
     void forget_reads(ContainerId container);
+
+    // Replays hold their unread bytes themselves. Each cache of the room shrinks by its part of them.
+    ReplayRoom& replay_room() { return *room_; }
+    // REQUIRES: nothing is lent, and `room` outlives the cache.
+    void share(ReplayRoom& room) { room_ = &room; }
+    void lend(std::size_t bytes);
+    void take_back(std::size_t bytes);
+    // Evicts down to the part of the budget that is not lent.
+    void fit();
 
     // Limits how many replies are read back at a time, over all containers.
     Permits& loads() { return loads_; }
@@ -116,6 +109,7 @@ private:
     // Allocates the memory unless the caller brings it.
     Blocks::iterator new_block(SegmentCache& owner, std::int64_t begin, std::size_t capacity,
                                std::shared_ptr<std::byte[]> memory = nullptr);
+    std::size_t unlent_budget() const;
     void make_room(std::size_t bytes);
     void evict_one();
     void count_filled(std::size_t bytes);
@@ -140,15 +134,17 @@ private:
     struct KeptEntry {
         ReadKey key;
         Bytes body;
-        std::optional<AheadShare> ahead;
         std::uint64_t used_at;  // the value of uses_ at the last use
     };
-    std::size_t ahead_bytes_ = 0;
     std::list<KeptEntry> entries_;  // least recently used first
     std::map<ReadKey, std::list<KeptEntry>::iterator> entry_index_;
     std::size_t entry_bytes_ = 0;
 
-    Permits loads_{16};
+    ReplayRoom own_room_;
+    ReplayRoom* room_ = &own_room_;
+    std::size_t lent_bytes_ = 0;  // to the replays of this loop
+
+    Permits loads_;
     tiering::Pace pace_{budget_};
     std::size_t traffic_ = 0;  // the bytes that came in or were found since the last shrink_if_idle()
 };

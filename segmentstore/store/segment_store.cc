@@ -288,7 +288,15 @@ void SegmentStoreImpl::share_cache() {
         for (std::size_t loop = 0; loop < commons_.container_loops; ++loop)
             tell(loop, [bytes = cache_shares_.budget_of(loop)](Shard& shard) { shard.set_cache_budget(bytes); });
     };
+    replay_room_.cache_bytes = options_.cache_bytes;
+    replay_room_.on_lent_more = [this] {
+        post(runtime_.executor, [this] {
+            for (std::size_t loop = 0; loop < commons_.container_loops; ++loop)
+                tell(loop, [](Shard& shard) { shard.cache().fit(); });
+        });
+    };
     for (std::size_t loop = 0; loop < commons_.container_loops; ++loop) {
+        shards_[loop].cache().share(replay_room_);
         // The main loop posts too, because its cache is in the middle of a change.
         shards_[loop].cache().on_filled(cache_shares_.step_bytes(), [this, on_filled, loop] {
             post(runtime_.executor, [on_filled, loop] { on_filled(loop); });

@@ -116,6 +116,7 @@ private:
     loops::Placement placement_;
     std::size_t evicted_from_ = 0;  // the loop that was last asked to make room for a connection
     CacheShares cache_shares_;
+    container::ReplayRoom replay_room_;  // unused with one loop
 
     std::unique_ptr<storage::ObjectStorage> storage_;
     std::unique_ptr<log::Logs> logs_;

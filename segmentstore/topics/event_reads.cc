@@ -22,6 +22,8 @@ using container::ReadStatus;
 // A read that has this much is answered, instead of waiting for another load.
 constexpr std::size_t kEventsEnough = 256 * 1024;
 constexpr std::size_t kEventsAheadMin = 64 * 1024;
+// A shorter read only looks at one place, so it does not wait for its turn.
+constexpr std::size_t kEventReplayBytesMin = 1024;
 // Kafka's default limit on a batch is a little above 1 MiB.
 constexpr std::size_t kLargeLoadBytes = 1100 * 1024;
 // Heads count only eight event bytes each. A short read of records may have this many bytes, or it would get very few.
@@ -60,13 +62,25 @@ public:
           spot_{spot},
           position_{position},
           length_{length},
-          form_{form} {}
+          form_{form} {
+        frames_.start_at(needed());
+    }
 
     // In event bytes.
     std::size_t size() const { return out_.size() - heads_extra_; }
     bool has_outcome() const { return size() > 0 || resumes_at_; }
     // The frames that the conversion reads now, and may lack.
     StoredFrames& source() { return commit_ ? commit_->holder() : frames_; }
+
+    // Call this before a load.
+    void advance() { frames_.advance(needed()); }
+    // Call this in place of a load, while the reply is empty. Returns whether `waker` waits.
+    bool wait_loaded(container::WaitingReader& waker) {
+        if (&source() != &frames_) return false;
+        reads_.places_.remember({container_, frames_.segment()->key, position_.number()}, spot_);
+        advance();
+        return frames_.wait_loaded(length_ >= kEventReplayBytesMin, waker);
+    }
 
     // Returns false if it lacks a frame. It can go on after a load.
     bool run() {
@@ -111,7 +125,8 @@ public:
         reads_.places_.remember({container_, frames_.segment()->key, position_.number()}, spot_);
         reads_.decompressor_.trim();
         ReadOutcome outcome = outcome_with(ReadStatus::kData);
-        outcome.more = out_.take();
+        advance();
+        outcome.more = out_.take(frames_.has_borrowed() ? 1 : 0);
         if (!outcome.more.empty()) {
             outcome.data = std::move(outcome.more.front());
             outcome.more.erase(outcome.more.begin());
@@ -123,6 +138,12 @@ public:
     }
 
 private:
+    // The first stored byte that the conversion still needs.
+    StoredPosition needed() const {
+        if (position_ >= frames_.state().end.event) return frames_.state().end.stored;
+        if (spot_.commit.holder == frames_.segment()->key) return spot_.commit.stored;
+        return spot_.place.stored + (spot_.plain_bytes > 0 ? position_ - spot_.place.event : 0);
+    }
     std::size_t room() const { return std::min(length_ - size(), bytes_room()); }
     std::size_t bytes_room() const {
         const std::size_t most = std::max(length_, kRecordReplyBytesMin);
@@ -288,14 +309,16 @@ std::optional<Spot> EventReads::known_spot(ContainerId container, const containe
 }
 
 ReadOutcome EventReads::read_now(container::Container& container, const SegmentHandle& segment, EventPosition position,
-                                 std::size_t length, ReadForm form) {
+                                 std::size_t length, ReadForm form, container::WaitingReader* waker) {
     if (auto outcome = without_frames(container, segment, position)) return std::move(*outcome);
     StoredFrames frames{container, holder_of(container, segment, position), std::max(length, kEventsAheadMin)};
     const std::optional<Spot> spot = known_spot(container.id(), *frames.segment(), position);
     if (!spot) return outcome_with(ReadStatus::kNotCached);
     Conversion conversion{*this, container.id(), frames, *spot, position, length, form};
-    conversion.run();
-    return conversion.has_outcome() ? conversion.finish(*segment) : outcome_with(ReadStatus::kNotCached);
+    const bool lacks = !conversion.run();
+    if (conversion.has_outcome()) return conversion.finish(*segment);
+    const bool waits = lacks && waker != nullptr && conversion.wait_loaded(*waker);
+    return outcome_with(waits ? ReadStatus::kNotYet : ReadStatus::kNotCached);
 }
 
 Task<ReadOutcome> EventReads::read_back(ContainerHandle container, SegmentHandle segment, EventPosition position,
@@ -316,6 +339,7 @@ Task<ReadOutcome> EventReads::read_back(ContainerHandle container, SegmentHandle
         while (loaded && !conversion.run() && conversion.size() < kEventsEnough) {
             if (!large_load && conversion.source().lacking_bytes() > std::max(length, kLargeLoadBytes))
                 large_load.emplace(co_await large_loads_->take());
+            conversion.advance();
             loaded = co_await conversion.source().load();
         }
         // A truncation may have committed during a load.

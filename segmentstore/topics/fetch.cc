@@ -25,6 +25,9 @@ constexpr std::size_t kStrandAheadMin = 16 * 1024;
 constexpr std::size_t kRecordGrowthMax = 32;
 // Events and records are wrapped into batches of about this size, because some clients parse a batch at once.
 constexpr std::size_t kWrappedBytesMax = 1024 * 1024;
+// A fetch reads ahead in this many segments that begin later, as long as it has fewer bytes to go before them.
+constexpr std::size_t kLaterStrandsMax = 32;
+constexpr std::int64_t kLaterStrandsWithin = 8 * 1024 * 1024;
 
 // The way of a fetch through one segment or front.
 struct Strand {
@@ -109,10 +112,21 @@ public:
 
     Task<Result<void>> load() {
         Strand& strand = *lacking_;
+        advance();
         if (strand.place) co_return co_await strand.frames.load();
         MR_PROBE("topics.looks_up_offset");
         MR_CO_TRY(strand.place, co_await find_place(strand.frames, next_));
+        strand.frames.start_at(strand.place->stored);
         co_return ok();
+    }
+
+    // Call this in place of load(), while the answer is empty. Returns whether `waker` waits.
+    bool wait_loaded(container::WaitingReader& waker) {
+        if (!lacking_->place) return false;
+        remember_places();
+        // Segments that are merged need each other's bytes, so they cannot take turns.
+        const bool takes_turns = advance() <= 1;
+        return lacking_->frames.wait_loaded(takes_turns, waker);
     }
 
     // Whether a truncation or a cleaning may have removed frames that the fetch relies on.
@@ -134,12 +148,8 @@ public:
             present.answer(fetched, Status::kOutOfRange);
             return fetched;
         }
-        for (const Strand& strand : strands_) {
-            const container::Segment& holder = *strand.frames.segment();
-            if (!strand.place || strand.place == strand.frames.state().start.frame) continue;
-            if (holder.committed.sealed && strand.frames.is_end(*strand.place)) continue;
-            partitions_.places_.remember({container_.id(), holder.key, next_.number()}, {*strand.place});
-        }
+        remember_places();
+        advance();
         // Records are true without a proof. A waiting reader makes the container prove its ownership now and then.
         fetched.status = Status::kOk;
         fetched.start_offset = present.start.number();
@@ -147,7 +157,8 @@ public:
         fetched.stable_offset = present.stable.number();
         fetched.bytes = size();
         fetched.has_more = next_ < visible_end(present);
-        fetched.pieces = out_.take();
+        const auto has_borrowed = [](const Strand& strand) { return strand.frames.has_borrowed(); };
+        fetched.pieces = out_.take(static_cast<std::size_t>(std::ranges::count_if(strands_, has_borrowed)));
         fetched.aborted.assign(aborted_.begin(), aborted_.end());
         return fetched;
     }
@@ -169,6 +180,37 @@ private:
         return Taken::kLacking;
     }
 
+    void remember_places() {
+        for (const Strand& strand : strands_) {
+            const container::Segment& holder = *strand.frames.segment();
+            if (!strand.place || strand.place == strand.frames.state().start.frame) continue;
+            if (holder.committed.sealed && strand.frames.is_end(*strand.place)) continue;
+            partitions_.places_.remember({container_.id(), holder.key, next_.number()}, {*strand.place});
+        }
+    }
+
+    // Reports the strands' places to the read-ahead. Returns how many of them the consumer is reading.
+    std::size_t advance() {
+        std::size_t begun = 0;
+        std::size_t later = 0;
+        std::int64_t to_go = 0;
+        for (Strand& strand : strands_) {
+            if (!strand.place) continue;
+            const container::SegmentFrames& state = strand.frames.state();
+            if (next_ >= state.end.offset) {
+                strand.frames.advance(state.end.stored);
+                continue;
+            }
+            if (state.start.frame.offset <= next_ || &strand == lacking_)
+                ++begun;
+            else if (++later > kLaterStrandsMax || to_go > kLaterStrandsWithin)
+                continue;
+            strand.frames.advance(strand.place->stored);
+            to_go += state.end.stored - strand.place->stored;
+        }
+        return begun;
+    }
+
     void add_strand(const SegmentHandle& holder) {
         Strand& strand = strands_.emplace_back(container_, holder, read_ahead_);
         const container::SegmentFrames& state = frames_of(*holder);
@@ -188,6 +230,7 @@ private:
         else if (next_ <= first)
             strand.place = start.frame;
         strand.bound = strand.place ? strand.place->offset : start.frame.offset;
+        if (strand.place) strand.frames.start_at(strand.place->stored);
     }
 
     // Finds the strand's first frame with an offset that the consumer still needs.
@@ -395,11 +438,12 @@ Fetched Partitions::fetch_now(container::Container& container, std::string_view 
                               const FetchRequest& request) {
     const PartitionView view{container, partition};
     const RecordOffset offset{request.offset};
+    Fetched fetched;
     if (offset < view.start || !view.needs_shelves(offset)) {
         Fetch fetch{*this, container, view, view.window(offset), request};
         if ((fetch.take_records() || fetch.size() > 0) && fetch.find_aborted()) return fetch.finish(view);
+        fetched.is_loading = request.waker != nullptr && fetch.size() == 0 && fetch.wait_loaded(*request.waker);
     }
-    Fetched fetched;
     fetched.status = Status::kNotCached;
     return fetched;
 }

@@ -26,7 +26,7 @@ enum class Status : std::uint8_t {
     kOk,
     kNoSuchPartition,  // the segment does not exist, or is not a topic's
     kOutOfRange,       // the offset lies before the start or beyond the end
-    kNotCached,        // from fetch_now() only: call fetch()
+    kNotCached,        // from fetch_now() only: call fetch(), unless it is loading
     kUnavailable,      // the log or long-term storage does not answer; the client may retry
     kFailed,           // the stored bytes are lost or damaged; see `error`
     kStopped,          // the container has stopped
@@ -56,6 +56,8 @@ struct FetchRequest {
     bool first_whole = true;
     // Stops at the stable offset, and lists the aborted transactions.
     bool committed = false;
+    // For fetch_now(); see Fetched::is_loading. REQUIRES: it is not waiting.
+    container::WaitingReader* waker = nullptr;
 };
 
 struct AbortedTransaction {
@@ -72,6 +74,8 @@ struct Fetched : Answer {
     std::size_t bytes = 0;
     bool has_more = false;                    // the pieces end before the partition does, or before its stable offset
     std::vector<AbortedTransaction> aborted;  // sorted; it has each one that has a batch among the pieces
+    // With kNotCached: the container loads the bytes, and then wakes the request's waker. Call fetch_now() again then.
+    bool is_loading = false;
 };
 
 struct Found : Answer {

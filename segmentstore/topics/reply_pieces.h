@@ -26,13 +26,19 @@ public:
         closed_bytes_ += size;
         closed_.push_back(piece.slice(skip, size));
     }
-    std::vector<Bytes> take() {
+    // `borrowers` counts the segments whose slices lie in extents of long-term storage. A short reply copies those.
+    std::vector<Bytes> take(std::size_t borrowers) {
+        if (closed_bytes_ < borrowers * kSlicedFromExtents) {
+            for (Bytes& piece : closed_) piece = Bytes::copy_of(piece.view());
+        }
         close();
         closed_bytes_ = 0;
         return std::exchange(closed_, {});
     }
 
 private:
+    static constexpr std::size_t kSlicedFromExtents = 512 * 1024;
+
     void close() {
         closed_bytes_ += open_.size();
         if (!open_.empty()) closed_.emplace_back(std::exchange(open_, {}));

@@ -13,6 +13,9 @@ namespace millrace::topics {
 
 namespace {
 
+// A read that waits begins again, so one that has passed this many bytes without a result loads them itself.
+constexpr std::int64_t kRewalkedBytesMax = 1024 * 1024;
+
 EventPosition number_like(EventPosition, const TopicPlace& place) { return place.event; }
 RecordOffset number_like(RecordOffset, const TopicPlace& place) { return place.offset; }
 StoredPosition number_like(StoredPosition, const TopicPlace& place) { return place.stored; }
@@ -112,7 +115,12 @@ bool StoredFrames::piece(StoredPosition position, const Bytes*& piece, std::size
             piece_ = *loaded;
         } else {
             container::ReadCursor cursor = cursor_at(segment_, position);
-            piece_ = container_.read_now(cursor, read_ahead_).data;
+            container::ReadOutcome read = container_.read_now(cursor, read_ahead_);
+            piece_ = std::move(read.data);
+            if (reported_ && read.status == container::ReadStatus::kNotCached) {
+                piece_ = container_.reader().find_loaded(cursor, SIZE_MAX);
+                has_borrowed_ = has_borrowed_ || !piece_.empty();
+            }
             piece_begin_ = position;
             if (piece_.empty()) return lack(position, 1);
         }
@@ -194,6 +202,19 @@ bool StoredFrames::records(const TopicPlace& place, const FrameHead& batch, kafk
     return true;
 }
 
+void StoredFrames::advance(StoredPosition position) {
+    const StoredPosition from = std::exchange(reported_, position).value_or(position);
+    if (std::min(from, position).number() >= segment_->tiered.end()) return;
+    container_.reader().advance(cursor_at(segment_, from), position.number(), read_ahead_,
+                                has_borrowed_ && loaded_.empty());
+}
+
+bool StoredFrames::wait_loaded(bool takes_turns, container::WaitingReader& reader) {
+    if (fault_ || !reported_ || lacking_ < *reported_ || lacking_ - *reported_ > kRewalkedBytesMax) return false;
+    const std::int64_t last = lacking_.number() + static_cast<std::int64_t>(lacking_bytes_) - 1;
+    return container_.reader().wait_loaded(cursor_at(segment_, *reported_), last, takes_turns, reader);
+}
+
 Task<Result<void>> StoredFrames::load() {
     if (fault_) co_return *fault_;
     if (lacking_ + static_cast<std::int64_t>(lacking_bytes_) > state().end.stored) {
@@ -208,6 +229,7 @@ Task<Result<void>> StoredFrames::load() {
     std::size_t size = 0;
     while (size < lacking_bytes_) {
         container::ReadCursor cursor = cursor_at(segment_, lacking_ + static_cast<std::int64_t>(size));
+        if (reported_ || ahead_until_) cursor.without_read_ahead();
         container::ReadOutcome read = co_await container_.read_back(cursor, wanted - size);
         using enum container::ReadStatus;
         if (read.status == kTruncated || read.status == kNoSuchSegment)

@@ -81,6 +81,15 @@ public:
     // answer); kCorrupt; those of long-term storage.
     Task<Result<void>> load();
 
+    // A client's read reports the first byte that it still needs: with start_at() once it knows its place, and with
+    // advance() before it loads, waits or ends. The object then also finds the bytes that were read ahead.
+    void start_at(StoredPosition position) { reported_ = position; }
+    void advance(StoredPosition position);
+    // Call this in place of load(). See Reader::wait_loaded().
+    bool wait_loaded(bool takes_turns, container::WaitingReader& reader);
+    // Whether a piece was a slice of an extent that was read ahead.
+    bool has_borrowed() const { return has_borrowed_; }
+
 private:
     container::Container& container_;
     SegmentHandle segment_;
@@ -98,6 +107,8 @@ private:
     std::size_t lacking_bytes_ = 0;
     ByteBuffer joined_;  // a range that spans pieces
     std::optional<Error> fault_;
+    std::optional<StoredPosition> reported_;
+    bool has_borrowed_ = false;
 };
 
 // These find the first frame that ends beyond the goal, or the segment's end. Errors: those of StoredFrames::load().
