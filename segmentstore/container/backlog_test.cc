@@ -6,6 +6,7 @@
 #include <map>
 
 #include "segmentstore/container/testing/container_fixture.h"
+#include "segmentstore/container/testing/delayed_storage.h"
 #include "segmentstore/container/testing/fake_storage.h"
 #include "tests/sim/scoped_mutant.h"
 
@@ -74,6 +75,7 @@ INSTANTIATE_TEST_SUITE_P(Sizes, BacklogOfSegments, ::testing::Values(1, 200, 300
 TEST_P(BacklogOfSegments, IsReadOnceAfterAnOutage) {
     write_in_turn(GetParam(), 20 * kMiB);
     const double passes = drain();
+    EXPECT_LE(container->counts().windows, 2u);
     EXPECT_GT(passes, 0.8);
     EXPECT_LE(passes, 1.0);
     expect_all_in_storage();
@@ -86,7 +88,7 @@ TEST_F(BacklogTest, IsReadOnceAfterAStartAndMovesWhenItsWindowIsDue) {
     storage.away(false);
     const std::size_t before = log->bytes_read();
     world.run_for(options.tiering.max_age + 1s);
-    EXPECT_EQ(container->counts().windows, 2u);
+    EXPECT_EQ(container->counts().windows, 1u);
     EXPECT_LE(log->bytes_read() - before, 11 * kMiB);
     expect_all_in_storage();
 }
@@ -149,6 +151,73 @@ TEST_F(BacklogTest, AWindowThatLeavesTheCacheHalfwayDoesNotKeepItsUploadWhileItW
     others.reset();
     EXPECT_LE(drain(), 1.0);
     expect_all_in_storage();
+}
+
+TEST_F(BacklogTest, AnOlderLevelGetsAnObjectForEachPart) {
+    options.tiering.level = [] { return kFourthLevel; };
+    ASSERT_TRUE(crash().ok());
+    write_in_turn(20, 20 * kMiB);
+    EXPECT_LE(drain(), 1.0);
+    EXPECT_GE(container->counts().windows, 2u);
+    expect_all_in_storage();
+}
+
+TEST_F(BacklogTest, CompactionReadsAnObjectOfManyPartsWithFewRequests) {
+    write_in_turn(200, 20 * kMiB);
+    drain();
+    ASSERT_TRUE(commits(container->remove("s7").depends_on));
+    expected.erase("s7");
+    const std::size_t before = storage.reads();
+    const Ticket ticket = container->erase_now();
+    ASSERT_TRUE(world.run_until([&] { return container->missing(ticket).empty(); }, 1min));
+    EXPECT_LE(storage.reads() - before, 40u);
+    expect_all_in_storage();
+}
+
+class DistantBacklog : public BacklogTest {
+protected:
+    void SetUp() override {
+        BacklogTest::SetUp();
+        options.storage = &distant;
+        ASSERT_TRUE(crash().ok());
+    }
+    double seconds_since(MonotonicTime began) { return std::chrono::duration<double>{world.now() - began}.count(); }
+
+    storage::DelayedStorage distant{storage, world.clock()};
+};
+
+// The cache of 16 MiB is one loop's share among 15. The parts of an upload go side by side, so a window of 10 MiB takes
+// as long as one of the default size, for which the rate holds.
+TEST_F(DistantBacklog, DrainsFasterThanOneConnection) {
+    const std::uint64_t default_bytes = std::exchange(options.tiering.window_bytes, 10 * kMiB);
+    for (int i = 0; i < 6 * 35; ++i) {
+        write("s" + std::to_string(i % 16), kMiB / 4);
+        write("trickle", 100);
+        for (auto& [name, bytes] : expected) bytes.clear();
+    }
+    ASSERT_TRUE(commits(container->admitted()));
+    storage.away(false);
+    ASSERT_TRUE(crash().ok());
+    const MonotonicTime began = world.now();
+    const Ticket ticket = container->flush();
+    ASSERT_TRUE(world.run_until([&] { return container->missing(ticket).empty(); }, 1min));
+    EXPECT_GE(static_cast<double>(6 * default_bytes) / seconds_since(began), 150e6);
+    EXPECT_LE(container->counts().windows, 6u);
+    EXPECT_LE(container->counts().snapshots, 3u);
+}
+
+TEST_F(DistantBacklog, DeadObjectsGoSideBySide) {
+    for (int i = 0; i < 14; ++i) {
+        write_in_turn(1, 2000);
+        drain();
+    }
+    world.run_for(1s);
+    ASSERT_GE(storage.objects().size(), 16u);
+    ASSERT_TRUE(commits(container->remove("s0").depends_on));
+    drain();
+    const MonotonicTime began = world.now();
+    ASSERT_TRUE(world.run_until([&] { return storage.objects().size() <= 2; }, 1min));
+    EXPECT_LE(seconds_since(began), 0.7) << "one removal takes 0.2 s";
 }
 
 TEST_F(BacklogTest, NoticesAPassForEachSegment) {

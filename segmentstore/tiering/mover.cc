@@ -5,6 +5,7 @@
 #include <numeric>
 #include <utility>
 
+#include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
@@ -25,6 +26,11 @@ constexpr int kNoSpaceRetryFactorMax = 10;
 constexpr std::uint64_t kWindowBytesPerSnapshotByte = 4;
 // The most runs that fit into one operation.
 constexpr std::size_t kMaxRuns = (container::kMaxOperationBytes - 1024) / 33;
+constexpr std::size_t kWindowPartsMax = 32;
+// After a slow snapshot, a backlog gets this many times as long for its windows.
+constexpr std::chrono::milliseconds kSlowSnapshot{100};
+constexpr int kBacklogTimePerSnapshot = 12;
+constexpr std::chrono::nanoseconds kBacklogTimeMax = std::chrono::seconds{5};
 
 // A cluster that has lost its logs recovers only what a snapshot covers. Data can just miss one postponed snapshot and
 // then wait for the next, so the two waits together must not exceed max_age.
@@ -260,12 +266,12 @@ Task<Result<bool>> Mover::do_next() {
         MR_CO_TRY_VOID(co_await take_snapshot());
         co_return true;
     }
-    if (const auto end = windows_.due(tier_now_, parts_.clock.now());
+    if (const auto end = windows_.due(tier_now_, parts_.clock.now(), window_parts_max());
         end && !parts_.container.full() && !yields(*end)) {
         urgent_window_ = std::exchange(tier_now_, false);
         turns_.set_hurry(urgent_window_ || space_short_);
         Result<void> moved = co_await move_window(*end);
-        snapshot_postponed_ = moved && !urgent_window_;
+        snapshot_postponed_ = moved && (!urgent_window_ || backlog_goes_first());
         if (moved) {
             compactor_.wake();
             co_return true;
@@ -295,7 +301,25 @@ void Mover::report_stored_bytes() {
     parts_.metrics.storage_dead_bytes.set(static_cast<double>(stored.dead));
 }
 
+// A small window may still fit into a full storage. Each part adds a run for each segment.
+std::size_t Mover::window_parts_max() const {
+    if (needs_space() || !options_.level || !allows(options_.level(), feature::kDistantStorage)) return 1;
+    return std::clamp<std::size_t>(kMaxRuns / 8 / (parts_.table.untiered().size() + 1), 1, kWindowPartsMax);
+}
+
+bool Mover::backlog_goes_first() const {
+    const MonotonicTime now = parts_.clock.now();
+    if (snapshot_took_ < kSlowSnapshot || needs_space() || untiered_bytes_ < options_.window_bytes / 2) return false;
+    // Writers that wait for room in the log get it before the backlog runs out.
+    const bool log_needs_room = (tier_now_ || urgent_window_) && !is_flushing();
+    if (log_needs_room && windows_.cursor_bytes() - snapshot_cursor_bytes_ >= untiered_bytes_) return false;
+    const auto time =
+        std::min({kBacklogTimePerSnapshot * snapshot_took_, kBacklogTimeMax, postponed_at_most(options_)});
+    return now < proved_at_ + time && windows_.due(tier_now_, now);
+}
+
 bool Mover::snapshot_can_wait() const {
+    if (backlog_goes_first()) return true;
     if (!anchored() || tier_now_ || needs_space() || parts_.clock.now() >= proved_at_ + postponed_at_most(options_))
         return false;
     if (is_flushing() || (erasing_ && compactor_.is_idle())) return false;
@@ -311,6 +335,7 @@ bool Mover::snapshot_can_wait() const {
 Task<Result<void>> Mover::take_snapshot() {
     // The log gets no space from an urgent window until its snapshot is anchored.
     turns_.set_hurry(tier_now_ || urgent_window_ || space_short_);
+    const MonotonicTime began = parts_.clock.now();
     std::optional<Pace::Move> move;
     if (has_long_passes(parts_.table, options_)) move.emplace(parts_.pace, parts_.clock.now());
     MR_CO_TRY_VOID(co_await snapshots_.take(windows_.newest().position));
@@ -322,7 +347,9 @@ Task<Result<void>> Mover::take_snapshot() {
     ++snapshots_anchored_;
     MR_CO_TRY_VOID(
         co_await steps_.reached(TieringStep::kAnchored, MR_RARE("container.lingers_with_snapshot_anchored")));
-    co_return co_await remove_dead();
+    MR_CO_TRY_VOID(co_await remove_dead());
+    snapshot_took_ = parts_.clock.now() - began;
+    co_return ok();
 }
 
 Task<Result<void>> Mover::move_window(Windows::End end) {
@@ -337,7 +364,8 @@ Task<Result<void>> Mover::move_window(Windows::End end) {
     };
     WindowWriter window{{parts_.container, parts_.table, turns_, [&] { return is_urgent(*move); }, on_moved,
                          [&](std::size_t bytes) { return pause(*move, bytes); }, parts_.clock, parts_.pace},
-                        end.position};
+                        end.position,
+                        window_parts_max() > 1 ? windows_.later_parts(end) : std::vector<log::Index>{}};
     const Result<void> committed = co_await write_and_commit(window, tiered);
     if (!committed && tiered.side_object != container::ObjectId{}) {
         // The next window may need no such object, and a part of this one must not stay.
@@ -366,12 +394,20 @@ Task<Result<void>> Mover::write_and_commit(WindowWriter& window, WindowTiered& t
         // On a full storage, the second object could fail again and again, and waste the first each time.
         const bool splits = snapshots_.has_new_formats() && parts_.clock.now() >= full_until_;
         co_await window.prepare(splits ? options_.large_run_bytes : UINT64_MAX);
-        MR_CO_TRY_VOID(co_await write_object(window, false, tiered));
-        if (window.has_side()) {
-            MR_PROBE("container.window_split");
-            MR_CO_TRY(tiered.side_object, co_await steps_.side.make(parts_.log.epoch()));
-            MR_CO_TRY_VOID(co_await write_object(window, true, tiered));
+        MR_CO_TRY(auto writer, co_await fill_object(window, false, tiered.object));
+        const auto store = [&](std::size_t side) {
+            return side == 0 ? finish_object(std::move(writer), false, tiered) : write_side(window, tiered);
+        };
+        if (window.has_side() && window.has_parts()) {
+            // A backlog cannot spare the round trips.
+            const Executor executor = co_await this_executor();
+            MR_CO_TRY_VOID(co_await for_each_at_once(executor, 2, store));
+        } else {
+            MR_CO_TRY_VOID(co_await store(0));
+            if (window.has_side()) MR_CO_TRY_VOID(co_await store(1));
         }
+        const auto place = [](const WindowTiered::Run& run) { return std::pair{run.segment, run.offset}; };
+        if (!std::ranges::is_sorted(tiered.runs, {}, place)) std::ranges::sort(tiered.runs, {}, place);
         MR_CO_TRY_VOID(
             co_await steps_.reached(TieringStep::kDataStored, MR_RARE("container.lingers_with_data_stored")));
     } else {
@@ -389,8 +425,15 @@ Task<Result<void>> Mover::write_and_commit(WindowWriter& window, WindowTiered& t
     co_return ok();
 }
 
-Task<Result<void>> Mover::write_object(WindowWriter& window, bool side, WindowTiered& tiered) {
-    const container::ObjectId object = side ? tiered.side_object : tiered.object;
+Task<Result<void>> Mover::write_side(WindowWriter& window, WindowTiered& tiered) {
+    MR_PROBE("container.window_split");
+    MR_CO_TRY(tiered.side_object, co_await steps_.side.make(parts_.log.epoch()));
+    MR_CO_TRY(auto writer, co_await fill_object(window, true, tiered.side_object));
+    co_return co_await finish_object(std::move(writer), true, tiered);
+}
+
+Task<Result<std::unique_ptr<DataObjectWriter>>> Mover::fill_object(WindowWriter& window, bool side,
+                                                                   container::ObjectId object) {
     Steps::Plan& plan = side ? steps_.side : steps_.data;
     // An urgent window frees more space in the log than it takes in the storage.
     const storage::Claim claim = urgent_window_ ? storage::Claim::kMakesRoom : storage::Claim::kOrdinary;
@@ -399,8 +442,13 @@ Task<Result<void>> Mover::write_object(WindowWriter& window, bool side, WindowTi
         if (created.error().is(ErrorCode::kAlreadyExists)) plan.use_up();
         co_return std::move(created).error();
     }
-    const auto writer = std::move(*created);
-    MR_CO_TRY_VOID(co_await window.write(*writer, side));
+    MR_CO_TRY_VOID(co_await window.write(**created, side));
+    co_return std::move(created);
+}
+
+Task<Result<void>> Mover::finish_object(std::unique_ptr<DataObjectWriter> writer, bool side, WindowTiered& tiered) {
+    const container::ObjectId object = side ? tiered.side_object : tiered.object;
+    Steps::Plan& plan = side ? steps_.side : steps_.data;
     // An owner that was replaced must not make an object visible.
     MR_CO_TRY_VOID(co_await parts_.container.prove_ownership());
     plan.use_up();
@@ -413,8 +461,6 @@ Task<Result<void>> Mover::write_object(WindowWriter& window, bool side, WindowTi
         runs.push_back(
             {container::SegmentKey{extent.segment}, extent.offset, extent.position, extent.length, extent.crc, side});
     }
-    if (side)
-        std::ranges::sort(runs, {}, [](const WindowTiered::Run& run) { return std::pair{run.segment, run.offset}; });
     co_return ok();
 }
 

@@ -13,6 +13,7 @@
 // Thread rule: the container's executor. Lifetime: the gate given to start() is closed before destruction.
 #pragma once
 
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -36,6 +37,7 @@
 
 namespace millrace::tiering {
 
+class DataObjectWriter;
 class WindowWriter;
 
 class Mover {
@@ -111,11 +113,18 @@ private:
     Task<Result<bool>> do_next();
     // Whether the windows since the last snapshot are too small to justify the next one.
     bool snapshot_can_wait() const;
+    // Whether a snapshot now would take too much time from a backlog.
+    bool backlog_goes_first() const;
+    std::size_t window_parts_max() const;
     Task<Result<void>> take_snapshot();
     Task<Result<void>> move_window(Windows::End end);
     Task<Result<void>> write_and_commit(WindowWriter& window, container::WindowTiered& tiered);
-    // Adds the object's runs to `tiered`.
-    Task<Result<void>> write_object(WindowWriter& window, bool side, container::WindowTiered& tiered);
+    Task<Result<std::unique_ptr<DataObjectWriter>>> fill_object(WindowWriter& window, bool side,
+                                                                container::ObjectId object);
+    // Both add the object's runs to `tiered`.
+    Task<Result<void>> finish_object(std::unique_ptr<DataObjectWriter> writer, bool side,
+                                     container::WindowTiered& tiered);
+    Task<Result<void>> write_side(WindowWriter& window, container::WindowTiered& tiered);
     // Makes the steps due that a flush, an erasure or the results of compaction need.
     void note_wishes();
     bool is_flushing() const { return snapshots_.truncated_through() < flush_through_; }
@@ -145,7 +154,8 @@ private:
     bool urgent_window_ = false;  // tier_now() requested the current window
     bool snapshot_due_ = false;   // the cursor passed the anchored snapshot, or dead objects await a snapshot
     bool snapshot_postponed_ = false;
-    std::uint64_t snapshot_cursor_bytes_ = 0;  // Windows::cursor_bytes() at the last snapshot
+    std::uint64_t snapshot_cursor_bytes_ = 0;   // Windows::cursor_bytes() at the last snapshot
+    std::chrono::nanoseconds snapshot_took_{};  // the last one, with its removals
     bool removals_due_ = false;
     bool space_short_ = false;
     MonotonicTime full_until_;  // the storage has refused an object shortly before this time

@@ -38,10 +38,8 @@ Task<Result<void>> DataObjectWriter::add(std::uint64_t segment, std::string name
 
 void DataObjectWriter::collect(std::uint64_t segment, std::string_view name, std::int64_t offset, Bytes data,
                                std::optional<std::uint32_t> crc) {
-    if (footer_.segments.empty() || footer_.segments.back().segment != segment) {
-        MR_CHECK(footer_.segments.empty() || footer_.segments.back().segment < segment);
+    if (footer_.segments.empty() || footer_.segments.back().segment != segment)
         footer_.segments.push_back({segment, std::string{name}});
-    }
     // A checksum cannot be split, so its bytes must stay in one extent.
     if (data.size() > kMaxExtentBytes) crc.reset();
     const std::size_t room_needed = crc ? data.size() : 1;
@@ -75,6 +73,11 @@ Task<Result<void>> DataObjectWriter::hand_over() {
 
 Task<Result<ObjectFooter>> DataObjectWriter::finish() {
     MR_CO_TRY_VOID(co_await flush());
+    if (std::vector<StoredSegment>& named = footer_.segments;
+        !std::ranges::is_sorted(named, {}, &StoredSegment::segment)) {
+        std::ranges::sort(named, {}, &StoredSegment::segment);
+        named.erase(std::ranges::unique(named, {}, &StoredSegment::segment).begin(), named.end());
+    }
     std::vector<Bytes> end{Bytes{encode_object_end(footer_, writer_->size())}};
     MR_CO_TRY_VOID(co_await writer_->append(std::move(end)));
     MR_CO_TRY_VOID(co_await writer_->finish());

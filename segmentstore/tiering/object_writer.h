@@ -22,8 +22,7 @@ public:
                                                                   storage::ObjectName name,
                                                                   storage::Claim claim = storage::Claim::kOrdinary);
 
-    // Adds any number of contiguous bytes of a segment, starting at `offset`. Call it in order of segment key, then
-    // offset.
+    // Adds any number of contiguous bytes of a segment, starting at `offset`. A segment's offsets must rise.
     Task<Result<void>> add(std::uint64_t segment, std::string name, std::int64_t offset, std::vector<Bytes> pieces);
     // Like add(), but only collects the bytes until the next flush(). A caller that has their checksum passes it in
     // `crc`, and the writer then need not read them.

@@ -6,6 +6,7 @@
 
 #include "common/base/crc32c.h"
 #include "common/base/crc32c_pieces.h"
+#include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
@@ -30,6 +31,7 @@ constexpr std::size_t kSnapshotReadBytes = 4 * 1024 * 1024;
 constexpr std::size_t kSnapshotKeptBytes = 1024 * 1024;
 // Limits the objects removed in one step, so that deleting a large stream does not stall tiering.
 constexpr std::size_t kRemovalsAtOnce = 32;
+constexpr std::size_t kRemovalsSideBySide = 8;
 
 Error log_without_state(std::string what) { return {ErrorCode::kCorrupt, std::move(what)}; }
 
@@ -210,33 +212,44 @@ bool Snapshots::is_in_grace(ObjectId id) {
 }
 
 Task<Result<bool>> Snapshots::remove_dead(bool needs_space) {
-    std::size_t removed = 0;
+    std::vector<ObjectId> chosen;
+    bool has_more = false;
     grace_ends_.reset();
     std::erase_if(steps_.writes_in_doubt,
                   [this](const auto& doubt) { return clock_.now() >= doubt.second + options_.late_objects; });
     for (const ObjectId id : table_.objects().dead(anchored_->lsn, anchored_->snapshot)) {
         if (steps_.container().stopped()) co_return false;
         if (!needs_space && is_in_grace(id)) continue;
-        ObjectTable::Object& object = *table_.objects().find(id);
+        const ObjectTable::Object& object = *table_.objects().find(id);
         const MonotonicTime now = clock_.now();
         // An erasure removes a late object once more, and then does not wait for it.
         const auto early = removed_early_.find(id);
         if (early != removed_early_.end() && now < early->second && object.dirty_since_ms != ObjectTable::kEraseNow)
             continue;
-        if (removed++ == kRemovalsAtOnce) co_return true;
-        MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(id)));  // after an error, the object stays listed
-        steps_.grace_ends.erase(id);
-        if (const MonotonicTime until = may_appear_until(object); now < until) {
-            // A short erasure time needs removals in between.
-            removed_early_[id] = std::min(until, now + std::max(options_.erase_within / 2, 10 * options_.retry));
-            object = {id, object.snapshot, false, 0, object.dead_since};
-        } else {
-            removed_early_.erase(id);
-            table_.objects().forget(id);
-        }
-        MR_CO_TRY_VOID(co_await steps_.reached(TieringStep::kRemoving, MR_RARE("container.lingers_while_removing")));
+        has_more = chosen.size() == kRemovalsAtOnce;
+        if (has_more) break;
+        chosen.push_back(id);
     }
-    co_return false;
+    const auto remove = [this](ObjectId id) { return remove_one(id); };
+    MR_CO_TRY_VOID(co_await for_each_at_once(std::move(chosen), remove, kRemovalsSideBySide));
+    co_return has_more;
+}
+
+Task<Result<void>> Snapshots::remove_one(ObjectId id) {
+    if (steps_.container().stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+    ObjectTable::Object& object = *table_.objects().find(id);
+    const MonotonicTime now = clock_.now();
+    MR_CO_TRY_VOID(co_await storage_->remove(steps_.name_of(id)));  // after an error, the object stays listed
+    steps_.grace_ends.erase(id);
+    if (const MonotonicTime until = may_appear_until(object); now < until) {
+        // A short erasure time needs removals in between.
+        removed_early_[id] = std::min(until, now + std::max(options_.erase_within / 2, 10 * options_.retry));
+        object = {id, object.snapshot, false, 0, object.dead_since};
+    } else {
+        removed_early_.erase(id);
+        table_.objects().forget(id);
+    }
+    co_return co_await steps_.reached(TieringStep::kRemoving, MR_RARE("container.lingers_while_removing"));
 }
 
 Task<Result<void>> Snapshots::load() {

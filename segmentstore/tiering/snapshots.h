@@ -77,6 +77,7 @@ private:
                                    container::Anchor& anchor, std::vector<Bytes>& kept);
     Task<Result<Bytes>> read_body(const container::Anchor& anchor, const storage::ObjectName& name);
     Result<void> restore(container::Snapshot& snapshot);
+    Task<Result<void>> remove_one(container::ObjectId id);
     // The time until which a write of this object may still take effect.
     MonotonicTime may_appear_until(const container::ObjectTable::Object& object) const;
     // Also notes when the grace ends.

@@ -2,6 +2,7 @@
 #include "segmentstore/tiering/source_reader.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "common/base/crc32c.h"
@@ -9,16 +10,34 @@
 
 namespace millrace::tiering {
 
+namespace {
+
+// No window has more parts. Merged transactions can make many more lanes, whose buffers would be too small.
+constexpr std::size_t kLanesInObjectMax = 64;
+
+}  // namespace
+
 SourceReader::SourceReader(storage::ObjectStorage& storage, ContainerId container,
                            std::vector<container::TieredExtent> extents)
-    : storage_{storage}, container_{container}, extents_{std::move(extents)}, next_(extents_.size(), extents_.size()) {
-    std::map<container::ObjectId, std::size_t> last;
-    for (std::size_t at = 0; at < extents_.size(); ++at) {
-        const auto [before, is_first] = last.try_emplace(extents_[at].object, at);
-        if (is_first)
-            buffers_[extents_[at].object] = {};
-        else
-            next_[std::exchange(before->second, at)] = at;
+    : storage_{storage},
+      container_{container},
+      extents_{std::move(extents)},
+      lane_(extents_.size()),
+      next_(extents_.size(), extents_.size()) {
+    std::map<container::ObjectId, std::vector<std::size_t>> by_object;
+    for (std::size_t at = 0; at < extents_.size(); ++at) by_object[extents_[at].object].push_back(at);
+    for (auto& [object, order] : by_object) {
+        std::ranges::sort(order, {}, [this](std::size_t at) { return extents_[at].position; });
+        std::size_t lanes = 1;
+        for (std::size_t i = 1; i < order.size(); ++i) lanes += order[i] < order[i - 1] ? 1 : 0;
+        if (lanes > kLanesInObjectMax) std::ranges::sort(order);
+        for (std::size_t i = 0; i < order.size(); ++i) {
+            if (i == 0 || order[i] < order[i - 1])
+                buffers_.emplace_back();
+            else
+                next_[order[i - 1]] = order[i];
+            lane_[order[i]] = buffers_.size() - 1;
+        }
     }
 }
 
@@ -36,7 +55,7 @@ std::uint64_t SourceReader::end_of_read(std::size_t at) const {
 Task<Result<Bytes>> SourceReader::read(std::size_t at) {
     const container::TieredExtent& extent = extents_[at];
     const storage::ObjectName name = object_name(container_, extent.object);
-    Buffer& buffer = buffers_.at(extent.object);
+    Buffer& buffer = buffers_[lane_[at]];
     if (!buffer.holds(extent)) {
         const auto length = static_cast<std::size_t>(end_of_read(at) - extent.position);
         MR_CO_TRY(buffer.bytes, co_await storage_.read(name, extent.position, length));

@@ -5,7 +5,6 @@
 // Thread rule: one executor. Lifetime: the storage outlives the reader.
 #pragma once
 
-#include <map>
 #include <vector>
 
 #include "segmentstore/state/tiered_map.h"
@@ -38,8 +37,10 @@ private:
     storage::ObjectStorage& storage_;
     const ContainerId container_;
     const std::vector<container::TieredExtent> extents_;
-    std::vector<std::size_t> next_;  // the next extent of the same object; the list's size if there is none
-    std::map<container::ObjectId, Buffer> buffers_;
+    // A lane is an object, or a part of one that the list passes in rising order. Each has a buffer.
+    std::vector<std::size_t> lane_;
+    std::vector<std::size_t> next_;  // the next extent of the same lane; the list's size if there is none
+    std::vector<Buffer> buffers_;
 };
 
 }  // namespace millrace::tiering

@@ -18,6 +18,8 @@ constexpr std::chrono::milliseconds kLoanPollEvery{100};
 // A window that has begun to write may hold one of the storage's few uploads, for which the borrowers ahead of it wait.
 // So it gives up after this time, and waits without an upload at its next attempt.
 constexpr std::chrono::seconds kLoanWaitMax{10};
+// The small runs of a window with parts stay in memory until its end. More than this go with the large ones.
+constexpr std::int64_t kSideOfPartsMax = 1024 * 1024;
 
 }  // namespace
 
@@ -69,18 +71,44 @@ Task<void> WindowWriter::prepare(std::uint64_t large_bytes) {
     const auto is_large = [large_bytes](const Range& range) {
         return std::cmp_greater_equal(range.end - range.begin, large_bytes);
     };
-    if (std::ranges::none_of(main_, is_large)) co_return;
-    for (Range& range : std::exchange(main_, {})) (is_large(range) ? main_ : side_).push_back(std::move(range));
+    std::int64_t small_bytes = 0;
+    for (const Range& range : main_) small_bytes += is_large(range) ? 0 : range.end - range.begin;
+    if (std::ranges::any_of(main_, is_large) && (!has_parts() || small_bytes <= kSideOfPartsMax)) {
+        for (Range& range : std::exchange(main_, {})) (is_large(range) ? main_ : side_).push_back(std::move(range));
+    }
+    if (!has_parts()) co_return;
+    main_ = co_await cut_into_parts(std::move(main_));
+    side_ = co_await cut_into_parts(std::move(side_));
+    std::ranges::sort(side_, {}, [](const Range& range) { return std::pair{range.key, range.begin}; });
+}
+
+Task<std::vector<WindowWriter::Range>> WindowWriter::cut_into_parts(std::vector<Range> ranges) {
+    std::vector<Range> cut;
+    for (std::size_t part = 0; part <= later_parts_.size() && !parts_.container.stopped(); ++part) {
+        for (Range& rest : ranges) {
+            std::int64_t end = rest.end;
+            if (part < later_parts_.size()) end = std::min(end, rest.segment->extents.begin_of(later_parts_[part]));
+            if (rest.begin < end)
+                cut.push_back({rest.key, rest.segment, std::exchange(rest.begin, end), end, {}, part});
+            if (parts_.turns.is_over()) co_await parts_.turns.rest();
+        }
+    }
+    co_return cut;
 }
 
 Task<Result<void>> WindowWriter::write(DataObjectWriter& object, bool side) {
+    // One loan serves all parts, so the window never waits for memory while it holds an upload.
+    if (has_parts() && !loan_) {
+        part_bytes_ = parts_.pace.uncached_window_bytes();
+        MR_CO_TRY_VOID(co_await borrow(part_bytes_, parts_.pace.gather_bytes_max()));
+    }
     parts_.turns.begin();
     std::vector<Range> ranges = std::exchange(side ? side_ : main_, {});
     for (std::size_t i = 0; i < ranges.size() && !parts_.container.stopped();) {
         Range& range = ranges[i];
         if (i + container::kPrefetchAhead < ranges.size())
             prefetch(ranges[i + container::kPrefetchAhead].segment.get());
-        if (!collect(range, object)) MR_CO_TRY_VOID(co_await gather(std::span{ranges}.subspan(i)));
+        if (!collect(range, object)) MR_CO_TRY_VOID(co_await gather(std::span{ranges}.subspan(i), side));
         if (range.begin >= range.end) {
             range.segment.reset();  // now, while the segment is in the processor's cache
             ++i;
@@ -114,17 +142,23 @@ bool WindowWriter::collect(Range& range, DataObjectWriter& object) {
     return true;
 }
 
-Task<Result<void>> WindowWriter::gather(std::span<Range> ranges) {
+Task<Result<void>> WindowWriter::gather(std::span<Range> ranges, bool side) {
     MR_PROBE("tiering.gathers");
     std::vector<Range*> wanted;
-    for (Range& range : ranges) wanted.push_back(&range);
-    for (Range& range : side_) wanted.push_back(&range);
+    const auto is_wanted = [&](const Range& range) {
+        return !has_parts() || (range.gathered.empty() && (side || range.part == ranges.front().part));
+    };
+    for (const std::span<Range> some : {ranges, std::span{side_}}) {
+        for (Range& range : some) {
+            if (is_wanted(range)) wanted.push_back(&range);
+        }
+    }
     if (MR_MUTANT("tiering.gather_one_segment")) wanted.resize(1);
     std::size_t bytes = 0;
     for (const Range* range : wanted) bytes += static_cast<std::size_t>(range->end - range->begin);
-    const std::size_t limit = parts_.pace.gather_bytes_max();
+    const std::size_t limit = has_parts() ? part_bytes_ : parts_.pace.gather_bytes_max();
     bytes = std::min(MR_RARE("tiering.gathers_half") ? (bytes + 1) / 2 : bytes, limit);
-    MR_CO_TRY_VOID(co_await borrow(bytes, limit));
+    if (!has_parts()) MR_CO_TRY_VOID(co_await borrow(bytes, limit));
 
     LogGatherer gatherer{parts_.container, parts_.turns, parts_.table.cursor().index, bytes};
     parts_.turns.begin();
@@ -135,6 +169,11 @@ Task<Result<void>> WindowWriter::gather(std::span<Range> ranges) {
         MR_CO_TRY(range->gathered, co_await gatherer.add(*range->segment, range->begin, end));
     }
     MR_CO_TRY_VOID(co_await gatherer.read([this] { parts_.on_moved(0); }));
+    // A slice would keep the part's whole buffer.
+    for (Range& range : side_) {
+        if (has_parts() && range.part == ranges.front().part && !range.gathered.empty())
+            range.gathered = Bytes::copy_of(range.gathered.view());
+    }
     parts_.turns.begin();
     co_return ok();
 }

@@ -32,9 +32,11 @@ public:
         Clock& clock;
         Pace& pace;
     };
-    // The window ends before `end`.
-    WindowWriter(Parts parts, container::LogPosition end) : parts_{std::move(parts)}, end_{end} {}
+    // The window ends before `end`. See Windows for `later_parts`.
+    WindowWriter(Parts parts, container::LogPosition end, std::vector<log::Index> later_parts)
+        : parts_{std::move(parts)}, end_{end}, later_parts_{std::move(later_parts)} {}
 
+    bool has_parts() const { return !later_parts_.empty(); }
     // Whether any segment still needs bytes of the window.
     bool has_bytes() const;
     // Finds these bytes. If some runs have `large_bytes` and others have fewer, sets the smaller ones aside.
@@ -51,6 +53,7 @@ private:
         std::int64_t begin = 0;
         std::int64_t end = 0;
         Bytes gathered{};  // if not empty, the bytes from `begin` on
+        std::size_t part = 0;
 
         // Moves `begin` past the bytes that nobody needs any more.
         void skip_dead();
@@ -61,16 +64,20 @@ private:
     void add_ranges(const std::shared_ptr<container::Segment>& segment, std::vector<Range>& ranges) const;
     // Returns the ranges of all segments, by segment and offset.
     Task<std::vector<Range>> find_ranges();
+    // Cuts the ranges where the parts begin, and orders them by part.
+    Task<std::vector<Range>> cut_into_parts(std::vector<Range> ranges);
     // Collects the next bytes of the range. Returns false if they must be read from the log.
     static bool collect(Range& range, DataObjectWriter& object);
-    // Gathers the bytes of these ranges and then of side_, as far as the memory reaches.
-    Task<Result<void>> gather(std::span<Range> ranges);
+    // Gathers the bytes of these ranges and then of side_, as far as the memory and the part reach.
+    Task<Result<void>> gather(std::span<Range> ranges, bool side);
     Task<Result<void>> borrow(std::size_t bytes, std::size_t limit);
     Task<Result<void>> write_collected(DataObjectWriter& object);
 
     const Parts parts_;
     const container::LogPosition end_;
+    const std::vector<log::Index> later_parts_;
     std::optional<GatherMemory::Loan> loan_;
+    std::size_t part_bytes_ = 0;  // the loan of a window with parts
     bool has_written_ = false;
     std::vector<Range> main_;
     std::vector<Range> side_;

@@ -5,6 +5,7 @@
 #include <iterator>
 
 #include "common/runtime/mutant.h"
+#include "common/runtime/rare.h"
 
 namespace millrace::tiering {
 
@@ -45,13 +46,32 @@ std::deque<Windows::End>::const_iterator Windows::end_beyond(std::uint64_t bytes
     return std::ranges::partition_point(ends_, [&](const End& end) { return end.bytes - cursor_bytes_ <= bytes; });
 }
 
-// A window that comes from the log is sorted in memory. One that does not fit there would need several passes.
-std::optional<Windows::End> Windows::due(bool room_needed, MonotonicTime now) const {
+// A cached window takes at most four passes, so a few uncached bytes are not worth more parts.
+bool Windows::is_cached() const {
+    return uncached_bytes_ <= cursor_bytes_ + pace_.uncached_window_bytes() / 4 && !pace_.overflows();
+}
+
+// Bytes that come from the log are sorted in memory. A part that does not fit there would need several passes.
+std::vector<log::Index> Windows::later_parts(const End& end) const {
+    const std::uint64_t bytes = end.bytes - cursor_bytes_;
+    std::uint64_t part_bytes =
+        is_cached() || MR_MUTANT("tiering.never_shorten") ? bytes : pace_.uncached_window_bytes();
+    if (MR_RARE("tiering.small_parts")) part_bytes = std::min(part_bytes, bytes / 3);
+    std::vector<log::Index> begins;
+    for (std::uint64_t done = 0; done + part_bytes < bytes;) {
+        auto last = end_beyond(done + part_bytes);
+        if (last != ends_.begin() && std::prev(last)->bytes > cursor_bytes_ + done) --last;
+        if (last == ends_.end() || last->bytes >= end.bytes) break;
+        begins.push_back(last->position.index);
+        done = last->bytes - cursor_bytes_;
+    }
+    return begins;
+}
+
+std::optional<Windows::End> Windows::due(bool room_needed, MonotonicTime now, std::size_t parts_max) const {
     const std::optional<End> whole = whole_window(room_needed, now);
-    // A cached window takes at most four passes, so a few uncached bytes are not worth more windows.
-    const bool is_cached = uncached_bytes_ <= cursor_bytes_ + pace_.uncached_window_bytes() / 4 && !pace_.overflows();
-    if (!whole || is_cached) return whole;
-    const auto beyond = end_beyond(pace_.uncached_window_bytes());
+    if (!whole || is_cached()) return whole;
+    const auto beyond = end_beyond(parts_max * pace_.uncached_window_bytes());
     if (beyond == ends_.end() || beyond->bytes > whole->bytes || MR_MUTANT("tiering.never_shorten")) return whole;
     End part = beyond == ends_.begin() ? *beyond : *std::prev(beyond);
     part.whole_bytes = cursor_bytes_ < owed_bytes_ ? owed_bytes_ : whole->bytes;

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
+#include <vector>
 
 #include "common/runtime/clock.h"
 #include "segmentstore/state/operation.h"
@@ -41,7 +42,10 @@ public:
     void begin_at(container::LogPosition cursor) { cursor_ = cursor; }
 
     // Returns the end of the next window, if one is due. With `room_needed` (the log needs space), any window is due.
-    std::optional<End> due(bool room_needed, MonotonicTime now) const;
+    // A window that has left the cache is gathered in parts, and ends after about `parts_max` of them.
+    std::optional<End> due(bool room_needed, MonotonicTime now, std::size_t parts_max = 1) const;
+    // The entries at which the second and later parts of this window begin.
+    std::vector<log::Index> later_parts(const End& end) const;
     // Pins this end until the cursor reaches it.
     void keep(const End& end) {
         in_progress_ = end.position;
@@ -54,6 +58,7 @@ public:
     const End& newest() const { return newest_; }
 
 private:
+    bool is_cached() const;
     std::optional<End> whole_window(bool room_needed, MonotonicTime now) const;
     // The first end after more than this many bytes.
     std::deque<End>::const_iterator end_beyond(std::uint64_t bytes) const;
