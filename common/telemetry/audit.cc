@@ -35,6 +35,12 @@ void refused(const Entry& entry, std::string_view reason) {
     if (AuditLog* const log = process_audit_log) log->refused(entry, reason);
 }
 
+void note(Trail trail, const Entry& entry) {
+    if (!is_on()) return;
+    const std::lock_guard lock{process_audit_mutex};
+    if (AuditLog* const log = process_audit_log) log->note(trail, entry, {});
+}
+
 Task<Result<std::size_t>> detail::begin(Entry entry) {
     AuditLog* const log = process_audit_log;
     MR_CHECK(log != nullptr);

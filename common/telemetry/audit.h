@@ -40,6 +40,11 @@ bool is_on();
 // Records a refused login or permission. It never waits, and it only counts most entries of a flood.
 void refused(const Entry& entry, std::string_view reason);
 
+// The files for what any client can cause at any rate. They have a bounded size, and never stop a change.
+enum class Trail : std::uint8_t { kRefusals, kLogins, kOffsets };
+// Records a success in the manner of refused().
+void note(Trail trail, const Entry& entry);
+
 namespace detail {
 // Returns the entry's slot.
 Task<Result<std::size_t>> begin(Entry entry);

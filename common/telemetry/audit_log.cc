@@ -15,12 +15,19 @@ namespace {
 
 constexpr std::string_view kChangesFile = "changes.jsonl";
 constexpr std::string_view kRefusalsFile = "refusals.jsonl";
-constexpr std::string_view kOlderRefusalsFile = "refusals.1.jsonl";
+constexpr std::array kTrails{Trail::kRefusals, Trail::kLogins, Trail::kOffsets};
 constexpr std::string_view kPendingFile = "pending";
 constexpr std::string_view kResultKey = ",\"result\":";
 constexpr std::chrono::seconds kWriteEvery{1};
 // One append has a line for each slot, or the refusals of one period, so only this much of a file can be unsynced.
 constexpr std::uint64_t kTailBytes = 2 * AuditLog::kRefusalsPerPeriod * AuditLog::kSlotBytes;
+
+std::string name_of_trail(Trail trail) {
+    return trail == Trail::kRefusals ? "refusals" : trail == Trail::kLogins ? "logins" : "offsets";
+}
+std::uint64_t lines_per_source(Trail trail) {
+    return trail == Trail::kRefusals ? AuditLog::kRefusalsPerHost : AuditLog::kNotesPerSource;
+}
 
 void add_field(std::string& line, std::string_view key, std::string_view value, std::size_t bytes_max) {
     line.append(",\"").append(key).append("\":");
@@ -122,6 +129,12 @@ Task<Result<void>> AuditLog::recover() {
     std::string slots(kSlots * kSlotBytes, '\0');
     MR_CO_TRY(const std::size_t size, co_await pending_->read_at(0, std::as_writable_bytes(std::span{slots})));
     if (size < slots.size()) MR_CO_TRY_VOID(co_await pending_->write_and_sync(0, as_bytes(slots)));
+    for (const Trail trail : {Trail::kLogins, Trail::kOffsets}) {
+        const std::string name = name_of_trail(trail) + ".jsonl";
+        if (co_await size_of(name) == 0) continue;
+        MR_CO_TRY(const auto file, co_await disk.open(path_of(name), {.mode = OpenMode::kCreate}));
+        MR_CO_TRY_VOID(co_await mend_tail(*file));
+    }
     std::string written;
     for (const std::string_view name : {kRefusalsFile, kChangesFile}) {
         MR_CO_TRY(const auto file, co_await disk.open(path_of(name), {.mode = OpenMode::kCreate}));
@@ -156,7 +169,7 @@ Task<void> AuditLog::run() {
         if (!finished_.empty()) (void)co_await write_changes();
         const bool ends_period = clock.now() >= period_ends;
         if (ends_period) period_ends = clock.now() + kRefusalsPeriod;
-        co_await write_refusals(ends_period);
+        for (const Trail trail : kTrails) co_await write_trail(trail, ends_period);
     }
 }
 
@@ -165,7 +178,7 @@ Task<void> AuditLog::close() {
     closing_.notify_all();
     co_await gate_.close();
     (void)co_await write_changes();
-    co_await write_refusals(true);
+    for (const Trail trail : kTrails) co_await write_trail(trail, true);
 }
 
 Task<Result<std::size_t>> AuditLog::begin(Entry entry) {
@@ -239,61 +252,77 @@ Task<std::uint64_t> AuditLog::size_of(std::string_view name) {
     co_return size ? *size : 0;
 }
 
-void AuditLog::refused(const Entry& entry, std::string_view reason) {
-    const std::string peer = plain_peer(entry.peer);
-    const std::string host = peer.substr(0, peer.rfind(':'));
-    const std::lock_guard lock{refusals_mutex_};
-    const auto known = refusals_by_host_.find(host);
-    const bool has_had_its_lines = known != refusals_by_host_.end() && known->second >= kRefusalsPerHost;
-    if (has_had_its_lines || refusal_lines_ >= kRefusalsPerPeriod) {
-        ++(has_had_its_lines ? known->second : refusals_of_others_);
-        metrics_.omitted.add();
-        return;
-    }
-    ++refusals_by_host_[host];
-    ++refusal_lines_;
-    refusals_ += line_of(head_of(runtime_.clock.wall_now(), "", entry), {Outcome::Kind::kRefused, std::string{reason}});
+std::string AuditLog::trouble() const {
+    std::string first = changes_trouble_;
+    for (const std::string& trouble : trail_troubles_)
+        if (first.empty()) first = trouble;
+    return first;
 }
 
-Task<void> AuditLog::write_refusals(bool ends_period) {
+void AuditLog::note(Trail trail, const Entry& entry, const Outcome& outcome) {
+    const bool is_refusal = trail == Trail::kRefusals;
+    const std::string peer = plain_peer(entry.peer);
+    // A stranger chooses the names in a refusal.
+    const Tally::Source source{peer.substr(0, peer.rfind(':')), is_refusal ? "" : entry.user,
+                               is_refusal ? "" : entry.object};
+    const std::lock_guard lock{tallies_mutex_};
+    Tally& tally = tallies_.at(static_cast<std::size_t>(trail));
+    const auto known = tally.by_source.find(source);
+    const bool has_had_its_lines = known != tally.by_source.end() && known->second >= lines_per_source(trail);
+    if (has_had_its_lines || tally.lines >= (is_refusal ? kRefusalsPerPeriod : kNotesPerPeriod)) {
+        ++(has_had_its_lines ? known->second : tally.of_others);
+        if (is_refusal) metrics_.omitted.add();
+        return;
+    }
+    ++tally.by_source[source];
+    ++tally.lines;
+    tally.unwritten += line_of(head_of(runtime_.clock.wall_now(), "", entry), outcome);
+}
+
+Task<void> AuditLog::write_trail(Trail trail, bool ends_period) {
+    Tally& tally = tallies_.at(static_cast<std::size_t>(trail));
+    std::string& trouble = trail_troubles_.at(static_cast<std::size_t>(trail));
     std::string lines;
     std::uint64_t own_lines = 0;
     std::uint64_t counted_only = 0;
-    const auto count_omitted = [&](const std::string& host, std::uint64_t count) {
+    const auto count_omitted = [&](const Tally::Source& source, std::uint64_t count) {
+        const auto& [host, user, object] = source;
         counted_only += count;
-        lines += head_of(runtime_.clock.wall_now(), "", {.peer = host, .action = "omitted"}) +
-                 R"(,"result":"refused","reason":"too many refusals","count":)" + std::to_string(count) + "}\n";
+        lines += head_of(runtime_.clock.wall_now(), "", {user, host, "omitted", object}) + R"(,"result":")" +
+                 (trail == Trail::kRefusals ? "refused" : "done") + R"(","reason":"too many )" + name_of_trail(trail) +
+                 R"(","count":)" + std::to_string(count) + "}\n";
     };
     {
-        const std::lock_guard lock{refusals_mutex_};
-        lines = std::exchange(refusals_, {});
+        const std::lock_guard lock{tallies_mutex_};
+        lines = std::exchange(tally.unwritten, {});
         own_lines = static_cast<std::uint64_t>(std::ranges::count(lines, '\n'));
         if (ends_period) {
-            for (const auto& [host, count] : std::exchange(refusals_by_host_, {})) {
-                if (count > kRefusalsPerHost) count_omitted(host, count - kRefusalsPerHost);
+            for (const auto& [source, count] : std::exchange(tally.by_source, {})) {
+                if (count > lines_per_source(trail)) count_omitted(source, count - lines_per_source(trail));
             }
-            if (refusals_of_others_ > 0) count_omitted("", std::exchange(refusals_of_others_, 0));
-            refusal_lines_ = 0;
+            if (tally.of_others > 0) count_omitted({}, std::exchange(tally.of_others, 0));
+            tally.lines = 0;
         }
     }
     if (lines.empty()) {
-        if (ends_period) refusals_trouble_.clear();
+        if (ends_period) trouble.clear();
         co_return;
     }
     const Permits::Permit permit = co_await writing_.take();
-    const Result<void> written = co_await append_refusals(std::move(lines));
-    note_trouble(refusals_trouble_, written);
+    const Result<void> written = co_await append_to_trail(trail, std::move(lines));
+    note_trouble(trouble, written);
     if (written) co_return;
-    metrics_.omitted.add(own_lines);
-    const std::lock_guard lock{refusals_mutex_};
-    refusals_of_others_ += own_lines + counted_only;
+    if (trail == Trail::kRefusals) metrics_.omitted.add(own_lines);
+    const std::lock_guard lock{tallies_mutex_};
+    tally.of_others += own_lines + counted_only;
 }
 
-Task<Result<void>> AuditLog::append_refusals(std::string lines) {
-    const std::uint64_t size = co_await size_of(kRefusalsFile);
+Task<Result<void>> AuditLog::append_to_trail(Trail trail, std::string lines) {
+    const std::string name = name_of_trail(trail) + ".jsonl";
+    const std::uint64_t size = co_await size_of(name);
     if (size > 0 && size + lines.size() > options_.refusals_bytes_max)
-        MR_CO_TRY_VOID(co_await runtime_.disk.rename(path_of(kRefusalsFile), path_of(kOlderRefusalsFile)));
-    co_return co_await append(kRefusalsFile, std::move(lines), UINT64_MAX);
+        MR_CO_TRY_VOID(co_await runtime_.disk.rename(path_of(name), path_of(name_of_trail(trail) + ".1.jsonl")));
+    co_return co_await append(name, std::move(lines), UINT64_MAX);
 }
 
 }  // namespace millrace::audit

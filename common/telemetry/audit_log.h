@@ -7,10 +7,11 @@
 // the real line is durable, and a start copies the lines of all other slots. That file has its blocks already, so
 // deletions still run on a full disk, until all slots are taken.
 //
-// Thread rule: the runtime's executor, except for refused() and executor().
+// Thread rule: the runtime's executor, except for note(), refused() and executor().
 // Lifetime: close() must have completed before destruction.
 #pragma once
 
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -20,6 +21,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <vector>
 
 #include "common/runtime/gate.h"
@@ -34,7 +36,7 @@ struct AuditOptions {
     std::string directory;
     // At this size, the file of changes counts as a full disk. The server never deletes a change.
     std::uint64_t changes_bytes_max = 1ull << 30;
-    // At this size, the file of refusals replaces its predecessor.
+    // At this size, the file of a Trail replaces its predecessor.
     std::uint64_t refusals_bytes_max = 16 << 20;
 };
 
@@ -54,6 +56,9 @@ public:
     static constexpr std::chrono::minutes kRefusalsPeriod{1};
     static constexpr std::uint64_t kRefusalsPerHost = 100;
     static constexpr std::uint64_t kRefusalsPerPeriod = 1000;
+    // For the other trails. A source is a user at a host, with one object.
+    static constexpr std::uint64_t kNotesPerSource = 10;
+    static constexpr std::uint64_t kNotesPerPeriod = 2000;
 
     // Writes the lines of the changes that a crash has interrupted, if there is space.
     // Errors: kInUse (another server has the directory), kUnsupported (a newer version wrote a slot), those of Disk.
@@ -68,10 +73,13 @@ public:
     // Completes once the line is durable. After an error the line keeps its slot, and the log retries every second.
     Task<Result<void>> end(std::size_t slot, Outcome outcome);
     // The line reaches the disk within a second.
-    void refused(const Entry& entry, std::string_view reason);
+    void note(Trail trail, const Entry& entry, const Outcome& outcome);
+    void refused(const Entry& entry, std::string_view reason) {
+        note(Trail::kRefusals, entry, {Outcome::Kind::kRefused, std::string{reason}});
+    }
 
     // Says why lines cannot be written. Empty if they can.
-    std::string trouble() const { return changes_trouble_.empty() ? refusals_trouble_ : changes_trouble_; }
+    std::string trouble() const;
     // Whether changes use up the slots.
     bool is_stuck() const { return !changes_trouble_.empty(); }
 
@@ -81,16 +89,24 @@ private:
         std::string line;  // the whole line, once the change has ended
     };
 
+    struct Tally {
+        using Source = std::tuple<std::string, std::string, std::string>;  // host, user and object
+        std::string unwritten;
+        std::map<Source, std::uint64_t> by_source;  // of this period; only sources that have a line
+        std::uint64_t lines = 0;                    // of this period
+        std::uint64_t of_others = 0;                // omitted, and not in by_source
+    };
+
     AuditLog(Runtime runtime, AuditOptions options) : runtime_{runtime}, options_{std::move(options)} {}
 
     std::string path_of(std::string_view name) const { return options_.directory + "/" + std::string{name}; }
     Task<Result<void>> recover();
     Task<void> run();
     Task<Result<void>> write_changes();
-    Task<void> write_refusals(bool ends_period);
+    Task<void> write_trail(Trail trail, bool ends_period);
     // REQUIRES: the caller holds writing_.
     Task<Result<void>> append_finished();
-    Task<Result<void>> append_refusals(std::string lines);
+    Task<Result<void>> append_to_trail(Trail trail, std::string lines);
     // Appends and syncs whole lines. kNoSpace: the file would exceed `bytes_max`.
     Task<Result<void>> append(std::string_view name, std::string lines, std::uint64_t bytes_max);
     Task<std::uint64_t> size_of(std::string_view name);
@@ -103,18 +119,15 @@ private:
     std::vector<Slot> slots_{kSlots};
     std::vector<std::size_t> finished_;  // the slots that have a line, oldest first
     std::string changes_trouble_;
-    std::string refusals_trouble_;
+    std::array<std::string, 3> trail_troubles_;
     // One file operation at a time, because only one of two concurrent syncs learns of a failed write.
     Permits writing_{1};
     Signal closing_;
     Gate gate_;
 
     // Any thread, under the mutex.
-    std::mutex refusals_mutex_;
-    std::string refusals_;
-    std::map<std::string, std::uint64_t> refusals_by_host_;  // of this period; only hosts that have a line
-    std::uint64_t refusal_lines_ = 0;                        // of this period
-    std::uint64_t refusals_of_others_ = 0;                   // omitted, and not in refusals_by_host_
+    std::mutex tallies_mutex_;
+    std::array<Tally, 3> tallies_;  // by Trail
 };
 
 // Makes the calls of audit.h use this log, or none. REQUIRES: no change() is running.
