@@ -62,7 +62,7 @@ TEST(ControllerMethods, AreConsistent) {
                   row.request.ends_with("ScopesRequest") || row.reply.ends_with("InScopeResponse"))
             << row.name;
         EXPECT_EQ(row.token == Token::kByOperation, row.rule == Rule::kByOperation) << row.name;
-        if (row.token == Token::kReadUpdate) EXPECT_EQ(row.permission, Permission::kReadUpdate) << row.name;
+        if (row.token == Token::kReadUpdate) EXPECT_EQ(row.permission, Permission::kAppend) << row.name;
         const auto* reply = pb::StreamInfo::descriptor()->file()->FindMessageTypeByName(std::string{row.reply});
         ASSERT_NE(reply, nullptr) << row.name;
         EXPECT_EQ(row.token != Token::kNone, reply->FindFieldByName("delegationToken") != nullptr) << row.name;
@@ -72,7 +72,12 @@ TEST(ControllerMethods, AreConsistent) {
 std::string words(Permission permission) {
     switch (permission) {
         case Permission::kNone:
+        case Permission::kReadAppend:
             return "";
+        case Permission::kDescribe:
+            return "describe ";
+        case Permission::kAppend:
+            return "append ";
         case Permission::kRead:
             return "read ";
         case Permission::kReadUpdate:

@@ -44,19 +44,24 @@ void insert_rule(Rules& rules, const Rule& rule) {
         rules.insert(rules.begin(), rule);
         return;
     }
-    if (std::ranges::find(rules, rule) != rules.end() && permission_on(rules, rule.as_resource()) >= rule.permission)
+    if (std::ranges::find(rules, rule) != rules.end() &&
+        includes(permission_on(rules, rule.as_resource()), rule.permission))
         return;
     std::erase(rules, rule);
-    const auto is_weaker = [&rule](const Rule& other) { return other.permission < rule.permission; };
+    // READ and APPEND add up, so neither hides the other.
+    const auto is_weaker = [&rule](const Rule& other) {
+        return other.permission != rule.permission && includes(rule.permission, other.permission);
+    };
     const auto hiding =
         std::ranges::find_if(rules, [&](const Rule& other) { return is_weaker(other) && covers(other, rule); });
     // A NONE rule for a part of the new rule stays in force, so it goes before it.
     const auto is_exception = [&rule](const Rule& other) {
         return other.permission == Permission::kNone && overlap(other, rule) && !covers(other, rule);
     };
-    // A narrower READ rule would hide a part of the new rule, so it moves behind it, unless an exception would hide it.
+    // A narrower, weaker rule would hide a part of the new rule, so it moves behind it, unless an exception would hide
+    // it.
     const auto gives_way = [&](const Rule& other) {
-        return other.permission == Permission::kRead && is_weaker(other) && covers(rule, other) &&
+        return other.permission != Permission::kNone && is_weaker(other) && covers(rule, other) &&
                std::ranges::none_of(rules, [&](const Rule& none) { return is_exception(none) && covers(none, other); });
     };
     Rules before;
@@ -69,12 +74,22 @@ void insert_rule(Rules& rules, const Rule& rule) {
     rules = std::move(before);
 }
 
+Result<Role> role_on_id(std::string_view target, std::string (*resource_of)(std::string_view, std::string_view)) {
+    const std::string_view scope = take_until(target, '/');
+    if (target.empty()) return malformed("write SCOPE/NAME");
+    MR_TRY_VOID(check_name_pattern("scope", scope));
+    if (target.find(',') != std::string_view::npos) return malformed("write a comma as %2c");
+    MR_TRY(Rule rule, Rule::parse(resource_of(scope, target) + ",READ_UPDATE"));
+    return Role{std::move(rule), {}};
+}
+
 }  // namespace
 
 Result<Role> Role::on_streams(std::string_view target, Permission permission) {
     const bool whole_scope = target.find('/') == std::string_view::npos;
     const std::string_view scope = take_until(target, '/');
     MR_TRY_VOID(check_name_pattern("scope", scope));
+    if (whole_scope && permission == Permission::kAppend) return Role{{stream_resource(scope, "*"), permission}, {}};
     if (whole_scope) return Role{{scope_resource(scope) + "/*", permission}, {{scope_resource(scope), permission}}};
 
     MR_TRY_VOID(check_name_pattern("stream", target));
@@ -94,6 +109,19 @@ Result<Role> Role::on_table(std::string_view target, Permission permission) {
     MR_TRY_VOID(check_name_pattern("scope", scope));
     MR_TRY_VOID(check_name_pattern("table", target));
     return Role{{table_resource(scope, target), permission}, {}};
+}
+
+Result<Role> Role::on_stream_alone(std::string_view target, Permission permission) {
+    const std::string_view scope = take_until(target, '/');
+    if (target.empty()) return malformed("write SCOPE/NAME");
+    MR_TRY_VOID(check_name_pattern("scope", scope));
+    MR_TRY_VOID(check_name_pattern("stream", target));
+    return Role{{stream_resource(scope, target), permission}, {}};
+}
+
+Result<Role> Role::on_group(std::string_view target) { return role_on_id(target, reader_group_resource); }
+Result<Role> Role::on_transactional_id(std::string_view target) {
+    return role_on_id(target, transactional_id_resource);
 }
 
 void grant(Rules& rules, const Role& role) {

@@ -18,6 +18,10 @@ struct Role {
     // Errors: kInvalidArgument.
     static Result<Role> on_streams(std::string_view target, Permission permission);
     static Result<Role> on_table(std::string_view target, Permission permission);
+    // These three give nothing on the scope. `target` is "SCOPE/NAME".
+    static Result<Role> on_stream_alone(std::string_view target, Permission permission);
+    static Result<Role> on_group(std::string_view target);
+    static Result<Role> on_transactional_id(std::string_view target);
     static Role administrator() { return {{"prn::*", Permission::kReadUpdate}, {}}; }
 };
 

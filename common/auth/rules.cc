@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <bit>
 #include <cctype>
+#include <span>
 
 #include "common/auth/text.h"
 #include "common/base/text.h"
@@ -14,6 +15,7 @@ namespace {
 constexpr std::size_t kMaxPatternBytes = 1024;
 constexpr std::string_view kBeforeStream = "/stream:";
 constexpr std::string_view kBeforeGroup = "/reader-group:";
+constexpr std::string_view kBeforeId = "/transactional-id:";
 
 // Returns the place behind `label`, or the end of the text.
 std::size_t name_start(std::string_view text, std::string_view label) {
@@ -21,9 +23,9 @@ std::size_t name_start(std::string_view text, std::string_view label) {
     return at == std::string_view::npos ? text.size() : at + label.size();
 }
 
-// A resource has escapes in the id of a Kafka group, so that the id cannot imitate another resource.
+// A resource has escapes in a Kafka group's id and a transactional id, so that they cannot imitate another resource.
 std::string with_escaped_group(std::string_view pattern) {
-    std::string escaped{pattern.substr(0, name_start(pattern, kBeforeGroup))};
+    std::string escaped{pattern.substr(0, std::min(name_start(pattern, kBeforeGroup), name_start(pattern, kBeforeId)))};
     const auto is_hex = [pattern](std::size_t at) { return at < pattern.size() && std::isxdigit(pattern[at]) != 0; };
     for (std::size_t at = escaped.size(); at < pattern.size(); ++at) {
         const char c = pattern[at];
@@ -74,14 +76,45 @@ bool pattern_matches(std::string_view pattern, std::string_view resource, Dots d
     return pattern.find_first_not_of('*', p) == std::string_view::npos;
 }
 
-std::optional<Permission> first_match(const Rules& rules, std::string_view resource, Dots dots) {
-    const bool has_escapes = resource.find('%') != std::string_view::npos;
-    for (const Rule& rule : rules) {
-        if (pattern_matches(rule.pattern, resource, dots) ||
-            (has_escapes && pattern_matches(with_escaped_group(rule.pattern), resource, dots)))
-            return rule.permission;
-    }
-    return std::nullopt;
+bool rule_matches(const Rule& rule, std::string_view resource, Dots dots) {
+    // Only streams take appends. A resource with a star is a pattern, which may stand for streams.
+    if (rule.permission == Permission::kAppend && resource.find(kBeforeStream) == std::string_view::npos &&
+        !resource.ends_with('*'))
+        return false;
+    return pattern_matches(rule.pattern, resource, dots) ||
+           (resource.find('%') != std::string_view::npos &&
+            pattern_matches(with_escaped_group(rule.pattern), resource, dots));
+}
+
+std::optional<Permission> first_match(std::span<const Rule> rules, std::string_view resource, Dots dots) {
+    using enum Permission;
+    const auto first =
+        std::ranges::find_if(rules, [&](const Rule& rule) { return rule_matches(rule, resource, dots); });
+    if (first == rules.end()) return std::nullopt;
+    if (first->permission != kRead && first->permission != kAppend) return first->permission;
+    const Permission other = first->permission == kRead ? kAppend : kRead;
+    const auto second = std::find_if(first + 1, rules.end(), [&](const Rule& rule) {
+        return (rule.permission == other || rule.permission == kNone) && rule_matches(rule, resource, dots);
+    });
+    return second != rules.end() && second->permission == other ? kReadAppend : first->permission;
+}
+
+// With Pravega's reading alone, a rule for the scope "a.b" would open the scope "a-b". With the literal reading alone,
+// a restricting rule could cover less than it did in Pravega. The lower of both results avoids both faults.
+std::optional<Permission> lower_reading(std::span<const Rule> rules, std::string_view resource) {
+    const std::optional<Permission> wide = first_match(rules, resource, Dots::kAnyCharacter);
+    if (!wide || wide == Permission::kNone) return wide;
+    const std::optional<Permission> literal = first_match(rules, resource, Dots::kLiteral);
+    if (!literal || includes(*wide, *literal)) return literal;
+    return includes(*literal, *wide) ? *wide : Permission::kNone;
+}
+
+bool is_for_prefix(const Rule& rule) {
+    const std::string_view pattern = rule.pattern;
+    const std::string_view name =
+        pattern.substr(std::min(name_start(pattern, kBeforeStream), name_start(pattern, kBeforeGroup)));
+    return rule.permission == Permission::kReadUpdate && name.ends_with('*') && !name.starts_with('*') &&
+           !name.starts_with(".*");
 }
 
 // In the form of a resource, a capital stands for the name of a scope (S), stream (X), table (T) or group (G).
@@ -141,10 +174,15 @@ std::string reader_group_resource(std::string_view scope, std::string_view group
 std::string table_resource(std::string_view scope, std::string_view table) {
     return scope_resource(scope).append("/key-value-table:").append(table);
 }
+std::string transactional_id_resource(std::string_view scope, std::string_view id) {
+    return scope_resource(scope).append(kBeforeId).append(id);
+}
 
 std::string_view permission_name(Permission permission) {
     if (permission == Permission::kReadUpdate) return "READ_UPDATE";
-    return permission == Permission::kRead ? "READ" : "NONE";
+    if (permission == Permission::kReadAppend) return "READ_APPEND";
+    if (permission == Permission::kAppend) return "APPEND";
+    return permission == Permission::kNone ? "NONE" : "READ";
 }
 
 // The errors do not quote the text: in a damaged line of the users file, it could be a hash.
@@ -157,9 +195,10 @@ Result<Rule> Rule::parse(std::string_view text) {
         return malformed("a rule's pattern must consist of ASCII characters, without blanks or ';'");
     if (pattern.find_first_of("\\^$|?+()[]{}") != std::string_view::npos)
         return malformed("a rule's only wildcard is '*'; write several rules in place of a regular expression");
-    for (const Permission permission : {Permission::kNone, Permission::kRead, Permission::kReadUpdate})
+    for (const Permission permission :
+         {Permission::kNone, Permission::kAppend, Permission::kRead, Permission::kReadUpdate})
         if (trimmed(text) == permission_name(permission)) return Rule{std::string{pattern}, permission};
-    return malformed("a rule must end with ',READ', ',READ_UPDATE' or ',NONE'");
+    return malformed("a rule must end with ',READ', ',APPEND', ',READ_UPDATE' or ',NONE'");
 }
 
 std::string Rule::to_string() const { return pattern + "," + std::string{permission_name(permission)}; }
@@ -171,16 +210,50 @@ std::string Rule::as_resource() const {
     return resource;
 }
 
-// With Pravega's reading alone, a rule for the scope "a.b" would open the scope "a-b". With the literal reading alone,
-// a restricting rule could cover less than it did in Pravega. The lower of both results avoids both faults.
 std::optional<Permission> stated_permission(const Rules& rules, std::string_view resource) {
-    const std::optional<Permission> wide = first_match(rules, resource, Dots::kAnyCharacter);
-    if (wide == Permission::kNone) return wide;
-    return std::min(first_match(rules, resource, Dots::kLiteral), wide);
+    std::optional<Permission> sum;
+    for (auto begin = rules.begin(); begin != rules.end();) {
+        const auto end = std::find_if(begin, rules.end(), [&](const Rule& rule) { return rule.role != begin->role; });
+        const std::optional<Permission> stated = lower_reading({begin, end}, resource);
+        if (stated == Permission::kNone && begin->role == 0) return stated;
+        if (stated) sum = sum_of(sum.value_or(Permission::kNone), *stated);
+        begin = end;
+    }
+    return sum;
 }
 
 Permission permission_on(const Rules& rules, std::string_view resource) {
     return stated_permission(rules, resource).value_or(Permission::kNone);
+}
+
+bool owns_by_prefix(const Rules& rules, std::string_view resource) {
+    const auto names_it = [&](const Rule& rule) {
+        return is_for_prefix(rule) && rule_matches(rule, resource, Dots::kLiteral);
+    };
+    return std::ranges::any_of(rules, names_it) && permission_on(rules, resource) == Permission::kReadUpdate;
+}
+
+bool may_create_stream(const Rules& rules, std::string_view scope, std::string_view stream) {
+    return permission_on(rules, scope_resource(scope)) == Permission::kReadUpdate ||
+           owns_by_prefix(rules, stream_resource(scope, stream));
+}
+
+bool has_rules_for_id(const Rules& rules, std::string_view scope, std::string_view id) {
+    return std::ranges::any_of(rules, [&](const Rule& rule) {
+        const std::size_t label = rule.pattern.find(kBeforeId.substr(1));
+        if (label == std::string::npos) return false;
+        if (rule.permission != Permission::kReadUpdate)
+            return rule_matches(rule, transactional_id_resource(scope, id), Dots::kAnyCharacter);
+        return pattern_matches(rule.pattern.substr(0, label), scope_resource(scope) + "/", Dots::kLiteral);
+    });
+}
+
+bool withdraws(const Rules& before, const Rules& after) {
+    const auto loses = [&](const Rule& rule) {
+        const std::string resource = rule.as_resource();
+        return !includes(permission_on(after, resource), permission_on(before, resource));
+    };
+    return before != after && (std::ranges::any_of(before, loses) || std::ranges::any_of(after, loses));
 }
 
 Result<void> check_can_match(const Rule& rule) {
@@ -190,21 +263,28 @@ Result<void> check_can_match(const Rule& rule) {
             "an internal stream follows the rule of its reader group, stream or table, so name that. For a topic of "
             "this name, write '.' for each '_'");
     }
-    for (const std::string_view inside : {"/stream:X", "", "/reader-group:G", "/key-value-table:T"})
+    if (rule.permission == Permission::kAppend && !fits_in_scope(rule, "/stream:X"))
+        return malformed("APPEND applies only to streams and topics, and the pattern matches none");
+    for (const std::string_view inside :
+         {"/stream:X", "", "/reader-group:G", "/key-value-table:T", "/transactional-id:G"})
         if (fits_in_scope(rule, inside)) return ok();
     if (pattern_matches(rule.pattern, root_resource(), Dots::kLiteral)) return ok();
     return malformed(
         "the pattern can match nothing. A resource is 'prn::/' or 'prn::/scope:S', which may go on with '/stream:X' "
-        "(also for a topic), '/reader-group:G' or '/key-value-table:T'. A scope's name consists of A-Z a-z 0-9 . -");
+        "(also for a topic), '/reader-group:G', '/key-value-table:T' or '/transactional-id:I'. A scope's name "
+        "consists of A-Z a-z 0-9 . -");
 }
 
 std::string changed_effect(const Rule& rule, const Rules& rules) {
+    if (rule.permission == Permission::kAppend || rule.pattern.find(kBeforeId) != std::string::npos) return {};
     if (with_escaped_group(rule.pattern) != rule.pattern && fits_in_scope(rule, "/reader-group:G"))
         return "it also applies to the Kafka groups whose ids have these characters";
     const std::string_view name = std::string_view{rule.pattern}.substr(rule.pattern.find_last_of("/:") + 1);
     if (name.find_first_of("._*") == std::string_view::npos || !fits_in_scope(rule, "/stream:X")) return {};
     if (name.find('_') != std::string_view::npos)
-        return "it also applies to the topics of this name, and to streams that have '.' for its '_'";
+        return std::string{"it also applies to the topics of this name, and to streams that have '.' for its '_'"} +
+               (is_for_prefix(rule) ? ", and allows creating them" : "");
+    if (is_for_prefix(rule)) return "it also allows creating the streams and topics with this prefix";
     if (rule.permission != Permission::kReadUpdate && is_below_its_scope(rule, rules))
         return "it also limits the schemas of its topics that have '_' in their names";
     return {};

@@ -4,6 +4,7 @@
 // Values and pure functions; any thread.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -25,13 +26,16 @@ std::string scope_resource(std::string_view scope);                             
 std::string stream_resource(std::string_view scope, std::string_view stream);       // prn::/scope:S/stream:X
 std::string reader_group_resource(std::string_view scope, std::string_view group);  // prn::/scope:S/reader-group:G
 std::string table_resource(std::string_view scope, std::string_view table);         // prn::/scope:S/key-value-table:T
+std::string transactional_id_resource(std::string_view scope, std::string_view id);
 
-// "NONE", "READ" or "READ_UPDATE".
+// The word of a rule, such as "READ". For kDescribe, it names a rule that suffices.
 std::string_view permission_name(Permission permission);
 
 struct Rule {
     std::string pattern;  // a resource in which '*' stands for any text, '/' included
     Permission permission = Permission::kNone;
+    // Numbers the roles of a bearer token, whose rules follow the user's own. 0 for those.
+    std::uint16_t role = 0;
 
     // Parses "<pattern>,<permission>". kInvalidArgument says what is wrong.
     static Result<Rule> parse(std::string_view text);
@@ -42,10 +46,20 @@ struct Rule {
 };
 using Rules = std::vector<Rule>;
 
-// Returns the permission of the first rule that matches the whole resource, or kNone.
+// Returns the permission of the first rule that matches the whole resource, or kNone. READ and APPEND add up, unless
+// NONE stands between them. The permissions of roles add up too, unless the user's own rules say NONE.
 Permission permission_on(const Rules& rules, std::string_view resource);
 // The same, but empty if no rule matches.
 std::optional<Permission> stated_permission(const Rules& rules, std::string_view resource);
+
+// Whether the user has READ_UPDATE on the resource, and has such a rule for a prefix of its name.
+bool owns_by_prefix(const Rules& rules, std::string_view resource);
+// Whether the rules allow creating a stream or topic with this name.
+bool may_create_stream(const Rules& rules, std::string_view scope, std::string_view stream);
+// Whether a rule names this transactional id, or gives the user other ids of its scope. Only the rules count then.
+bool has_rules_for_id(const Rules& rules, std::string_view scope, std::string_view id);
+// Whether `after` gives less than `before` on what any of their rules names.
+bool withdraws(const Rules& before, const Rules& after);
 
 // kInvalidArgument says why the rule cannot match what it names.
 Result<void> check_can_match(const Rule& rule);

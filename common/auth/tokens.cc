@@ -72,11 +72,11 @@ std::string signed_token(const std::string& key, const std::map<std::string, std
 }
 
 std::optional<Grant> grant_of_claim(std::string_view name, std::string_view value) {
-    Permission permission = Permission::kRead;
-    if (value == permission_name(Permission::kReadUpdate))
-        permission = Permission::kReadUpdate;
-    else if (value != permission_name(Permission::kRead))
-        return std::nullopt;
+    using enum Permission;
+    Permission permission = kNone;
+    for (const Permission one : {kAppend, kRead, kReadAppend, kReadUpdate})
+        if (value == permission_name(one)) permission = one;
+    if (permission == kNone) return std::nullopt;
     if (name == kEverythingClaim) return Grant::everything(permission);
 
     constexpr std::string_view kScope = "prn::/scope:";
@@ -97,7 +97,7 @@ bool VerifiedToken::may(Permission permission, std::string_view segment) const {
     const std::string_view stream = take_until(segment, '/');
     const bool of_a_stream = !segment.empty() && segment.find('/') == std::string_view::npos;
     return std::ranges::any_of(grants, [&](const Grant& grant) {
-        return grant.permission >= permission &&
+        return includes(grant.permission, permission) &&
                (grant.covers_everything || (of_a_stream && grant.scope == scope && grant.stream == stream));
     });
 }
@@ -140,7 +140,7 @@ Result<std::string> TokenAuthority::issue(std::string_view user, const std::vect
             return malformed("the name of a scope or stream must consist of letters, digits, '.', '-' and '_'");
         Permission& permission = granted[grant.covers_everything ? std::string{kEverythingClaim}
                                                                  : stream_resource(grant.scope, grant.stream)];
-        permission = std::max(permission, grant.permission);
+        permission = sum_of(permission, grant.permission);
     }
     std::map<std::string, std::string> claims{
         {"sub", "segmentstoreresource"}, {"aud", std::string{kDelegationAudience}}, {"user", percent_encoded(user)}};
@@ -165,6 +165,12 @@ std::string TokenAuthority::node_token() const {
                          now, now + kNodeTokenLife);
     }
     return node_token_;
+}
+
+// The signed part of a token has no blank, so this is never a token's signature.
+std::string TokenAuthority::decoy_for(std::string_view name) const {
+    const auto current = keys();
+    return hmac_sha512(current->empty() ? "" : current->front(), "decoy " + std::string{name}).substr(0, 32);
 }
 
 Result<VerifiedToken> TokenAuthority::verify(std::string_view token) const {

@@ -83,6 +83,9 @@ public:
     // Errors: kUnauthenticated; its detail never shows the token.
     Result<VerifiedToken> verify(std::string_view token) const;
 
+    // Returns 32 bytes that look random to a stranger, and that all servers with this key agree on.
+    std::string decoy_for(std::string_view name) const;
+
 private:
     using Keys = std::vector<std::string>;
     std::shared_ptr<const Keys> keys() const;

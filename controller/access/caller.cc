@@ -33,17 +33,18 @@ bool is_of_table(const std::string& stream) {
 Object Object::root() { return {"", auth::root_resource()}; }
 Object Object::of_scope(const std::string& scope) { return {scope, auth::scope_resource(scope)}; }
 Object Object::of_table(const std::string& scope, const std::string& table) {
-    return {scope, auth::table_resource(scope, table)};
+    return {scope, auth::table_resource(scope, table), false};
 }
 Object Object::of_group(const stream::ReaderGroupName& group) {
-    return {group.scope, auth::reader_group_resource(group.scope, group.group)};
+    return {group.scope, auth::reader_group_resource(group.scope, group.group), false};
 }
 Object Object::of_stream(const StreamName& name) {
     if (is_of_table(name.stream)) {
         return of_table(name.scope, name.stream.substr(0, name.stream.size() - kTableSuffix.size()));
     }
     if (const auto group = stream::group_of(name)) return of_group(*group);
-    return {name.scope, auth::stream_resource(name.scope, stream::marked_by(name).value_or(name).stream)};
+    return {name.scope, auth::stream_resource(name.scope, stream::marked_by(name).value_or(name).stream),
+            !name.stream.starts_with('_')};
 }
 
 // A tenant's wildcard must not reach the system's own scopes. The registry's user has a rule that spells out its scope.
@@ -58,7 +59,14 @@ bool Caller::runs_registry(const std::string& scope) const {
 }
 
 Permission Caller::permission_on(const Object& object) const {
-    return may_enter(object.scope) ? identity_.permission_on(object.resource) : Permission::kNone;
+    using enum Permission;
+    const Permission held = may_enter(object.scope) ? identity_.permission_on(object.resource) : kNone;
+    if (object.takes_appends || held == kReadUpdate) return held;
+    return includes(held, kRead) ? kRead : kNone;
+}
+
+bool Caller::owns_by_prefix(const Object& object) const {
+    return may_enter(object.scope) && identity_.user && auth::owns_by_prefix(identity_.user->rules, object.resource);
 }
 
 Error Caller::denied(const std::string& why) const {
@@ -66,7 +74,8 @@ Error Caller::denied(const std::string& why) const {
 }
 
 Result<void> Caller::need(Permission permission, const Object& object) const {
-    if (permission_on(object) >= permission) return ok();
+    if (includes(permission_on(object), permission)) return ok();
+    if (permission == Permission::kAppend && !object.takes_appends) permission = Permission::kReadUpdate;
     std::string why = "needs " + std::string{auth::permission_name(permission)} + " on " + object.resource;
     if (!may_enter(object.scope)) why += ", and must be an administrator to use an internal scope";
     if (object.scope.empty() && permission == Permission::kReadUpdate)
@@ -88,7 +97,7 @@ Result<Allowance> Caller::check(const proto::ControllerMethod& row, const Subjec
             if (row.rule == Rule::kWholeScope) MR_TRY_VOID(need(row.permission, Object::of_scope(subject.scope)));
             return Allowance{};
         case Resource::kScope:
-            if (row.rule == Rule::kCreatesStream) return check_new_stream(subject);
+            if (row.rule == Rule::kCreatesStream || row.name == "createTopic") return check_new_stream(subject);
             MR_TRY_VOID(need(row.permission, Object::of_scope(subject.scope)));
             return Allowance{};
         case Resource::kStream:
@@ -119,7 +128,8 @@ Result<Allowance> Caller::check_stream(const proto::ControllerMethod& row, const
         MR_TRY_VOID(need(to_use_groups_, Object::of_group(subject.subscriber.value())));
     Allowance allowance;
     if (row.token == proto::Token::kRead || row.token == proto::Token::kReadUpdate) {
-        const Permission permission = row.token == proto::Token::kRead ? Permission::kRead : Permission::kReadUpdate;
+        const Permission permission =
+            row.token == proto::Token::kRead ? Permission::kRead : permission_on(Object::of_stream(name));
         allowance.grants.push_back({name.scope, name.stream, permission});
         if (const auto group = group_served_by(name)) allowance.borrowed_group = unless_owned(*group);
     }
@@ -143,11 +153,14 @@ Result<Allowance> Caller::check_token(const proto::ControllerMethod& row, const 
     }
 
     // The readers of a group write its state.
-    const Permission to_write = group ? to_use_groups_ : Permission::kReadUpdate;
-    MR_TRY_VOID(need(subject.operation == pb::StreamInfo::WRITE ? to_write : row.permission, object));
+    const Permission to_write = group ? to_use_groups_ : Permission::kAppend;
+    const bool only_reads = subject.operation == pb::StreamInfo::READ;
+    if (subject.operation == pb::StreamInfo::WRITE) MR_TRY_VOID(need(to_write, object));
+    MR_TRY_VOID(need(only_reads ? Permission::kRead : row.permission, object));
     if (subject.operation == pb::StreamInfo::NONE) return allowance;
-    const bool writes = subject.operation != pb::StreamInfo::READ && permission_on(object) >= to_write;
-    allowance.grants.push_back({name.scope, name.stream, writes ? Permission::kReadUpdate : Permission::kRead});
+    const Permission held = permission_on(object);
+    const Permission most = group && includes(held, to_write) ? Permission::kReadUpdate : held;
+    allowance.grants.push_back({name.scope, name.stream, only_reads ? Permission::kRead : most});
     if (group) allowance.borrowed_group = unless_owned(*group);
     allowance.for_registry = !name.stream.starts_with('_') && runs_registry(name.scope);
     return allowance;
@@ -163,6 +176,7 @@ Result<Allowance> Caller::check_new_stream(const Subject& subject) const {
         MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_group(*group)));
         return Allowance{};
     }
+    if (!name.stream.starts_with('_') && owns_by_prefix(Object::of_stream(name))) return Allowance{};
     MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_scope(name.scope)));
     if (group || stream::marked_by(name)) MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_stream(name)));
     return Allowance{};
@@ -170,13 +184,13 @@ Result<Allowance> Caller::check_new_stream(const Subject& subject) const {
 
 Result<Allowance> Caller::check_group(const proto::ControllerMethod& row, const Subject& subject) const {
     const stream::ReaderGroupName group{subject.scope, subject.name};
-    MR_TRY_VOID(need(Permission::kRead, Object::of_scope(group.scope)));
+    if (!owns_by_prefix(Object::of_group(group))) MR_TRY_VOID(need(Permission::kRead, Object::of_scope(group.scope)));
     MR_TRY_VOID(need(row.rule == Rule::kAlways ? row.permission : std::max(row.permission, to_use_groups_),
                      Object::of_group(group)));
     // A subscriber keeps events from being deleted, which a mere reader of the stream must not do.
     const Permission on_streams = subject.group.subscribes ? Permission::kReadUpdate : Permission::kRead;
     for (const StreamName& name : subject.group.streams) MR_TRY_VOID(need(on_streams, Object::of_stream(name)));
-    for (const StreamName& name : subject.written) MR_TRY_VOID(need(Permission::kReadUpdate, Object::of_stream(name)));
+    for (const StreamName& name : subject.written) MR_TRY_VOID(need(Permission::kAppend, Object::of_stream(name)));
     return Allowance{{}, unless_owned(group)};
 }
 

@@ -20,6 +20,7 @@ bool is_of_table(const std::string& stream);
 struct Object {
     std::string scope;
     std::string resource;
+    bool takes_appends = true;  // not watermarks, though they have the resource of their stream
 
     static Object root();
     static Object of_scope(const std::string& scope);
@@ -56,6 +57,7 @@ public:
 
 private:
     bool may_enter(const std::string& scope) const;
+    bool owns_by_prefix(const Object& object) const;
     bool runs_registry(const std::string& scope) const;
     Result<Allowance> check_stream(const proto::ControllerMethod& row, const Subject& subject) const;
     Result<Allowance> check_token(const proto::ControllerMethod& row, const Subject& subject) const;

@@ -115,7 +115,7 @@ private:
         }
         // The reply describes any stream that has the name already.
         if (reply && row.name == "createCopy" &&
-            caller.permission_on(Object::of_stream({subject->scope, subject->name})) == Permission::kNone)
+            caller.permission_on(Object::of_stream({subject->scope, subject->name})) < Permission::kRead)
             reply->clear();
         if (reply && !token->empty()) *reply += token_field(row, *token);
         co_return reply;

@@ -120,7 +120,7 @@ TEST_F(Matrix, TheLeastRulesSufficeAndEachIsNeeded) {
         std::string rules;
         for (const auto& [resource, permission] : least_rules(row)) {
             rules += rule_text(resource, permission);
-            const Permission less = permission == Permission::kRead ? Permission::kNone : Permission::kRead;
+            const Permission less = includes(Permission::kRead, permission) ? Permission::kNone : Permission::kRead;
             set_user("ann", rule_text(resource, less) + "prn::*,READ_UPDATE");
             expect(kDenied, row, request_for(row), basic("ann"));
         }

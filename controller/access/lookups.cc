@@ -242,7 +242,7 @@ Task<Result<std::vector<auth::Grant>>> existing_grants(const Handlers& handlers,
             co_return Error{ErrorCode::kNotFound, "no stream '" + name.to_string() + "'"};
         }
         // The store tells a reader that its stream is gone. An error here would make the Rust client panic.
-        grant.permission = Permission::kRead;
+        if (includes(grant.permission, Permission::kRead)) grant.permission = Permission::kRead;
     }
     // Even a token to read would give an invented scope its own limits at the stores.
     pb::ScopeInfo scope;

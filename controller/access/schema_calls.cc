@@ -49,7 +49,7 @@ Task<Result<std::string>> call_find(const Handlers& handlers, std::string body) 
 Task<Result<schemas::Reply>> find_filtered(const Handlers& handlers, const Caller& caller,
                                            const schemas::Request& request) {
     const auto may_read = [&](const std::string& stream) {
-        return need_on_subject(caller, request.scope(), stream, Permission::kRead, Permission::kRead).ok();
+        return need_on_subject(caller, request.scope(), stream, Permission::kRead, Permission::kDescribe).ok();
     };
     schemas::Reply reply;
     if (!may_find_schemas(caller, request.scope())) co_return reply;

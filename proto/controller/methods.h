@@ -38,7 +38,7 @@ enum class Resource : std::uint8_t {
 // What a call needs besides its permission. docs/operate/permissions.md has the details.
 enum class Rule : std::uint8_t {
     kAlways,
-    kByOperation,    // kReadUpdate if the request's accessOperation is WRITE
+    kByOperation,    // kAppend if the request's accessOperation is WRITE, and kRead if it is READ
     kListsReadable,  // the reply lists only objects that the caller may read
     kCreatesStream,  // an internal stream needs permission on the object that it serves
     kCreatesGroup,   // kReadUpdate on the streams of a subscriber
@@ -52,7 +52,7 @@ enum class Token : std::uint8_t {
     kNone,         // the reply has no token field
     kEmpty,        // always ""
     kRead,         // for reading
-    kReadUpdate,   // for reading and writing
+    kReadUpdate,   // for writing, and for as much more as the caller may do
     kByOperation,  // for the request's accessOperation; "" if that is NONE
 };
 // Whether the log says which user made the call.
@@ -90,15 +90,15 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
      Token::kNone, Log::kYes},
     {"deleteStream", "StreamInfo", "DeleteStreamStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
      Token::kNone, Log::kYes},
-    {"getCurrentSegments", "StreamInfo", "SegmentRanges", Permission::kRead, Resource::kStream, Rule::kByOperation,
+    {"getCurrentSegments", "StreamInfo", "SegmentRanges", Permission::kDescribe, Resource::kStream, Rule::kByOperation,
      Token::kByOperation},
-    {"getEpochSegments", "GetEpochSegmentsRequest", "SegmentRanges", Permission::kRead, Resource::kStream,
+    {"getEpochSegments", "GetEpochSegmentsRequest", "SegmentRanges", Permission::kDescribe, Resource::kStream,
      Rule::kByOperation, Token::kByOperation},
     {"getSegments", "GetSegmentsRequest", "SegmentsAtTime", Permission::kRead, Resource::kStream, Rule::kByOperation,
      Token::kByOperation},
-    {"getSegmentsImmediatlyFollowing", "SegmentId", "SuccessorResponse", Permission::kRead, Resource::kStream,
+    {"getSegmentsImmediatlyFollowing", "SegmentId", "SuccessorResponse", Permission::kDescribe, Resource::kStream,
      Rule::kAlways, Token::kEmpty},
-    {"getSegmentsImmediatelyFollowing", "SegmentId", "SuccessorResponse", Permission::kRead, Resource::kStream,
+    {"getSegmentsImmediatelyFollowing", "SegmentId", "SuccessorResponse", Permission::kDescribe, Resource::kStream,
      Rule::kAlways, Token::kEmpty},
     {"getSegmentsBetween", "StreamCutRange", "StreamCutRangeResponse", Permission::kRead, Resource::kStream,
      Rule::kAlways, Token::kRead},
@@ -106,20 +106,20 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
      Log::kYes},
     {"checkScale", "ScaleStatusRequest", "ScaleStatusResponse", Permission::kRead, Resource::kStream, Rule::kAlways,
      Token::kNone},
-    {"getURI", "SegmentId", "NodeUri", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone},
-    {"isSegmentValid", "SegmentId", "SegmentValidityResponse", Permission::kRead, Resource::kStream, Rule::kAlways,
+    {"getURI", "SegmentId", "NodeUri", Permission::kDescribe, Resource::kStream, Rule::kAlways, Token::kNone},
+    {"isSegmentValid", "SegmentId", "SegmentValidityResponse", Permission::kDescribe, Resource::kStream, Rule::kAlways,
      Token::kNone},
     {"isStreamCutValid", "StreamCut", "StreamCutValidityResponse", Permission::kRead, Resource::kStream, Rule::kAlways,
      Token::kNone},
-    {"createTransaction", "CreateTxnRequest", "CreateTxnResponse", Permission::kReadUpdate, Resource::kStream,
+    {"createTransaction", "CreateTxnRequest", "CreateTxnResponse", Permission::kAppend, Resource::kStream,
      Rule::kAlways, Token::kReadUpdate},
-    {"commitTransaction", "TxnRequest", "TxnStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
+    {"commitTransaction", "TxnRequest", "TxnStatus", Permission::kAppend, Resource::kStream, Rule::kAlways,
      Token::kNone},
-    {"abortTransaction", "TxnRequest", "TxnStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
+    {"abortTransaction", "TxnRequest", "TxnStatus", Permission::kAppend, Resource::kStream, Rule::kAlways,
      Token::kNone},
-    {"pingTransaction", "PingTxnRequest", "PingTxnStatus", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
+    {"pingTransaction", "PingTxnRequest", "PingTxnStatus", Permission::kAppend, Resource::kStream, Rule::kAlways,
      Token::kNone},
-    {"checkTransactionState", "TxnRequest", "TxnState", Permission::kRead, Resource::kStream, Rule::kAlways,
+    {"checkTransactionState", "TxnRequest", "TxnState", Permission::kDescribe, Resource::kStream, Rule::kAlways,
      Token::kNone},
     {"listCompletedTransactions", "ListCompletedTxnRequest", "ListCompletedTxnResponse", Permission::kRead,
      Resource::kStream, Rule::kAlways, Token::kNone},
@@ -129,7 +129,7 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
      Token::kNone},
     {"checkScopeExists", "ScopeInfo", "ExistsResponse", Permission::kRead, Resource::kScope, Rule::kAlways,
      Token::kNone},
-    {"checkStreamExists", "StreamInfo", "ExistsResponse", Permission::kRead, Resource::kStream, Rule::kAlways,
+    {"checkStreamExists", "StreamInfo", "ExistsResponse", Permission::kDescribe, Resource::kStream, Rule::kAlways,
      Token::kNone},
     {"listStreamsInScope", "StreamsInScopeRequest", "StreamsInScopeResponse", Permission::kRead, Resource::kScope,
      Rule::kListsReadable, Token::kNone},
@@ -137,11 +137,11 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
      Token::kNone, Log::kYes},
     {"deleteScopeRecursive", "ScopeInfo", "DeleteScopeStatus", Permission::kReadUpdate, Resource::kRoot,
      Rule::kWholeScope, Token::kNone, Log::kYes},
-    {"getDelegationToken", "StreamInfo", "DelegationToken", Permission::kRead, Resource::kStream, Rule::kByOperation,
-     Token::kByOperation},
-    {"removeWriter", "RemoveWriterRequest", "RemoveWriterResponse", Permission::kReadUpdate, Resource::kStream,
+    {"getDelegationToken", "StreamInfo", "DelegationToken", Permission::kDescribe, Resource::kStream,
+     Rule::kByOperation, Token::kByOperation},
+    {"removeWriter", "RemoveWriterRequest", "RemoveWriterResponse", Permission::kAppend, Resource::kStream,
      Rule::kAlways, Token::kNone},
-    {"noteTimestampFromWriter", "TimestampFromWriter", "TimestampResponse", Permission::kReadUpdate, Resource::kStream,
+    {"noteTimestampFromWriter", "TimestampFromWriter", "TimestampResponse", Permission::kAppend, Resource::kStream,
      Rule::kAlways, Token::kNone},
     {"createKeyValueTable", "KeyValueTableConfig", "CreateKeyValueTableStatus", Permission::kReadUpdate,
      Resource::kScope, Rule::kAlways, Token::kNone, Log::kYes},
@@ -165,7 +165,7 @@ inline constexpr std::array<ControllerMethod, 46> kControllerMethods = {{
      Rule::kChangesGroup, Token::kNone, Log::kYes},
     {"updateReaderGroup", "ReaderGroupConfiguration", "UpdateReaderGroupResponse", Permission::kRead,
      Resource::kReaderGroup, Rule::kChangesGroup, Token::kNone, Log::kYes},
-    {"getStreamConfiguration", "StreamInfo", "StreamConfig", Permission::kRead, Resource::kStream, Rule::kAlways,
+    {"getStreamConfiguration", "StreamInfo", "StreamConfig", Permission::kDescribe, Resource::kStream, Rule::kAlways,
      Token::kNone},
     {"listStreamsInScopeForTag", "StreamsInScopeWithTagRequest", "StreamsInScopeResponse", Permission::kRead,
      Resource::kScope, Rule::kListsReadable, Token::kNone},
@@ -180,8 +180,8 @@ inline constexpr std::array<ControllerMethod, 38> kOwnMethods = {{
      kOwnService},
     {"getHistory", "HistoryRequest", "", Permission::kRead, Resource::kStream, Rule::kAlways, Token::kNone, Log::kNo,
      kOwnService},
-    {"readSchemas", "SchemaRequest", "", Permission::kRead, Resource::kStream, Rule::kBySubject, Token::kNone, Log::kNo,
-     kOwnService},
+    {"readSchemas", "SchemaRequest", "", Permission::kDescribe, Resource::kStream, Rule::kBySubject, Token::kNone,
+     Log::kNo, kOwnService},
     {"changeSchemas", "SchemaRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kBySubject, Token::kNone,
      Log::kYes, kOwnService},
     {"findSchemas", "", "", Permission::kNone, Resource::kLogin, Rule::kListsReadable, Token::kNone, Log::kNo,
@@ -212,9 +212,9 @@ inline constexpr std::array<ControllerMethod, 38> kOwnMethods = {{
      Log::kNo, kOwnService},
     {"bindTransactions", "", "", Permission::kNone, Resource::kNode, Rule::kAlways, Token::kNone, Log::kNo,
      kOwnService},
-    {"beginTransactions", "BeginTransactionsRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
+    {"beginTransactions", "BeginTransactionsRequest", "", Permission::kAppend, Resource::kStream, Rule::kAlways,
      Token::kNone, Log::kNo, kOwnService},
-    {"commitTransactions", "CommitTransactionsRequest", "", Permission::kReadUpdate, Resource::kStream, Rule::kAlways,
+    {"commitTransactions", "CommitTransactionsRequest", "", Permission::kAppend, Resource::kStream, Rule::kAlways,
      Token::kNone, Log::kNo, kOwnService},
     {"createCopy", "CopyRequest", "", Permission::kReadUpdate, Resource::kScope, Rule::kAlways, Token::kNone, Log::kYes,
      kOwnService},

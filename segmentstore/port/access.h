@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The permission that each data-port frame requires when security is on. Every change to a segment needs kReadUpdate;
-// docs/internals/decisions/security.md explains this strict rule. Constants.
+// The permission that each data-port frame requires when security is on. Every change but an append needs
+// kReadUpdate; docs/internals/decisions/security.md explains this strict rule. Constants.
 #pragma once
 
 #include <cstdint>
@@ -43,7 +43,6 @@ constexpr Access access_of(wire::FrameType type) {
 
         case kReadSegment:
         case kGetStreamSegmentInfo:
-        case kGetSegmentAttribute:
         case kLocateOffset:
         case kGetTableSegmentInfo:
         case kReadTable:
@@ -52,14 +51,20 @@ constexpr Access access_of(wire::FrameType type) {
         case kReadTableEntriesDelta:
             return kReads;
 
+        // A writer of large events finds its own progress in an attribute.
+        case kGetSegmentAttribute:
+            return {Resource::kSegment, Permission::kDescribe};
+
         case kSetupAppend:
+        case kCreateTransientSegment:
+            return {Resource::kSegment, Permission::kAppend};
+
         case kCreateSegment:
         case kSealSegment:
         case kTruncateSegment:
         case kDeleteSegment:
         case kUpdateSegmentPolicy:
         case kUpdateSegmentAttribute:
-        case kCreateTransientSegment:
         case kCreateTableSegment:
         case kDeleteTableSegment:
         case kUpdateTableEntries:

@@ -97,7 +97,7 @@ Result<ConnectionAccess::Granted> ConnectionAccess::check(wire::FrameType type, 
     if (principal->expires() <= now) return expired(shared_.metrics);
     const Permission needed = access_of(type).permission;
     if (!principal->may(needed, segment)) {
-        const std::string verb = needed == Permission::kRead ? "reading " : "changing ";
+        const std::string verb = includes(Permission::kRead, needed) ? "reading " : "changing ";
         return refuse(
             Refusal::kDenied,
             {ErrorCode::kPermissionDenied, "the delegation token does not allow " + verb + wire::quoted(segment)},
@@ -111,8 +111,8 @@ Result<ConnectionAccess::Granted> ConnectionAccess::check(wire::FrameType type, 
             principal->user());
     }
     const MonotonicTime until = clock.now() + (std::min(principal->expires(), now + kPermitLifeMax) - now);
-    const bool may_create = needed == Permission::kReadUpdate || (type == wire::FrameType::kGetSegmentAttribute &&
-                                                                  principal->may(Permission::kReadUpdate, segment));
+    const bool may_create = includes(needed, Permission::kAppend) || (type == wire::FrameType::kGetSegmentAttribute &&
+                                                                      principal->may(Permission::kAppend, segment));
     return Granted{until, principal->is_node(), may_create};
 }
 

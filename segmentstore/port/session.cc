@@ -131,6 +131,15 @@ template <class M>
 Session::Next Session::admit_for_partition(Result<M> message, wire::CreationTicket ticket) {
     if (!message) return std::move(message).error();
     constexpr bool kIsCopy = std::is_same_v<M, wire::CopyBatches>;
+    // A copy also skips offsets, so a token that only appends is not enough.
+    if (kIsCopy && shared_.options.tokens != nullptr) {
+        const auto granted =
+            access_.check(wire::FrameType::kTruncateSegment, message->segment, message->delegation_token);
+        if (!granted) {
+            refuse_request({message->request_id, message->segment}, granted.error());
+            return ok();
+        }
+    }
     const Result<Permit> permit = permit_for(kIsCopy ? wire::FrameType::kSetupAppend : wire::FrameType::kCreateSegment,
                                              message->segment, std::exchange(message->delegation_token, {}));
     if (!permit) {

@@ -4,6 +4,7 @@
 // clients understand. docs/internals/decisions/data-port-access.md explains these ways.
 #include <utility>
 
+#include "segmentstore/container/transient.h"
 #include "segmentstore/port/access.h"
 #include "segmentstore/port/session.h"
 
@@ -40,10 +41,14 @@ bool only_clients_send(wire::FrameType type, std::string_view segment) {
 
 Result<Permit> Session::permit_for(wire::FrameType type, const std::string& segment, const std::string& token,
                                    std::span<const std::string> sources) {
+    // This merge appends a large event. Any other source may hold events of others, and a merge deletes it.
+    const bool ends_large_event =
+        type == wire::FrameType::kMergeSegments && sources.size() == 1 && container::is_transient(sources.front());
+    const wire::FrameType checked_as = ends_large_event ? wire::FrameType::kSetupAppend : type;
     Permit permit;
     bool is_limited = shared_.pressure.tenants != nullptr;
     if (shared_.options.tokens != nullptr) {
-        MR_TRY(const ConnectionAccess::Granted granted, access_.check(type, segment, token));
+        MR_TRY(const ConnectionAccess::Granted granted, access_.check(checked_as, segment, token));
         permit.until = granted.until;
         permit.is_users = !granted.is_node;
         permit.may_create = granted.may_create;
@@ -58,7 +63,7 @@ Result<Permit> Session::permit_for(wire::FrameType type, const std::string& segm
     if (shared_.options.tokens == nullptr) return permit;
     access_.welcome(permit.until);
     for (const std::string& source : sources) {
-        if (auto checked = access_.check(type, source, token); !checked) return std::move(checked).error();
+        if (auto checked = access_.check(checked_as, source, token); !checked) return std::move(checked).error();
     }
     return permit;
 }

@@ -67,6 +67,7 @@ TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
     auth::TokenAuthority forger{node_.runtime().clock};
     ASSERT_TRUE(forger.load_keys(std::string(64, 'x')).ok());
     const std::string reads = token("s", "t", Permission::kRead);
+    const std::string appends = token("s", "t", Permission::kAppend);
     const std::vector<std::string> bad_tokens{
         "",
         "not a token",
@@ -77,6 +78,7 @@ TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
         token("s", "t", Permission::kNone),
         authority_.node_token(),  // without a node's certificate
         reads,
+        appends,
     };
     const std::uint64_t before = operations();
     std::size_t tested = 0;
@@ -93,7 +95,8 @@ TEST_P(TokensTest, EveryFrameIsRefusedWithEveryBadToken) {
             continue;
         }
         for (const std::string& bad : bad_tokens) {
-            if (bad == reads && access.permission == Permission::kRead) continue;
+            if (bad == reads && includes(Permission::kRead, access.permission)) continue;
+            if (bad == appends && includes(Permission::kAppend, access.permission)) continue;
             // The answer does not show whether the segment exists, or what it is.
             for (const std::string& segment : {stream_, table_, std::string{"s/t/9.#epoch.0"}}) {
                 peer.client->connection->send(row.make(segment, transaction_, bad));
