@@ -3,7 +3,7 @@
 # auth: users and their rules, passwords, tokens, and the authenticator that checks a caller's credentials.
 millrace_library(auth
   SOURCES attempts.cc auth_service.cc authenticator.cc bearer.cc crypto.cc file_watcher.cc jwt.cc key_fetcher.cc
-    password.cc password_checker.cc roles.cc rules.cc tokens.cc users.cc
+    password.cc password_checker.cc roles.cc rules.cc scram.cc tokens.cc users.cc
   USES telemetry model runtime base
   LIBRARIES OpenSSL::Crypto nlohmann_json::nlohmann_json)
 millrace_test(auth SOURCES authenticator_test.cc formats_test.cc USES auth telemetry sim)

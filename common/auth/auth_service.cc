@@ -40,18 +40,20 @@ AuthService::AuthService(const Runtime& runtime, const AuthOptions& options)
                                    return ok();
                                });
     }
-    if (!options.jwt_keys_file.empty()) {
-        watchers_.emplace_back(runtime, "JWT keys file", options.jwt_keys_file, kMaxKeyFileBytes,
-                               [this](std::string_view text) -> Result<void> {
+    for (std::size_t provider = 0; provider < options.jwt_keys.size(); ++provider) {
+        if (options.jwt_keys[provider].file.empty()) continue;
+        watchers_.emplace_back(runtime, "JWT keys file", options.jwt_keys[provider].file, kMaxKeyFileBytes,
+                               [this, provider](std::string_view text) -> Result<void> {
                                    MR_TRY(BearerKeys keys, BearerKeys::parse(text));
-                                   authenticator_.set_bearer_keys(std::move(keys));
+                                   authenticator_.set_bearer_keys(std::move(keys), provider);
                                    return ok();
                                });
     }
 }
 
 Task<Result<std::unique_ptr<AuthService>>> AuthService::start(Runtime runtime, AuthOptions options) {
-    if (!options.jwt_keys_file.empty() && options.authenticator.bearer.audience.empty())
+    if (!options.jwt_keys.empty() && !options.jwt_keys.front().file.empty() &&
+        options.authenticator.bearer.audience.empty())
         co_return Error{ErrorCode::kInvalidArgument,
                         "jwt-keys-file needs jwt-audience; without it, a token for any other application would log in"};
     std::unique_ptr<AuthService> service{new AuthService{runtime, options}};
@@ -61,25 +63,29 @@ Task<Result<std::unique_ptr<AuthService>>> AuthService::start(Runtime runtime, A
         co_await service->close();
         co_return std::move(started).error();
     }
-    if (options.jwt_keys_source) {
+    for (std::size_t provider = 0; provider < options.jwt_keys.size(); ++provider) {
+        std::optional<KeySource>& source = options.jwt_keys[provider].source;
+        if (!source) continue;
         Authenticator& authenticator = service->authenticator_;
-        service->fetcher_.emplace(runtime, std::move(*options.jwt_keys_source), [&authenticator](BearerKeys keys) {
-            authenticator.set_bearer_keys(std::move(keys));
-        });
-        authenticator.fetch_keys_with(*service->fetcher_);
-        service->fetcher_->start();
+        KeyFetcher& fetcher = service->fetchers_.emplace_back(
+            runtime, std::move(*source),
+            [&authenticator, provider](BearerKeys keys) { authenticator.set_bearer_keys(std::move(keys), provider); });
+        authenticator.fetch_keys_with(fetcher, provider);
+        fetcher.start();
     }
     co_return service;
 }
 
 Task<void> AuthService::close() {
-    if (fetcher_) co_await fetcher_->close();
+    for (KeyFetcher& fetcher : fetchers_) co_await fetcher.close();
     co_await authenticator_.close();
     for (FileWatcher& watcher : watchers_) co_await watcher.close();
 }
 
 std::string AuthService::trouble() const {
-    std::string all = fetcher_ ? fetcher_->trouble() : "";
+    std::string all;
+    for (const KeyFetcher& fetcher : fetchers_)
+        if (!fetcher.trouble().empty()) all += (all.empty() ? "" : "; ") + fetcher.trouble();
     for (const FileWatcher& watcher : watchers_)
         if (!watcher.trouble().empty()) all += (all.empty() ? "" : "; ") + watcher.trouble();
     return all;

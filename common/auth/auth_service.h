@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "common/auth/authenticator.h"
 #include "common/auth/file_watcher.h"
@@ -18,11 +19,16 @@
 
 namespace millrace::auth {
 
+// Where an identity provider's keys come from. With neither, the server accepts none of its tokens.
+struct ProviderKeys {
+    std::string file;
+    std::optional<KeySource> source{};
+};
+
 struct AuthOptions {
     std::string users_file;  // empty for a server that only verifies tokens
     std::string token_key_file;
-    std::string jwt_keys_file;  // without this or the next, the server accepts no bearer tokens
-    std::optional<KeySource> jwt_keys_source;
+    std::vector<ProviderKeys> jwt_keys;  // by the provider's number in `authenticator`
     std::chrono::seconds token_life = kDefaultTokenLife;
     AuthenticatorOptions authenticator;
     std::function<void(const Users&)> on_users{};  // sees each version of the users file that comes into force
@@ -46,7 +52,7 @@ private:
     TokenAuthority tokens_;
     Authenticator authenticator_;
     std::list<FileWatcher> watchers_;
-    std::optional<KeyFetcher> fetcher_;
+    std::list<KeyFetcher> fetchers_;
 };
 
 }  // namespace millrace::auth

@@ -2,6 +2,7 @@
 #include "common/auth/authenticator.h"
 
 #include <algorithm>
+#include <atomic>
 
 #include "common/auth/attempts.h"
 #include "common/auth/crypto.h"
@@ -19,6 +20,9 @@ namespace {
 // Signatures are too long to guess. This limit only protects the processor, so it is generous.
 constexpr std::size_t kBadBearersBurst = 100;
 constexpr std::chrono::milliseconds kBadBearerInterval{100};
+// Most ports check each call, but the audit log gets one line for a connection in this time.
+constexpr std::chrono::hours kLoginLineEvery{1};
+constexpr std::string_view kScramScheme = "Scram ";
 
 struct MethodMetrics {
     explicit MethodMetrics(const char* method)
@@ -40,6 +44,7 @@ struct MethodMetrics {
 struct AuthenticatorMetrics {
     MethodMetrics none{"none"};
     MethodMetrics password{"password"};
+    MethodMetrics scram{"scram"};
     MethodMetrics bearer{"bearer"};
     MethodMetrics certificate{"certificate"};
     MethodMetrics node{"node"};
@@ -58,25 +63,39 @@ Result<Identity> logged_in(std::shared_ptr<const User> user, LoginMethod method,
                            "'. The operator chooses the methods with 'millrace user login'");
 }
 
-// `user` goes into the log, so it must be a name that the users file or a verified signature vouches for.
-Result<Identity> recorded(const MethodMetrics& method, std::string_view user, const Credentials& credentials,
-                          Result<Identity> result) {
+struct Checked {
+    const MethodMetrics& method;
+    std::string user;  // goes into the log, so the users file or a verified signature must vouch for it
+    Result<Identity> result;
+};
+
+struct TokenIssuer {
+    BearerPolicy policy;
+    std::optional<BearerKeys> keys{};
+    KeyFetcher* fetcher = nullptr;
+};
+
+struct GoodBearer {
+    BearerClaims claims;
+    const TokenIssuer* issuer;
+};
+
+void count_and_log(const Checked& checked, const std::string& peer) {
+    const auto& [method, user, result] = checked;
     if (result) {
         method.accepted.add();
     } else if (result.error().is(ErrorCode::kUnauthenticated)) {
         method.refused.add();
-        MR_LOG_WARN("authentication failed", {"method", method.name}, {"user", user}, {"peer", credentials.peer},
+        MR_LOG_WARN("authentication failed", {"method", method.name}, {"user", user}, {"peer", peer},
                     {"reason", result.error().detail()});
     } else {
         method.deferred.add();
-        MR_LOG_WARN("authentication deferred", {"method", method.name}, {"peer", credentials.peer},
+        MR_LOG_WARN("authentication deferred", {"method", method.name}, {"peer", peer},
                     {"reason", result.error().detail()});
     }
     if (!result) {
-        audit::refused({.user = std::string{user}, .peer = credentials.peer, .action = "login", .detail = method.name},
-                       result.error().detail());
+        audit::refused({.user = user, .peer = peer, .action = "login", .detail = method.name}, result.error().detail());
     }
-    return result;
 }
 
 }  // namespace
@@ -88,46 +107,73 @@ public:
           tokens_{tokens},
           options_{std::move(options)},
           passwords_{runtime, users_},
-          bearer_budget_{runtime.clock, kBadBearersBurst, kBadBearerInterval} {}
+          bearer_budget_{runtime.clock, kBadBearersBurst, kBadBearerInterval} {
+        issuers_.push_back({options_.bearer});
+        for (const BearerPolicy& policy : options_.more_bearers) issuers_.push_back({policy});
+    }
 
     const Executor& executor() const { return runtime_.executor; }
 
     void set_users(Users users) {
         users_ = std::move(users);
         passwords_.forget_removed_users();
+        ++version_;
     }
 
-    void set_bearer_keys(BearerKeys keys) {
-        bearer_keys_ = std::move(keys);
+    void set_bearer_keys(BearerKeys keys, std::size_t provider) {
+        issuers_.at(provider).keys = std::move(keys);
         good_bearers_.clear();
         bad_bearers_.clear();
+        ++version_;
     }
 
-    void fetch_keys_with(KeyFetcher& fetcher) {
-        fetcher_ = &fetcher;
-        if (!bearer_keys_) bearer_keys_.emplace();
+    void fetch_keys_with(KeyFetcher& fetcher, std::size_t provider) {
+        TokenIssuer& issuer = issuers_.at(provider);
+        issuer.fetcher = &fetcher;
+        if (!issuer.keys) issuer.keys.emplace();
     }
 
-    Task<Result<Identity>> authenticate(Credentials credentials) {
+    std::uint64_t version() const { return version_; }
+
+    Task<Result<Identity>> authenticate(Credentials credentials, bool is_attempt) {
         const auto pass = gate_.enter();
         if (!pass) co_return Error{ErrorCode::kUnavailable, "the server is stopping"};
-        if (credentials.authorization.empty()) co_return by_certificate(credentials);
-        auto header = AuthorizationHeader::parse(credentials.authorization);
-        if (!header) co_return recorded(metrics_.none, "", credentials, header.error());
-        if (header->scheme == AuthorizationHeader::Scheme::kNode)
-            co_return recorded(metrics_.node, "", credentials, by_node_token(header->secret, credentials));
-        if (header->scheme == AuthorizationHeader::Scheme::kBearer) {
-            if (fetcher_ != nullptr) {
-                const Result<void> fetched = co_await fetch_key_of(header->secret, credentials.peer);
-                if (!fetched) co_return recorded(metrics_.bearer, "", credentials, fetched.error());
-            }
-            co_return by_bearer(header->secret, credentials);
-        }
+        Checked checked = co_await check(credentials);
+        if (is_attempt) record(checked, credentials.peer);
+        co_return std::move(checked.result);
+    }
 
-        const auto outcome = co_await passwords_.check(header->user, std::move(header->secret), credentials.peer);
-        // An unknown name may be a password that was typed into the wrong field.
-        const std::string_view shown = users_.find(header->user) ? std::string_view{header->user} : "(unknown)";
-        co_return recorded(metrics_.password, shown, credentials, identity_of(outcome));
+    Task<ScramSalt> scram_salt(std::string name) const {
+        const ScramSalt decoy{tokens_.decoy_for(name)};
+        const auto user = users_.find(name);
+        co_return user && !user->scram.empty() ? user->scram.front().salt : decoy;
+    }
+
+    Task<Result<ScramLogin>> check_scram(std::string name, ScramProof proof, std::string peer) {
+        const auto user = users_.find(name);
+        ScramLogin login;
+        // Every attempt checks two keys, so the time does not show which users exist.
+        std::vector<ScramKeys> all = user ? user->scram : std::vector<ScramKeys>{};
+        all.resize(2);
+        for (const ScramKeys& keys : all) {
+            if (auto last = keys.check(proof)) login = {std::move(*last), ticket_of(name, keys), {}};
+        }
+        const auto outcome = passwords_.count_proof(name, peer, !login.authorization.empty());
+        Checked checked{metrics_.scram, shown_name(name), identity_of(outcome)};
+        if (outcome.verdict == PasswordChecker::Verdict::kWrong) {
+            checked.result = unauthenticated(
+                "the user name or the password is wrong, or the password was not set with 'millrace user passwd "
+                "--scram'");
+        }
+        record(checked, peer);
+        MR_CO_TRY(login.identity, std::move(checked.result));
+        co_return login;
+    }
+
+    Task<std::vector<std::shared_ptr<const User>>> users() const {
+        std::vector<std::shared_ptr<const User>> all;
+        for (const auto& [name, user] : users_.all()) all.push_back(user);
+        co_return all;
     }
 
     Task<void> close() {
@@ -137,6 +183,53 @@ public:
     }
 
 private:
+    Task<Checked> check(const Credentials& credentials) {
+        if (credentials.authorization.empty()) co_return by_certificate(credentials);
+        if (credentials.authorization.starts_with(kScramScheme)) co_return by_ticket(credentials.authorization);
+        auto header = AuthorizationHeader::parse(credentials.authorization);
+        if (!header) co_return Checked{metrics_.none, "", header.error()};
+        if (header->scheme == AuthorizationHeader::Scheme::kNode)
+            co_return Checked{metrics_.node, "", by_node_token(header->secret, credentials)};
+        if (header->scheme == AuthorizationHeader::Scheme::kBearer) {
+            const Result<void> fetched = co_await fetch_key_of(header->secret, credentials.peer);
+            if (!fetched) co_return Checked{metrics_.bearer, "", fetched.error()};
+            co_return by_bearer(header->secret, credentials);
+        }
+        const auto outcome = co_await passwords_.check(header->user, std::move(header->secret), credentials.peer);
+        co_return Checked{metrics_.password, shown_name(header->user), identity_of(outcome)};
+    }
+
+    void record(const Checked& checked, const std::string& peer) {
+        count_and_log(checked, peer);
+        if (!checked.result || checked.result->node || !audit::is_on()) return;
+        const std::string user{checked.result->name()};
+        std::string connection = user + ":" + checked.method.name + ":" + peer;
+        const MonotonicTime now = runtime_.clock.now();
+        if (const MonotonicTime* last = login_lines_.find(connection); last != nullptr && now < *last + kLoginLineEvery)
+            return;
+        login_lines_.put(std::move(connection), now);
+        audit::note(audit::Trail::kLogins,
+                    {.user = user, .peer = peer, .action = "login", .detail = checked.method.name});
+    }
+
+    // An unknown name may be a password that was typed into the wrong field.
+    std::string shown_name(const std::string& name) const { return users_.find(name) ? name : "(unknown)"; }
+
+    std::string ticket_of(const std::string& name, const ScramKeys& keys) const {
+        return std::string{kScramScheme} + name + ":" + encode_hex(digest_of(keys.stored.front() + name));
+    }
+
+    Checked by_ticket(std::string_view ticket) const {
+        std::string_view rest = ticket.substr(kScramScheme.size());
+        const std::string name{take_until(rest, ':')};
+        const auto user = users_.find(name);
+        const auto fits = [&](const ScramKeys& keys) { return equal_in_constant_time(ticket_of(name, keys), ticket); };
+        return {metrics_.scram, shown_name(name),
+                user && std::ranges::any_of(user->scram, fits)
+                    ? logged_in(user, LoginMethod::kPassword)
+                    : unauthenticated("the user name or the password is wrong")};
+    }
+
     static Result<Identity> identity_of(const PasswordChecker::Outcome& outcome) {
         using enum PasswordChecker::Verdict;
         if (outcome.verdict == kRight && outcome.user) return logged_in(outcome.user, LoginMethod::kPassword);
@@ -146,17 +239,17 @@ private:
         return unauthenticated("the user name or the password is wrong");
     }
 
-    Result<Identity> by_certificate(const Credentials& credentials) const {
+    Checked by_certificate(const Credentials& credentials) const {
         if (credentials.certificate_name.empty())
-            return recorded(metrics_.none, "", credentials,
-                            unauthenticated("the server requires a user and password, a bearer token or a client "
-                                            "certificate, and the call has none"));
+            return {metrics_.none, "",
+                    unauthenticated("the server requires a user and password, a bearer token or a client "
+                                    "certificate, and the call has none")};
         const auto user = users_.find(credentials.certificate_name);
         const auto method =
             credentials.certificate_is_own ? LoginMethod::kCertificate : LoginMethod::kForeignCertificate;
-        return recorded(metrics_.certificate, credentials.certificate_name, credentials,
-                        user ? logged_in(user, method)
-                             : unauthenticated("the certificate's common name is not a user of this server"));
+        return {metrics_.certificate, credentials.certificate_name,
+                user ? logged_in(user, method)
+                     : unauthenticated("the certificate's common name is not a user of this server")};
     }
 
     Result<Identity> by_node_token(const std::string& token, const Credentials& credentials) const {
@@ -173,6 +266,23 @@ private:
 
     std::string digest_of(const std::string& token) const { return hmac_sha512(digest_key_, token).substr(0, 32); }
 
+    const TokenIssuer& issuer_of(const std::string& token) const {
+        if (issuers_.size() == 1) return issuers_.front();
+        const std::string claimed = claimed_issuer(token);
+        for (const TokenIssuer& issuer : issuers_)
+            if (issuer.policy.issuer == claimed) return issuer;
+        return issuers_.front().keys ? issuers_.front() : issuers_.back();
+    }
+
+    // A name belongs to the provider with the longest prefix that fits it.
+    bool may_name(const TokenIssuer& issuer, const std::string& name) const {
+        const std::size_t own = spelled_login_name(issuer.policy.name_prefix).size();
+        return std::ranges::none_of(issuers_, [&](const TokenIssuer& other) {
+            const std::string prefix = spelled_login_name(other.policy.name_prefix);
+            return prefix.size() > own && spelled_login_name(name).starts_with(prefix);
+        });
+    }
+
     // Clients give up after kUnauthenticated. So the server refuses a token for its unknown key only when it has
     // fetched the keys since it first saw the token.
     Task<Result<void>> fetch_key_of(std::string token, std::string peer) {
@@ -181,49 +291,76 @@ private:
         const std::string network = network_of(peer);
         const std::uint64_t* const earlier = awaited_keys_.find(digest);
         if (earlier == nullptr && bearer_budget_.left(network) == 0) co_return ok();  // claims_of() answers
-        if (!bearer_keys_->may_lack_key_of(token)) co_return ok();
-        const std::uint64_t next = fetcher_->ask();
+        const TokenIssuer& issuer = issuer_of(token);
+        if (issuer.fetcher == nullptr || !issuer.keys->may_lack_key_of(token)) co_return ok();
+        const std::uint64_t next = issuer.fetcher->ask();
         const std::uint64_t ticket = earlier != nullptr ? *earlier : next;
         if (earlier == nullptr) awaited_keys_.put(std::move(digest), ticket);
-        const bool fetched = co_await fetcher_->fetched(ticket);
-        if (fetched || !bearer_keys_->may_lack_key_of(token)) co_return ok();
+        const bool fetched = co_await issuer.fetcher->fetched(ticket);
+        if (fetched || !issuer.keys->may_lack_key_of(token)) co_return ok();
         co_return Error{ErrorCode::kUnavailable,
                         "the server does not have the token's key, and is asking the provider; try again later"};
     }
 
-    Result<Identity> by_bearer(const std::string& token, const Credentials& credentials) {
-        const auto claims = claims_of(token, credentials.peer);
-        if (!claims) return recorded(metrics_.bearer, "", credentials, claims.error());
-        const auto user = users_.find(claims->subject);
-        Result<Identity> result = user ? logged_in(user, LoginMethod::kToken, claims->expires)
-                                       : unauthenticated("the token's subject ('" + options_.bearer.user_claim +
-                                                         "') is not a user of this server");
-        if (const auto in_time = claims->check_time(runtime_.clock.wall_now()); !in_time) result = in_time.error();
-        return recorded(metrics_.bearer, claims->subject, credentials, std::move(result));
+    // Adds the rules of the token's roles to those of its user. With a role, the user needs no line of its own.
+    std::shared_ptr<const User> user_of(const GoodBearer& bearer) const {
+        const std::string& subject = bearer.claims.subject;
+        if (!may_name(*bearer.issuer, subject)) return nullptr;
+        std::shared_ptr<const User> own = users_.find(subject);
+        std::optional<User> sum;
+        std::uint16_t number = 0;
+        for (const std::string& name : bearer.claims.roles) {
+            const auto role = users_.find(name);
+            if (!role || !role->may_log_in_with(LoginMethod::kRole) || !may_name(*bearer.issuer, name)) continue;
+            if (!sum) sum = own ? *own : User{spelled_login_name(subject), std::nullopt, {}};
+            ++number;
+            for (const Rule& rule : role->rules) sum->rules.push_back({rule.pattern, rule.permission, number});
+        }
+        if (!sum || !check_login_name(sum->name)) return own;
+        return std::make_shared<const User>(std::move(*sum));
+    }
+
+    Checked by_bearer(const std::string& token, const Credentials& credentials) {
+        const auto bearer = claims_of(token, credentials.peer);
+        if (!bearer) return {metrics_.bearer, "", bearer.error()};
+        const BearerClaims& claims = (*bearer)->claims;
+        const BearerPolicy& policy = (*bearer)->issuer->policy;
+        if (const auto in_time = claims.check_time(runtime_.clock.wall_now()); !in_time)
+            return {metrics_.bearer, claims.subject, in_time.error()};
+        if (auto user = user_of(**bearer))
+            return {metrics_.bearer, claims.subject, logged_in(std::move(user), LoginMethod::kToken, claims.expires)};
+        std::string why = "the token's subject ('" + policy.user_claim + "') is not a user of this server";
+        if (!policy.roles_claim.empty()) why += ", and '" + policy.roles_claim + "' names none of its roles";
+        return {metrics_.bearer, claims.subject, unauthenticated(std::move(why))};
     }
 
     // Verifies each token only once. Bad tokens have their own table, so that they cannot push good ones out.
-    Result<BearerClaims> claims_of(const std::string& token, const std::string& peer) {
-        if (!bearer_keys_)
-            return unauthenticated(
-                "the server accepts no bearer tokens, because it has no jwt-keys-file or jwt-keys-url");
+    // The result is valid until the next call.
+    Result<const GoodBearer*> claims_of(const std::string& token, const std::string& peer) {
         std::string digest = digest_of(token);
-        if (const BearerClaims* known = good_bearers_.find(digest)) return *known;
+        if (const GoodBearer* known = good_bearers_.find(digest)) return known;
         if (const Error* known = bad_bearers_.find(digest)) return *known;
         const std::string network = network_of(peer);
         if (bearer_budget_.left(network) == 0) return throttled_error();
-        auto claims = bearer_keys_->verify(token, options_.bearer);
+        const TokenIssuer& issuer = issuer_of(token);
+        if (!issuer.keys) {
+            return unauthenticated(
+                issuers_.size() > 1
+                    ? "the token has no issuer ('iss')"
+                    : "the server accepts no bearer tokens, because it has no jwt-keys-file or jwt-keys-url");
+        }
+        auto claims = issuer.keys->verify(token, issuer.policy);
         if (claims) {
             if (claims->is_id_token) {
                 MR_LOG_WARN("a user logs in with an ID token; do not use the id of a login client as jwt-audience",
                             {"user", claims->subject});
             }
-            good_bearers_.put(std::move(digest), *claims);
-        } else {
-            bad_bearers_.put(std::move(digest), claims.error());
-            bearer_budget_.charge(network);
+            good_bearers_.put(digest, {*claims, &issuer}, 1 + claims->roles.size() / 16);
+            return good_bearers_.find(digest);
         }
-        return claims;
+        bad_bearers_.put(std::move(digest), claims.error());
+        bearer_budget_.charge(network);
+        return claims.error();
     }
 
     const Runtime runtime_;
@@ -233,12 +370,13 @@ private:
     const std::string digest_key_ = secure_random_bytes(64);
     Users users_;
     PasswordChecker passwords_;
-    std::optional<BearerKeys> bearer_keys_;
-    Recent<std::string, BearerClaims> good_bearers_{kRememberedMax};
+    std::vector<TokenIssuer> issuers_;  // its size never changes
+    Recent<std::string, GoodBearer> good_bearers_{kRememberedMax};
     Recent<std::string, Error> bad_bearers_{kRememberedMax};
-    KeyFetcher* fetcher_ = nullptr;
     Recent<std::string, std::uint64_t> awaited_keys_{kRememberedMax};  // the fetch that decides on each token
     FailureBudget bearer_budget_;
+    Recent<std::string, MonotonicTime> login_lines_{kRememberedMax};
+    std::atomic<std::uint64_t> version_{0};
     Gate gate_;
 };
 
@@ -248,15 +386,38 @@ Authenticator::Authenticator(Runtime runtime, const TokenAuthority& tokens, Auth
 Authenticator::~Authenticator() = default;
 
 void Authenticator::set_users(Users users) { state_->set_users(std::move(users)); }
-void Authenticator::set_bearer_keys(BearerKeys keys) { state_->set_bearer_keys(std::move(keys)); }
-void Authenticator::fetch_keys_with(KeyFetcher& fetcher) { state_->fetch_keys_with(fetcher); }
+void Authenticator::set_bearer_keys(BearerKeys keys, std::size_t provider) {
+    state_->set_bearer_keys(std::move(keys), provider);
+}
+void Authenticator::fetch_keys_with(KeyFetcher& fetcher, std::size_t provider) {
+    state_->fetch_keys_with(fetcher, provider);
+}
 
 Task<Result<Identity>> Authenticator::authenticate(Credentials credentials) {
     const Executor here = co_await this_executor();
-    if (here == state_->executor()) co_return co_await state_->authenticate(std::move(credentials));
-    auto at_home = [this, &credentials] { return state_->authenticate(std::move(credentials)); };
+    if (here == state_->executor()) co_return co_await state_->authenticate(std::move(credentials), true);
+    auto at_home = [this, &credentials] { return state_->authenticate(std::move(credentials), true); };
     co_return co_await on(state_->executor(), at_home);
 }
+
+Task<Result<Identity>> Authenticator::check_again(Credentials credentials) {
+    co_return co_await on(state_->executor(), [&] { return state_->authenticate(std::move(credentials), false); });
+}
+
+Task<ScramSalt> Authenticator::scram_salt(std::string name) {
+    co_return co_await on(state_->executor(), [&] { return state_->scram_salt(std::move(name)); });
+}
+
+Task<Result<ScramLogin>> Authenticator::check_scram(std::string name, ScramProof proof, std::string peer) {
+    co_return co_await on(state_->executor(),
+                          [&] { return state_->check_scram(std::move(name), std::move(proof), std::move(peer)); });
+}
+
+Task<std::vector<std::shared_ptr<const User>>> Authenticator::users() {
+    co_return co_await on(state_->executor(), [this] { return state_->users(); });
+}
+
+std::uint64_t Authenticator::version() const { return state_->version(); }
 
 Task<void> Authenticator::close() { return state_->close(); }
 

@@ -2,7 +2,7 @@
 //
 // Finds out who is calling, from a password, a bearer token, a node token or a certificate. It limits, logs and counts
 // failed attempts itself (docs/operate/users.md).
-// Thread rule: authenticate() runs on any executor; everything else on the runtime's executor.
+// Thread rule: the calls from authenticate() to version() run on any executor; all others on the runtime's executor.
 // Lifetime: close() must have completed before destruction.
 #pragma once
 
@@ -40,7 +40,9 @@ struct Identity {
         if (node) return Permission::kReadUpdate;
         return user ? auth::permission_on(user->rules, resource) : Permission::kNone;
     }
-    bool may(Permission permission, std::string_view resource) const { return permission_on(resource) >= permission; }
+    bool may(Permission permission, std::string_view resource) const {
+        return includes(permission_on(resource), permission);
+    }
     bool administrator() const { return may(Permission::kReadUpdate, root_resource()); }
 };
 
@@ -49,6 +51,15 @@ struct AuthenticatorOptions {
     // If not empty, a node token counts only together with a certificate that has one of these common names. Leave it
     // empty when TLS is off.
     std::vector<std::string> node_names;
+    // The identity providers from number 1 on; `bearer` is number 0. A token's issuer chooses among them.
+    std::vector<BearerPolicy> more_bearers{};
+};
+
+struct ScramLogin {
+    std::string last_message;  // for the client
+    // Stands for the password in later calls of this authenticator, until that changes. It must stay in the process.
+    std::string authorization;
+    Identity identity;
 };
 
 class Authenticator {
@@ -59,9 +70,9 @@ public:
 
     // Both take effect at once, also for calls that are waiting.
     void set_users(Users users);
-    void set_bearer_keys(BearerKeys keys);
+    void set_bearer_keys(BearerKeys keys, std::size_t provider = 0);
     // From now on, a token with an unknown key asks `fetcher` for newer keys. It must live until close() has completed.
-    void fetch_keys_with(KeyFetcher& fetcher);
+    void fetch_keys_with(KeyFetcher& fetcher, std::size_t provider = 0);
 
     // The header decides if there is one; otherwise the certificate does. A password costs a slow hash only the first
     // time. Errors, whose details are fit for the caller to read:
@@ -69,6 +80,16 @@ public:
     // - kUnavailable: too many attempts from this address have failed, too many checks are waiting, the token's key
     //   is being fetched, or close() has begun. The credentials were not checked.
     Task<Result<Identity>> authenticate(Credentials credentials);
+    // The same for the server's own check of an open connection, which is no attempt to log in.
+    Task<Result<Identity>> check_again(Credentials credentials);
+    // A user who is unknown or has no SCRAM keys gets a salt too, so that the answer shows nothing.
+    Task<ScramSalt> scram_salt(std::string name);
+    // Errors: as authenticate().
+    Task<Result<ScramLogin>> check_scram(std::string name, ScramProof proof, std::string peer);
+    // Sorted by name.
+    Task<std::vector<std::shared_ptr<const User>>> users();
+    // Rises whenever the users or the bearer keys change.
+    std::uint64_t version() const;
 
     // Fails the waiting calls, and completes when all calls have ended.
     Task<void> close();

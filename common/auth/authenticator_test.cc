@@ -354,7 +354,7 @@ TEST_F(Auth, ServiceReloadsFilesAndKeepsTheLastGoodOnes) {
     EXPECT_THAT(start().error().detail(), HasSubstr("users file '/d/users': line 2"));
     save("/d/users", "ann::");
     save("/d/jwks", provider.key_set());
-    options.jwt_keys_file = "/d/jwks";
+    options.jwt_keys = {{"/d/jwks"}};
     EXPECT_THAT(start().error().detail(), HasSubstr("jwt-audience"));
     options.authenticator.bearer.audience = "millrace";
     const std::unique_ptr<AuthService> service = start().value();

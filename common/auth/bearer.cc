@@ -195,10 +195,23 @@ bool signature_is_right(EVP_PKEY* key, const Algorithm& algorithm, const JwtPart
                             unsigned_bytes(parts.signed_text), parts.signed_text.size()) == 1;
 }
 
-bool names_audience(const nlohmann::json& claims, const std::string& audience) {
-    const auto found = claims.find("aud");
-    if (found == claims.end() || !found->is_array()) return text_member(claims, "aud") == audience;
-    return std::find(found->begin(), found->end(), audience) != found->end();
+// The texts of a claim that is one text or an array. Auth0 names claims by URLs, so the whole name counts before a
+// path.
+std::vector<std::string> texts_of_claim(const nlohmann::json& claims, const std::string& name) {
+    const nlohmann::json* claim = &claims;
+    for (const std::string_view part : claims.contains(name) ? std::vector<std::string_view>{name} : split(name, ".")) {
+        const auto found = claim->find(std::string{part});
+        if (found == claim->end()) return {};
+        claim = &*found;
+    }
+    if (claim->is_string()) return {claim->get<std::string>()};
+    std::vector<std::string> texts;
+    if (!claim->is_array()) return texts;
+    for (const nlohmann::json& one : *claim)
+        if (one.is_string()) texts.push_back(one.get<std::string>());
+    std::ranges::sort(texts);
+    texts.erase(std::ranges::unique(texts).begin(), texts.end());
+    return texts;
 }
 
 enum class TokenUse : std::uint8_t { kAccess, kIdentity, kOther };
@@ -236,8 +249,10 @@ Result<BearerClaims> checked_claims(const nlohmann::json& header, std::string_vi
     if (!claims) return unauthenticated("the token's payload is not a JSON object of at most 16 levels");
     if (!policy.issuer.empty() && text_member(*claims, "iss") != policy.issuer)
         return unauthenticated("the token's issuer ('iss') is not the server's jwt-issuer");
-    if (!policy.audience.empty() && !names_audience(*claims, policy.audience))
-        return unauthenticated("the token's audience ('aud') does not include the server's jwt-audience");
+    if (!policy.audience.empty() &&
+        std::ranges::count(texts_of_claim(*claims, policy.audience_claim), policy.audience) == 0)
+        return unauthenticated("the token's audience ('" + policy.audience_claim +
+                               "') does not include the server's jwt-audience");
     const auto expires = time_member(*claims, "exp");
     if (!expires) return unauthenticated("the token has no valid expiry ('exp')");
     const auto not_before = time_member(*claims, "nbf");
@@ -252,7 +267,11 @@ Result<BearerClaims> checked_claims(const nlohmann::json& header, std::string_vi
     if (policy.user_claim != "sub" && subject == text_member(*claims, "email") &&
         !is_email_verified(*claims).value_or(policy.user_claim != "email"))
         return unauthenticated("the token's 'email' is not verified: 'email_verified' or 'xms_edov' must be true");
-    return BearerClaims{std::string{subject}, not_before.value_or(WallTime{}), *expires, use == TokenUse::kIdentity};
+    BearerClaims checked{policy.name_prefix + std::string{subject}, not_before.value_or(WallTime{}), *expires,
+                         use == TokenUse::kIdentity};
+    if (!policy.roles_claim.empty()) checked.roles = texts_of_claim(*claims, policy.roles_claim);
+    for (std::string& role : checked.roles) role.insert(0, policy.name_prefix);
+    return checked;
 }
 
 }  // namespace
@@ -336,6 +355,13 @@ Result<void> BearerClaims::check_time(WallTime now) const {
     if (now >= expires) return unauthenticated("the token has expired");
     if (now + kNotBeforeLeeway < not_before) return unauthenticated("the token is not valid yet; check the clocks");
     return ok();
+}
+
+std::string claimed_issuer(std::string_view token) {
+    const auto parts = split_jwt(token);
+    if (!parts) return {};
+    const auto claims = decode_json_object(parts->payload);
+    return claims ? std::string{text_member(*claims, "iss")} : "";
 }
 
 Result<BearerKeys> BearerKeys::parse(std::string_view text) {

@@ -22,6 +22,9 @@ struct BearerPolicy {
     std::string user_claim = "sub";
     // A provider issues ID tokens to a login client, not for calls to other services.
     bool refuses_id_tokens = false;
+    std::string audience_claim = "aud";
+    std::string roles_claim{};  // its name, or a path such as "realm_access.roles"; empty: tokens have no roles
+    std::string name_prefix{};  // goes before the subject and each role, and keeps the providers' names apart
 };
 
 struct BearerClaims {
@@ -29,10 +32,14 @@ struct BearerClaims {
     WallTime not_before;
     WallTime expires;
     bool is_id_token = false;
+    std::vector<std::string> roles{};  // sorted, each once
 
     // Errors: kUnauthenticated if the token has expired or is not valid yet.
     Result<void> check_time(WallTime now) const;
 };
+
+// The claim 'iss', or "". It is unverified, so it may only choose the keys to verify the token with.
+std::string claimed_issuer(std::string_view token);
 
 class BearerKeys {
 public:

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/auth/password_checker.h"
 
+#include <algorithm>
+
 #include "common/auth/crypto.h"
 
 namespace millrace::auth {
@@ -14,6 +16,13 @@ constexpr std::size_t kWaitingSourcesMax = 64;
 
 // A name contains no ':', so different pairs give different keys.
 std::string user_at(const std::string& name, const std::string& place) { return name + ":@" + place; }
+
+std::string stored_keys_of(const std::shared_ptr<const User>& user) {
+    std::string stored = user && user->password ? user->password->key : "";
+    if (user && user->old_password) stored += user->old_password->key;
+    stored.resize(128);
+    return stored;
+}
 
 }  // namespace
 
@@ -29,15 +38,14 @@ PasswordChecker::PasswordChecker(Runtime runtime, const Users& users)
 
 // The stored hash is part of the digest, so a changed or removed password outdates everything remembered about it.
 std::string PasswordChecker::digest_of(const Attempt& attempt) const {
-    const auto user = users_.find(attempt.name);
-    std::string stored = user && user->password ? user->password->key : "";
-    stored.resize(64);
+    const std::string stored = stored_keys_of(users_.find(attempt.name));
     return hmac_sha512(digest_key_, stored + attempt.name + ":" + attempt.password).substr(0, 32);
 }
 
 bool PasswordChecker::is_known_right(const Attempt& attempt, const std::string& digest) const {
     const auto found = right_.find(attempt.name);
-    return found != right_.end() && equal_in_constant_time(found->second.digest, digest);
+    const auto is_same = [&](const RightPassword& known) { return equal_in_constant_time(known.digest, digest); };
+    return found != right_.end() && std::ranges::any_of(found->second, is_same);
 }
 
 PasswordChecker::Outcome PasswordChecker::accept(const Attempt& attempt, const std::string& digest) {
@@ -83,6 +91,19 @@ Task<PasswordChecker::Outcome> PasswordChecker::check(std::string name, std::str
     co_return co_await attempt->outcome.wait();
 }
 
+PasswordChecker::Outcome PasswordChecker::count_proof(const std::string& name, const std::string& peer, bool is_right) {
+    const std::string network = network_of(peer);
+    const std::string user_here = user_at(name, network);
+    const std::string source = familiar_.find(user_here) != nullptr ? user_here : network;
+    if (budget_.left(source) == 0) return {Verdict::kThrottled, nullptr};
+    if (!is_right) {
+        budget_.charge(source);
+        return {Verdict::kWrong, nullptr};
+    }
+    familiar_.put(user_here, true);
+    return {Verdict::kRight, users_.find(name)};
+}
+
 // Computes one hash at a time, so that the blocking pool keeps a thread for the metadata store.
 Task<void> PasswordChecker::work() {
     while (!turns_.empty()) {
@@ -112,15 +133,15 @@ Task<void> PasswordChecker::take_turn(std::string source, Queue& queue) {
             attempt->outcome.set(accept(*attempt, digest));
         } else {
             if (std::exchange(hashed, true)) co_return;
-            const auto user = users_.find(attempt->name);
-            const bool right = co_await hash_matches(*attempt);
+            const std::string stored = stored_keys_of(users_.find(attempt->name));
+            const std::optional<std::size_t> right = co_await matching_hash(*attempt);
             // The next pass of the loop answers, from the users of that moment.
             if (right) {
                 // HMAC pads short keys and hashes long ones, so a password has several spellings. Without a charge, a
                 // user who alternates them would get a slow hash for every call.
-                RightPassword& known = right_[attempt->name];
-                if (known.stored_key == user->password->key) budget_.charge(source);
-                known = {digest, user->password->key};
+                RightPassword& known = right_[attempt->name][*right];
+                if (known.stored_keys == stored) budget_.charge(source);
+                known = {digest, stored};
             } else {
                 wrong_.put(digest + attempt->network, true);
                 budget_.charge(source);
@@ -132,14 +153,15 @@ Task<void> PasswordChecker::take_turn(std::string source, Queue& queue) {
 }
 
 // Every failure costs as many rounds as the file's slowest hash, so the time does not show which users exist.
-Task<bool> PasswordChecker::hash_matches(const Attempt& attempt) {
+Task<std::optional<std::size_t>> PasswordChecker::matching_hash(const Attempt& attempt) {
     hashes_.add();
-    auto compute = [user = users_.find(attempt.name), password = attempt.password, rounds = users_.most_rounds()] {
-        const bool has_password = user && user->password;
-        if (has_password && user->password->matches(password)) return true;
-        const std::uint32_t spent = has_password ? user->password->rounds : 0;
+    auto compute = [user = users_.find(attempt.name), password = attempt.password,
+                    rounds = users_.most_rounds()]() -> std::optional<std::size_t> {
+        if (user && user->password && user->password->matches(password)) return 0;
+        if (user && user->old_password && user->old_password->matches(password)) return 1;
+        const std::uint32_t spent = user ? user->rounds() : 0;
         if (spent < rounds) pbkdf2_sha256(password, "a salt for nobody", rounds - spent, 32);
-        return false;
+        return std::nullopt;
     };
     co_return co_await run_blocking(runtime_.blocking, std::move(compute));
 }

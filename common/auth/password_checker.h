@@ -5,9 +5,11 @@
 // Thread rule: the runtime's executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
+#include <array>
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "common/auth/attempts.h"
@@ -35,6 +37,8 @@ public:
     PasswordChecker(Runtime runtime, const Users& users);
 
     Task<Outcome> check(std::string name, std::string password, std::string peer);
+    // Applies the same limits to a SCRAM proof, which needs no slow hash.
+    Outcome count_proof(const std::string& name, const std::string& peer, bool is_right);
     void forget_removed_users();
     Task<void> close();
 
@@ -50,7 +54,7 @@ private:
     };
     struct RightPassword {
         std::string digest;
-        std::string stored_key;  // of the hash that it matched
+        std::string stored_keys;  // of the user's hashes at that time
     };
     using Queue = std::deque<std::shared_ptr<Attempt>>;
 
@@ -59,7 +63,8 @@ private:
     Outcome accept(const Attempt& attempt, const std::string& digest);
     Task<void> work();
     Task<void> take_turn(std::string source, Queue& queue);
-    Task<bool> hash_matches(const Attempt& attempt);
+    // Returns 0 for the password, and 1 for the old one.
+    Task<std::optional<std::size_t>> matching_hash(const Attempt& attempt);
 
     const Runtime runtime_;
     const Users& users_;
@@ -67,7 +72,7 @@ private:
     // The key of all digests. A digest stands for a name, a password and the user's stored hash.
     const std::string digest_key_;
 
-    std::map<std::string, RightPassword> right_;                    // by user
+    std::map<std::string, std::array<RightPassword, 2>> right_;     // by user
     Recent<std::string, bool> wrong_{kRememberedMax};               // by digest and network
     Recent<std::string, std::string> connections_{kRememberedMax};  // right digests by user and peer
     Recent<std::string, bool> familiar_{kRememberedMax};            // by user and network, after a right password

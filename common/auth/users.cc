@@ -13,7 +13,10 @@ namespace {
 
 constexpr std::size_t kMaxWarnings = 10;
 constexpr std::string_view kLoginEntry = "login=";
-constexpr std::array<std::string_view, 4> kLoginMethodNames{"password", "token", "certificate", "foreign-certificate"};
+constexpr std::string_view kOldPasswordEntry = "old-password=";
+constexpr std::string_view kScramEntry = "scram=";
+constexpr std::array<std::string_view, 5> kLoginMethodNames{"password", "token", "certificate", "foreign-certificate",
+                                                            "role"};
 
 void add_warning(std::vector<std::string>& warnings, std::string text) {
     if (warnings.size() < kMaxWarnings) warnings.push_back(std::move(text));
@@ -43,6 +46,19 @@ Result<User> parse_user(const ContentLines& line, std::vector<std::string>& warn
             }
             continue;
         }
+        if (text.starts_with(kOldPasswordEntry)) {
+            auto old = PasswordHash::parse(text.substr(kOldPasswordEntry.size()));
+            if (!old) return malformed("the entry 'old-password=' is not a password hash");
+            user.old_password = std::move(*old);
+            continue;
+        }
+        if (text.starts_with(kScramEntry)) {
+            MR_TRY(ScramKeys keys, ScramKeys::parse(text.substr(kScramEntry.size())));
+            if (user.scram.size() == 2 || (!user.scram.empty() && user.scram.front().salt != keys.salt))
+                return malformed("a user may have two entries 'scram=', with the same salt and rounds");
+            user.scram.push_back(std::move(keys));
+            continue;
+        }
         // Pravega 0.13 passes over these two kinds of entries, so files in use may have them.
         if (!text.starts_with("prn") || text.find(',') == std::string_view::npos) {
             if (warnings.size() < kMaxWarnings)
@@ -58,6 +74,9 @@ Result<User> parse_user(const ContentLines& line, std::vector<std::string>& warn
             add_warning(warnings, line.place() + ": rule " + std::to_string(number) + ": " + matches.error().detail());
         user.rules.push_back(std::move(*rule));
     }
+    if (user.drop_stale_secrets())
+        add_warning(warnings,
+                    line.place() + ": 'scram=' or 'old-password=' has no effect, because its password is gone");
     return user;
 }
 
@@ -97,11 +116,21 @@ std::vector<std::string> login_method_names(const LoginMethods& methods) {
 Result<LoginMethod> parse_login_method(std::string_view text) {
     for (std::size_t i = 0; i < kLoginMethodNames.size(); ++i)
         if (text == kLoginMethodNames[i]) return static_cast<LoginMethod>(i);
-    return malformed("a login method is 'password', 'token', 'certificate' or 'foreign-certificate'");
+    return malformed("a login method is 'password', 'token', 'certificate', 'foreign-certificate' or 'role'");
+}
+
+bool User::drop_stale_secrets() {
+    const bool is_alone = old_password && !password;
+    if (is_alone) old_password.reset();
+    const auto is_stale = [this](const ScramKeys& keys) {
+        return !keys.belongs_to(password) && !keys.belongs_to(old_password);
+    };
+    return std::erase_if(scram, is_stale) > 0 || is_alone;
 }
 
 bool User::may_log_in_with(LoginMethod method) const {
     if (logins) return logins->contains(method);
+    if (method == LoginMethod::kRole) return false;
     // No operator chose this name, so a provider or another authority may have given it to a stranger.
     return name != kFirstUser || method == LoginMethod::kPassword || method == LoginMethod::kCertificate;
 }
@@ -118,6 +147,8 @@ std::string User::to_line() const {
     std::string line = name + ":" + (password ? password->to_string() : "") + ":";
     for (const Rule& rule : rules) line += rule.to_string() + ";";
     if (logins) line += std::string{kLoginEntry} + join(login_method_names(*logins), "+") + ";";
+    if (old_password) line += std::string{kOldPasswordEntry} + old_password->to_string() + ";";
+    for (const ScramKeys& keys : scram) line += std::string{kScramEntry} + keys.to_string() + ";";
     return line;
 }
 
@@ -149,8 +180,7 @@ Result<Users> Users::parse(std::string_view text) {
         if (parsed.users_.size() > kMaxUsers)
             return Error{ErrorCode::kTooLarge, lines.place() + ": the file has more than 100,000 users"};
     }
-    for (const auto& [name, user] : parsed.users_)
-        if (user->password) parsed.most_rounds_ = std::max(parsed.most_rounds_, user->password->rounds);
+    for (const auto& [name, user] : parsed.users_) parsed.most_rounds_ = std::max(parsed.most_rounds_, user->rounds());
     return parsed;
 }
 

@@ -16,6 +16,7 @@
 
 #include "common/auth/password.h"
 #include "common/auth/rules.h"
+#include "common/auth/scram.h"
 #include "common/base/result.h"
 
 namespace millrace::auth {
@@ -29,7 +30,8 @@ inline constexpr std::size_t kMaxLoginNameBytes = 255;
 inline constexpr std::string_view kFirstUser = "admin";
 
 // A certificate is foreign unless the authority that Millrace made for this installation has signed it.
-enum class LoginMethod : std::uint8_t { kPassword, kToken, kCertificate, kForeignCertificate };
+// With kRole, a line lends its rules to the bearer tokens that name it among their roles.
+enum class LoginMethod : std::uint8_t { kPassword, kToken, kCertificate, kForeignCertificate, kRole };
 using LoginMethods = std::set<LoginMethod>;
 
 std::string_view login_method_name(LoginMethod method);
@@ -42,8 +44,16 @@ struct User {
     // Empty for a user who shows only bearer tokens or a certificate.
     std::optional<PasswordHash> password;
     Rules rules;
-    std::optional<LoginMethods> logins{};  // unset if the file does not say
+    std::optional<LoginMethods> logins{};        // unset if the file does not say
+    std::optional<PasswordHash> old_password{};  // works beside `password` during a rotation
+    std::vector<ScramKeys> scram{};              // at most one for each password, all with the same salt
 
+    // Drops an old password without a new one, and the SCRAM keys of other passwords. Returns whether there were any.
+    bool drop_stale_secrets();
+    // The cost of refusing a wrong password.
+    std::uint32_t rounds() const {
+        return (password ? password->rounds : 0) + (old_password ? old_password->rounds : 0);
+    }
     bool may_log_in_with(LoginMethod method) const;
     // The methods that can succeed, so kPassword only if there is a password.
     LoginMethods usable_logins() const;
@@ -67,7 +77,7 @@ public:
     // Returns null if there is no such user. The name may have colons.
     std::shared_ptr<const User> find(std::string_view name) const;
     const ByName& all() const { return users_; }
-    // The rounds of the slowest hash, or 0 if no user has a password.
+    // The rounds of the slowest user, or 0 if no user has a password.
     std::uint32_t most_rounds() const { return most_rounds_; }
     // Describes the first few entries that have no effect, such as rules in the syntax of Pravega 0.8.
     const std::vector<std::string>& warnings() const { return warnings_; }

@@ -19,7 +19,7 @@
 #include "server/os/machine.h"
 #include "server/os/secret_files.h"
 #include "server/security/first_secrets.h"
-#include "server/security/key_download.h"
+#include "server/security/providers.h"
 #include "server/security/rpc_metrics.h"
 #include "server/security/security_metrics.h"
 #include "server/security/server_certificate.h"
@@ -218,16 +218,10 @@ Task<Result<void>> Security::start_auth() {
     auth::AuthOptions options;
     options.users_file = secret_path(settings_.users_file->text, secrets::kUsers);
     options.token_key_file = secret_path(settings_.token_key_file->text, secrets::kTokenKey);
-    options.jwt_keys_file = settings_.jwt_keys_file->text;
     options.token_life = std::chrono::ceil<std::chrono::seconds>(*settings_.token_life);
-    const bool fetches_keys = !settings_.jwt_keys_url->empty();
-    if (fetches_keys) {
-        MR_CO_TRY(options.jwt_keys_source, key_source_of(settings_, runtime_.clock));
-    }
-    // Earlier versions accepted ID tokens, and servers with a file of keys may have such users.
-    options.authenticator.bearer = {*settings_.jwt_issuer, *settings_.jwt_audience, *settings_.jwt_user_claim,
-                                    /*refuses_id_tokens=*/fetches_keys};
-    if (!options.jwt_keys_file.empty() && settings_.jwt_issuer->empty()) {
+    MR_CO_TRY_VOID(
+        co_await run_blocking(runtime_.blocking, [&] { return add_providers(settings_, runtime_.clock, options); }));
+    if (!settings_.jwt_keys_file->text.empty() && settings_.jwt_issuer->empty()) {
         warn("issuer", "a bearer token of any issuer that shares the keys of jwt-keys-file logs in. Set jwt-issuer");
     }
     if (*settings_.jwt_audience == "account") {

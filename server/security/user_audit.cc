@@ -72,7 +72,8 @@ Task<Result<void>> UserAudit::compare(auth::Users::ByName users) {
         for (const auth::Rule& rule : user->rules) rules.push_back(rule.to_string());
         if (user->logins) rules.push_back("login=" + join(auth::login_method_names(*user->logins), "+"));
         // The line has the salt, so this digest does not help to guess the password.
-        const Digest now{short_digest(auth::User{name, user->password, {}}.to_line()), short_digest(join(rules, ";"))};
+        const auth::User secrets{name, user->password, {}, {}, user->old_password, user->scram};
+        const Digest now{short_digest(secrets.to_line()), short_digest(join(rules, ";"))};
         const auto before = recorded_.find(name);
         const bool is_new = before == recorded_.end();
         if (is_new || before->second != now) {

@@ -6,6 +6,16 @@
 #include "common/base/text.h"
 
 namespace millrace::server {
+namespace {
+
+using SettingList = std::initializer_list<const config::SettingBase*>;
+
+Error misplaced(const config::SettingBase& setting, const std::string& why) {
+    return {ErrorCode::kInvalidArgument, setting.culprit() + " " + why};
+}
+bool has_text(const config::SettingBase* setting) { return setting->given() && !setting->text().empty(); }
+
+}  // namespace
 
 std::vector<std::string> split_names(const std::string& list) {
     std::vector<std::string> names;
@@ -15,40 +25,42 @@ std::vector<std::string> split_names(const std::string& list) {
     return names;
 }
 
-Result<void> SecuritySettings::validate() const {
-    using Settings = std::initializer_list<const config::SettingBase*>;
-    const auto wrong = [](const config::SettingBase& setting, const std::string& why) {
-        return Error{ErrorCode::kInvalidArgument, setting.culprit() + " " + why};
-    };
-    const auto is_set = [](const config::SettingBase* setting) { return setting->given() && !setting->text().empty(); };
-    for (const config::SettingBase* setting : Settings{&users_file, &token_key_file, &jwt_keys_file, &jwt_keys_url}) {
-        if (is_set(setting) && !authenticates()) return wrong(*setting, "has no effect without --security on");
+Result<void> SecuritySettings::validate_provider() const {
+    const bool fetches_keys = has_text(&jwt_keys_url);
+    for (const Text* setting :
+         {&jwt_issuer, &jwt_audience, &jwt_user_claim, &jwt_audience_claim, &jwt_roles_claim, &jwt_name_prefix}) {
+        if (has_text(setting) && !has_text(&jwt_keys_file) && !fetches_keys)
+            return misplaced(*setting, "needs --jwt-keys-file or --jwt-keys-url");
     }
-    const bool fetches_keys = is_set(&jwt_keys_url);
-    for (const Text* setting : {&jwt_issuer, &jwt_audience, &jwt_user_claim}) {
-        if (is_set(setting) && !is_set(&jwt_keys_file) && !fetches_keys)
-            return wrong(*setting, "needs --jwt-keys-file or --jwt-keys-url");
+    for (const config::SettingBase* setting : SettingList{&jwt_keys_ca, &jwt_keys_token_file, &jwt_keys_refresh}) {
+        if (has_text(setting) && !fetches_keys) return misplaced(*setting, "needs --jwt-keys-url");
     }
-    for (const config::SettingBase* setting : Settings{&jwt_keys_ca, &jwt_keys_token_file, &jwt_keys_refresh}) {
-        if (is_set(setting) && !fetches_keys) return wrong(*setting, "needs --jwt-keys-url");
-    }
-    if (fetches_keys && is_set(&jwt_keys_file)) return wrong(jwt_keys_file, "does not go with --jwt-keys-url");
+    if (fetches_keys && has_text(&jwt_keys_file)) return misplaced(jwt_keys_file, "does not go with --jwt-keys-url");
     // The URL may hold a password, so the message does not quote it.
     if (fetches_keys && (jwt_issuer->empty() || jwt_audience->empty())) {
         return Error{ErrorCode::kInvalidArgument,
                      "--jwt-keys-url needs --jwt-issuer and --jwt-audience, because a provider signs the tokens of "
                      "other tenants and applications with the same keys"};
     }
-    if (split_names(*tls_node_names).empty()) return wrong(tls_node_names, "names no node");
+    return ok();
+}
+
+Result<void> SecuritySettings::validate() const {
+    for (const config::SettingBase* setting :
+         SettingList{&users_file, &token_key_file, &jwt_keys_file, &jwt_keys_url, &jwt_providers}) {
+        if (has_text(setting) && !authenticates()) return misplaced(*setting, "has no effect without --security on");
+    }
+    MR_TRY_VOID(validate_provider());
+    if (split_names(*tls_node_names).empty()) return misplaced(tls_node_names, "names no node");
     // An explicit `tls = off` overrides a file with certificates. tls-ca is exempt, because clients share that setting.
     if (tls->word == "auto" && !uses_tls() && !tls_cert->empty()) {
-        return wrong(tls_cert, "has no effect without --security on or --tls on");
+        return misplaced(tls_cert, "has no effect without --security on or --tls on");
     }
     if (!uses_tls()) return ok();
-    if (tls_key->empty() && !tls_cert->empty()) return wrong(tls_cert, "needs --tls-key");
-    if (tls_cert->empty() && !tls_key->empty()) return wrong(tls_key, "needs --tls-cert");
+    if (tls_key->empty() && !tls_cert->empty()) return misplaced(tls_cert, "needs --tls-key");
+    if (tls_cert->empty() && !tls_key->empty()) return misplaced(tls_key, "needs --tls-cert");
     if (!tls_cert->empty() && !tls_names->empty()) {
-        return wrong(tls_names, "cannot add names to the certificate of " + tls_cert.culprit());
+        return misplaced(tls_names, "cannot add names to the certificate of " + tls_cert.culprit());
     }
     return ok();
 }

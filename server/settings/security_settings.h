@@ -110,6 +110,24 @@ struct SecuritySettings {
     Text jwt_issuer{owner, "jwt-issuer", "",
                     "The issuer (iss) that bearer tokens must have; empty accepts any, with a warning"};
     Text jwt_audience{owner, "jwt-audience", "", "The audience (aud) that bearer tokens must name"};
+    Text jwt_audience_claim{owner,
+                            "jwt-audience-claim",
+                            "aud",
+                            "The claim that holds the audience, such as Cognito's client_id",
+                            {.placeholder = "NAME", .allow_empty = false}};
+    Text jwt_roles_claim{
+        owner,
+        "jwt-roles-claim",
+        "",
+        "The claim whose groups or roles add their rules to a token's user, such as groups or realm_access.roles",
+        {.placeholder = "NAME"}};
+    Text jwt_name_prefix{owner, "jwt-name-prefix", "",
+                         "A text that goes before the names of this provider's users and roles"};
+    Text jwt_providers{owner,
+                       "jwt-providers",
+                       "",
+                       "More identity providers: files, separated by commas, that each hold the other jwt settings",
+                       {.placeholder = "FILES"}};
     config::Setting<config::Choice> group_permission{
         owner,
         "reader-group-permission",
@@ -124,6 +142,8 @@ struct SecuritySettings {
     bool uses_tls() const { return tls->word == "on" || (tls->word == "auto" && authenticates()); }
     // Refuses settings that contradict each other, or that suggest a protection which is off.
     Result<void> validate() const;
+    // The part of validate() that concerns one identity provider.
+    Result<void> validate_provider() const;
 };
 
 // Splits at commas, and drops blanks and empty parts.
