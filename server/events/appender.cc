@@ -3,7 +3,6 @@
 
 #include <algorithm>
 
-#include "client/streams/saved_position.h"
 #include "client/streams/stream_admin.h"
 #include "client/writer/block.h"
 #include "common/auth/crypto.h"
@@ -29,7 +28,7 @@ struct Appender::Writer {
 
     client::ClientCore& client;
     const std::shared_ptr<client::WriterCore> core;
-    Position opened_at;
+    SegmentId opened_at;
     MonotonicTime used_at;
 };
 
@@ -46,7 +45,7 @@ Task<Result<void>> Appender::append(const StreamName& stream, const Batch& batch
             options.memory_bytes = kWriterMemoryBytes;
             auto core = std::make_shared<client::WriterCore>(client_, stream, options, layout->segments);
             writers_[stream] = writer = std::make_shared<Writer>(client_, std::move(core));
-            writer->opened_at = {stream, {{layout->segments.front().id, 0}}};
+            writer->opened_at = layout->segments.front().id;
             if (layout->is_topic) writer->core->set_topic();
         }
         if (!writer->core->is_topic() && batch.needs_topic())
@@ -55,8 +54,12 @@ Task<Result<void>> Appender::append(const StreamName& stream, const Batch& batch
         const Result<void> written = co_await write_batch(clock, *writer->core, batch, ends_at);
         if (written || is_new || !written.error().is(ErrorCode::kNotFound)) co_return written;
         // A kept writer may belong to a deleted stream of the same name. Only then is a second write safe.
-        MR_CO_TRY(const auto standing, co_await client::find_saved_position(client_, "the writer", writer->opened_at));
-        if (standing != client::Standing::kEarlierStream) co_return written;
+        // A recreated stream continues the old one's segment numbers. This test needs no permission to read.
+        MR_CO_TRY_VOID(co_await client_.controller.configuration(stream));
+        const auto first = co_await client_.controller.epoch_segments(stream, StreamEpoch{0});
+        if (!first && !first.error().is(ErrorCode::kNotFound)) co_return first.error();
+        const auto is_newer = [&](const auto& made) { return made.id.number() > writer->opened_at.number(); };
+        if (!first || first->empty() || !std::ranges::all_of(*first, is_newer)) co_return written;
     }
 }
 

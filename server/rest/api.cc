@@ -100,9 +100,9 @@ std::string scope_to_charge(const Job& job) {
     const std::string stream = header_of(job.path, "stream");
     // A reader's appends would hold the writers' places until their bodies have arrived.
     if (job.match.handle == append_events)
-        return job.caller->may(Permission::kReadUpdate, auth::stream_resource(scope, stream)) ? scope : "";
+        return job.caller->may(Permission::kAppend, auth::stream_resource(scope, stream)) ? scope : "";
     if (job.caller->may(Permission::kRead, auth::scope_resource(scope))) return scope;
-    return !stream.empty() && job.caller->may(Permission::kRead, auth::stream_resource(scope, stream)) ? scope : "";
+    return !stream.empty() && job.caller->may(Permission::kDescribe, auth::stream_resource(scope, stream)) ? scope : "";
 }
 
 Result<void> decode_target(Job& job, const std::string& query) {
@@ -333,7 +333,7 @@ private:
                                connections == limits::kUnlimited ? std::nullopt : std::optional{connections}));
         std::function<Task<Result<auth::Identity>>()> again;
         if (job.caller && job.match.handle == follow_stream) {
-            again = [this, credentials = job.credentials] { return options_.authenticator->authenticate(credentials); };
+            again = [this, credentials = job.credentials] { return options_.authenticator->check_again(credentials); };
         }
         // The route stops a little early, so that its own error reaches the caller.
         const MonotonicTime now = runtime_.clock.now();
