@@ -25,9 +25,12 @@ struct UserArguments {
     std::optional<std::string> password_file;
     bool generate = false;
     bool no_password = false;
+    bool scram = false;
+    bool keep_old = false;
+    bool drop_old = false;
     std::vector<std::string> logins;
 
-    std::vector<std::string> read, write, read_table, write_table, rules;
+    std::vector<std::string> read, write, append, consume, prefixes, groups, ids, read_table, write_table, rules;
     bool admin = false;
 };
 using UserAction = int (*)(const CommandLine&, const UserArguments&);
@@ -50,6 +53,17 @@ Result<std::vector<auth::Role>> roles_of(const UserArguments& arguments, bool gr
     using enum Permission;
     MR_TRY_VOID(add("--read", arguments.read, [](auto& text) { return Role::on_streams(text, kRead); }));
     MR_TRY_VOID(add("--write", arguments.write, [](auto& text) { return Role::on_streams(text, kReadUpdate); }));
+    MR_TRY_VOID(add("--append", arguments.append, [](auto& text) { return Role::on_streams(text, kAppend); }));
+    MR_TRY_VOID(add("--consume", arguments.consume, [](auto& text) { return Role::on_stream_alone(text, kRead); }));
+    MR_TRY_VOID(add("--group", arguments.groups, Role::on_group));
+    MR_TRY_VOID(add("--transactional-id", arguments.ids, Role::on_transactional_id));
+    MR_TRY_VOID(add("--prefix", arguments.prefixes, [](const std::string& text) -> Result<Role> {
+        if (text.ends_with('/') || text.ends_with("/.") || text.find('*') != std::string::npos)
+            return Error{ErrorCode::kInvalidArgument, "write SCOPE/PREFIX, without '*'"};
+        return Role::on_stream_alone(text + "*", kReadUpdate);
+    }));
+    MR_TRY_VOID(add("--prefix", arguments.prefixes, [](auto& text) { return Role::on_group(text + "*"); }));
+    MR_TRY_VOID(add("--prefix", arguments.prefixes, [](auto& text) { return Role::on_transactional_id(text + "*"); }));
     MR_TRY_VOID(add("--read-table", arguments.read_table, [](auto& text) { return Role::on_table(text, kRead); }));
     MR_TRY_VOID(
         add("--write-table", arguments.write_table, [](auto& text) { return Role::on_table(text, kReadUpdate); }));
@@ -79,20 +93,45 @@ std::string logins_as_text(const auth::User& user) {
 struct NewPassword {
     std::optional<auth::PasswordHash> hash;
     std::string generated;  // empty unless the command made the password up
+    std::string text;
 };
 
 Result<NewPassword> new_password_of(const CommandLine& line, const UserArguments& arguments) {
     NewPassword made;
     if (arguments.no_password) return made;
     if (arguments.generate) {
-        made.generated = auth::generate_password();
+        made.text = made.generated = auth::generate_password();
         made.hash = auth::PasswordHash::of(made.generated);
         return made;
     }
     MR_TRY(const std::string password, read_new_password(arguments.password_file));
     if (password.size() < 8) remark(line, "a password of fewer than 8 characters is easy to guess");
     made.hash = auth::PasswordHash::of(password);
+    made.text = password;
     return made;
+}
+
+Result<void> put_password(auth::User& user, const NewPassword& password, const UserArguments& arguments) {
+    if (arguments.keep_old && !user.password)
+        return Error{ErrorCode::kFailedPrecondition, "user " + user.name + " has no password to keep"};
+    if (arguments.keep_old && user.old_password)
+        return Error{ErrorCode::kFailedPrecondition,
+                     "user " + user.name + " has two passwords already; end that rotation with --drop-old"};
+    const bool uses_scram = arguments.scram || !user.scram.empty();
+    user.old_password = arguments.keep_old ? user.password : std::nullopt;
+    user.password = password.hash;
+    user.drop_stale_secrets();
+    if (!uses_scram || !user.password) return ok();
+    // The server sends the salt before it knows which password the client has.
+    const auth::ScramSalt salt = user.scram.empty() ? auth::ScramSalt::random() : user.scram.front().salt;
+    user.scram.push_back(auth::ScramKeys::of(password.text, *user.password, salt));
+    return ok();
+}
+
+std::string password_as_text(const auth::User& user) {
+    if (!user.password) return "no";
+    const std::string text = user.password->rounds < auth::kDefaultHashRounds ? "weak hash" : "yes";
+    return text + (user.old_password ? ",old" : "") + (user.scram.empty() ? "" : ",scram");
 }
 
 Result<auth::User> existing_user(const UsersFile& file, const UserArguments& arguments) {
@@ -115,7 +154,9 @@ nlohmann::ordered_json user_as_json(const auth::User& user) {
     return {{"user", user.name},
             {"has_password", user.password.has_value()},
             {"rules", std::move(rules)},
-            {"login", auth::login_method_names(user.usable_logins())}};
+            {"login", auth::login_method_names(user.usable_logins())},
+            {"has_old_password", user.old_password.has_value()},
+            {"has_scram", !user.scram.empty()}};
 }
 
 // A generated password is the only text on stdout, so that a script can send it to a file.
@@ -163,7 +204,8 @@ int add_user(const CommandLine& line, const UserArguments& arguments) {
 
     const auto password = new_password_of(line, arguments);
     if (!password) return fail_usage(line, password.error());
-    auth::User user{*arguments.name, password->hash, {}, *logins};
+    auth::User user{*arguments.name, std::nullopt, {}, *logins};
+    if (auto put = put_password(user, *password, arguments); !put) return fail(line, put.error());
     for (const auth::Role& role : *roles) auth::grant(user.rules, role);
     const auto after = edit_users_file(arguments.path, may_create, [&](const UsersFile& file) -> Result<std::string> {
         if (file.users.find(user.name)) return exists;
@@ -174,17 +216,26 @@ int add_user(const CommandLine& line, const UserArguments& arguments) {
     return report_user(line, user, "user " + user.name + " added" + rules, password->generated);
 }
 
+int drop_old_password(const CommandLine& line, const UserArguments& arguments) {
+    const auto after = change_user(arguments, [](auth::User& user) {
+        user.old_password.reset();
+        user.drop_stale_secrets();
+        return ok();
+    });
+    if (!after) return fail(line, after.error());
+    return report_user(line, *after->find(*arguments.name), "user " + *arguments.name + " has no old password now");
+}
+
 int set_user_password(const CommandLine& line, const UserArguments& arguments) {
+    if (arguments.drop_old) return drop_old_password(line, arguments);
     const auto before = read_users_file(arguments.path, false);
     if (!before) return fail(line, before.error());
     if (const auto user = existing_user(*before, arguments); !user) return fail(line, user.error());
 
     const auto password = new_password_of(line, arguments);
     if (!password) return fail_usage(line, password.error());
-    const auto after = change_user(arguments, [&](auth::User& user) {
-        user.password = password->hash;
-        return ok();
-    });
+    const auto after =
+        change_user(arguments, [&](auth::User& user) { return put_password(user, *password, arguments); });
     if (!after) return fail(line, after.error());
     if (password->hash && !after->find(*arguments.name)->may_log_in_with(auth::LoginMethod::kPassword))
         remark(line, "this user may not log in with a password; 'millrace user login' changes that");
@@ -232,12 +283,8 @@ int list_users(const CommandLine& line, const UserArguments& arguments) {
     for (const auto& [name, user] : file->users.all()) {
         if (arguments.name && name != *arguments.name) continue;
         json.push_back(user_as_json(*user));
-        const bool weak = user->password && user->password->rounds < auth::kDefaultHashRounds;
-        rows.push_back({name,
-                        weak             ? "weak hash"
-                        : user->password ? "yes"
-                                         : "no",
-                        "-", user->logins || name == auth::kFirstUser ? logins_as_text(*user) : "any"});
+        rows.push_back({name, password_as_text(*user), "-",
+                        user->logins || name == auth::kFirstUser ? logins_as_text(*user) : "any"});
         for (std::size_t i = 0; i < user->rules.size(); ++i) {
             if (i > 0) rows.emplace_back(4);
             rows.back()[2] = user->rules[i].to_string();
@@ -251,7 +298,7 @@ int change_user_rules(const CommandLine& line, const UserArguments& arguments, b
     if (!roles) return fail_usage(line, roles.error());
     if (roles->empty())
         return fail_usage(line, {ErrorCode::kInvalidArgument,
-                                 "give --read, --write, --read-table, --write-table, --admin or --rule"});
+                                 "give --read, --write, --append, --prefix or another permission that --help lists"});
     const auto after = change_user(arguments, [&](auth::User& user) -> Result<void> {
         const auth::User before = user;
         for (const auth::Role& role : *roles) {
@@ -268,7 +315,7 @@ int change_user_rules(const CommandLine& line, const UserArguments& arguments, b
     if (!granting) {
         for (const auth::Role& role : *roles) {
             const Permission left = auth::permission_on(user.rules, role.main.as_resource());
-            if (role.main.permission != Permission::kNone && left >= role.main.permission)
+            if (role.main.permission != Permission::kNone && includes(left, role.main.permission))
                 remark(line, "another rule still gives " + std::string{auth::permission_name(left)} + " on " +
                                  role.main.pattern);
         }
@@ -291,7 +338,7 @@ int run_user_action(const CommandLine& line, UserArguments& arguments, UserActio
     arguments.path = *path;
     // A user who may not use a password needs no prompt for one.
     if (!arguments.logins.empty() && std::ranges::count(arguments.logins, "password") == 0 && !arguments.generate &&
-        !arguments.password_file)
+        !arguments.password_file && !arguments.scram)
         arguments.no_password = true;
     if (arguments.name) {
         // A client sends NAME:PASSWORD, so only a token or a certificate can show a name with a colon.
@@ -306,17 +353,27 @@ int run_user_action(const CommandLine& line, UserArguments& arguments, UserActio
     return action(line, arguments);
 }
 
-void add_password_options(CLI::App& command, UserArguments& arguments) {
+void add_password_options(CLI::App& command, UserArguments& arguments, bool rotates) {
     CLI::Option* file = add_text_option(command, "--password-file", arguments.password_file,
                                         "Take the password from this file's first line, not from a prompt or stdin")
                             ->type_name("FILE");
     CLI::Option* generate =
         command.add_flag("--generate", arguments.generate, "Make up a password and print it")->excludes(file);
-    command
-        .add_flag("--no-password", arguments.no_password,
-                  "Set no password; the user logs in with a bearer token or a certificate")
-        ->excludes(file)
-        ->excludes(generate);
+    CLI::Option* none = command
+                            .add_flag("--no-password", arguments.no_password,
+                                      "Set no password; the user logs in with a bearer token or a certificate")
+                            ->excludes(file)
+                            ->excludes(generate);
+    CLI::Option* scram =
+        command.add_flag("--scram", arguments.scram, "Let Kafka's clients use this and later passwords with SCRAM too")
+            ->excludes(none);
+    if (!rotates) return;
+    CLI::Option* keep =
+        command.add_flag("--keep-old", arguments.keep_old, "Let the present password work beside the new one")
+            ->excludes(none);
+    CLI::Option* drop =
+        command.add_flag("--drop-old", arguments.drop_old, "Only remove the password that --keep-old has kept");
+    for (CLI::Option* other : {file, generate, none, scram, keep}) drop->excludes(other);
 }
 
 void add_role_options(CLI::App& command, UserArguments& arguments) {
@@ -327,6 +384,13 @@ void add_role_options(CLI::App& command, UserArguments& arguments) {
     add("--read", arguments.read, "SCOPE[/STREAM]", "Read the stream, also with reader groups, or all in the scope");
     add("--write", arguments.write, "SCOPE[/STREAM]",
         "Write, change and delete the stream, or do everything in the scope");
+    add("--append", arguments.append, "SCOPE[/STREAM]", "Only append to the stream, or to all streams of the scope");
+    add("--prefix", arguments.prefixes, "SCOPE/PREFIX",
+        "Create, use and delete the streams, topics, groups and transactional ids with this prefix");
+    add("--consume", arguments.consume, "SCOPE/STREAM",
+        "Read the stream, but only with the groups of --group or --prefix");
+    add("--group", arguments.groups, "SCOPE/GROUP", "Use and delete the group");
+    add("--transactional-id", arguments.ids, "SCOPE/ID", "Use Kafka's transactional id");
     add("--read-table", arguments.read_table, "SCOPE/TABLE", "Read the table");
     add("--write-table", arguments.write_table, "SCOPE/TABLE", "Read, change and delete the table");
     command.add_flag("--admin", arguments.admin, "Do everything, in all scopes and with the cluster");
@@ -342,11 +406,13 @@ void add_user_commands(CLI::App& root, CommandLine& line) {
     const auto add_command = [&](const char* name, const char* about, UserAction action, const std::string& examples) {
         CLI::App* command = user->add_subcommand(name, about);
         add_text_option(*command, "NAME", arguments->name, "The user's name")->required(action != list_users);
-        if (action == add_user || action == set_user_password) add_password_options(*command, *arguments);
+        if (action == add_user || action == set_user_password)
+            add_password_options(*command, *arguments, action == set_user_password);
         if (action == add_user || action == set_user_logins) {
             command
-                ->add_option("--login", arguments->logins,
-                             "Allow only these, separated by commas: password, token, certificate, foreign-certificate")
+                ->add_option(
+                    "--login", arguments->logins,
+                    "Allow only these, separated by commas: password, token, certificate, foreign-certificate, role")
                 ->type_name("METHODS")
                 ->delimiter(',')
                 ->allow_extra_args(false)
@@ -374,10 +440,10 @@ void add_user_commands(CLI::App& root, CommandLine& line) {
     add_command("login", "Choose how a user may log in", set_user_logins,
                 "  millrace user login ann --login password,certificate --data-dir data");
     add_command("grant", "Give a user more permissions", grant_to_user,
-                "  millrace user grant ann --read logs --write logs/audit --data-dir data\n"
+                "  millrace user grant ann --read logs --append logs/audit --data-dir data\n"
                 "  millrace user grant ann --rule 'prn::/scope:logs/stream:secret*,NONE' --data-dir data");
     add_command("revoke", "Take back what 'add' or 'grant' gave with the same options", revoke_from_user,
-                "  millrace user revoke ann --write logs/audit --data-dir data");
+                "  millrace user revoke ann --append logs/audit --data-dir data");
 }
 
 }  // namespace millrace::cli
