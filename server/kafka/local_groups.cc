@@ -10,6 +10,7 @@
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
 #include "proto/controller/topic_calls.h"
+#include "server/kafka/targets.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -249,7 +250,8 @@ Task<Result<records::KafkaGroups>> LocalGroups::find_time(GroupsRequest request)
         MR_CO_TRY(const TopicHandle topic, co_await shared_.topics.find(request.scope(), asked.name()));
         auto& answer = *group.add_topics();
         answer.set_id(topic->id);
-        for (std::size_t index = 0; index < topic->partitions.size(); ++index) {
+        std::vector<std::optional<std::int64_t>> offsets(topic->partitions.size());
+        const auto search = [&](std::size_t index) -> Task<void> {
             const Topic::Partition& partition = topic->partitions[index];
             const auto find = [&](Visit& visit) -> Task<Failure> {
                 const ContainerHandle container = visit.find(partition.container);
@@ -262,11 +264,14 @@ Task<Result<records::KafkaGroups>> LocalGroups::find_time(GroupsRequest request)
                     co_return Failure{};
                 if (found.status == topics::Status::kOk &&
                     !co_await visit.settle(container, found.depends_on, Deadline::after(visit.clock(), kLagLimit)))
-                    add_partition(answer, static_cast<std::int32_t>(index),
-                                  found.offset < 0 ? found.end_offset : found.offset);
+                    offsets[index] = found.offset < 0 ? found.end_offset : found.offset;
                 co_return Failure{};
             };
             (void)co_await on_loop(shared_.loops.front()->home_of(partition.container), find);
+        };
+        co_await search_at_once(shared_, offsets.size(), 1, search);
+        for (std::size_t index = 0; index < offsets.size(); ++index) {
+            if (offsets[index]) add_partition(answer, static_cast<std::int32_t>(index), *offsets[index]);
         }
     }
     co_return reply;

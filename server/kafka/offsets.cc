@@ -18,6 +18,8 @@ namespace {
 using topics::Partitions;
 
 constexpr Version kFirstWithMaxTimestamp = 7;
+// A node runs few readings of preludes at a time, so one request takes only this part of the usual searches.
+constexpr std::size_t kPreludeSearchParts = 4;
 
 Task<topics::Found> find_offset(ContainerHandle container, std::string partition, std::int64_t timestamp) {
     if (timestamp >= 0) co_return co_await Partitions::find_time(container, std::move(partition), timestamp);
@@ -201,11 +203,12 @@ Task<ListOffsetsResponse> serve(Exchange& exchange, ListOffsetsRequest request) 
     };
     co_await ask_partitions(exchange, targets, Deadline::after(exchange.clock(), kProofLimit), find);
     const Deadline preludes_by = Deadline::after(exchange.clock(), kProofLimit);
-    for (std::size_t place = 0; place < targets.size(); ++place) {
+    const auto correct = [&](std::size_t place) -> Task<void> {
         Target& target = targets[place];
         if (!target.failure && target.partition().prelude_bytes > 0)
             target.failure = co_await look_in_prelude(exchange, target, timestamps[place], answers[place], preludes_by);
-    }
+    };
+    co_await search_at_once(exchange.shared(), targets.size(), kPreludeSearchParts, correct);
 
     ListOffsetsResponse response;
     std::size_t place = 0;

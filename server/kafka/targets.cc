@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/runtime/at_once.h"
+#include "common/runtime/permits.h"
 
 namespace millrace::kafka::port {
 
@@ -61,34 +62,58 @@ Task<void> visit_groups(Exchange& exchange, const std::vector<Group>& groups, Gr
                         : for_each_at_once(exchange.loop().runtime.executor, groups.size(), visit_one, groups.size()));
 }
 
+Task<void> search_at_once(Shared& shared, std::size_t count, std::size_t parts, std::function<Task<void>(std::size_t)> search) {
+    constexpr std::size_t kSearchBytes = 256 * 1024;
+    const Executor executor = co_await this_executor();
+    std::size_t next = 0;
+    Gate helpers;
+    // The helpers start once the first search waits. They leave memory for fetches and preludes.
+    for (std::size_t helper = 1; helper < std::min(count, (kSearchesAtOnce + parts - 1) / parts); ++helper) {
+        helpers.spawn(executor, [&]() -> Task<void> {
+            if (next == count) co_return;
+            MemoryBudget& budget = shared.read_back_memory;
+            const MemoryBudget::Grant grant = budget.try_take(kSearchBytes, budget.bytes_max() / 2);
+            while (grant && next < count) co_await search(next++);
+        });
+    }
+    while (next < count) co_await search(next++);
+    co_await helpers.close();
+}
+
 Task<void> ask_partitions(Exchange& exchange, std::span<Target> targets, Deadline deadline, Question question) {
+    const std::vector<Group> groups = group_by_loop(exchange, targets);
     const auto ask = [&](Visit& visit, std::span<const std::size_t> places) -> Task<void> {
         struct Asked {
-            Target& target;
             ContainerHandle container;
-            container::Dependency depends_on;
+            std::optional<container::Dependency> depends_on{};  // set once it has answered
         };
-        std::vector<Asked> all;
-        for (const std::size_t place : places) {
-            Target& target = targets[place];
-            ContainerHandle container = co_await visit.enter(target.partition().container, deadline);
-            if (!container || visit.is_cancelled()) {
+        std::vector<Asked> all(places.size());
+        Permits entrance{1};  // a visit waits for one container at a time
+        const auto ask_one = [&](std::size_t i) -> Task<void> {
+            Target& target = targets[places[i]];
+            {
+                const Permits::Permit turn = co_await entrance.take();
+                all[i].container = co_await visit.enter(target.partition().container, deadline);
+            }
+            if (!all[i].container || visit.is_cancelled()) {
                 target.failure = not_leader();
             } else if (deadline.passed(visit.clock())) {
                 target.failure = {Code::kRequestTimedOut, "the request's earlier partitions have used up its time"};
             } else {
-                const topics::Answer answer = co_await question(place, container);
+                const topics::Answer answer = co_await question(places[i], all[i].container);
                 target.failure = failure_of(answer, visit.loop());
-                all.push_back({target, std::move(container), answer.depends_on});
+                all[i].depends_on = answer.depends_on;
             }
-        }
+        };
+        co_await search_at_once(exchange.shared(), places.size(), groups.size(), ask_one);
         // The answers of one container share a proof.
         const Deadline proof_by = Deadline::after(visit.clock(), kProofLimit);
-        for (Asked& one : all) {
-            if (co_await visit.settle(one.container, one.depends_on, proof_by)) one.target.failure = not_leader();
+        for (std::size_t i = 0; i < places.size(); ++i) {
+            if (all[i].depends_on && co_await visit.settle(all[i].container, *all[i].depends_on, proof_by))
+                targets[places[i]].failure = not_leader();
         }
     };
-    co_await visit_groups(exchange, group_by_loop(exchange, targets), ask);
+    co_await visit_groups(exchange, groups, ask);
 }
 
 }  // namespace millrace::kafka::port
