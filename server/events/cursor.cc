@@ -2,6 +2,7 @@
 #include "server/events/cursor.h"
 
 #include <algorithm>
+#include <set>
 
 #include "client/reader/check_position.h"
 #include "client/reader/run_cutter.h"
@@ -20,6 +21,10 @@ constexpr std::size_t kWindowBytesMin = 4 * 1024;
 // A store may send this much for a short read of records.
 constexpr std::size_t kWindowExcessBytes = 20 * 1024;
 constexpr std::size_t kLooksAtOnce = 64;
+// A segment with more unread bytes than this has a backlog.
+constexpr std::int64_t kBacklogBytes = 256 * 1024;
+constexpr std::size_t kBacklogsAtOnce = 12;
+constexpr std::int64_t kLapBytes = 64 * 1024 * 1024;
 constexpr std::int64_t kYear2200Ms = 7'258'118'400'000;
 
 bool was_removed(const Error& error) { return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kTruncated); }
@@ -206,12 +211,36 @@ Task<Result<std::vector<StoredEvent>>> Cursor::read(SegmentId segment, std::size
                         ": this is a byte stream, or the server was restored from an older copy"};
 }
 
+// A round waits for all its segments, and the stores cannot hold an extent of long-term storage for any number of
+// them. So only the backlogs that are the most laps behind take turns. The next page's cursor chooses the same ones.
+std::vector<SegmentId> Cursor::take_round(std::size_t segments_max) {
+    using Rank = std::pair<std::int64_t, SegmentId>;
+    const auto rank_of = [this](SegmentId segment) -> std::optional<Rank> {
+        const std::int64_t offset = position_.offsets.at(segment);
+        const std::int64_t end = reading_.at(segment).end.value_or(offset);
+        if (end - offset <= kBacklogBytes) return std::nullopt;
+        return Rank{offset / kLapBytes - end / kLapBytes, segment};
+    };
+    std::set<Rank> chosen;
+    for (const SegmentId segment : turns_) {
+        if (const auto rank = rank_of(segment)) chosen.insert(*rank);
+        if (chosen.size() > kBacklogsAtOnce) chosen.erase(std::prev(chosen.end()));
+    }
+    std::vector<SegmentId> round;
+    for (std::size_t left = turns_.size(); left > 0 && round.size() < segments_max; --left) {
+        const SegmentId segment = turns_.front();
+        turns_.pop_front();
+        if (const auto rank = rank_of(segment); rank && !chosen.contains(*rank))
+            turns_.push_back(segment);
+        else
+            (is_idle(segment) ? idle_ : round).push_back(segment);
+    }
+    return round;
+}
+
 Task<Result<std::vector<StoredEvent>>> Cursor::peek(std::size_t events_max, std::size_t bytes_max) {
     if (failed_) co_return *failed_;
-    std::vector<SegmentId> round;
-    for (; !turns_.empty() && round.size() < std::min(events_max, bytes_max / kWindowBytesMin); turns_.pop_front()) {
-        (is_idle(turns_.front()) ? idle_ : round).push_back(turns_.front());
-    }
+    const std::vector<SegmentId> round = take_round(std::min(events_max, bytes_max / kWindowBytesMin));
     std::vector<std::vector<StoredEvent>> found(round.size());
     const auto read_one = [&](std::size_t i) -> Task<Result<void>> {
         MR_CO_TRY(found[i], co_await read(round[i], (events_max - 1) / round.size() + 1, bytes_max / round.size()));

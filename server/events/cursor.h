@@ -74,6 +74,7 @@ private:
     Task<Result<void>> look(SegmentId segment);
     Result<void> learn(SegmentId segment, const Result<wire::StreamSegmentInfo>& info);
     bool is_idle(SegmentId segment) const;
+    std::vector<SegmentId> take_round(std::size_t segments_max);
     Task<Result<std::vector<StoredEvent>>> read(SegmentId segment, std::size_t events_max, std::size_t bytes_max);
     Task<Result<void>> leave(SegmentId segment);
 
