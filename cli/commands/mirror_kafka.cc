@@ -5,6 +5,7 @@
 
 #include "cli/command.h"
 #include "cli/input/secret_file.h"
+#include "cli/mirror/kafka/kcat_file.h"
 #include "cli/mirror/kafka/topic_source.h"
 #include "cli/mirror/registry/registry_source.h"
 #include "server/os/files.h"
@@ -27,7 +28,7 @@ Result<std::vector<std::pair<std::string, std::string>>> read_kafka_config(const
     auto settings = mirror::parse_kafka_settings(text);
     if (!settings) return std::move(settings).error().while_doing(path);
     const auto is_secret = [](const auto& one) {
-        return one.first.ends_with("password") || one.first.ends_with("secret") || one.first == "ssl.key.pem";
+        return one.first.ends_with("password") || one.first.ends_with("secret") || one.first.ends_with("passphrase") || one.first.ends_with("key.pem");
     };
     MR_TRY_VOID(check_private(path, std::ranges::any_of(*settings, is_secret)));
     return settings;
@@ -60,6 +61,9 @@ void add_kafka_mirror_options(CLI::App& command, std::vector<std::string>& topic
                     "Settings of librdkafka for the brokers, such as login and TLS")
         ->type_name("FILE")
         ->needs(with_topics);
+    add_text_option(command, "--kafka-library", arguments.library, "Use this librdkafka instead of the installed one")
+        ->type_name("FILE")
+        ->needs(with_topics);
     CLI::Option* const with_registry =
         add_text_option(command, "--registry", arguments.registry, "Schema registry to copy, with its ids")
             ->type_name("URL");
@@ -83,6 +87,7 @@ Result<void> add_kafka_sources(const KafkaMirrorArguments& arguments, const std:
     if (!brokers.empty()) {
         mirror::TopicSourceOptions options;
         options.brokers = brokers;
+        options.library = arguments.library.value_or("");
         if (brokers.starts_with("tls://"))
             return Error{ErrorCode::kInvalidArgument,
                          "give a broker as HOST:PORT, and set security.protocol in --kafka-config"};

@@ -19,6 +19,7 @@ namespace millrace::cli {
 
 struct KafkaMirrorArguments {
     std::optional<std::string> config;
+    std::optional<std::string> library;
     std::vector<std::string> groups;
     std::optional<std::string> registry;
     std::optional<std::string> registry_login;

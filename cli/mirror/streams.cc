@@ -68,6 +68,9 @@ public:
 private:
     Task<Result<Listing>> start_new_matches() {
         Result<Listing> listing = co_await list_scopes_of(sides_.source.controller, patterns_);
+        // The command's advice for a failed login concerns the target.
+        if (!listing && listing.error().is(ErrorCode::kUnauthenticated))
+            listing = Error{ErrorCode::kPermissionDenied, listing.error().detail() + ". Check --from-profile"};
         if (!listing) co_return std::move(listing).error().while_doing("the source");
         for (const auto& [scope, names] : *listing) {
             for (const std::string& name : names) start({scope, name});

@@ -7,25 +7,50 @@
 #include <array>
 
 namespace millrace::mirror {
+namespace {
 
-Result<Librdkafka> Librdkafka::load() {
+// Older versions repeat their nonce in SCRAM's last message, which Kafka 4 refuses.
+constexpr int kFirstWithRightScram = 0x02060100;
+constexpr const char* kGetNewerLibrary = "Install a recent librdkafka, or name its file with --kafka-library";
+
+// The library's own reason may quote the value, which may be a secret.
+Error refused_setting(const Librdkafka& rd, const std::string& name, bool is_unknown, std::string_view why) {
+    const std::string library = "librdkafka " + std::string{rd.version_str()};
+    if (why.find("not supported in this build") != why.npos || why.starts_with("Unsupported value")) {
+        return {ErrorCode::kInvalidArgument, "this build of " + library + " cannot use the setting " + name +
+                                                 std::string{why.substr(std::min(why.rfind(": "), why.size()))} + ". " +
+                                                 kGetNewerLibrary};
+    }
+    if (!is_unknown) return {ErrorCode::kInvalidArgument, library + " refuses the value of the setting " + name};
+    return {ErrorCode::kInvalidArgument,
+            library + " has no setting " + name +
+                ". --kafka-config takes the settings of librdkafka and kcat, such as sasl.username and "
+                "ssl.ca.location. A newer setting needs a newer library, which --kafka-library can name"};
+}
+
+}  // namespace
+
+Result<Librdkafka> Librdkafka::load(const std::string& path) {
     const auto missing = [](const std::string& fact) {
         return Error{ErrorCode::kInvalidArgument,
                      "cannot read from Kafka: " + fact + ". Install librdkafka 2.0 or later, in Debian librdkafka1"};
     };
-    void* const file = dlopen("librdkafka.so.1", RTLD_NOW | RTLD_LOCAL);
-    if (file == nullptr) return missing("librdkafka.so.1 does not load");
+    // The loader would search the system's directories for a name without a slash.
+    const std::string name = path.empty() ? "librdkafka.so.1" : path.starts_with('/') ? path : "./" + path;
+    void* const file = dlopen(name.c_str(), RTLD_NOW | RTLD_LOCAL);
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): glibc keeps the text for each thread.
+    if (file == nullptr) return missing(name + " does not load (" + dlerror() + ")");
     std::string lacks;
-    const auto find = [&]<class Function>(Function& function, const char* name) {
-        function = reinterpret_cast<Function>(dlsym(file, name));
-        if (function == nullptr) lacks = name;
+    const auto find = [&]<class Function>(Function& function, const char* symbol) {
+        function = reinterpret_cast<Function>(dlsym(file, symbol));
+        if (function == nullptr) lacks = symbol;
     };
     Librdkafka library;
 #define MR_RDKAFKA_FIND(name) find(library.name, "rd_kafka_" #name);
     MR_RDKAFKA_FUNCTIONS(MR_RDKAFKA_FIND)
 #undef MR_RDKAFKA_FIND
     find(library.create, "rd_kafka_new");
-    if (!lacks.empty()) return missing("the installed librdkafka lacks " + lacks);
+    if (!lacks.empty()) return missing(name + " lacks " + lacks);
     return library;
 }
 
@@ -39,18 +64,16 @@ Result<std::unique_ptr<KafkaClient>> KafkaClient::open(const Librdkafka& library
         for (const auto& [name, value] : *settings) {
             const auto outcome = library.conf_set(conf.get(), name.c_str(), value.c_str(), why.data(), why.size());
             if (outcome == RD_KAFKA_CONF_OK) continue;
-            return Error{
-                ErrorCode::kInvalidArgument,
-                "librdkafka " +
-                    std::string{outcome == RD_KAFKA_CONF_UNKNOWN ? "has no setting " : "refuses the setting "} + name +
-                    ". --kafka-config takes the settings of librdkafka and kcat, such as sasl.username and "
-                    "ssl.ca.location, and not those of Java's client"};
+            // The library knows some of Java's names only to refuse them.
+            const bool is_unknown = outcome == RD_KAFKA_CONF_UNKNOWN || std::string_view{why.data()}.starts_with("Java");
+            return refused_setting(library, name, is_unknown, why.data());
         }
     }
     auto client = std::make_unique<KafkaClient>(library);
     for (const auto& [name, value] : given) {
         if (name == "sasl.username") client->user_ = value;
         if (name == "sasl.password") client->password_ = value;
+        if (name.starts_with("sasl.mechanism")) client->uses_scram_ = value.starts_with("SCRAM");
     }
     library.conf_set_opaque(conf.get(), client.get());
     library.conf_set_error_cb(conf.get(), &KafkaClient::note_error);
@@ -124,6 +147,11 @@ Error KafkaClient::error_of(rd_kafka_resp_err_t code, const std::string& doing) 
                 fact +
                     "the source denies it. The mirror's user needs Read and DescribeConfigs on the topics, and "
                     "Describe on the groups"};
+    }
+    if (login_refused_ && uses_scram_ && rd.version() < kFirstWithRightScram) {
+        return {ErrorCode::kUnauthenticated,
+                fact + last_reason_ + ". Check --kafka-config. If it is right, librdkafka " + rd.version_str() +
+                    " is too old: SCRAM with Kafka 4 needs 2.6.1 or later. " + kGetNewerLibrary};
     }
     if (login_refused_) return {ErrorCode::kUnauthenticated, fact + last_reason_ + ". Check --kafka-config"};
     return {ErrorCode::kUnavailable, fact + (last_reason_.empty() ? rd.err2str(code) : last_reason_)};

@@ -29,15 +29,16 @@
     X(header_get_all) X(last_error) X(message_destroy) X(message_errstr) X(message_headers) \
     X(message_timestamp) X(metadata) X(metadata_destroy) X(offsets_for_times) X(poll) X(query_watermark_offsets) \
     X(queue_destroy) X(queue_new) X(queue_poll) X(topic_destroy) X(sasl_set_credentials) X(topic_new) \
-    X(topic_partition_list_add) X(topic_partition_list_destroy) X(topic_partition_list_new)
+    X(topic_partition_list_add) X(topic_partition_list_destroy) X(topic_partition_list_new) X(version) \
+    X(version_str)
 // clang-format on
 
 namespace millrace::mirror {
 
 // The library stays loaded until the process ends.
 struct Librdkafka {
-    // kInvalidArgument names the package to install.
-    static Result<Librdkafka> load();
+    // An empty path means the installed library. kInvalidArgument names the package to install.
+    static Result<Librdkafka> load(const std::string& path);
 
 // NOLINTNEXTLINE(bugprone-macro-parentheses): the argument is the name of a member.
 #define MR_RDKAFKA_MEMBER(name) decltype(&::rd_kafka_##name) name = nullptr;
@@ -105,6 +106,7 @@ private:
     bool has_new_topic_ = false;
     std::string user_;
     std::string password_;
+    bool uses_scram_ = false;
     std::string last_reason_;
     bool login_refused_ = false;
 };

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/base/binary.h"
+#include "common/base/text.h"
 
 namespace millrace::mirror {
 namespace {
@@ -70,9 +71,14 @@ void note_schema(const std::optional<ByteView>& bytes, std::vector<std::uint32_t
 }  // namespace
 
 Result<std::unique_ptr<SourceReader>> SourceReader::open(const Librdkafka& library, const KafkaSettings& given) {
+    // The library refuses a fetch that is smaller than the largest message.
+    std::int64_t fetch_bytes = 4 * 1024 * 1024;
+    for (const auto& [name, value] : given) {
+        if (name == "message.max.bytes") fetch_bytes = std::max(fetch_bytes, parse_number<std::int64_t>(value).value_or(0));
+    }
     // All partitions share one queue, so its limits and one answer of each broker bound the memory.
     const KafkaSettings defaults{{"fetch.wait.max.ms", "100"},
-                                 {"fetch.max.bytes", "4194304"},
+                                 {"fetch.max.bytes", std::to_string(fetch_bytes)},
                                  {"fetch.error.backoff.ms", "200"},
                                  {"queued.min.messages", "100000"},
                                  {"queued.max.messages.kbytes", "16384"}};

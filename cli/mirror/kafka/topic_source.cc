@@ -6,7 +6,7 @@
 #include "cli/mirror/copy_calls.h"
 #include "cli/mirror/kafka/group_copies.h"
 #include "cli/mirror/kafka/target_topics.h"
-#include "common/base/lines.h"
+#include "common/base/text.h"
 #include "common/kafka/mirror_names.h"
 #include "common/runtime/at_once.h"
 
@@ -153,9 +153,9 @@ private:
             return question(*cluster_);
         });
         doubts_cluster_ = !answer;
-        // A broker that restarts may fail a login.
-        if (!answer && answer.error().is(ErrorCode::kUnauthenticated) && has_logged_in_)
-            co_return Error{ErrorCode::kUnavailable, answer.error().detail()};
+        // A broker that restarts may fail a login. The command's advice for a failed login concerns the target.
+        if (!answer && answer.error().is(ErrorCode::kUnauthenticated))
+            co_return Error{has_logged_in_ ? ErrorCode::kUnavailable : ErrorCode::kPermissionDenied, answer.error().detail()};
         has_logged_in_ = has_logged_in_ || answer.ok();
         co_return answer;
     }
@@ -369,23 +369,8 @@ private:
 
 }  // namespace
 
-Result<KafkaSettings> parse_kafka_settings(std::string_view text) {
-    KafkaSettings settings;
-    for (ContentLines lines{text}; lines.next();) {
-        const std::string_view line = lines.content();
-        const std::size_t sign = line.find('=');
-        if (sign == line.npos || line.substr(0, sign).find_first_of("\"':") != line.npos)
-            return Error{ErrorCode::kInvalidArgument,
-                         "line " + std::to_string(lines.number()) + " is not of the form NAME=VALUE"};
-        settings.emplace_back(trimmed(line.substr(0, sign)), trimmed(line.substr(sign + 1)));
-    }
-    return settings;
-}
-
 Result<std::unique_ptr<Source>> make_topic_source(Context context, TopicSourceOptions options) {
-    MR_TRY(const Librdkafka library, Librdkafka::load());
-    // The file may be a consumer's, but the mirror joins no group.
-    std::erase_if(options.settings, [](const auto& one) { return one.first.starts_with("group."); });
+    MR_TRY(const Librdkafka library, Librdkafka::load(options.library));
     options.settings.insert(options.settings.begin(), {"client.id", std::string{kafka::kMirrorClientId}});
     options.settings.emplace_back("bootstrap.servers", options.brokers);
     MR_TRY(auto reader, SourceReader::open(library, options.settings));

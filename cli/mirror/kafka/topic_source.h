@@ -17,6 +17,7 @@ namespace millrace::mirror {
 
 struct TopicSourceOptions {
     std::string brokers;
+    std::string library;  // the file of librdkafka; empty: the installed one
     std::vector<std::pair<std::string, std::string>> settings;  // librdkafka's
     std::string scope;                                          // of the copies
     std::function<bool(const std::string&)> wants_topic;
@@ -24,9 +25,6 @@ struct TopicSourceOptions {
     // Gets the ids of schemas that copied records seem to have. May be empty.
     std::function<void(const std::vector<std::uint32_t>&)> saw_schemas;
 };
-
-// Parses lines of the form NAME=VALUE, as kcat does. The error quotes no value.
-Result<std::vector<std::pair<std::string, std::string>>> parse_kafka_settings(std::string_view text);
 
 // Loads librdkafka, and makes no request yet. kInvalidArgument: the library is missing, or refuses a setting.
 Result<std::unique_ptr<Source>> make_topic_source(Context context, TopicSourceOptions options);

@@ -55,7 +55,7 @@ Task<Result<Json>> SourceRegistry::get(std::string path) {
         }
         if (reply->status == 404) return Json{};
         if (reply->status == 401 || reply->status == 403) {
-            return Error{reply->status == 401 ? ErrorCode::kUnauthenticated : ErrorCode::kPermissionDenied,
+            return Error{ErrorCode::kPermissionDenied,
                          who + " refuses GET " + path + ". Give --registry-login a user who may read all subjects"};
         }
         const std::string_view body = as_text(reply->body.view());

@@ -24,7 +24,7 @@ struct RegistryAddress {
     std::string ca_file;  // empty: the system's certificates
 };
 
-// All calls may fail with kUnavailable, kUnauthenticated, kPermissionDenied or kClosed.
+// All calls may fail with kUnavailable, kPermissionDenied or kClosed.
 class SourceRegistry {
 public:
     struct Version {
