@@ -35,6 +35,8 @@ struct MirrorArguments {
     KafkaMirrorArguments kafka;
     std::optional<std::string> into;
     bool finish = false;
+    bool dry_run = false;
+    std::vector<std::string> accepted;
     bool source_lost = false;
     bool keep_truncated = false;
     std::optional<std::string> metrics;
@@ -92,6 +94,7 @@ Result<void> check_mirror_arguments(const MirrorArguments& arguments) {
     if (!arguments.streams.empty() && !arguments.topics.empty()) return invalid("give either --streams or --topics");
     if (arguments.into ? arguments.into->empty() : !arguments.topics.empty() || arguments.kafka.registry)
         return invalid("give --into a scope");
+    if (arguments.source_lost && arguments.dry_run) return invalid("--dry-run needs the source, so omit --source-lost");
     if (arguments.source_lost && !arguments.finish) return invalid("--source-lost needs --finish");
     if (has_events && !arguments.source_lost && arguments.from.value_or("").empty())
         return invalid("give --from, the address of the source");
@@ -144,7 +147,11 @@ private:
                                                                               nlohmann::json::error_handler_t::replace)
                                                                 : time + " " + sentence);
         };
-        return {*target_.core, say, !arguments_.keep_truncated, arguments_.finish};
+        std::set<mirror::Lack> accepted;
+        for (const std::string& kind : arguments_.accepted)
+            accepted.insert(static_cast<mirror::Lack>(std::ranges::find(mirror::kLackNames, kind) - mirror::kLackNames.begin()));
+        return {.target = *target_.core, .say = say, .copies_truncations = !arguments_.keep_truncated,
+                .finishes = arguments_.finish || arguments_.dry_run, .is_dry_run = arguments_.dry_run, .accepted = std::move(accepted)};
     }
 
     Task<Result<void>> finish_at_once() {
@@ -230,6 +237,14 @@ void add_mirror_command(CLI::App& root, CommandLine& line) {
         ->type_name("SCOPE");
     command->add_flag("--finish", arguments->finish,
                       "Wait until the source is quiet and copied, and make the copies ordinary streams");
+    command->add_flag("--dry-run", arguments->dry_run,
+                      "Change nothing, and list what a finish would copy and what it would leave behind");
+    command->add_option("--accept", arguments->accepted,
+                        "Accept losses of these kinds: records, tombstones, retention, groups, settings, copies")
+        ->type_name("KIND,...")
+        ->delimiter(',')
+        ->check(CLI::IsMember(std::vector<std::string>{mirror::kLackNames.begin(), mirror::kLackNames.end()}).description(""))
+        ->allow_extra_args(false);
     command->add_flag("--source-lost", arguments->source_lost,
                       "With --finish: do not wait for the source, and print where each copy ends");
     command->add_flag("--keep-truncated", arguments->keep_truncated, "Do not copy the source's truncations");
@@ -243,6 +258,7 @@ void add_mirror_command(CLI::App& root, CommandLine& line) {
         "--controller and the login options name the target. A copy keeps its source's positions, policies, reader\n"
         "groups and bookmarks. It can be read, and refuses other writers until it is finished.\n"
         "The command keeps no state, so you can stop and start it at any time. It ends when no copy is running.\n"
+        "--finish lists what it has copied. If anything would stay behind, it names that and finishes nothing.\n"
         "Examples:\n"
         "  millrace mirror --from old-site:9090 --streams 'shop/*'\n"
         "  millrace mirror --from old-site:9090 --streams 'shop/*' --finish\n"

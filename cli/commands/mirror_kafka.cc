@@ -96,8 +96,10 @@ Result<void> add_kafka_sources(const KafkaMirrorArguments& arguments, const std:
         }
         options.scope = patterns.into();
         options.wants_topic = [patterns](const std::string& name) { return patterns.has_topic(name); };
-        if (arguments.groups != std::vector<std::string>{""}) {
-            MR_TRY(options.wants_group, name_filter(arguments.groups));
+        if (arguments.groups.empty()) options.groups[""] = [](const std::string&) { return true; };
+        for (const std::string& expression : arguments.groups) {
+            if (expression.empty()) continue;
+            MR_TRY(options.groups[expression], name_filter({expression}));
         }
         if (registry) options.saw_schemas = [source = registry.get()](const auto& ids) { source->hurry(ids); };
         MR_TRY(auto topics, mirror::make_topic_source(context, std::move(options)));

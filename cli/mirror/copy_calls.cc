@@ -33,8 +33,8 @@ Task<Result<Listing>> list_each_scope(client::ControllerClient& controller, std:
 
 }  // namespace
 
-Task<Result<records::Copy>> describe_copy(client::ControllerClient& controller, StreamName stream) {
-    return call_for_copy(controller, proto::kDescribeCopyMethod, std::move(stream), {});
+Task<Result<records::Copy>> describe_copy(client::ControllerClient& controller, StreamName stream, records::CopyRequest request) {
+    return call_for_copy(controller, proto::kDescribeCopyMethod, std::move(stream), std::move(request));
 }
 
 Task<Result<records::Copy>> create_copy(client::ControllerClient& controller, StreamName stream,
@@ -84,6 +84,19 @@ Task<Result<std::vector<StreamName>>> list_possible_copies(client::ControllerCli
         }
     }
     co_return streams;
+}
+
+std::string offsets_title(const std::string& topic, std::int32_t partition, std::int64_t begin, std::int64_t end) {
+    return "the offsets " + std::to_string(begin) + " to " + std::to_string(end - 1) + " of partition " +
+           std::to_string(partition) + " of " + topic;
+}
+
+std::string describe_skip(const std::string& topic, const records::CopySkip& skip) {
+    const std::string offsets = offsets_title(topic, skip.partition(), skip.begin(), skip.end());
+    if (!skip.is_cleaned()) return "the source dropped " + offsets + " before the mirror had read them";
+    return "the source may have dropped tombstones or expired records at " + offsets +
+           " before the mirror had read them, so deleted keys may stay in the copy. To be sure, delete the copy, raise "
+           "the source's delete.retention.ms or retention.ms, and mirror again";
 }
 
 }  // namespace millrace::mirror

@@ -13,7 +13,7 @@
 namespace millrace::mirror {
 
 // Errors of all four calls: kNotFound (no such stream, or it has another id), kUnsupported (the server has no copies).
-Task<Result<records::Copy>> describe_copy(client::ControllerClient& controller, StreamName stream);
+Task<Result<records::Copy>> describe_copy(client::ControllerClient& controller, StreamName stream, records::CopyRequest request = {});
 // Also creates a missing scope. Returns the existing stream if the name is taken.
 Task<Result<records::Copy>> create_copy(client::ControllerClient& controller, StreamName stream,
                                         records::CopyRequest request);
@@ -27,5 +27,10 @@ using Listing = std::map<std::string, std::vector<std::string>>;
 Task<Result<Listing>> list_scopes_of(client::ControllerClient& controller, const Patterns& patterns);
 // The streams of the target that may be copies of the patterns' matches.
 Task<Result<std::vector<StreamName>>> list_possible_copies(client::ControllerClient& target, const Patterns& patterns);
+
+// Returns "the offsets 5 to 9 of partition 0 of TOPIC", for an `end` of 10.
+std::string offsets_title(const std::string& topic, std::int32_t partition, std::int64_t begin, std::int64_t end);
+// Says what the copy lacks because of the skip.
+std::string describe_skip(const std::string& topic, const records::CopySkip& skip);
 
 }  // namespace millrace::mirror

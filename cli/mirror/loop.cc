@@ -17,6 +17,7 @@ constexpr std::chrono::seconds kSurveyEvery{1};
 constexpr std::chrono::seconds kQuietBeforeFinish{2};
 // A refresh that takes longer means that a side does not answer, although no copy may notice that.
 constexpr std::chrono::seconds kSlowRefresh{5};
+constexpr std::size_t kBusyNamesMax = 5;
 
 using Series = std::vector<std::pair<telemetry::Labels, double>>;
 
@@ -28,6 +29,7 @@ struct MirrorGauges {
         lag.emplace_back(labels, lag_seconds);
         bytes.emplace_back(labels, static_cast<double>(copy.behind_bytes));
         records.emplace_back(labels, static_cast<double>(copy.behind_records));
+        skipped.emplace_back(labels, static_cast<double>(copy.skipped_offsets));
     }
     void publish() const {
         using telemetry::replace_gauges;
@@ -36,9 +38,11 @@ struct MirrorGauges {
                        lag);
         replace_gauges("millrace_mirror_behind_bytes", "In a mirror: bytes that the copy is known to lack", bytes);
         replace_gauges("millrace_mirror_behind_records", "In a mirror: records that a topic's copy lacks", records);
+        replace_gauges("millrace_mirror_skipped_offsets",
+                       "In a mirror: offsets at which a topic's source may have dropped unread records", skipped);
     }
 
-    Series state, lag, bytes, records;
+    Series state, lag, bytes, records, skipped;
 };
 
 telemetry::Counter& copied_counter() {
@@ -73,6 +77,10 @@ Task<void> Loop::close() {
 }
 
 Task<Result<void>> Loop::work() {
+    if (context_.is_dry_run) {
+        MR_CO_TRY_VOID(co_await refresh());
+        co_return co_await settle_account();
+    }
     for (bool is_first = true; !stopped_; is_first = false) {
         Result<void> done = co_await refresh();
         bool finished = false;
@@ -87,7 +95,7 @@ Task<Result<void>> Loop::work() {
         if (!done) quiet_since_.reset();
         const Totals totals = survey();
         if (finished || (totals.running == 0 && totals.finished + totals.stopped > 0 && !context_.finishes)) {
-            if (totals.stopped == 0) co_return ok();
+            if (totals.stopped == accepted_stops_) co_return ok();
             co_return Error{ErrorCode::kFailedPrecondition,
                             counted(totals.stopped, "copy has", "copies have") + " stopped, for the causes above"};
         }
@@ -120,8 +128,41 @@ Task<Result<bool>> Loop::try_to_finish() {
         quiet_since_ = clock().now();
     }
     if (!quiet_since_ || began - *quiet_since_ < kQuietBeforeFinish) co_return false;
+    MR_CO_TRY_VOID(co_await settle_account());
     for (const auto& source : sources_) MR_CO_TRY_VOID(co_await source->finish());
     co_return true;
+}
+
+Task<Result<void>> Loop::settle_account() {
+    Account account;
+    for (const auto& source : sources_) MR_CO_TRY_VOID(co_await source->account(account));
+    accepted_stops_ = survey().stopped;
+    for (const auto& [name, state] : reported_) {
+        if (state == Progress::State::kStopped)
+            account.lacking.emplace(Lack::kCopies, name + " has stopped, for the cause above");
+    }
+    const auto say = [this](const std::string& line) {
+        if (accounted_.insert(line).second) context_.say(line);
+    };
+    for (const std::string& one : account.copied) say((context_.is_dry_run ? "to copy: " : "copied: ") + one);
+    for (const std::string& one : account.remarks) say("note: " + one);
+    std::vector<std::string> kinds;
+    bool refuses = false;
+    for (const auto& [lack, sentence] : account.lacking) {
+        const std::string kind{kLackNames.at(static_cast<std::size_t>(lack))};
+        if (kinds.empty() || kinds.back() != kind) kinds.push_back(kind);
+        if (context_.accepted.contains(lack)) {
+            say("accepted (" + kind + "): " + sentence);
+        } else {
+            warn_("left behind (" + kind + "): " + sentence);
+            refuses = true;
+        }
+    }
+    if (!refuses) co_return ok();
+    co_return Error{ErrorCode::kFailedPrecondition,
+                    std::string{"the move would leave behind what the lines above name"} +
+                        (context_.is_dry_run ? "" : ", so nothing was finished") + ". Mend that, or give --accept " +
+                        join(kinds, ",")};
 }
 
 Task<void> Loop::watch() {
@@ -132,6 +173,9 @@ Task<void> Loop::watch() {
         if (status_every_.count() == 0 || clock().now() - said < status_every_) continue;
         said = clock().now();
         context_.say(status(totals));
+        for (const auto& source : sources_) {
+            for (const Progress& copy : source->progress()) bytes_at_status_[copy.name] = copy.copied_bytes;
+        }
     }
 }
 
@@ -150,6 +194,8 @@ Loop::Totals Loop::survey() {
             totals.copied_bytes += copy.copied_bytes;
             if (copy.state == Progress::State::kCopying) {
                 ++totals.running;
+                if (copy.behind_since || copy.copied_bytes != bytes_at_status_[copy.name])
+                    totals.busy.push_back(copy.name);
                 totals.behind_bytes += copy.behind_bytes;
                 totals.behind_records += copy.behind_records;
                 totals.lag_seconds = std::max(totals.lag_seconds, lag);
@@ -182,7 +228,14 @@ std::string Loop::status(const Totals& totals) const {
                                       : with_commas(totals.behind_bytes) + " bytes";
     text += " and " + std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " s";
     if (!totals.trouble.empty()) return text + "; retrying after: " + totals.trouble;
-    return context_.finishes ? text + "; the finish waits until the source's writers have stopped" : text;
+    if (!context_.finishes) return text;
+    text += "; the finish waits until the source's writers have stopped";
+    std::vector<std::string> busy = totals.busy;
+    if (busy.size() > kBusyNamesMax) {
+        busy.resize(kBusyNamesMax);
+        busy.push_back("and " + with_commas(totals.busy.size() - kBusyNamesMax) + " more");
+    }
+    return busy.empty() ? text : text + ": " + join(busy, ", ");
 }
 
 }  // namespace millrace::mirror

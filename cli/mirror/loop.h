@@ -4,6 +4,7 @@
 // Thread rule: executor-confined. Lifetime: run() must have completed before destruction.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <set>
 
@@ -13,7 +14,7 @@ namespace millrace::mirror {
 
 class Loop {
 public:
-    // `warn` prints why a copy has stopped. A `status_every` of 0 prints no status.
+    // `warn` prints why a copy has stopped, and what prevents the finish. A `status_every` of 0 prints no status.
     Loop(Context context, std::vector<std::unique_ptr<Source>> sources, std::function<void(const std::string&)> warn,
          std::chrono::nanoseconds status_every)
         : context_{std::move(context)},
@@ -41,12 +42,15 @@ private:
         std::uint64_t behind_records = 0;
         double lag_seconds = 0;
         std::string trouble;
+        std::vector<std::string> busy;  // the copies that lag, or have grown since the last status
     };
 
     Task<Result<void>> work();
     Task<Result<void>> refresh();
     // Returns true once it has finished the sources.
     Task<Result<bool>> try_to_finish();
+    // Prints the account. Fails if it has a lack that the user has not accepted.
+    Task<Result<void>> settle_account();
     Task<void> watch();
     // Updates the metrics, and reports the copies that have ended.
     Totals survey();
@@ -58,6 +62,9 @@ private:
     const std::function<void(const std::string&)> warn_;
     const std::chrono::nanoseconds status_every_;
     std::set<std::pair<std::string, Progress::State>> reported_;
+    std::set<std::string> accounted_;  // the lines that an earlier attempt to finish has printed
+    std::size_t accepted_stops_ = 0;
+    std::map<std::string, std::uint64_t> bytes_at_status_;
     std::optional<MonotonicTime> refreshing_since_;  // the first try of a refresh that has not succeeded yet
     std::string trouble_;
     std::optional<MonotonicTime> quiet_since_;

@@ -94,6 +94,7 @@ Task<Result<void>> finish_without_source(Context context, Patterns patterns) {
             context.say(stream.to_string() + " was finished earlier");
             co_return ok();
         }
+        for (const records::CopySkip& skip : copy->skipped()) context.say(describe_skip(copy->topic(), skip));
         Result<std::string> end = std::string{};
         if (is_topic) end = co_await end_topic(target, calls, stream, copy->topic());
         if (!end) co_return end.error();

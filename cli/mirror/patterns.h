@@ -3,6 +3,7 @@
 // The names that a mirror copies, and the names of their copies. A value; any thread.
 #pragma once
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <vector>
@@ -26,6 +27,8 @@ public:
     // No wildcard matches an internal name.
     bool has_scope(const std::string& scope) const;
     bool has_stream(const StreamName& stream) const;
+    // Whether a pattern without wildcards matches.
+    bool names(const StreamName& stream) const { return std::ranges::count(streams_, stream) > 0; }
     bool has_topic(const std::string& topic) const;
     // The scopes that the patterns name. Empty if one has a wildcard, so that the caller must list them.
     std::vector<std::string> named_scopes() const;

@@ -69,20 +69,24 @@ void raise_to(const records::Bookmark& bookmark, std::map<StreamName, Offsets>& 
 
 }  // namespace
 
-Task<Result<void>> Positions::copy(Listing source, bool all) {
+Task<Result<void>> Positions::copy(Listing source, Account* account) {
+    const bool all = account != nullptr;
     MR_CO_TRY_VOID(co_await list(std::move(source)));
     std::vector<std::pair<const Owner, Known>*> owners;
     for (auto& one : known_) owners.push_back(&one);
     const auto work = [&](std::size_t) -> Task<Result<void>> {
         auto& [owner, known] = *owners[turn_++ % owners.size()];
         const Result<void> done = co_await visit(owner, known, all);
+        const std::string title = (owner.is_group ? "reader group " : "bookmark ") + owner.scope + "/" + owner.name;
+        if (done && all && known.reads_copies) account->copied.insert("the " + title);
         if (done || done.error().is(ErrorCode::kClosed)) co_return done;
         if (!is_final(done.error()) && !done.error().is(ErrorCode::kCorrupt)) co_return all ? done : ok();
-        const std::string sentence = (owner.is_group ? "reader group " : "bookmark ") + owner.scope + "/" + owner.name +
-                                     " is not copied: " + done.error().detail();
-        // The operator can remove this obstacle, but nothing copies a position after the finish.
-        if (all && done.error().is(ErrorCode::kAlreadyExists)) co_return Error{ErrorCode::kAlreadyExists, sentence};
-        if (std::exchange(known.reported, sentence) != sentence || all) sides_.context.say(sentence);
+        const std::string sentence = title + " is not copied: " + done.error().detail();
+        if (all) {
+            account->lacking.emplace(Lack::kGroups, sentence);
+        } else if (std::exchange(known.reported, sentence) != sentence) {
+            sides_.context.say(sentence);
+        }
         co_return ok();
     };
     const std::size_t count = all ? owners.size() : std::min(owners.size(), kVisitsPerRefresh);
@@ -119,6 +123,7 @@ Task<Result<void>> Positions::list(Listing source) {
 
 Task<Result<void>> Positions::visit(Owner owner, Known& known, bool is_last) {
     std::optional<Position> fresh = known.bookmark;
+    known.reads_copies = false;
     if (owner.is_group) {
         MR_CO_TRY(fresh, co_await read_group(owner));
     }
@@ -131,6 +136,8 @@ Task<Result<void>> Positions::visit(Owner owner, Known& known, bool is_last) {
         co_return Error{ErrorCode::kFailedPrecondition,
                         "it also reads " + other->first.to_string() + ", which the mirror does not follow"};
     }
+    known.reads_copies = true;
+    if (sides_.context.is_dry_run) co_return ok();
     if (is_held(*fresh)) {
         known.waiting.reset();
         if (is_last) known.stored_at = sides_.now() - kTrustStoredFor;

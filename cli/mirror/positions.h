@@ -16,10 +16,10 @@ public:
     Positions(Sides& sides, const Patterns& patterns, const std::map<StreamName, StreamCopy>& copies)
         : sides_{sides}, patterns_{patterns}, copies_{copies} {}
 
-    // Both calls report the trouble of a single group or bookmark as a sentence. copy_all() fails if a repeat may help,
-    // or if the target uses the name.
-    Task<Result<void>> copy_some(Listing source) { return copy(std::move(source), false); }
-    Task<Result<void>> copy_all(Listing source) { return copy(std::move(source), true); }
+    // Prints the trouble of a single group or bookmark.
+    Task<Result<void>> copy_some(Listing source) { return copy(std::move(source), nullptr); }
+    // Enters each group and bookmark in the account, and fails if a repeat may help.
+    Task<Result<void>> copy_all(Listing source, Account& account) { return copy(std::move(source), &account); }
 
 private:
     using Cuts = std::map<StreamName, Offsets>;  // by the source's names
@@ -41,9 +41,10 @@ private:
         MonotonicTime stored_at{};
         std::string version;  // the BookmarkVersion for the next commit on the target, or empty
         std::string reported;
+        bool reads_copies = false;  // at the last visit
     };
 
-    Task<Result<void>> copy(Listing source, bool all);
+    Task<Result<void>> copy(Listing source, Account* account);
     Task<Result<void>> list(Listing source);
     Task<Result<void>> visit(Owner owner, Known& known, bool is_last);
     Task<Result<std::optional<Position>>> read_group(Owner group);

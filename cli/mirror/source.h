@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "cli/mirror/account.h"
 #include "client/client_core.h"
 
 namespace millrace::mirror {
@@ -18,6 +19,11 @@ namespace millrace::mirror {
 inline bool is_final(const Error& error) {
     return !client::is_worth_retry(error) || error.is(ErrorCode::kFailedPrecondition);
 }
+
+// After a failover, an old mirror meets the stream that the programs use now.
+inline constexpr const char* kTargetMayBeLive =
+    "Programs may be using it, as after a failover; then end this mirror. For a new copy, choose another scope with "
+    "--into, or delete it once nobody needs it";
 
 // The state of one copy.
 struct Progress {
@@ -32,6 +38,7 @@ struct Progress {
     std::uint64_t copied_bytes = 0;  // by this process
     std::uint64_t behind_bytes = 0;  // that the source is known to have beyond the copy
     std::uint64_t behind_records = 0;
+    std::uint64_t skipped_offsets = 0;
     // Since then the copy lacks something, or has no contact with one of the two sides. Empty while it is up to date.
     std::optional<MonotonicTime> behind_since{};
     std::string trouble{};  // while it is copying: the error that it retries
@@ -42,7 +49,9 @@ struct Context {
     // Prints a sentence with the time.
     std::function<void(const std::string&)> say;
     bool copies_truncations = true;
-    bool finishes = false;  // the command has --finish
+    bool finishes = false;  // the command has --finish or --dry-run
+    bool is_dry_run = false;  // the loop calls only refresh() and account(), once, and they change nothing
+    std::set<Lack> accepted{};
 };
 
 // The loop makes one call at a time, except for progress() and close(). It repeats a failed call, and ends the
@@ -56,8 +65,10 @@ public:
     virtual Task<Result<void>> refresh() = 0;
     // Asks the source anew. Returns true if each running copy holds all that the source has.
     virtual Task<Result<bool>> is_caught_up() = 0;
-    // Copies the positions a last time, and makes each running copy an ordinary stream. The loop calls it once all
+    // Copies the positions a last time, and lists what the running copies have and lack. The loop calls it once all
     // sources have been caught up, without a new byte, for two seconds.
+    virtual Task<Result<void>> account(Account& account) = 0;
+    // Makes each running copy an ordinary stream. It follows if the user accepts the accounts of all sources.
     virtual Task<Result<void>> finish() = 0;
 
     virtual std::vector<Progress> progress() const = 0;

@@ -26,6 +26,7 @@ using records::CopyRequest;
 constexpr std::int32_t kChunkEpochs = 64;
 // The source is about to end its scale or its seal.
 constexpr std::chrono::milliseconds kNextEpochPoll{50};
+constexpr std::string_view kSourceIsTopic = "the source is a topic";
 
 records::CopySegment& add_range(const client::SegmentRange& segment, CopySegments& to) {
     records::CopySegment& added = *to.Add();
@@ -81,6 +82,8 @@ Task<void> StreamCopy::run() {
     }
 }
 
+Task<Result<void>> StreamCopy::preview() { co_return co_await judge(co_await open()); }
+
 void StreamCopy::stop() { end(Progress::State::kStopped, "the mirror has stopped"); }
 
 void StreamCopy::end(Progress::State state, std::string trouble) {
@@ -119,12 +122,15 @@ Task<Result<void>> StreamCopy::judge(Result<void> result) {
 Task<Result<void>> StreamCopy::open() {
     const Permits::Permit turn = co_await sides_.opening.take();
     Result<records::Copy> found = co_await describe_copy(sides_.target.controller, to_);
-    if (!found && found.error().is(ErrorCode::kNotFound)) {
-        MR_CO_TRY(std::string config, co_await source_config());
-        found = co_await create(std::move(config));
+    if (found ? !found->topic().empty() : found.error().is(ErrorCode::kNotFound)) {
+        Result<std::string> config = co_await source_config();
+        met_topic_ = !config && config.error().detail().starts_with(kSourceIsTopic);
+        if (!config) co_return config.error();
+        if (!found && sides_.context.is_dry_run) co_return ok();
+        if (!found) found = co_await create(std::move(*config));
     }
     if (!found) co_return found.error();
-    const std::string elsewhere = "Seal and delete it, or choose another scope with --into";
+    const std::string elsewhere = kTargetMayBeLive;
     if (found->source() != from_.to_string() || !found->topic().empty()) {
         co_return Error{ErrorCode::kAlreadyExists, "the target has a stream of this name that is no copy of " +
                                                        from_.to_string() + ". " + elsewhere};
@@ -144,6 +150,7 @@ Task<Result<void>> StreamCopy::open() {
             if (theirs && !theirs->finished() && theirs->id() == found->id())
                 co_return Error{ErrorCode::kInvalidArgument, "--from names the target itself. Give it the source"};
         }
+        if (sides_.context.is_dry_run) co_return ok();
         sides_.context.say(to_.to_string() + " follows " + from_.to_string());
     }
     MR_CO_TRY_VOID(adopt(std::move(found)));
@@ -430,7 +437,7 @@ Task<Result<std::string>> StreamCopy::source_config() {
     MR_CO_TRY_VOID(co_await client::call_into(source, "getStreamConfiguration", source.normally(), request, config));
     if (const std::string topic = proto::topic_name(config); !topic.empty()) {
         co_return Error{ErrorCode::kUnsupported,
-                        "the source is a topic, and a copy of its events would lose their keys and offsets. Copy it "
+                        std::string{kSourceIsTopic} + ", and a copy of its events would lose their keys and offsets. Copy it "
                         "from the source's Kafka port with --topics " +
                             topic};
     }

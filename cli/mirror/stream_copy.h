@@ -20,6 +20,8 @@ public:
 
     // Creates the copy if necessary, and returns when it is finished or has stopped.
     Task<void> run();
+    // Replaces run() in a dry run, and stops if the copy could not begin.
+    Task<Result<void>> preview();
     void stop();
 
     // Looks for the changes that no segment shows: policies, truncations, and a source or a copy that was replaced.
@@ -29,6 +31,8 @@ public:
     Task<Result<void>> finish();
 
     bool is_running() const { return progress_.state == Progress::State::kCopying; }
+    // Whether it has stopped before it began, because the source is a topic.
+    bool met_topic() const { return met_topic_; }
     // Whether the copy has every byte before these offsets.
     bool holds(const Offsets& offsets) const;
     Progress progress() const;
@@ -76,6 +80,7 @@ private:
     std::optional<MonotonicTime> epochs_behind_since_;
     bool complete_ = false;  // the source is sealed, and the copy is too
     bool source_gone_ = false;
+    bool met_topic_ = false;
     // The count of the target's broken connections when the copy last had all that the followers had stored.
     std::uint64_t target_checked_on_ = 0;
     std::string config_;  // as last copied

@@ -27,6 +27,8 @@ public:
             has_started_ = true;
             if (copies_.empty()) sides_.context.say("no stream of the source matches yet");
         }
+        if (sides_.context.is_dry_run)
+            co_return co_await for_each_at_once(in_turn_, [](StreamCopy* copy) { return copy->preview(); }, kChecksAtOnce);
         const auto check = [&](std::size_t) -> Task<Result<void>> {
             co_await in_turn_[turn_++ % known]->check();
             co_return ok();
@@ -47,16 +49,27 @@ public:
         co_return all;
     }
 
-    Task<Result<void>> finish() override {
-        if (copies_.empty()) co_return Error{ErrorCode::kNotFound, "no stream matches. Check --streams"};
+    Task<Result<void>> account(Account& account) override {
+        if (progress().empty())
+            co_return Error{ErrorCode::kNotFound, "no stream matches. Check --streams, and copy topics with --topics"};
         MR_CO_TRY(const Listing listing, co_await list_scopes_of(sides_.source.controller, patterns_));
-        MR_CO_TRY_VOID(co_await positions_.copy_all(listing));
+        for (const auto& [from, copy] : copies_) {
+            if (copy.is_running()) account.copied.insert("the stream " + from.to_string());
+            if (leaves_out(from, copy)) account.remarks.insert(on_topic(from));
+        }
+        account.remarks.insert("a mirror copies no tables, watermarks or open transactions");
+        co_return co_await positions_.copy_all(listing, account);
+    }
+
+    Task<Result<void>> finish() override {
         co_return co_await for_each_at_once(in_turn_, [](StreamCopy* copy) { return copy->finish(); }, kChecksAtOnce);
     }
 
     std::vector<Progress> progress() const override {
         std::vector<Progress> all;
-        for (const StreamCopy* copy : in_turn_) all.push_back(copy->progress());
+        for (const auto& [from, copy] : copies_) {
+            if (!leaves_out(from, copy)) all.push_back(copy.progress());
+        }
         return all;
     }
 
@@ -66,6 +79,12 @@ public:
     }
 
 private:
+    // A wildcard means the streams of a scope, and another mirror copies its topics.
+    bool leaves_out(const StreamName& from, const StreamCopy& copy) const { return copy.met_topic() && !patterns_.names(from); }
+    static std::string on_topic(const StreamName& from) {
+        return from.to_string() + " is a topic, so --streams leaves it out. Copy it with --topics";
+    }
+
     Task<Result<Listing>> start_new_matches() {
         Result<Listing> listing = co_await list_scopes_of(sides_.source.controller, patterns_);
         // The command's advice for a failed login concerns the target.
@@ -101,7 +120,11 @@ private:
         const auto [added, is_new] = copies_.try_emplace(from, sides_, from, patterns_.copy_of(from));
         if (!is_new) return;
         in_turn_.push_back(&added->second);
-        sides_.gate.spawn(sides_.runtime.executor, [copy = &added->second] { return copy->run(); });
+        if (sides_.context.is_dry_run) return;
+        sides_.gate.spawn(sides_.runtime.executor, [this, from, copy = &added->second]() -> Task<void> {
+            co_await copy->run();
+            if (leaves_out(from, *copy) && !sides_.context.finishes) sides_.context.say(on_topic(from));
+        });
     }
 
     Sides sides_;

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "common/base/text.h"
 #include "common/wire/messages.h"
 #include "proto/controller/kafka_groups.h"
 #include "proto/records/kafka_groups.pb.h"
@@ -17,12 +18,24 @@ constexpr std::chrono::minutes kRepeatOffsetsEvery{10};
 
 }  // namespace
 
-void GroupCopies::keep_only(const std::vector<std::string>& groups) {
-    const std::set<std::string_view> kept{groups.begin(), groups.end()};
+void GroupCopies::keep_only(const std::vector<SourceGroup>& groups) {
+    std::set<std::string_view> kept;
+    for (const SourceGroup& group : groups) kept.insert(group.name);
     std::erase_if(stored_, [&](const auto& one) { return !kept.contains(one.first); });
 }
 
-Task<Result<void>> GroupCopies::copy(std::string group, std::vector<GroupOffset> offsets, const TopicCopies& topics) {
+Task<Result<void>> GroupCopies::copy(SourceGroup source, Result<std::vector<GroupOffset>> fetched,
+                                     const TopicCopies& topics, Account* account) {
+    const std::string& group = source.name;
+    const std::string title = "the group " + wire::quoted(group);
+    if (!fetched && !fetched.error().is(ErrorCode::kNotFound)) co_return fetched.error();
+    std::vector<GroupOffset> offsets = fetched ? std::move(*fetched) : std::vector<GroupOffset>{};
+    if (account != nullptr && offsets.empty() && source.is_opaque) {
+        account->lacking.emplace(Lack::kGroups, title + " shows no offsets. It may be a share group, whose progress "
+                                                        "Millrace cannot keep");
+    }
+    std::vector<std::string> names;
+    std::set<std::string> others;
     records::KafkaGroupsRequest request;
     request.set_action(records::KafkaGroupsRequest::COPY);
     request.set_scope(scope_);
@@ -32,17 +45,24 @@ Task<Result<void>> GroupCopies::copy(std::string group, std::vector<GroupOffset>
     std::ranges::sort(offsets, {}, &GroupOffset::partition);
     for (const GroupOffset& offset : offsets) {
         const auto found = topics.find(offset.partition.topic);
+        if (found == topics.end()) others.insert(offset.partition.topic);
         if (found == topics.end() || !found->second.runs() || offset.partition.index < 0 ||
             std::cmp_greater_equal(offset.partition.index, found->second.partitions.size()))
             continue;
         const PartitionCopy& partition = found->second.partitions[static_cast<std::size_t>(offset.partition.index)];
         // The offsets of a topic that was made anew mean nothing in the copy.
-        if (!partition.note || !partition.is_confirmed) continue;
+        if (!context_.is_dry_run && (!partition.note || !partition.is_confirmed)) {
+            if (account != nullptr) co_return Error{ErrorCode::kUnavailable, found->first + " is resuming"};
+            continue;
+        }
         lost_links = std::max(lost_links, partition.asked_on);
         if (request.topics().empty() || request.topics().rbegin()->name() != found->first) {
             request.add_topics()->set_name(found->first);
+            names.push_back(found->first);
             request.mutable_topics()->rbegin()->set_id(found->second.id);
         }
+        // Without offsets, the request only asks whether the group runs on the target.
+        if (context_.is_dry_run) continue;
         auto& one = *request.mutable_topics()->rbegin()->add_partitions();
         one.set_index(offset.partition.index);
         one.set_offset(std::min(offset.offset, partition.end));
@@ -54,7 +74,7 @@ Task<Result<void>> GroupCopies::copy(std::string group, std::vector<GroupOffset>
     std::string body = request.SerializeAsString();
     const std::size_t digest = std::hash<std::string>{}(body) + lost_links;
     const MonotonicTime now = target.runtime.clock.now();
-    if (const auto old = stored_.find(group); old != stored_.end() && old->second.digest == digest &&
+    if (const auto old = stored_.find(group); account == nullptr && old != stored_.end() && old->second.digest == digest &&
                                               !old->second.runs_on_copy && now < old->second.at + kRepeatOffsetsEvery)
         co_return ok();
     const auto answer = co_await target.controller.call(std::string{proto::kKafkaGroupsMethod}, std::move(body));
@@ -63,13 +83,24 @@ Task<Result<void>> GroupCopies::copy(std::string group, std::vector<GroupOffset>
                         "cannot copy the offsets of groups: the target has no Kafka port. Start its servers with "
                         "--kafka-port, or leave the groups out with --groups ''"};
     }
-    if (!answer) co_return Error{answer.error()}.while_doing("copying the offsets of the group " + wire::quoted(group));
+    if (!answer) co_return Error{answer.error()}.while_doing("copying the offsets of " + title);
     records::KafkaGroups reply;
     if (!reply.ParseFromString(*answer))
         co_return Error{ErrorCode::kBadRequest, "the reply about a group is malformed"};
     Stored& stored = stored_[group];
-    if (!reply.troubles().empty() && !stored.runs_on_copy) context_.say(reply.troubles(0));
+    if (!reply.troubles().empty() && !stored.runs_on_copy && !context_.finishes) context_.say(reply.troubles(0));
     stored = {digest, now, !reply.troubles().empty()};
+    if (account == nullptr) co_return ok();
+    if (stored.runs_on_copy) {
+        account->lacking.emplace(Lack::kGroups, reply.troubles(0) + ". To get the source's, stop its consumers there, "
+                                                                    "and remove it with 'millrace group delete'");
+    } else {
+        account->copied.insert(title + ", with its offsets in " + join(names, ", "));
+    }
+    if (!others.empty())
+        account->remarks.insert(title + " also reads " + join({others.begin(), others.end()}, ", ") + ", which --topics leaves out");
+    if (source.has_members && !context_.is_dry_run)
+        account->remarks.insert(title + " still has members at the source, whose later commits are not copied");
     co_return ok();
 }
 

@@ -148,6 +148,7 @@ Error KafkaClient::error_of(rd_kafka_resp_err_t code, const std::string& doing) 
                     "the source denies it. The mirror's user needs Read and DescribeConfigs on the topics, and "
                     "Describe on the groups"};
     }
+    if (code == RD_KAFKA_RESP_ERR_GROUP_ID_NOT_FOUND) return {ErrorCode::kNotFound, fact + rd.err2str(code)};
     if (login_refused_ && uses_scram_ && rd.version() < kFirstWithRightScram) {
         return {ErrorCode::kUnauthenticated,
                 fact + last_reason_ + ". Check --kafka-config. If it is right, librdkafka " + rd.version_str() +

@@ -30,7 +30,7 @@
     X(message_timestamp) X(metadata) X(metadata_destroy) X(offsets_for_times) X(poll) X(query_watermark_offsets) \
     X(queue_destroy) X(queue_new) X(queue_poll) X(topic_destroy) X(sasl_set_credentials) X(topic_new) \
     X(topic_partition_list_add) X(topic_partition_list_destroy) X(topic_partition_list_new) X(version) \
-    X(version_str)
+    X(version_str) X(list_groups) X(group_list_destroy)
 // clang-format on
 
 namespace millrace::mirror {
@@ -60,6 +60,8 @@ struct PartitionName {
     std::int32_t index = 0;
     auto operator<=>(const PartitionName&) const = default;
 };
+
+using PartitionNumbers = std::map<PartitionName, std::int64_t>;
 
 // The offsets of a partition's records.
 struct Bounds {
@@ -91,7 +93,7 @@ public:
     Result<Bounds> bounds(const PartitionName& partition);
 
     // Adds the cause that the library has reported last, such as a refused login. The error is kUnauthenticated,
-    // kPermissionDenied or kUnavailable.
+    // kPermissionDenied, kNotFound for a group, or kUnavailable.
     Error error_of(rd_kafka_resp_err_t code, const std::string& doing);
     // Drops the library's reports, which would otherwise pile up.
     void forget_errors();

@@ -6,6 +6,8 @@
 #include <tuple>
 #include <utility>
 
+#include "cli/mirror/copy_calls.h"
+#include "cli/mirror/kafka/ages.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/backoff.h"
 
@@ -49,13 +51,6 @@ std::string partition_title(const PartitionCopy& partition) {
     return "partition " + std::to_string(partition.name.index);
 }
 
-Error dropped_unread(const PartitionCopy& partition, std::int64_t end, std::int64_t start) {
-    return {ErrorCode::kInvalidArgument,
-            "the source has dropped records that the copy lacks: its " + partition_title(partition) +
-                " starts at offset " + std::to_string(start) + ", and the copy's ends at " + std::to_string(end) +
-                ". Delete the copy and mirror again, and give the source a longer retention"};
-}
-
 Error another_mirror() {
     return {ErrorCode::kVersionMismatch, "another mirror writes this copy too. Stop one of them"};
 }
@@ -80,9 +75,20 @@ void reach_goal(PartitionCopy& partition) {
     }
     if (!partition.goal && partition.newest && partition.end < partition.newest->bounds.end)
         partition.goal = partition.newest;
+    if (partition.note && partition.newest && partition.end >= partition.newest->bounds.end) partition.origin.reset();
 }
 
 }  // namespace
+
+void TopicCopy::adopt(const records::Copy& copy) {
+    skipped_offsets = 0;
+    for (const records::CopySkip& skip : copy.skipped()) {
+        skipped_offsets += static_cast<std::uint64_t>(skip.end() - skip.begin());
+        const auto index = static_cast<std::size_t>(skip.partition());
+        if (!skip.is_cleaned() && index < partitions.size())
+            partitions[index].hole = std::max(partitions[index].hole, skip.end());
+    }
+}
 
 Error made_anew(const std::string& evidence) {
     return {ErrorCode::kInvalidArgument,
@@ -121,7 +127,12 @@ void PartitionCopies::note_sighting(PartitionCopy& partition, const PartitionCop
         partition.fault = Error{ErrorCode::kUnavailable, "a connection to the target has broken"};
     // A start beyond the copy's end may be a loss. It must not wipe out the copy before the reader has found that.
     const std::int64_t start = sighting.bounds.start;
-    const bool truncates = context_.copies_truncations && start > partition.start && start <= partition.end;
+    bool truncates = partition.follows_start(context_) && start > partition.start && start <= partition.end;
+    // Another mirror may have left a hole before this one resumed, which shows with the next settings.
+    if (truncates && partition.topic.settings_asked_at < partition.ordered_at) {
+        partition.topic.wants_settings = true;
+        truncates = false;
+    }
     const Note& note = *partition.note;
     const std::int64_t life_ms = tombstone_life_ms(partition);
     const bool renews_note =
@@ -296,6 +307,7 @@ void PartitionCopies::give_order(PartitionCopy& partition, std::optional<std::in
     partition.ordered_at = clock().now();
     orders_[partition.name] = {from, partition.order};
     partition.is_confirmed = false;
+    partition.doubted_until = 0;
     partition.fault.reset();
     for (const Run& run : std::exchange(partition.ready, {})) free(run);
 }
@@ -353,11 +365,20 @@ Task<Result<void>> PartitionCopies::follow(PartitionCopy& partition) {
     MR_CO_TRY_VOID(co_await ask_target(partition));
     const bool is_new = !partition.note && partition.end == 0;
     // A new copy begins at the source's start. All records of a later partition are younger than the copy.
-    const bool may_skip = is_new && partition.segment.epoch().number() == 0;
-    if (!may_skip && source_start > partition.end) co_return dropped_unread(partition, partition.end, source_start);
+    if (is_new && !partition.origin) partition.origin = partition.segment.epoch().number() == 0 ? source_start : 0;
+    const std::int64_t position = is_new ? *partition.origin : partition.end;
+    const bool skips = source_start > position;
+    // A first copy that falls behind the source's retention becomes what a fresh one would be.
+    const bool begins_anew =
+        is_new || (skips && (partition.start == partition.end || (partition.origin && context_.copies_truncations)));
+    if (skips) MR_CO_TRY_VOID(co_await note_skip(partition, position, source_start, false));
+    if (skips && !begins_anew && context_.copies_truncations && !partition.follows_start(context_)) {
+        context_.say(partition_title(partition) + " of " + partition.topic.name +
+                     " goes on behind that hole. It keeps all its records until a mirror runs with --accept records");
+    }
     if (is_new) partition.complete_ms = wall_ms();
-    partition.confirmed = {.end = is_new ? source_start : partition.end,
-                           .start = is_new ? source_start : 0,
+    partition.confirmed = {.end = std::max(source_start, partition.end),
+                           .start = begins_anew ? source_start : 0,
                            .last = partition.note ? partition.note->last : std::nullopt};
     give_order(partition, partition.confirmed.end);
     while (is_wanted(partition)) {
@@ -373,7 +394,7 @@ Task<Result<void>> PartitionCopies::follow(PartitionCopy& partition) {
 }
 
 Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
-    Run run{.end = partition.end, .start = partition.confirmed.start};
+    Run run{.end = std::max(partition.end, partition.confirmed.start), .start = partition.confirmed.start};
     do {
         run.append(partition.ready.front());
         partition.ready.pop_front();
@@ -390,10 +411,14 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     const std::int64_t absent_ms = wall_ms() - partition.complete_ms;
     const std::int64_t life_ms = tombstone_life_ms(partition);
     // An empty copy has no key that a tombstone could delete, but it can miss records that have expired.
-    if (run.has_gap && absent_ms > (last_before ? life_ms : record_life_ms(partition.topic))) {
-        free(run);
-        co_return co_await refuse_gap(partition, absent_ms, life_ms);
+    if (run.has_gap && run.end > partition.doubted_until &&
+        absent_ms > (last_before ? life_ms : record_life_ms(partition.topic))) {
+        const Result<void> noted = co_await doubt_backlog(partition, std::max(run.end, partition.newest->bounds.end), life_ms);
+        if (!noted) free(run);
+        MR_CO_TRY_VOID(noted);
     }
+    if (run.last && arrives_late(partition.topic, partition.note ? partition.complete_ms : 0, wall_ms()))
+        partition.topic.wants_ages = true;
     const Note note{run.last ? run.last : last_before, partition.complete_ms, life_ms};
     Result<bool> stored = true;
     const std::size_t size = run.batches.size();
@@ -425,27 +450,49 @@ Task<void> PartitionCopies::wait_for_recent_settings(PartitionCopy& partition) {
     }
 }
 
-Task<Result<void>> PartitionCopies::refuse_gap(PartitionCopy& partition, std::int64_t absent_ms, std::int64_t life_ms) {
+Task<Result<void>> PartitionCopies::note_skip(PartitionCopy& partition, std::int64_t begin, std::int64_t end, bool is_cleaned) {
+    TopicCopy& topic = partition.topic;
+    records::CopySkip skip;
+    skip.set_partition(partition.name.index);
+    skip.set_begin(begin);
+    skip.set_end(end);
+    skip.set_is_cleaned(is_cleaned);
+    topic.unnoted[skip.partition()] = skip;
+    const Permits::Permit turn = co_await topic.noting.take();
+    if (topic.unnoted.contains(skip.partition())) {
+        records::CopyRequest request;
+        request.set_id(topic.id);
+        request.set_change(records::CopyRequest::NOTE);
+        for (const auto& [index, one] : topic.unnoted) *request.add_skipped() = one;
+        const Result<records::Copy> copy = co_await change_copy(context_.target.controller, topic.stream, request);
+        topic.unnoted.erase(skip.partition());
+        if (!copy && copy.error().is(ErrorCode::kInvalidArgument)) {
+            co_return Error{ErrorCode::kInvalidArgument, describe_skip(topic.name, skip) +
+                ". To go on behind such a gap, upgrade the target to feature level 5"};
+        }
+        MR_CO_TRY_VOID(copy);
+        for (const records::CopySkip& sent : request.skipped()) topic.unnoted.erase(sent.partition());
+        topic.adopt(*copy);
+    }
+    context_.say(describe_skip(topic.name, skip));
+    co_return ok();
+}
+
+Task<Result<void>> PartitionCopies::doubt_backlog(PartitionCopy& partition, std::int64_t end, std::int64_t life_ms) {
     const auto known = std::tuple{partition.end, partition.complete_ms, partition.note};
     MR_CO_TRY_VOID(co_await ask_target(partition));
     if (known != std::tuple{partition.end, partition.complete_ms, partition.note}) co_return another_mirror();
-    if (partition.note && life_ms < partition.note->tombstone_life_ms) {
-        // The next mirror must stop too, even if the source's setting is raised again.
+    const Result<void> noted = co_await note_skip(partition, partition.end, end, true);
+    if (noted) partition.doubted_until = end;
+    if (!noted && partition.note && life_ms < partition.note->tombstone_life_ms) {
+        // The next mirror must doubt it too, even if the source's setting is raised again.
         wire::CopyBatches request;
         request.expected_end = request.new_end = partition.end;
         request.note = Note{partition.note->last, partition.complete_ms, life_ms}.encode();
         MR_CO_TRY(const bool is_stored, co_await call(partition, std::move(request)));
         if (!is_stored) co_return another_mirror();
     }
-    const bool has_expired = absent_ms > record_life_ms(partition.topic);
-    const std::string loss = has_expired ? "records and tombstones that the copy lacks"
-                                         : "tombstones that the copy lacks, so deleted keys would stay";
-    co_return Error{ErrorCode::kInvalidArgument,
-                    "the source may have dropped " + loss + ": the copy's " + partition_title(partition) +
-                        " was last complete " + std::to_string(absent_ms / 1000) +
-                        " s ago, and the source could drop them after " + std::to_string(life_ms / 1000) +
-                        " s. Delete the copy, raise the source's " + (has_expired ? "retention.ms and " : "") +
-                        "delete.retention.ms, and mirror again"};
+    co_return noted;
 }
 
 }  // namespace millrace::mirror

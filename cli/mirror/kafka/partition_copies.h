@@ -19,6 +19,8 @@
 #include "cli/mirror/source.h"
 #include "common/model/topic_settings.h"
 #include "common/runtime/asio/thread_pool.h"
+#include "common/runtime/permits.h"
+#include "proto/records/copy_calls.pb.h"
 
 namespace millrace::mirror {
 
@@ -34,8 +36,12 @@ struct PartitionCopy {
 
     PartitionCopy(TopicCopy& owner, PartitionName source, SegmentId first)
         : topic{owner}, name{std::move(source)}, segment{first} {}
-    bool is_caught_up(bool with_start) const {
-        return is_confirmed && newest && end >= newest->bounds.end && (!with_start || start >= newest->bounds.start);
+    // The source may have become another topic during a gap, so the records before one go only if the user agrees.
+    bool follows_start(const Context& context) const {
+        return context.copies_truncations && (hole <= start || context.accepted.contains(Lack::kRecords));
+    }
+    bool is_caught_up(const Context& context) const {
+        return is_confirmed && newest && end >= newest->bounds.end && (!follows_start(context) || start >= newest->bounds.start);
     }
 
     TopicCopy& topic;
@@ -47,6 +53,9 @@ struct PartitionCopy {
     std::int64_t end = 0;
     std::optional<Note> note;
     std::int64_t start_at_head = 0;  // the controller knows of this start
+    std::int64_t hole = 0;           // the newest range that the source dropped unread ends here
+    // Where this mirror began an empty copy. It is set until the copy first catches up.
+    std::optional<std::int64_t> origin;
 
     std::optional<Sighting> newest;
     std::optional<Sighting> goal;  // the oldest one that the copy has not reached
@@ -60,6 +69,7 @@ struct PartitionCopy {
     std::uint64_t asked_on = 0;  // the count of lost links when the copy was asked for its end
     Run confirmed;               // the end and the last record of all runs that have passed the witness
     MonotonicTime ordered_at;
+    std::int64_t doubted_until = 0;  // the controller knows that tombstones before this offset may be missing
     std::deque<Run> ready;
     std::optional<Error> fault;  // follows the ready runs
     Signal changed;
@@ -68,6 +78,13 @@ struct PartitionCopy {
 struct TopicCopy {
     bool runs() const { return state == Progress::State::kCopying; }
     bool compacts() const { return to_partition_settings(settings, 0).compacts; }
+    // Negative if records do not expire.
+    std::int64_t retention_ms() const { return limit("retention.ms"); }
+    std::int64_t limit(std::string_view name) const {
+        return to_partition_settings(settings, 0).deletes ? number_of(settings, name) : -1;
+    }
+    // Takes the skipped ranges from the controller's reply.
+    void adopt(const records::Copy& copy);
 
     std::string name;
     StreamName stream;
@@ -81,6 +98,17 @@ struct TopicCopy {
     std::string trouble;
     std::uint64_t copied_bytes = 0;
     std::deque<PartitionCopy> partitions;
+    std::size_t copied_partitions = 0;  // that the target has; fewer only in a dry run
+
+    bool is_from_kafka = false;
+    std::vector<std::string> left_out;  // settings
+    std::uint64_t skipped_offsets = 0;
+    std::map<std::int32_t, records::CopySkip> unnoted;  // by partition; they share the next call
+    Permits noting{1};
+
+    bool wants_ages = false;   // set until an attempt to copy them has ended
+    std::int64_t aged_ms = 0;  // the wall time of the last attempt
+    std::string ages_trouble;  // its error
 };
 
 // The cause that stops a copy whose source is another topic now.
@@ -125,8 +153,10 @@ private:
     Task<Result<void>> follow(PartitionCopy& partition);
     Task<Result<void>> append_ready(PartitionCopy& partition);
     Task<void> wait_for_recent_settings(PartitionCopy& partition);
-    // Always fails, and stops the copy unless another mirror has kept it complete.
-    Task<Result<void>> refuse_gap(PartitionCopy& partition, std::int64_t absent_ms, std::int64_t life_ms);
+    // Stores the range in the controller, before the copy passes it. kInvalidArgument: the target cannot do so.
+    Task<Result<void>> note_skip(PartitionCopy& partition, std::int64_t begin, std::int64_t end, bool is_cleaned);
+    // Notes that the backlog may lack tombstones, unless another mirror has kept the copy complete.
+    Task<Result<void>> doubt_backlog(PartitionCopy& partition, std::int64_t end, std::int64_t life_ms);
     Task<Result<bool>> call(PartitionCopy& partition, wire::CopyBatches request);
     Task<Result<bool>> ask_target(PartitionCopy& partition);
     void give_order(PartitionCopy& partition, std::optional<std::int64_t> from);

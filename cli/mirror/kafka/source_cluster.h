@@ -7,6 +7,8 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -18,6 +20,21 @@ namespace millrace::mirror {
 struct SourceTopic {
     std::int32_t partitions = 0;  // 0 if the source has not described the topic this time
     std::vector<std::int32_t> with_leader{};
+    std::int32_t replicas = 0;
+};
+
+struct SourceConfig {
+    // Those of the topic itself that Millrace knows, and the brokers' defaults where they take effect in Millrace.
+    TopicSettings settings;
+    std::vector<std::string> left_out;  // the topic's other settings, as NAME=VALUE
+    std::string id;                     // empty unless the source is a Millrace
+    std::string hash;                   // also empty for version 0.5
+};
+
+struct SourceGroup {
+    std::string name;
+    bool is_opaque = false;  // the classic calls do not describe it, as with a Streams group or a share group
+    bool has_members = false;
 };
 
 struct GroupOffset {
@@ -37,12 +54,15 @@ public:
     Result<std::map<std::string, SourceTopic>> topics();
     // The ends count open transactions too. Leaves out the partitions that have an error.
     Result<std::map<PartitionName, Bounds>> bounds(const std::vector<PartitionName>& partitions);
-    // Returns the settings that a copy needs to behave alike: those of the topic itself that Millrace knows, and the
-    // brokers' defaults where they take effect in Millrace. A Millrace adds kafka::kTopicIdSetting.
-    Result<std::map<std::string, Result<TopicSettings>>> settings(const std::vector<std::string>& topics);
-    Result<std::vector<std::string>> groups();
+    // Returns the first offset from each time on, or -1. Fails if a partition has an error.
+    Result<PartitionNumbers> offsets_at(PartitionNumbers times);
+    Result<std::map<std::string, Result<SourceConfig>>> settings(const std::vector<std::string>& topics);
+    // Returns the titles of a Millrace's reader groups and bookmarks, by stream. Empty if it does not tell them.
+    Result<std::optional<std::multimap<std::string, std::string>>> readers();
+    // Returns the groups of every protocol.
+    Result<std::vector<SourceGroup>> groups();
     // Asks for all groups at once.
-    std::vector<Result<std::vector<GroupOffset>>> offsets(const std::vector<std::string>& groups);
+    std::vector<Result<std::vector<GroupOffset>>> offsets(const std::vector<SourceGroup>& groups);
 
 private:
     // One request of the library's admin interface.
@@ -51,6 +71,8 @@ private:
         RdOwned<rd_kafka_AdminOptions_t> options;
     };
     Question prepare();
+    Result<RdOwned<rd_kafka_event_t>> describe(const std::vector<std::string>& topics);
+    Result<std::set<std::string>> consumer_groups();
     Result<RdOwned<rd_kafka_event_t>> answer_to(const Question& question, const std::string& doing);
     Result<std::vector<GroupOffset>> offsets_in(const Question& question, const std::string& group);
 

@@ -69,8 +69,10 @@ Task<Result<std::vector<std::string>>> TargetTopics::list_copies(std::function<b
 
 Task<Result<void>> TargetTopics::create(records::TopicRequest request) {
     request.set_copy_of(request.topic());
+    request.set_validate_only(is_dry_run_);
     Result<records::Topic> created = co_await call(proto::kCreateTopicMethod, request);
     if (!created && created.error().is(ErrorCode::kNotFound)) {
+        if (is_dry_run_) co_return ok();
         MR_CO_TRY_VOID(co_await target_.controller.create_scope(scope_));
         created = co_await call(proto::kCreateTopicMethod, request);
     }
@@ -78,8 +80,9 @@ Task<Result<void>> TargetTopics::create(records::TopicRequest request) {
                                                                        : as_cause(created.error(), "create the copy");
 }
 
-Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, std::int32_t partitions,
-                                                       TopicSettings settings) {
+Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, SourceTopic source, SourceConfig config) {
+    const std::int32_t partitions = source.partitions;
+    const TopicSettings& settings = config.settings;
     records::TopicRequest wanted = request_for(topic);
     wanted.set_partitions(partitions);
     for (const auto& [name, value] : settings) {
@@ -90,13 +93,13 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, s
     Result<records::Copy> copy = co_await describe_copy(target_.controller, topic.stream);
     if (!copy && copy.error().is(ErrorCode::kNotFound) && topic.id == 0) {
         MR_CO_TRY_VOID(co_await create(wanted));
+        if (is_dry_run_) co_return Shape{};
         copy = co_await describe_copy(target_.controller, topic.stream);
     }
     MR_CO_TRY_VOID(copy);
     if (copy->topic() != topic.name || copy->source() != topic.name) {
         co_return Error{ErrorCode::kAlreadyExists, "the stream " + topic.stream.to_string() +
-                                                       " exists, and is no copy of this topic. Mirror into another "
-                                                       "scope, or delete that stream"};
+                                                       " exists, and is no copy of this topic. " + kTargetMayBeLive};
     }
     if (copy->finished()) {
         Shape shape{.is_finished = true};
@@ -106,25 +109,32 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, s
         co_return shape;
     }
 
-    MR_CO_TRY(records::Topic found, co_await call(proto::kDescribeTopicMethod, request_for(topic)));
+    records::TopicRequest question = request_for(topic);
+    question.set_with_offsets(is_dry_run_);
+    MR_CO_TRY(records::Topic found, co_await call(proto::kDescribeTopicMethod, std::move(question)));
     if (found.partitions_size() > partitions) {
         co_return made_anew("it has " + counted(static_cast<std::size_t>(partitions), "partition") + ", and the copy " +
                             std::to_string(found.partitions_size()));
     }
     wanted.set_id(found.id());
-    if (settings_of(found) != settings) {
+    if (settings_of(found) != settings && !is_dry_run_) {
         wanted.set_replace_settings(true);
         const auto changed = co_await call(proto::kChangeTopicMethod, wanted);
         if (!changed) co_return as_cause(changed.error(), "copy the source's settings");
     }
-    if (found.partitions_size() < partitions) {
+    if (found.partitions_size() < partitions && !is_dry_run_) {
         wanted.clear_settings();
         Result<records::Topic> grown = co_await call(proto::kPartitionTopicMethod, wanted);
         if (!grown) co_return as_cause(grown.error(), "follow the source's new partitions without a new copy");
         found = std::move(*grown);
     }
-    Shape shape{.id = found.id()};
-    for (const auto& partition : found.partitions()) shape.partitions.emplace_back(partition.first_segment());
+    Shape shape{.id = found.id(), .copy = std::move(*copy)};
+    for (const auto& partition : found.partitions()) {
+        if (is_dry_run_ && partition.end_offset() < 0)
+            co_return Error{ErrorCode::kUnavailable, "a partition of the copy does not answer"};
+        shape.partitions.emplace_back(partition.first_segment());
+        shape.ends.push_back(partition.end_offset());
+    }
     co_return shape;
 }
 

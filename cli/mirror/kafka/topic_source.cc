@@ -2,10 +2,12 @@
 #include "cli/mirror/kafka/topic_source.h"
 
 #include <algorithm>
+#include <atomic>
 
 #include "cli/mirror/copy_calls.h"
 #include "cli/mirror/kafka/group_copies.h"
 #include "cli/mirror/kafka/target_topics.h"
+#include "cli/mirror/kafka/topic_account.h"
 #include "common/base/text.h"
 #include "common/kafka/mirror_names.h"
 #include "common/runtime/at_once.h"
@@ -21,6 +23,7 @@ constexpr std::chrono::seconds kSettingsEvery{10};
 constexpr std::chrono::seconds kDoubtLimit{5};
 constexpr std::chrono::seconds kContactLimit{15};
 constexpr std::size_t kGroupsAtOnce = 32;
+constexpr std::int64_t kRetryAgesMs = 300'000;
 
 class TopicSource final : public Source {
 public:
@@ -36,8 +39,8 @@ public:
         MR_CO_TRY(const Gate::Pass pass, gate_.enter());
         MR_CO_TRY_VOID(co_await survey());
         const MonotonicTime began = clock().now();
-        if (began < groups_due_) co_return ok();
-        const Result<void> copied = co_await copy_groups();
+        if (began < groups_due_ || context_.is_dry_run) co_return ok();
+        const Result<void> copied = co_await copy_groups(nullptr);
         // Very many groups take no more than a fifth of the time.
         groups_due_ = began + 5 * (clock().now() - began);
         const std::string trouble = copied ? "" : copied.error().detail();
@@ -50,35 +53,42 @@ public:
         const MonotonicTime began = clock().now();
         MR_CO_TRY_VOID(co_await survey());
         const auto is_complete = [&](const PartitionCopy& one) {
-            return one.is_caught_up(context_.copies_truncations) && one.newest->at >= began;
+            return one.is_caught_up(context_) && one.newest->at >= began;
         };
         co_return std::ranges::all_of(running(), [&](const TopicCopy* topic) {
-            return topic->id != 0 && topic->trouble.empty() && std::ranges::all_of(topic->partitions, is_complete);
+            return topic->id != 0 && topic->trouble.empty() && !topic->wants_ages && std::ranges::all_of(topic->partitions, is_complete);
         });
     }
 
-    Task<Result<void>> finish() override {
+    Task<Result<void>> account(Account& account) override {
         MR_CO_TRY(const Gate::Pass pass, gate_.enter());
-        const Error changing{ErrorCode::kUnavailable, "the source still changes; stop its producers"};
-        settings_due_ = {};
-        MR_CO_TRY(const bool was_complete, co_await is_caught_up());
-        if (!was_complete) co_return changing;
-        const std::vector<std::int64_t> ends_before = ends();
-        MR_CO_TRY_VOID(co_await copy_groups());
+        if (!context_.is_dry_run) {
+            settings_due_ = {};
+            accounted_ends_ = ends();
+            MR_CO_TRY_VOID(co_await check_unchanged());
+        }
         std::vector<PartitionCopy*> partitions;
         for (TopicCopy* const topic : running()) {
             for (PartitionCopy& partition : topic->partitions) partitions.push_back(&partition);
         }
         MR_CO_TRY_VOID(co_await copies_.confirm(std::move(partitions)));
+        const auto account_for = [&](const TopicCopy* topic) {
+            return account_for_topic(context_, *topic, offsets_at_, copies_.wall_ms(), account);
+        };
+        MR_CO_TRY_VOID(co_await for_each_at_once(running(), account_for, 16));
+        MR_CO_TRY_VOID(co_await account_for_readers(account));
+        account.remarks.insert("a mirror copies no ACLs, quotas or producer ids, and sees only the topics and groups "
+                               "that its user may describe");
+        co_return co_await copy_groups(&account);
+    }
+
+    Task<Result<void>> finish() override {
+        MR_CO_TRY(const Gate::Pass pass, gate_.enter());
         // If nothing has grown meanwhile, no group's offset was cut back to a copy's end.
-        MR_CO_TRY(const bool is_complete, co_await is_caught_up());
-        if (!is_complete || ends() != ends_before) co_return changing;
+        MR_CO_TRY_VOID(co_await check_unchanged());
         const auto finish_one = [this](TopicCopy* topic) -> Task<Result<void>> {
             MR_CO_TRY_VOID(co_await target_.move_head(*topic));
-            records::CopyRequest request;
-            request.set_id(topic->id);
-            request.set_change(records::CopyRequest::FINISH);
-            MR_CO_TRY_VOID(co_await change_copy(context_.target.controller, topic->stream, std::move(request)));
+            MR_CO_TRY_VOID(co_await finish_copy(context_.target.controller, topic->stream, topic->id));
             copies_.stop(*topic, Progress::State::kFinished, "");
             co_return ok();
         };
@@ -112,15 +122,22 @@ private:
     std::vector<std::int64_t> ends() const {
         std::vector<std::int64_t> all;
         for (const auto& [name, topic] : topics_) {
-            for (const PartitionCopy& partition : topic.partitions) all.push_back(partition.end);
+            for (const PartitionCopy& partition : topic.partitions) all.push_back(topic.runs() ? partition.end : -1);
         }
         return all;
+    }
+
+    Task<Result<void>> check_unchanged() {
+        MR_CO_TRY(const bool is_complete, co_await is_caught_up());
+        if (is_complete && ends() == accounted_ends_) co_return ok();
+        co_return Error{ErrorCode::kUnavailable, "the source still changes; stop its producers"};
     }
 
     Progress progress_of(const TopicCopy& topic) const {
         Progress progress{
             .name = options_.scope + "/" + topic.name, .state = topic.state, .copied_bytes = topic.copied_bytes};
         progress.trouble = topic.trouble;
+        progress.skipped_offsets = topic.skipped_offsets;
         if (!topic.runs()) return progress;
         const auto is_behind_since = [&](MonotonicTime then) {
             progress.behind_since = std::min(then, progress.behind_since.value_or(then));
@@ -147,17 +164,21 @@ private:
         using Answer = std::invoke_result_t<Question, SourceCluster&>;
         if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the mirror is stopping"};
         Answer answer = co_await run_blocking(cluster_thread_, [&]() -> Answer {
-            if (!cluster_ || std::exchange(doubts_cluster_, false)) {
+            if (!cluster_ || doubts_cluster_.exchange(false)) {
                 MR_TRY(cluster_, SourceCluster::open(library_, options_.settings));
             }
             return question(*cluster_);
         });
-        doubts_cluster_ = !answer;
+        if (!answer) doubts_cluster_ = true;
         // A broker that restarts may fail a login. The command's advice for a failed login concerns the target.
         if (!answer && answer.error().is(ErrorCode::kUnauthenticated))
             co_return Error{has_logged_in_ ? ErrorCode::kUnavailable : ErrorCode::kPermissionDenied, answer.error().detail()};
         has_logged_in_ = has_logged_in_ || answer.ok();
         co_return answer;
+    }
+
+    Task<Result<PartitionNumbers>> offsets_at(PartitionNumbers times) {
+        co_return co_await ask([&](SourceCluster& cluster) { return cluster.offsets_at(times); });
     }
 
     // Brings the list of topics, their partitions, settings and bounds up to date.
@@ -195,7 +216,19 @@ private:
         MR_CO_TRY_VOID(co_await adjust(std::move(to_adjust), found));
         // Very many topics take no more than a tenth of the time.
         if (settings_are_due) settings_due_ = began + kSettingsEvery + 10 * (clock().now() - began);
+        start_copying_ages();
         co_return co_await sight(found);
+    }
+
+    // A large source takes minutes to tell them, so this runs beside the surveys.
+    void start_copying_ages() {
+        std::vector<TopicCopy*> due = running();
+        std::erase_if(due, [](const TopicCopy* topic) { return !topic->wants_ages; });
+        if (due.empty() || gate_.closed() || std::exchange(copies_ages_, true)) return;
+        gate_.spawn(context_.target.runtime.executor, [this, due]() -> Task<void> {
+            co_await copy_ages(context_.target, due, offsets_at_, copies_.wall_ms());
+            copies_ages_ = false;
+        });
     }
 
     void add_topic(const std::string& name) {
@@ -206,7 +239,8 @@ private:
 
     void doubt(TopicCopy& topic, std::size_t partitions) {
         topic.trouble = "the source lacks the topic, or some of its partitions";
-        if (clock().now() < doubted_since_.try_emplace(topic.name, clock().now()).first->second + kDoubtLimit) return;
+        const MonotonicTime since = doubted_since_.try_emplace(topic.name, clock().now()).first->second;
+        if (clock().now() < since + kDoubtLimit && !context_.is_dry_run) return;
         copies_.stop(topic, Progress::State::kStopped,
                      partitions > 0 ? made_anew("it has only " + counted(partitions, "partition")).detail()
                                     : "the source has no such topic any more, or hides it from the mirror's user. The "
@@ -224,7 +258,7 @@ private:
             Result<void> done = Error{ErrorCode::kUnavailable, "the source has not described the topic"};
             if (settings != all.end() && !settings->second) done = settings->second.error();
             if (settings != all.end() && settings->second)
-                done = co_await adjust_topic(topic, found.at(name).partitions, *settings->second, asked_at, finished);
+                done = co_await adjust_topic(topic, found.at(name), *settings->second, asked_at, finished);
             if (gate_.closed()) co_return Error{ErrorCode::kClosed, "the mirror is stopping"};
             if (!done && !client::is_worth_retry(done.error()))
                 copies_.stop(topic, Progress::State::kStopped, done.error().detail());
@@ -257,8 +291,7 @@ private:
                 copies_.stop(topic, Progress::State::kStopped, lacks.error().detail());
             } else if (*lacks) {
                 copies_.stop(topic, Progress::State::kStopped,
-                             "the copy was finished earlier, and lacks records that the source has now. Mirror into "
-                             "another scope, or delete the copy");
+                             std::string{"the copy was finished earlier, and lacks records that the source has now. "} + kTargetMayBeLive);
             } else {
                 copies_.stop(topic, Progress::State::kFinished, "");
             }
@@ -266,13 +299,10 @@ private:
         co_return ok();
     }
 
-    Task<Result<void>> adjust_topic(TopicCopy& topic, std::int32_t partitions, TopicSettings settings,
+    Task<Result<void>> adjust_topic(TopicCopy& topic, SourceTopic source, SourceConfig config,
                                     MonotonicTime asked_at, SegmentsByTopic& finished) {
-        const auto source_id = settings.extract(std::string{kafka::kTopicIdSetting});
-        // A Millrace keeps records whatever their timestamps are, and makes itself known only to our own client id.
-        is_surely_kafka_ =
-            !source_id && std::ranges::count(options_.settings, "client.id", &KafkaSettings::value_type::first) == 1;
-        MR_CO_TRY(const auto shape, co_await target_.adjust(topic, partitions, settings));
+        MR_CO_TRY(const auto shape, co_await target_.adjust(topic, source, config));
+        TopicSettings& settings = config.settings;
         if (shape.is_finished && topic.id == 0) {
             topic.settings = std::move(settings);
             finished[topic.name] = shape.partitions;
@@ -283,22 +313,34 @@ private:
             co_return ok();
         }
         // A copy that follows itself would always look complete.
-        if (source_id && source_id.mapped() == std::to_string(shape.id))
+        if (config.id == std::to_string(shape.id))
             co_return Error{ErrorCode::kInvalidArgument, "--from names the target itself. Give it the source"};
         if (topic.id == 0 || settings != topic.settings) topic.settings_since_ms = copies_.wall_ms();
-        if (topic.id == 0 && !source_id && to_partition_settings(settings, 0).deletes &&
-            number_of(settings, "retention.bytes") >= 0) {
-            context_.say("once " + topic.name + " is finished, each partition keeps its retention.bytes of " +
-                         std::string{value_of(settings, "retention.bytes")} +
-                         ". Kafka keeps up to segment.bytes more, so raise the limit if you rely on that");
-        }
         topic.id = shape.id;
         topic.settings = std::move(settings);
         topic.settings_asked_at = asked_at;
+        topic.is_from_kafka = config.id.empty();
+        topic.left_out = std::move(config.left_out);
+        topic.copied_partitions = shape.partitions.size();
+        if (context_.is_dry_run) {
+            for (std::size_t index = 0; std::cmp_less(index, source.partitions); ++index) {
+                const PartitionName name{topic.name, static_cast<std::int32_t>(index)};
+                if (index < shape.partitions.size()) {
+                    topic.partitions.emplace_back(topic, name, shape.partitions[index]).end = shape.ends[index];
+                } else {
+                    // Only the epoch matters: an existing copy would gain the partition in a later one.
+                    topic.partitions.emplace_back(topic, name, SegmentId::of(0, StreamEpoch{shape.id == 0 ? 0 : 1}));
+                }
+            }
+            co_return ok();
+        }
         for (std::size_t index = topic.partitions.size(); index < shape.partitions.size(); ++index) {
             const PartitionName name{topic.name, static_cast<std::int32_t>(index)};
             copies_.start(topic.partitions.emplace_back(topic, name, shape.partitions[index]));
         }
+        topic.adopt(shape.copy);
+        if (topic.ages_trouble.empty() ? !shape.copy.knows_ages() : copies_.wall_ms() > topic.aged_ms + kRetryAgesMs)
+            topic.wants_ages = true;
         co_return co_await target_.move_head(topic);
     }
 
@@ -320,25 +362,53 @@ private:
         co_return ok();
     }
 
-    // Tries every group, and returns the first error.
-    Task<Result<void>> copy_groups() {
-        if (!options_.wants_group || running().empty()) co_return ok();
-        MR_CO_TRY(std::vector<std::string> groups,
+    // The positions of stream clients count bytes in the source's segments, and a topic's copy has other segments.
+    Task<Result<void>> account_for_readers(Account& account) {
+        if (std::ranges::all_of(running(), &TopicCopy::is_from_kafka)) co_return ok();
+        account.remarks.insert("a topic's copy gets no scaling policy, tags or seal");
+        MR_CO_TRY(const auto readers, co_await ask([](SourceCluster& cluster) { return cluster.readers(); }));
+        if (!readers) {
+            account.remarks.insert("the source does not list its reader groups and bookmarks, which are not copied");
+            co_return ok();
+        }
+        for (const TopicCopy* const topic : running()) {
+            for (auto [one, end] = readers->equal_range(topic->stream.stream); one != end; ++one) {
+                account.lacking.emplace(Lack::kGroups, "the " + one->second + " reads " + topic->name +
+                    ", and only Kafka's groups follow a topic. Let it read to the end, and start it at the copy's tail");
+            }
+        }
+        co_return ok();
+    }
+
+    // Tries every group, and returns the first error. With an account, a final error goes there instead.
+    Task<Result<void>> copy_groups(Account* account) {
+        if (options_.groups.empty() || running().empty()) co_return ok();
+        MR_CO_TRY(std::vector<SourceGroup> groups,
                   co_await ask([](SourceCluster& cluster) { return cluster.groups(); }));
-        std::erase_if(groups, std::not_fn(options_.wants_group));
+        const std::size_t unwanted = std::erase_if(groups, [this](const SourceGroup& group) {
+            return std::ranges::none_of(options_.groups, [&](const auto& one) { return one.second(group.name); });
+        });
+        if (account != nullptr && unwanted > 0) account->remarks.insert("--groups leaves out " + counted(unwanted, "group"));
+        for (const auto& [expression, matches] : options_.groups) {
+            if (account == nullptr || expression.empty() || std::ranges::any_of(groups, matches, &SourceGroup::name)) continue;
+            account->lacking.emplace(Lack::kGroups, "--groups '" + expression + "' matches no group that the mirror's user may describe");
+        }
         groups_.keep_only(groups);
         Result<void> outcome = ok();
         for (auto first = groups.begin(); first != groups.end();) {
             const auto last = first + std::min<std::ptrdiff_t>(kGroupsAtOnce, groups.end() - first);
-            const std::vector<std::string> some{std::exchange(first, last), last};
+            const std::vector<SourceGroup> some{std::exchange(first, last), last};
             MR_CO_TRY(auto offsets, co_await ask([&](SourceCluster& cluster) {
                           return Result<decltype(cluster.offsets(some))>{cluster.offsets(some)};
                       }));
             const auto copy_one = [&](std::size_t i) -> Task<Result<void>> {
-                doubts_cluster_ = doubts_cluster_ || !offsets[i];
-                Result<void> copied = offsets[i] ? ok() : offsets[i].error();
-                if (copied) copied = co_await groups_.copy(some[i], std::move(*offsets[i]), topics_);
-                if (outcome) outcome = std::move(copied);
+                if (!offsets[i] && !is_final(offsets[i].error())) doubts_cluster_ = true;
+                Result<void> copied = co_await groups_.copy(some[i], std::move(offsets[i]), topics_, account);
+                if (account != nullptr && !copied && is_final(copied.error()) && !copied.error().is(ErrorCode::kClosed)) {
+                    account->lacking.emplace(Lack::kGroups, copied.error().detail());
+                } else if (outcome) {
+                    outcome = std::move(copied);
+                }
                 co_return ok();
             };
             MR_CO_TRY_VOID(co_await for_each_at_once(context_.target.runtime.executor, some.size(), copy_one));
@@ -350,13 +420,15 @@ private:
     const TopicSourceOptions options_;
     const Librdkafka library_;
     TopicCopies topics_;
-    bool is_surely_kafka_ = false;
+    std::vector<std::int64_t> accounted_ends_;
+    const OffsetsAt offsets_at_ = [this](PartitionNumbers times) { return offsets_at(std::move(times)); };
+    bool copies_ages_ = false;
     PartitionCopies copies_;
     GroupCopies groups_;
-    TargetTopics target_{context_.target, options_.scope};
+    TargetTopics target_{context_.target, options_.scope, context_.is_dry_run};
     std::unique_ptr<SourceCluster> cluster_;
     ThreadPool cluster_thread_{"mirror-ask", 1};
-    bool doubts_cluster_ = false;
+    std::atomic<bool> doubts_cluster_ = false;
     bool has_logged_in_ = false;
     bool has_listed_target_ = false;
     const MonotonicTime started_ = clock().now();

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -21,7 +22,8 @@ struct TopicSourceOptions {
     std::vector<std::pair<std::string, std::string>> settings;  // librdkafka's
     std::string scope;                                          // of the copies
     std::function<bool(const std::string&)> wants_topic;
-    std::function<bool(const std::string&)> wants_group;  // empty: no groups
+    // The filters of --groups, by their expressions. One with an empty expression need not match any group.
+    std::map<std::string, std::function<bool(const std::string&)>> groups;
     // Gets the ids of schemas that copied records seem to have. May be empty.
     std::function<void(const std::vector<std::uint32_t>&)> saw_schemas;
 };

@@ -87,7 +87,7 @@ RegistrySource::RegistrySource(Context context, RegistryAddress address, std::st
       progress_{.name = scope_ + "/(schemas)", .behind_since = clock().now()} {}
 
 void RegistrySource::say_once(const std::string& sentence) {
-    if (said_.insert(sentence).second) context_.say(sentence);
+    if (said_.insert(sentence).second && !context_.finishes) context_.say(sentence);
 }
 
 Task<Result<void>> RegistrySource::begin() {
@@ -96,13 +96,14 @@ Task<Result<void>> RegistrySource::begin() {
     const SchemaRequest question = request_to(SchemaRequest::GET_COMPATIBILITY, scope_);
     Result<SchemaReply> now = co_await ask_target(context_.target, question);
     if (!now && now.error().is(ErrorCode::kNotFound)) {
+        if (context_.is_dry_run) co_return ok();
         MR_CO_TRY_VOID(co_await context_.target.controller.create_scope(scope_));
         now = co_await ask_target(context_.target, question);
     }
     MR_CO_TRY_VOID(now);
     // A mirror that restarts after the finish must not lock the registry again.
     if (now->mode() == schema::kNoMode) {
-        MR_CO_TRY_VOID(co_await put_mode(context_.target, scope_, schema::kImport));
+        if (!context_.is_dry_run) MR_CO_TRY_VOID(co_await put_mode(context_.target, scope_, schema::kImport));
     } else if (now->mode() != schema::kImport) {
         const bool is_finished = now->mode() == schema::kReadWrite && context_.finishes;
         if (is_finished) {
@@ -126,6 +127,7 @@ Task<Result<void>> RegistrySource::refresh() {
     if (has_begun_) co_return ok();
     MR_CO_TRY_VOID(co_await begin());
     has_begun_ = true;
+    if (context_.is_dry_run) co_return ok();
     gate_.spawn(context_.target.runtime.executor, [this] { return keep_sweeping(); });
     gate_.spawn(context_.target.runtime.executor, [this] { return serve_hurried(); });
     co_return ok();
@@ -147,10 +149,12 @@ Task<Result<void>> RegistrySource::sweep() {
     const Permits::Permit turn = co_await sweeping_.take();
     const MonotonicTime began = clock().now();
     const auto copy_all = [this]() -> Task<Result<void>> {
+        if (!context_.is_dry_run) {
         // A change of the mode means that another mirror has finished the copy.
         MR_CO_TRY(const SchemaReply now,
                   co_await ask_target(context_.target, request_to(SchemaRequest::GET_COMPATIBILITY, scope_)));
         if (now.mode() == schema::kReadWrite) progress_.state = Progress::State::kFinished;
+        }
         if (progress_.state != Progress::State::kCopying) co_return ok();
         MR_CO_TRY(std::vector<std::string> subjects, co_await source_.subjects());
         if (std::erase_if(subjects, [](const std::string& name) { return name.starts_with(":."); }) > 0)
@@ -192,6 +196,7 @@ Task<Result<void>> RegistrySource::copy_settings(std::string subject) {
     MR_CO_TRY(SourceRegistry::Settings wanted, co_await source_.settings(subject));
     if (!wanted.others.empty())
         say_once("Millrace's registry lacks these settings of the source: " + std::exchange(wanted.others, {}));
+    if (context_.is_dry_run) co_return ok();
     if (!settings_.contains(subject)) {
         MR_CO_TRY(const SchemaReply now,
                   co_await ask_target(context_.target, request_to(SchemaRequest::GET_COMPATIBILITY, scope_, subject)));
@@ -239,8 +244,10 @@ Task<Result<void>> RegistrySource::copy_version(VersionName name, bool is_delete
     request.set_deleted(is_deleted);
     *request.mutable_schema() = std::move(version.schema);
     const std::size_t bytes = request.schema().text().size();
+    if (!context_.is_dry_run) {
     MR_CO_TRY(const SchemaReply reply, co_await ask_target(context_.target, std::move(request)));
     if (reply.created()) progress_.copied_bytes += bytes;
+    }
     copied_[{name.first, version.number}] = is_deleted;
     copied_ids_.insert(version.id);
     co_return ok();
@@ -289,6 +296,14 @@ Task<Result<bool>> RegistrySource::is_caught_up() {
         "the copy of the registry lacks " + counted(failures_.size(), "version") +
         ", so nothing was finished. Mend that, or leave the subjects out with --subjects. The first: " +
         failures_.begin()->second);
+}
+
+Task<Result<void>> RegistrySource::account(Account& account) {
+    if (context_.is_dry_run) MR_CO_TRY_VOID(co_await is_caught_up());
+    if (progress_.state != Progress::State::kCopying) co_return ok();
+    account.copied.insert(counted(copied_.size(), "version") + " of schemas");
+    for (const std::string& sentence : said_) account.lacking.emplace(Lack::kSettings, sentence);
+    co_return ok();
 }
 
 Task<Result<void>> RegistrySource::finish() {

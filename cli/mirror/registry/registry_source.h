@@ -28,6 +28,7 @@ public:
     Task<Result<void>> refresh() override;
     // Fails if a version cannot be copied, because its events would not decode.
     Task<Result<bool>> is_caught_up() override;
+    Task<Result<void>> account(Account& account) override;
     Task<Result<void>> finish() override;
     std::vector<Progress> progress() const override;
     Task<void> close() override;
@@ -58,7 +59,7 @@ private:
     std::set<std::uint32_t> copied_ids_;
     std::map<std::string, SourceRegistry::Settings> settings_;  // of the copy, by subject
     std::map<VersionName, std::string> failures_;
-    std::set<std::string> said_;
+    std::set<std::string> said_;  // on all that is not copied
 
     std::set<std::uint32_t> hurried_;
     std::set<std::uint32_t> missed_;  // hurried in vain since the last sweep
