@@ -31,7 +31,7 @@ Result<std::int64_t> safe_time_ms(const CommandLine& line, std::int64_t time_ms)
     const std::int64_t safe_ms =
         std::min(time_ms, safe.time_ms()) - std::max<std::int64_t>(asked_ms - safe.now_ms(), 0);
     if (time_ms - safe_ms >= kIndexPrecisionMs) {
-        remark(line, "the server's clock is or was behind, so the truncation stops " +
+        remark(line, "a server's clock is or was behind, so the truncation stops " +
                          std::to_string((time_ms - safe_ms + 500) / 1000) +
                          " s earlier to spare newer events. A position cuts exactly");
     }

@@ -24,6 +24,8 @@ constexpr std::int64_t kJumpMs = ms(std::chrono::seconds{10});
 constexpr std::int64_t kBeforeThisProgramMs = 1'735'689'600'000;
 constexpr int kOffTimesMax = 64;
 constexpr int kJumpsMax = 16;
+// A node shows its clock at least this often.
+constexpr std::int64_t kSkewLastsMs = ms(std::chrono::minutes{5});
 
 void note_jump(records::AgeClockRecord& record, std::int64_t by_ms, std::int64_t wall_ms) {
     auto& jumps = *record.mutable_jumps();
@@ -84,6 +86,18 @@ void AgeClock::follow(records::AgeClockRecord sample, std::chrono::milliseconds 
     source_ = Source::kLeader;
 }
 
+// Either clock may be the one that is behind.
+void AgeClock::compare(std::int64_t other_wall_ms) {
+    if (source_ != Source::kOwn || other_wall_ms <= 0 || !store_.allows(feature::kOffsetCuts)) return;
+    const std::int64_t by_ms = std::abs(wall_ms() - other_wall_ms);
+    if (by_ms < kJumpMs) return;
+    auto& skews = *now_.mutable_skews();
+    while (!skews.empty() && skews.rbegin()->by_ms() <= by_ms) skews.RemoveLast();
+    if (skews.size() < kJumpsMax) skews.Add()->set_by_ms(by_ms);
+    skews.rbegin()->set_until_ms(now_ms() + kSkewLastsMs);
+    recorded_ms_ = 0;
+}
+
 std::optional<records::AgeClockRecord> AgeClock::sample() const {
     if (source_ != Source::kOwn) return std::nullopt;
     records::AgeClockRecord sample = now_;
@@ -116,10 +130,15 @@ std::int64_t AgeClock::safe_wall_ms(std::int64_t time_ms) const {
     const std::int64_t unseen = wall_ms() - (seen_wall_ms_ + uptime_ms() - now_.uptime_ms());
     if (source_ == Source::kOwn && std::abs(unseen) >= kJumpMs) note_jump(known, unseen, wall_ms());
     time_ms = std::max<std::int64_t>(time_ms, 0);
+    std::int64_t skew_ms = 0;
+    for (const records::ClockJumpRecord& skew : known.skews()) {
+        if (!is_set() || std::min(time_ms, wall_ms()) - wall_ms() + now_ms() <= skew.until_ms())
+            skew_ms = std::max(skew_ms, skew.by_ms());
+    }
     for (auto jump = known.jumps().rbegin(); jump != known.jumps().rend(); ++jump) {
         if (time_ms <= jump->until_ms()) time_ms -= std::clamp<std::int64_t>(jump->by_ms(), 0, time_ms);
     }
-    return time_ms;
+    return time_ms - std::min(skew_ms, time_ms);
 }
 
 std::int64_t AgeClock::running_ms() const {

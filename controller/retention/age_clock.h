@@ -38,6 +38,8 @@ public:
     Task<Result<void>> look();
     // Replaces look() on a controller that does not lead. The leader took `sample` at most `delay` ago.
     void follow(records::AgeClockRecord sample, std::chrono::milliseconds delay);
+    // The leader calls this with the present wall time of another node.
+    void compare(std::int64_t other_wall_ms);
     // The clock's present value, for followers; empty unless this controller keeps the clock.
     std::optional<records::AgeClockRecord> sample() const;
     // Whether look() or follow() has succeeded, so that the methods below may be called.
@@ -54,7 +56,7 @@ public:
     // At least 1, because 0 means "unset".
     std::int64_t wall_ms() const { return std::max<std::int64_t>(clock_.wall_now().time_since_epoch().count(), 1); }
     // An event whose wall time lies before the result was stored before `time_ms`, even if the wall clock was behind
-    // then, and has jumped since.
+    // then, and has jumped since, or if compare() has seen that the nodes' clocks differed.
     std::int64_t safe_wall_ms(std::int64_t time_ms) const;
     // An event whose wall time lies before the result has this age by both clocks.
     std::int64_t wall_ms_at_age(std::int64_t age_ms) const {

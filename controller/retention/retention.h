@@ -50,6 +50,7 @@ public:
     // Visits the streams of this controller's share that need it.
     Task<void> round();
     const AgeClock& age_clock() const { return age_clock_; }
+    AgeClock& age_clock() { return age_clock_; }
 
     // Ends the round after the streams in progress. Does not wait.
     void stop();

@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "common/load/load_report.h"
+#include "common/runtime/at_once.h"
 #include "controller/store/values.h"
 
 namespace millrace::controller {
@@ -16,15 +17,36 @@ constexpr std::chrono::seconds kLeaderTimeout{2};
 
 }  // namespace
 
-Task<Result<std::string>> answer_safe_time(const retention::AgeClock& clock, std::string request) {
+Task<Result<std::string>> answer_safe_time(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> others,
+                                           const retention::AgeClock& clock, std::string request) {
     records::SafeTime safe;
     if (!safe.ParseFromString(request)) co_return Error{ErrorCode::kInvalidArgument, "the request is not a SafeTime"};
-    safe.set_time_ms(clock.safe_wall_ms(safe.time_ms()));
+    if (safe.now_ms() != 0) others.clear();
     safe.set_now_ms(clock.wall_ms());
+    request = safe.SerializeAsString();
+    safe.set_time_ms(clock.safe_wall_ms(safe.time_ms()));
+    const auto ask = [&](std::size_t index) -> Task<Result<void>> {
+        const std::unique_ptr<rpc::Channel> channel = rpc.channel(others[index]);
+        const Result<std::string> reply = co_await channel->call("/millrace.Cluster/getSafeTime", request,
+                                                                 Deadline::after(runtime.clock, kLeaderTimeout));
+        co_await channel->close();
+        // An earlier release lacks the call.
+        if (!reply && reply.error().is(ErrorCode::kUnsupported)) co_return ok();
+        records::SafeTime other;
+        if (!reply || !other.ParseFromString(*reply))
+            co_return Error{ErrorCode::kUnavailable,
+                            "the node at " + others[index].to_string() +
+                                " does not show its clock. Try again, or truncate at a position"};
+        safe.set_time_ms(std::min(safe.time_ms(), other.time_ms()));
+        safe.set_now_ms(std::min(safe.now_ms(), other.now_ms()));
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(runtime.executor, others.size(), ask));
     co_return safe.SerializeAsString();
 }
 
-Task<Result<std::string>> answer_with(const retention::AgeClock& clock) {
+Task<Result<std::string>> answer_with(retention::AgeClock& clock, std::string request) {
+    if (records::SafeTime caller; caller.ParseFromString(request)) clock.compare(caller.now_ms());
     std::optional<records::AgeClockRecord> sample = clock.sample();
     if (!sample) co_return Error{ErrorCode::kUnavailable, "this controller does not keep the age clock yet"};
     co_return store::stored(std::move(*sample));
@@ -44,15 +66,17 @@ bool ClusterShare::holds(const StreamName& stream) const {
     return holder != nullptr && holder->id == node_;
 }
 
-Task<Result<records::AgeClockRecord>> ClusterShare::leaders_age_clock() {
-    const cluster::Member* const leader = view_.state().member(view_.state().leader());
+Task<Result<records::AgeClockRecord>> ask_age_clock(Clock& clock, rpc::Rpc& rpc, const cluster::View& view) {
+    const cluster::Member* const leader = view.state().member(view.state().leader());
     if (leader == nullptr)
         co_return Error{ErrorCode::kUnavailable,
                         "the cluster has no leader now: an election is under way, or ZooKeeper is unreachable; "
                         "see 'millrace cluster status'"};
-    const std::unique_ptr<rpc::Channel> channel = rpc_.channel(cluster::controller_inside(*leader));
-    const Result<std::string> reply =
-        co_await channel->call(std::string{kAgeClockMethod}, "", Deadline::after(clock_, kLeaderTimeout));
+    records::SafeTime own;
+    own.set_now_ms(clock.wall_now().time_since_epoch().count());
+    const std::unique_ptr<rpc::Channel> channel = rpc.channel(cluster::controller_inside(*leader));
+    const Result<std::string> reply = co_await channel->call(std::string{kAgeClockMethod}, own.SerializeAsString(),
+                                                             Deadline::after(clock, kLeaderTimeout));
     co_await channel->close();
     if (!reply) co_return reply.error();
     co_return store::parsed<records::AgeClockRecord>(std::string{kAgeClockMethod}, *reply);

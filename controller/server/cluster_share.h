@@ -15,12 +15,16 @@
 
 namespace millrace::controller {
 
-// A Millrace-specific RPC that the leader serves. The request is empty, and the reply is an AgeClockRecord.
+// A Millrace-specific RPC that the leader serves. The request is a SafeTime, and the reply an AgeClockRecord.
 inline constexpr std::string_view kAgeClockMethod = "/millrace.Cluster/getAgeClock";
 // Returns the clock's value as a reply. Errors: kUnavailable if this controller does not keep the clock.
-Task<Result<std::string>> answer_with(const retention::AgeClock& clock);
-// Any controller serves this. The request and the reply are a SafeTime.
-Task<Result<std::string>> answer_safe_time(const retention::AgeClock& clock, std::string request);
+Task<Result<std::string>> answer_with(retention::AgeClock& clock, std::string request);
+// Also shows the leader this node's wall clock.
+Task<Result<records::AgeClockRecord>> ask_age_clock(Clock& clock, rpc::Rpc& rpc, const cluster::View& view);
+// Any controller serves this, and fails if one of the `others` does not answer. The request and the reply are a
+// SafeTime.
+Task<Result<std::string>> answer_safe_time(Runtime runtime, rpc::Rpc& rpc, std::vector<Endpoint> others,
+                                           const retention::AgeClock& clock, std::string request);
 
 class ClusterShare final : public workflow::Share {
 public:
@@ -31,7 +35,7 @@ public:
     bool holds(const StreamName& stream) const override;
     bool is_empty() const override;
     bool leads() const override;
-    Task<Result<records::AgeClockRecord>> leaders_age_clock() override;
+    Task<Result<records::AgeClockRecord>> leaders_age_clock() override { return ask_age_clock(clock_, rpc_, view_); }
 
 private:
     bool is_registered() const;

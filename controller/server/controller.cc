@@ -102,9 +102,11 @@ public:
             handlers.emplace(call.row.path(), std::move(handler));
         };
         add(cluster::kStatusMethod, [this](rpc::Request) { return status(); });
-        add(kAgeClockMethod, [this](rpc::Request) { return answer_with(retention_.age_clock()); });
-        add("/millrace.Cluster/getSafeTime",
-            [this](rpc::Request call) { return answer_safe_time(retention_.age_clock(), std::move(call.body)); });
+        add(kAgeClockMethod,
+            [this](rpc::Request call) { return answer_with(retention_.age_clock(), std::move(call.body)); });
+        add("/millrace.Cluster/getSafeTime", [this, &rpc](rpc::Request call) {
+            return answer_safe_time(runtime_, rpc, other_controllers(), retention_.age_clock(), std::move(call.body));
+        });
         add("/millrace.Cluster/resumeRetention", [this](rpc::Request) { return resume_retention(); });
         add(kChangesMethod, [this](rpc::Request call) { return answer_changes(change_log_, std::move(call.body)); });
         add(cluster::kChangeMethod, [this](rpc::Request call) { return change(std::move(call.body)); });
