@@ -203,11 +203,13 @@ Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
     const PartitionSettings settings = partition_of(container_, *segment).spec.settings;
     MR_CO_TRY(const EventPosition until, co_await due_part_of_tail(segment, settings, urgency));
     StoredPosition limit{0};
+    EventPosition limit_event{0};
     if (until > tail_begin(frames) && until >= frames.start.frame.event) {
         StoredFrames stored{container_, segment, 64 * 1024};
         MR_CO_TRY(const TopicPlace due, co_await find_place(stored, until));
         MR_CO_TRY(const TopicPlace decided, co_await first_pending(stored, due));
         limit = decided.stored;
+        limit_event = decided.event;
     }
     const CleaningHooks hooks{[this] { return is_erasing(); },
                               [this, key = segment->key](std::int64_t bytes) { return share_window(key, bytes); }};
@@ -220,7 +222,7 @@ Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
         const bool tail_is_due = until > tail_begin(frames) && until >= frames.start.frame.event &&
                                  (limit > frames.start.frame.stored || has_rest);
         const bool erases = urgency != Urgency::kRoutine && !MR_MUTANT("topics.cut_batch_stays");
-        const bool cut_is_due = stores_cut_batch(container_, *segment) && (tail_is_due || erases);
+        bool cut_is_due = stores_cut_batch(container_, *segment) && (tail_is_due || erases);
         bool front_is_due = false;
         CleaningRules rules = rules_for(*segment, urgency, front_is_due);
         rules.until = tail_is_due ? std::max(limit, frames.start.frame.stored) : frames.start.frame.stored;
@@ -232,7 +234,17 @@ Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
         if (partition_of(container_, *segment).spec.settings != settings)
             co_return Error{ErrorCode::kNotFound, "the topic's settings have changed"};
         if (cut_is_due) {
-            MR_CO_TRY_VOID(co_await finish_cut(shared_, container_, segment, hooks));
+            const Result<void> cut = co_await finish_cut(shared_, container_, segment, hooks);
+            // A loss can rule out a front with event positions. A cleaning that passes the cut needs none.
+            const bool cleans_instead = !cut && cut.error().is(ErrorCode::kFailedPrecondition) && tail_is_due &&
+                                        limit_event >= frames.start.event;
+            if (!cleans_instead) MR_CO_TRY_VOID(cut);
+            if (cleans_instead && (segment->committed.deleted || frames.start != *before ||
+                                   partition_of(container_, *segment).spec.settings != settings))
+                co_return Error{ErrorCode::kNotFound, "the segment has changed during the cleaning"};
+            cut_is_due = !cleans_instead;
+        }
+        if (cut_is_due) {
             before.reset();
         } else {
             MR_CO_TRY_VOID(co_await clean_records(shared_, container_, segment, rules, hooks));
@@ -264,7 +276,8 @@ CleaningRules Cleaner::rules_for(const container::Segment& segment, Urgency urge
     };
     // The controller applies no retention to a sealed stream or a mirror's copy either.
     const bool has_retention = !partition.open.empty() && !is_copy(segment.policy);
-    if (has_retention && settings.deletes && settings.retention_ms >= 0)
+    const bool is_held = shared_.options.holds_retention && shared_.options.holds_retention();
+    if (has_retention && !is_held && settings.deletes && settings.retention_ms >= 0)
         rules.records_expire_ms = expire(frames.front_times.cleaned_ms, settings.retention_ms);
     // A tombstone must stay while an older segment may have its key.
     if (settings.compacts && partition.segments.front() == segment.key && partition.shelved == 0)

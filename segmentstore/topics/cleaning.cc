@@ -80,7 +80,7 @@ public:
         MR_CO_TRY_VOID(co_await find_pending(until));
         // A front cannot say which batches of a commit are lost.
         if ((cut_commit_ || !pending_.empty()) && tail_.losses().previous(until.stored.number()) != nullptr)
-            co_return Error{ErrorCode::kCorrupt,
+            co_return Error{ErrorCode::kFailedPrecondition,
                             "a transaction spans both a loss and the cut. Truncate behind its end"};
         MR_CO_TRY_VOID(co_await copy(until));
         if (writer_->event_bytes() != until.event - start_.event)
