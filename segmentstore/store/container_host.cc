@@ -100,8 +100,10 @@ Task<Result<ContainerHandle>> ContainerHost::open(Place& place) {
     options.log_refusing = options_.log_refusing;
     options.storage = &parts_.storage;
     options.tiering = options_.tiering;
+    options.is_restored = options_.is_restored;
+    log::DurableLog& its_log = options_.watch_log ? options_.watch_log(place.id, *place.log) : *place.log;
     auto container = std::make_shared<container::Container>(
-        parts_.runtime.executor, parts_.runtime.clock, *place.log, parts_.credits, parts_.cache, std::move(options),
+        parts_.runtime.executor, parts_.runtime.clock, its_log, parts_.credits, parts_.cache, std::move(options),
         [this, &place](Error error) { on_failed(place, std::move(error)); });
     Result<void> recovered = co_await container->recover();
     if (recovered) co_return container;

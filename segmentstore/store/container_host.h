@@ -76,6 +76,9 @@ public:
         topics::CleanerShared* cleaners = nullptr;  // null: nothing cleans the topics
         // Whether a container belongs to this host. The host leaves the files of the others alone.
         std::function<bool(ContainerId)> runs;
+        // See SegmentStoreOptions for these two.
+        bool is_restored = false;
+        std::function<log::DurableLog&(ContainerId, log::DurableLog&)> watch_log{};
     };
     struct Events {
         std::function<void(Error)> journal_failed;  // the process must end

@@ -226,6 +226,8 @@ void SegmentStoreImpl::make_hosts() {
     options.tiering.compaction_bytes_per_second = options_.compaction_rate;
     options.tiering.scrub_every = options_.scrub_every;
     options.tiering.scrub_bytes_per_second = options_.scrub_rate;
+    options.is_restored = options_.is_restored;
+    options.watch_log = options_.watch_log;
     options.logs_share_a_journal = journal_ != nullptr;
     if (journal_ != nullptr) {
         options.log_refusing = [this] { return journal_->stats().full; };

@@ -124,6 +124,12 @@ struct SegmentStoreOptions {
     // While this returns true, appends wait, so that tiering gets the room that is left in the caller's logs. Any
     // thread that runs containers.
     std::function<bool()> logs_lack_room = nullptr;
+    // While this returns true, the records of compacted topics do not expire. Any thread that runs containers.
+    std::function<bool()> holds_retention = nullptr;
+    // The data directory comes from a backup, so each container leaves a gap in the offsets of its topics.
+    bool is_restored = false;
+    // Lets a simulation see the entries of each log: the container uses the result in the place of its log.
+    std::function<log::DurableLog&(ContainerId, log::DurableLog&)> watch_log = nullptr;
 
     // Asks whether these missing segments belong to open transactions of the stream, so that the store may create them.
     // The store calls it on the main loop. If null, only controllers create the segments of transactions.

@@ -8,6 +8,9 @@
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/log/ledger/log_record_format.h"
+#include "segmentstore/log/ledger/log_record_path.h"
+#include "server/node/cluster_bookies.h"
 #include "server/node/retry.h"
 
 namespace millrace::server {
@@ -26,6 +29,23 @@ Task<Result<bool>> has_journal(Disk& disk, std::string directory) {
     if (!names && names.error().is(ErrorCode::kNotFound)) co_return false;
     if (!names) co_return names.error();
     co_return std::ranges::any_of(*names, [](const std::string& name) { return name.ends_with(".wal"); });
+}
+
+// The takeover that believes this node may run on any other, so the log's record must tell it of the loss. The change
+// fences an owner or a waiting takeover, which then begins again.
+Task<Result<void>> note_doubtful_tail(metadata::SettledStore& store, ContainerId log, std::uint32_t node) {
+    const std::string path = ledger::record_path(log);
+    const Result<metadata::Node> found = co_await store.get(path, metadata::Freshness::kLatest);
+    if (!found) co_return found.error().is(ErrorCode::kNotFound) ? ok() : found.error();
+    MR_CO_TRY(ledger::StoredRecord stored, ledger::decode_record(log, found->value));
+    ledger::LogRecord& record = stored.record;
+    if (!record.has_current() || std::ranges::count(record.ledgers.back().members, built_in_bookie(node)) == 0 ||
+        std::exchange(record.lost_tail, true))
+        co_return ok();
+    const auto written = co_await store.set(path, ledger::encode_record(log, stored), found->stat.version);
+    if (written) co_return ok();
+    const Error& error = written.error();
+    co_return error.is(ErrorCode::kVersionMismatch) ? Error{ErrorCode::kUnavailable, error.detail()} : error;
 }
 
 }  // namespace
@@ -183,6 +203,8 @@ Task<Result<void>> DiskGuard::take_record(metadata::SettledStore& store, std::ui
         next.set_doubt(next.sequence() + 1);
     } else if (options_.trust != 0 && options_.trust == next.doubt()) {
         MR_LOG_WARN("this node vouches for its ledgers again, as --trust-disk says");
+        for (std::uint32_t log = 0; log < options_.logs; ++log)
+            MR_CO_TRY_VOID(co_await note_doubtful_tail(store, ContainerId{log}, options_.node));
         MR_CO_TRY_VOID(co_await bookie_->trust());
         next.set_doubt(0);
     }

@@ -33,6 +33,8 @@ struct DiskGuardOptions {
     bool is_dispensable = false;
     // Lift the doubt that has this number: --trust-disk.
     std::uint64_t trust = 0;
+    // The number of the cluster's logs; 0 if their records cannot note a lost tail yet.
+    std::uint32_t logs = 0;
     std::chrono::nanoseconds session_timeout = std::chrono::seconds{10};
     // See DiskRecord::birth. A copy made file by file has another one.
     std::function<std::uint64_t()> birth = [] { return std::uint64_t{0}; };

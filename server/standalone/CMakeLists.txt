@@ -2,7 +2,7 @@
 #
 # standalone: metadata store, segment store and controller in one process, on one disk.
 millrace_library(standalone
-  SOURCES standalone_server.cc
+  SOURCES restore_watch.cc standalone_server.cc
   USES base cluster controller http keyvalue keyvalue_rocksdb metadata_embedded migrate node os process rpc runtime
     security settings storage_history storage_open store telemetry
   UNOPTIMIZED .)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/standalone/standalone_server.h"
 
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,11 +21,13 @@
 #include "server/node/identity.h"
 #include "server/os/storage_lock.h"
 #include "server/process/server_process.h"
+#include "server/standalone/restore_watch.h"
 
 namespace millrace::server {
 namespace {
 
 constexpr std::chrono::seconds kCheckSpaceEvery{1};
+constexpr std::chrono::seconds kFollowHoldEvery{1};
 constexpr std::chrono::minutes kCopyMetadataEvery{5};
 constexpr std::chrono::seconds kCopyMetadataRetry{1};
 
@@ -62,6 +65,8 @@ private:
     const std::shared_ptr<keyvalue::Engine> engine_ = keyvalue::make_rocksdb_engine(settings_.engine());
     std::unique_ptr<metadata::EmbeddedMetadataStore> metadata_;
     std::optional<storage::StorageHistory> history_;  // empty if no copy of the directory can reach the storage
+    RestoreWatch restore_{runtime_, settings_.data_dir->text};
+    std::atomic<bool> holds_retention_{parts_ == ServerParts::kAll};
     std::unique_ptr<segmentstore::SegmentStore> store_;
     std::optional<migrate::CopyKeeper> copy_keeper_;
     cluster::ChoreRunner chores_{runtime_, [this](cluster::Chore chore) { return begin_chore(chore); }};
@@ -117,10 +122,13 @@ Task<Result<void>> StandaloneServer::start() {
     MR_CO_TRY_VOID(co_await claim_storage());
     MR_CO_TRY(segmentstore::SegmentStoreOptions store_options, process_.complete(settings_.segment_store()));
     if (parts_ == ServerParts::kAll) store_options.ask_coordinator = controller::ask_through(controller_);
+    store_options.holds_retention = [this] { return holds_retention_.load(); };
+    MR_CO_TRY(store_options.is_restored, co_await restore_.is_restored());
     auto store = co_await segmentstore::start_guarded(security_.data_runtime(), std::move(store_options),
                                                       std::bind_front(&StandaloneServer::guard, this));
     if (!store) co_return process_.store_error(std::move(store).error());
     store_ = std::move(store).value();
+    co_await restore_.note_start(*store_, static_cast<std::uint32_t>(*settings_.containers));
     MR_CO_TRY_VOID(co_await claim_storage());  // a new storage directory exists only now
     if (parts_ == ServerParts::kAll) MR_CO_TRY_VOID(co_await start_controller());
     if (metadata_ && history_) {
@@ -200,6 +208,10 @@ Task<Result<void>> StandaloneServer::start_controller() {
                                                              std::move(options));
     if (!controller) co_return port_error("controller", settings_.controller_port, std::move(controller).error());
     controller_ = std::move(controller).value();
+    process_.repeat(kFollowHoldEvery, [this]() -> Task<void> {
+        holds_retention_ = !controller_->retention_trouble().empty();
+        co_return;
+    });
     load_reporter_.emplace(runtime_, *store_,
                            [this](const cluster::LoadReport& report) { controller_->report_load(report); });
     co_return ok();
@@ -209,7 +221,10 @@ Task<void> StandaloneServer::close() {
     if (load_reporter_) co_await load_reporter_->close();
     if (controller_) co_await controller_->close(Deadline::after(runtime_.clock, *settings_.stop_grace));
     co_await chores_.close();
-    if (store_) co_await store_->close();
+    if (store_) {
+        co_await store_->close();
+        co_await restore_.note_stop();
+    }
     if (history_) {
         co_await history_->record_stop();
         if (copy_keeper_) co_await copy_keeper_->close();

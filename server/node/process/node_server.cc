@@ -2,6 +2,7 @@
 #include "server/node/process/node_server.h"
 
 #include <algorithm>
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -13,6 +14,8 @@
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/telemetry/log.h"
 #include "controller/cluster/cluster_changes.h"
+#include "controller/retention/hold.h"
+#include "controller/server/cluster_share.h"
 #include "controller/store/bookmark_store.h"
 #include "segmentstore/storage/history/storage_history.h"
 #include "segmentstore/storage/open/open_storage.h"
@@ -37,6 +40,8 @@ namespace {
 // Space reserved in long-term storage for operations that free space, as in a standalone server.
 constexpr std::uint64_t kStorageReserve = 128 * 1024 * 1024;
 constexpr std::uint64_t kStorageKeepFree = 64 * 1024 * 1024;
+constexpr std::chrono::seconds kReadHoldEvery{1};
+constexpr std::chrono::seconds kReportClockEvery{10};
 
 segmentstore::ClusterStoreOptions store_options(const NodeSettings& settings, Cluster joined, std::uint32_t id) {
     const records::ClusterSettings& shared = joined.settings;
@@ -99,6 +104,8 @@ private:
     Task<Result<void>> start_roles(Cluster joined, std::uint32_t id);
     std::uint64_t place() const;
     void warn_of_plain_bookies();
+    Task<void> follow_hold();
+    Task<void> report_clock();
 
     ServerProcess& process_;
     const NodeSettings& settings_;
@@ -114,6 +121,7 @@ private:
     std::optional<DiskGuard> disk_;
     std::optional<storage::StorageHistory> history_;
     std::string awaits_storage_;  // why the start waits
+    std::atomic<bool> holds_retention_{true};
     std::optional<ClusterNode> node_;
     std::optional<migrate::CopyKeeper> copy_keeper_;
     std::optional<controller::ClusterChanges> group_changes_;
@@ -212,6 +220,7 @@ Task<Result<std::uint32_t>> NodeServer::identify(const Cluster& joined, std::opt
         MR_CO_TRY(id, co_await new_node_number(runtime_, sessions_, wanted));
     }
     disk.node = id;
+    if (allows(joined.settings.version(), feature::kContainedDamage)) disk.logs = joined.settings.containers();
     disk.place = place_;
     disk.on_lost = [this](const Error& error) {
         health_.stopping();
@@ -305,6 +314,9 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         bookie.apache_network = &security_.apache_network(settings_.bookkeeper_tls->word == "on");
         segmentstore::ClusterStoreOptions store = store_options(settings_, std::move(joined), id);
         MR_CO_TRY(store.store, process_.complete(std::move(store.store)));
+        store.store.holds_retention = [this] { return holds_retention_.load(); };
+        process_.repeat(kReadHoldEvery, [this] { return follow_hold(); });
+        if (!settings_.is_controller) process_.repeat(kReportClockEvery, [this] { return report_clock(); });
         Result<void> started = co_await node_->start_store(std::move(store), std::move(bookie));
         if (!started) co_return process_.store_error(started.error());
         node_->set_kafka_address(process_.announce_kafka(node_->store()));
@@ -320,6 +332,19 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         group_changes_.emplace(runtime_.clock, process_.rpc(), node_->view());
     }
     co_return ok();
+}
+
+// Only a recovery begins a hold, so one that has ended costs no further request.
+Task<void> NodeServer::follow_hold() {
+    if (!holds_retention_ || ending_) co_return;
+    const std::shared_ptr<metadata::MetadataStore> session = sessions_.current();
+    const auto found = co_await session->stat(std::string{controller::retention::Hold::kPath});
+    if (found && !*found) holds_retention_ = false;
+}
+
+// A controller shows the leader its wall clock in each round of retention.
+Task<void> NodeServer::report_clock() {
+    if (!ending_) (void)co_await controller::ask_age_clock(runtime_.clock, process_.rpc(), node_->view());
 }
 
 Endpoint NodeServer::address_inside(const Endpoint& store) const {
