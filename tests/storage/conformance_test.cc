@@ -38,7 +38,7 @@ TEST_P(StorageConformance, ReadsAnyRange) {
 }
 
 TEST_P(StorageConformance, StoresObjectsOfSeveralParts) {
-    // The sizes are exactly two parts, and more than a writer sends at once.
+    // The sizes are exactly two parts, and one byte more than four.
     for (const std::size_t size : {2 * kTestPartBytes, 4 * kTestPartBytes + 1}) {
         const Bytes contents = random_bytes(size);
         ASSERT_OK(run(store(name_of(size), contents)));

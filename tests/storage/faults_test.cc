@@ -123,6 +123,44 @@ TEST_F(S3Faults, OnlyEightWritersHoldAPart) {
     EXPECT_OK(ninth.get());
 }
 
+TEST_F(S3Faults, LaterPartsAndTheChecksDoNotWaitForTheFirstPart) {
+    fault("hang", "partNumber=1");
+    const Bytes contents = random_bytes(5 * kTestPartBytes + 1);
+    auto storing = std::async(std::launch::async, [&] { return run(store(name_of(1), contents)); });
+    EXPECT_TRUE(eventually([&] { return seen("PUT", "partNumber") == 6 && seen("HEAD") == 2; }));
+    post(asio_.executor(), [&] { storage_->give_up_after(0s); });
+    EXPECT_CODE(kClosed, storing.get());
+    EXPECT_EQ(seen("POST", "uploadId"), 0);
+}
+
+TEST_F(S3Faults, ASlowPartMakesTheChecksRunAgain) {
+    options_.first_pause = 2s;
+    options_.attempts = 20;
+    ASSERT_OK(reopen());
+    const auto successor = open().value();
+    clear_faults();
+    reply("PUT partNumber=2", 503, error_body("SlowDown"));
+    auto storing = std::async(std::launch::async, [&] { return run(store(name_of(1), large_)); });
+    EXPECT_TRUE(eventually([&] { return seen("GET", "STORAGE") == 2 && seen("partNumber=2") >= 2; }));
+    EXPECT_OK(run(successor->change_id(StorageId{std::byte{7}})));
+    clear_faults();
+    EXPECT_THAT(outcome(storing.get()), HasSubstr("another one is there"));
+    EXPECT_CODE(kNotFound, run(successor->size(name_of(1))));
+}
+
+TEST_F(S3Faults, ARemovalListsUploadsOnlyIfOneMayBeOpen) {
+    ASSERT_OK(run(store(name_of(1), small_)));
+    ASSERT_OK(run(storage_->remove(name_of(1))));
+    EXPECT_EQ(seen("GET", "uploads"), 0);
+    reply("PUT partNumber=2", 403, error_body("AccessDenied"));
+    reply("DELETE uploadId", 403, error_body("AccessDenied"), kOnce);
+    EXPECT_CODE(kPermissionDenied, run(store(name_of(2), large_)));
+    EXPECT_TRUE(eventually([&] { return seen("DELETE", "uploadId") == 1; }));
+    ASSERT_OK(run(store(name_of(2), small_)));
+    ASSERT_OK(run(storage_->remove(name_of(2))));
+    EXPECT_EQ(open_uploads(), 0u);
+}
+
 TEST_F(S3Faults, SilenceEndsAnAttempt) {
     options_.silence_max = 500ms;
     options_.attempts = 1;

@@ -125,8 +125,6 @@ std::string Bucket::new_writer() { return std::to_string(client_->random()) + "-
 // `writer` in the object's metadata tells that case from a name that somebody else has taken.
 Result<void> Bucket::publish(Request request, const std::string& writer) {
     const std::string name = *request.name;
-    // Some servers ignore the condition. With them, this check finds all but a simultaneous writer.
-    MR_TRY_VOID(require_absent(name));
     if (!refuses_conditions_) request.headers["if-none-match"] = "*";
     Result<web::HttpReply> reply = client_->send(request);
     if (!reply && reply.error().is(ErrorCode::kUnsupported) && request.headers.erase("if-none-match") > 0) {
@@ -147,7 +145,13 @@ Result<void> Bucket::publish(Request request, const std::string& writer) {
     return std::move(reply).error().with_unknown_fate();
 }
 
-Result<void> Bucket::create(const std::string& name, ByteView contents, bool* repeated) {
+Result<void> Bucket::create(const std::string& name, ByteView contents) {
+    // Some servers ignore the condition. With them, this check finds all but a simultaneous writer.
+    MR_TRY_VOID(require_absent(name));
+    return create_absent(name, contents);
+}
+
+Result<void> Bucket::create_absent(const std::string& name, ByteView contents, bool* repeated) {
     const std::string writer = new_writer();
     return publish(
         {.method = "PUT", .name = name, .headers = {{kWriterHeader, writer}}, .body = contents, .repeated = repeated},

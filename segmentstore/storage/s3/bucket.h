@@ -37,8 +37,10 @@ public:
     // it is one name that ends with '/'. Stops after the page that reaches `enough` names.
     Result<std::vector<std::string>> list(const std::string& folder, bool deep, std::size_t enough = SIZE_MAX);
 
-    // kAlreadyExists. After other errors with Fate::kUnknown, the object may exist. For `repeated`, see Request.
-    Result<void> create(const std::string& name, ByteView contents, bool* repeated = nullptr);
+    // kAlreadyExists. After other errors with Fate::kUnknown, the object may exist.
+    Result<void> create(const std::string& name, ByteView contents);
+    // The same, after the caller's own require_absent(). For `repeated`, see Request.
+    Result<void> create_absent(const std::string& name, ByteView contents, bool* repeated = nullptr);
     Result<void> overwrite(const std::string& name, ByteView contents);
     // Succeeds if the object is already gone.
     Result<void> remove(const std::string& name);
@@ -48,7 +50,7 @@ public:
     Result<Upload> begin_upload(const std::string& name);
     // Parts count from 1. Returns the part's ETag.
     Result<std::string> put_part(const Upload& upload, std::size_t number, ByteView contents);
-    // Errors as create().
+    // Call require_absent() first. Errors as create().
     Result<void> complete(const Upload& upload, const std::vector<std::string>& etags);
     Result<void> abort(const Upload& upload);
     // Aborts the uploads to `name` that a crash left behind. Only warns if the server does not allow that.

@@ -2,19 +2,55 @@
 #include "segmentstore/storage/s3/s3_object_writer.h"
 
 #include <algorithm>
+#include <atomic>
+#include <mutex>
+#include <utility>
 
 namespace millrace::storage::s3 {
 
-S3ObjectWriter::~S3ObjectWriter() {
-    return_spares();
-    if (!upload_) return;
+// The upload, as the threads that send its parts share it. The first of them begins it. The last one aborts an
+// abandoned upload, because a part that arrives after the abort may stay.
+class S3ObjectWriter::SharedUpload {
+public:
+    SharedUpload(S3Storage& storage, std::string name) : storage_{storage}, name_{std::move(name)} {}
     // If this fails, the removal of the object aborts the upload.
-    storage_.writes_.submit([&bucket = storage_.bucket_, upload = std::move(*upload_)] { (void)bucket.abort(upload); });
-}
+    ~SharedUpload() {
+        if (is_abandoned_ && (!upload_ || (upload_->ok() && storage_.bucket_.abort(**upload_))))
+            --storage_.abandoned_uploads_;
+    }
 
-void S3ObjectWriter::return_spares() {
-    storage_.spare_parts_ += parts_.size() - 1;
-    parts_.resize(1);
+    void abandon() {
+        ++storage_.abandoned_uploads_;
+        is_abandoned_ = true;
+    }
+    Result<std::string> put_part(std::size_t number, ByteView contents) {
+        if (is_abandoned_) return Error{ErrorCode::kCancelled, "the upload was abandoned"};
+        MR_TRY(const Upload upload, begun());
+        return storage_.bucket_.put_part(upload, number, contents);
+    }
+    Result<void> complete(const std::vector<std::string>& etags) {
+        MR_TRY(const Upload upload, begun());
+        return storage_.bucket_.complete(upload, etags);
+    }
+
+private:
+    Result<Upload> begun() {
+        const std::lock_guard lock{mutex_};
+        if (!upload_) upload_.emplace(storage_.bucket_.begin_upload(name_));
+        return *upload_;
+    }
+
+    S3Storage& storage_;
+    const std::string name_;
+    std::atomic<bool> is_abandoned_{false};
+    std::mutex mutex_;
+    std::optional<Result<Upload>> upload_;
+};
+
+S3ObjectWriter::~S3ObjectWriter() {
+    if (!upload_) return;
+    upload_->abandon();
+    storage_.writes_.submit([upload = std::move(upload_)]() mutable { upload.reset(); });
 }
 
 Result<void> S3ObjectWriter::noted(Result<void> result) {
@@ -31,23 +67,20 @@ Task<Result<void>> S3ObjectWriter::append(std::vector<Bytes> pieces) {
         co_return Error{ErrorCode::kTooLarge, "object " + name_ + " would have more than " +
                                                   std::to_string(ObjectStorage::kMaxObjectBytes) + " bytes"};
     }
-    if (!permit_ && size_ + added > kSmallBytes) {
-        permit_.emplace(co_await storage_.large_writers_->take());
-        parts_.back().reserve(part_bytes);
+    if (!writer_permit_ && size_ + added > kSmallBytes) {
+        writer_permit_.emplace(co_await storage_.large_writers_->take());
+        co_await begin_part();
     }
     for (const Bytes& piece : pieces) {
         for (ByteView rest = piece.view(); !rest.empty();) {
             // A full part waits for the next byte, so that the last part is never empty.
-            if (parts_.back().size() == part_bytes) {
-                if (parts_.size() < kPartsAtOnce && storage_.spare_parts_ > 0) {
-                    --storage_.spare_parts_;
-                    parts_.emplace_back().reserve(part_bytes);
-                } else {
-                    MR_CO_TRY_VOID(noted(co_await send_parts()));
-                }
+            if (part_.size() == part_bytes) {
+                send_part();
+                co_await begin_part();
             }
-            const ByteView taken = rest.first(std::min(rest.size(), part_bytes - parts_.back().size()));
-            parts_.back().append(taken);
+            if (progress_->error) co_return noted(*progress_->error);
+            const ByteView taken = rest.first(std::min(rest.size(), part_bytes - part_.size()));
+            part_.append(taken);
             size_ += taken.size();
             rest = rest.subspan(taken.size());
         }
@@ -55,40 +88,45 @@ Task<Result<void>> S3ObjectWriter::append(std::vector<Bytes> pieces) {
     co_return ok();
 }
 
-Task<Result<void>> S3ObjectWriter::send_parts() {
-    Bucket& bucket = storage_.bucket_;
-    if (!upload_) {
-        MR_CO_TRY(upload_, co_await storage_.on(storage_.writes_, [&] { return bucket.begin_upload(name_); }));
-    }
-    std::vector<OneShot<Result<std::string>>> sent(parts_.size());
-    for (std::size_t index = 0; index < parts_.size(); ++index) {
-        spawn(storage_.runtime_.executor, [&, index, number = etags_.size() + index + 1]() -> Task<void> {
-            sent[index].set(co_await storage_.on(
-                storage_.writes_, [&] { return bucket.put_part(*upload_, number, parts_[index].view()); }));
+Task<void> S3ObjectWriter::begin_part() {
+    part_permit_.emplace(co_await progress_->memory->take());
+    part_.reserve(storage_.bucket_.client().options().part_bytes);
+}
+
+void S3ObjectWriter::send_part() {
+    if (!upload_) upload_ = std::make_shared<SharedUpload>(storage_, name_);
+    progress_->sending.push_back(std::move(*part_permit_));
+    part_permit_.reset();
+    progress_->etags.emplace_back();
+    storage_.writes_.submit([executor = storage_.runtime_.executor, upload = upload_, progress = progress_,
+                             number = progress_->etags.size(), part = std::exchange(part_, {})]() mutable {
+        Result<std::string> etag = upload->put_part(number, part.view());
+        part = ByteBuffer{};
+        post(executor, [progress = std::move(progress), number, etag = std::move(etag)] {
+            if (etag) progress->etags[number - 1] = *etag;
+            if (!etag && !progress->error) progress->error = etag.error();
+            progress->sending.pop_front();
+            progress->changed.notify_all();
         });
-    }
-    // Wait for all of them, even after a failure, because they use the buffers.
-    Result<void> outcome = ok();
-    for (auto& part : sent) {
-        Result<std::string> etag = co_await part.wait();
-        if (etag) etags_.push_back(std::move(*etag));
-        if (!etag && outcome) outcome = std::move(etag).error();
-    }
-    return_spares();
-    parts_.back().clear();
-    co_return outcome;
+        upload.reset();
+    });
 }
 
 Task<Result<void>> S3ObjectWriter::finish() {
-    if (upload_ || parts_.size() > 1) MR_CO_TRY_VOID(noted(co_await send_parts()));
-    MR_CO_TRY_VOID(noted(co_await storage_.on(storage_.writes_, [this]() -> Result<void> {
-        MR_TRY_VOID(storage_.may_change());
-        return upload_ ? storage_.bucket_.complete(*upload_, etags_)
-                       : storage_.bucket_.create(name_, parts_.back().view(), &repeated_);
+    if (upload_) send_part();
+    const Result<S3Storage::Clearance> clearance = co_await storage_.clear(name_);
+    if (!clearance) co_return noted(clearance.error());
+    while (!progress_->sending.empty()) co_await progress_->changed.wait();
+    if (progress_->error) co_return noted(*progress_->error);
+    MR_CO_TRY_VOID(noted(co_await storage_.change(*clearance, [this] {
+        return upload_ ? upload_->complete(progress_->etags)
+                       : storage_.bucket_.create_absent(name_, part_.view(), &repeated_);
     })));
+    if (!upload_) storage_.note_single_write(name_);
     upload_.reset();
-    parts_.back() = ByteBuffer{};
-    permit_.reset();
+    part_ = ByteBuffer{};
+    part_permit_.reset();
+    writer_permit_.reset();
     co_return ok();
 }
 

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Writes one object to S3: with a single request if it fits into one part, otherwise as a multipart upload. While the
-// storage has spare memory, the writer gathers several parts and sends them at the same time.
+// Writes one object to S3: with a single request if it fits into one part, otherwise as a multipart upload. A full
+// part is sent while the next ones fill, as far as the storage's memory reaches.
 // Thread rule: the storage's executor. Lifetime: the storage outlives it.
 #pragma once
 
+#include <list>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -27,22 +29,30 @@ public:
 private:
     // A smaller object needs no permit, so that a small snapshot never waits for large uploads.
     static constexpr std::size_t kSmallBytes = 256 * 1024;
-    static constexpr std::size_t kPartsAtOnce = 4;
 
-    // Sends all gathered parts and leaves one empty buffer.
-    Task<Result<void>> send_parts();
+    class SharedUpload;
+    // The parts that are under way keep this alive, also beyond the writer and the storage.
+    struct Progress {
+        std::shared_ptr<Permits> memory;
+        std::list<Permits::Permit> sending{};
+        std::vector<std::string> etags{};
+        std::optional<Error> error{};
+        Signal changed{};
+    };
+
+    Task<void> begin_part();
+    void send_part();
     // Returns `result`, and notes if it says that the bucket is full.
     Result<void> noted(Result<void> result);
-    // Frees the buffers beyond the first.
-    void return_spares();
 
     S3Storage& storage_;
     const std::string name_;
     std::uint64_t size_ = 0;
-    std::optional<Permits::Permit> permit_;  // for the first buffer
-    std::vector<ByteBuffer> parts_ = std::vector<ByteBuffer>(1);
-    std::optional<Upload> upload_;
-    std::vector<std::string> etags_;
+    std::optional<Permits::Permit> writer_permit_;
+    std::optional<Permits::Permit> part_permit_;
+    ByteBuffer part_;
+    std::shared_ptr<SharedUpload> upload_;
+    const std::shared_ptr<Progress> progress_{new Progress{storage_.parts_}};
     bool repeated_ = false;  // an upload in parts never sets it, because S3 completes an upload only once
 };
 

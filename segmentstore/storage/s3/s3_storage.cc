@@ -2,7 +2,9 @@
 #include "segmentstore/storage/s3/s3_storage.h"
 
 #include <algorithm>
+#include <array>
 
+#include "common/runtime/at_once.h"
 #include "common/runtime/fresh_directory.h"
 #include "segmentstore/storage/s3/s3_object_writer.h"
 
@@ -15,6 +17,9 @@ const std::string kClusterName = "CLUSTER";
 const std::string kDocuments = "meta/";
 constexpr std::size_t kSmallObjectBytesMax = 64 * 1024;
 constexpr std::chrono::seconds kAbortGrace{1};
+constexpr std::size_t kChecksOfChange = 3;
+constexpr std::chrono::milliseconds kClearanceLasts{500};
+constexpr std::size_t kWithoutUploadMax = 8192;
 
 }  // namespace
 
@@ -29,9 +34,8 @@ S3Storage::~S3Storage() {
 
 void S3Storage::limit_uploads(std::uint64_t bytes) {
     const std::size_t parts = std::max<std::size_t>(2, bytes / bucket_.client().options().part_bytes);
-    const std::size_t writers = std::min(parts, kLargeWriters);
-    large_writers_.emplace(writers);
-    spare_parts_ = std::min(parts - writers, kSpareParts);
+    parts_ = std::make_shared<Permits>(std::min(parts, kParts));
+    large_writers_.emplace(std::min(parts, kLargeWriters));
 }
 
 Task<Result<std::unique_ptr<S3Storage>>> S3Storage::open(Runtime runtime, Place place, bool format, Options options,
@@ -84,9 +88,41 @@ Result<void> S3Storage::verify_mark() {
     return id.error().is(ErrorCode::kClosed) ? id.error() : Error{ErrorCode::kUnavailable, id.error().detail()};
 }
 
-Result<void> S3Storage::may_change() {
-    MR_TRY_VOID(verify_mark());
-    return claim_ ? claim_->confirm() : ok();
+Result<void> S3Storage::run_check(std::size_t number, const std::string& free_name) {
+    if (number == 0) return verify_mark();
+    if (number == 1) return claim_ ? claim_->confirm() : ok();
+    return free_name.empty() ? ok() : bucket_.require_absent(free_name);
+}
+
+Task<Result<S3Storage::Clearance>> S3Storage::clear(std::string free_name) {
+    std::array<std::optional<Error>, kChecksOfChange> errors;
+    const auto check = [&](std::size_t number) -> Task<Result<void>> {
+        const Result<void> checked = co_await on(writes_, [&] { return run_check(number, free_name); });
+        if (!checked) errors[number] = checked.error();
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(runtime_.executor, errors.size(), check));
+    // The later checks mean nothing in another storage.
+    for (const std::optional<Error>& error : errors) {
+        if (error) co_return *error;
+    }
+    co_return Clearance{std::move(free_name), runtime_.clock.now()};
+}
+
+Task<Result<void>> S3Storage::change(Clearance clearance, std::function<Result<void>()> work) {
+    co_return co_await on(writes_, [&]() -> Result<void> {
+        if (runtime_.clock.now() > clearance.given_at + kClearanceLasts) {
+            for (std::size_t number = 0; number < kChecksOfChange; ++number)
+                MR_TRY_VOID(run_check(number, clearance.free_name));
+        }
+        return work();
+    });
+}
+
+// An abandoned upload may be an earlier attempt under the same name.
+void S3Storage::note_single_write(const std::string& name) {
+    if (without_upload_.size() == kWithoutUploadMax) without_upload_.clear();
+    if (abandoned_uploads_ == 0) without_upload_.insert(name);
 }
 
 Result<std::vector<std::string>> S3Storage::contents() {
@@ -149,13 +185,11 @@ Task<Result<void>> S3Storage::claim_for_server(std::string data_directory, bool 
 }
 
 Task<Result<void>> S3Storage::create_document(std::string name, Bytes contents) {
-    return on(writes_, [this, name, contents]() -> Result<void> {
-        MR_TRY_VOID(check_document_name(name));
-        if (contents.size() > kMaxDocumentBytes)
-            return Error{ErrorCode::kTooLarge, "document " + name + " is too large"};
-        MR_TRY_VOID(may_change());
-        return bucket_.create(kDocuments + name, contents.view());
-    });
+    MR_CO_TRY_VOID(check_document_name(name));
+    if (contents.size() > kMaxDocumentBytes)
+        co_return Error{ErrorCode::kTooLarge, "document " + name + " is too large"};
+    MR_CO_TRY(const Clearance clearance, co_await clear(kDocuments + name));
+    co_return co_await change(clearance, [&] { return bucket_.create_absent(kDocuments + name, contents.view()); });
 }
 
 Task<Result<Bytes>> S3Storage::read_document(std::string name) {
@@ -181,18 +215,13 @@ Task<Result<std::vector<std::string>>> S3Storage::list_documents(std::string fol
 }
 
 Task<Result<void>> S3Storage::remove_document(std::string name) {
-    return on(writes_, [this, name]() -> Result<void> {
-        MR_TRY_VOID(check_document_name(name));
-        MR_TRY_VOID(may_change());
-        return bucket_.remove(kDocuments + name);
-    });
+    MR_CO_TRY_VOID(check_document_name(name));
+    MR_CO_TRY(const Clearance clearance, co_await clear(""));
+    co_return co_await change(clearance, [&] { return bucket_.remove(kDocuments + name); });
 }
 
 Task<Result<std::unique_ptr<ObjectWriter>>> S3Storage::create(ObjectName name, Claim) {
-    MR_CO_TRY_VOID(co_await on(writes_, [this, name]() -> Result<void> {
-        MR_TRY_VOID(may_change());
-        return bucket_.require_absent(name.to_string());
-    }));
+    MR_CO_TRY_VOID(co_await clear(name.to_string()));
     co_return std::unique_ptr<ObjectWriter>{std::make_unique<S3ObjectWriter>(*this, name.to_string())};
 }
 
@@ -205,9 +234,10 @@ Task<Result<std::uint64_t>> S3Storage::size(ObjectName name) {
 }
 
 Task<Result<void>> S3Storage::remove(ObjectName name) {
-    return on(writes_, [this, name]() -> Result<void> {
-        MR_TRY_VOID(may_change());
-        MR_TRY_VOID(bucket_.abort_all(name.to_string()));
+    MR_CO_TRY(const Clearance clearance, co_await clear(""));
+    const bool may_have_upload = without_upload_.erase(name.to_string()) == 0;
+    co_return co_await change(clearance, [&]() -> Result<void> {
+        if (may_have_upload) MR_TRY_VOID(bucket_.abort_all(name.to_string()));
         return bucket_.remove(name.to_string());
     });
 }

@@ -6,8 +6,11 @@
 // Thread rule: one executor. Lifetime: outlives its writers and calls.
 #pragma once
 
+#include <atomic>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "common/runtime/asio/thread_pool.h"
@@ -55,9 +58,14 @@ public:
 private:
     friend class S3ObjectWriter;
 
-    // Together these bound the memory of uploads, at one part each.
     static constexpr std::size_t kLargeWriters = 8;
-    static constexpr std::size_t kSpareParts = 8;
+    // Bounds the memory of uploads: the parts that are being filled or sent.
+    static constexpr std::size_t kParts = 16;
+
+    struct Clearance {
+        std::string free_name;
+        MonotonicTime given_at;
+    };
 
     S3Storage(Runtime runtime, std::unique_ptr<Client> client);
 
@@ -71,12 +79,18 @@ private:
         });
     }
 
+    // Every write and removal begins with this. It checks the mark, the claim, and that no object has `free_name`
+    // unless that is empty, all side by side.
+    Task<Result<Clearance>> clear(std::string free_name);
+    // Runs `work` on a thread. Repeats the checks first if they have become old.
+    Task<Result<void>> change(Clearance clearance, std::function<Result<void>()> work);
+    void note_single_write(const std::string& name);
+
     // The functions below block.
     Result<StorageId> read_mark();
     Result<StorageId> read_or_make_mark(bool format);
     Result<void> verify_mark();
-    // Every write and removal begins with this.
-    Result<void> may_change();
+    Result<void> run_check(std::size_t number, const std::string& free_name);
     // A missing object means something only if the storage is still there.
     template <class T>
     Result<T> explained(Result<T> result) {
@@ -92,12 +106,15 @@ private:
     StorageId id_{};
     std::unique_ptr<ServerClaim> claim_;  // set before the first write of a standalone server
     std::optional<Permits> large_writers_{std::in_place, kLargeWriters};
-    std::size_t spare_parts_ = kSpareParts;
+    std::shared_ptr<Permits> parts_ = std::make_shared<Permits>(kParts);
+    // Objects that certainly have no open upload, which spares their removal a listing.
+    std::set<std::string> without_upload_;
+    std::atomic<std::size_t> abandoned_uploads_{0};  // those that no abort has ended yet
     MonotonicTime short_until_;
     // Separate threads keep slow uploads from delaying readers, and both from delaying the checks of the mark.
     // They are the last members, so that they end before anything that they use.
-    ThreadPool reads_{"s3-read", 32};
-    ThreadPool writes_{"s3-write", kLargeWriters + kSpareParts};
+    ThreadPool reads_{"s3-read", 64};
+    ThreadPool writes_{"s3-write", 3 * kParts};
     ThreadPool checks_{"s3-check", 8};
 };
 
