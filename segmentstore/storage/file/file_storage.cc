@@ -218,6 +218,8 @@ Task<Result<std::uint64_t>> FileStorage::size(ObjectName name) {
 }
 
 Task<Result<void>> FileStorage::remove(ObjectName name) {
+    // Otherwise one removal could take the directory away before another has synced it.
+    const Permits::Permit turn = co_await removing_.try_emplace(name.container, 1).first->second.take();
     MR_CO_TRY_VOID(co_await check_mark());
     const std::string path = path_of(name);
     // Also remove any unfinished file.

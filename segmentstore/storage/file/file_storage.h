@@ -8,6 +8,7 @@
 // Thread rule: one executor. Lifetime: outlives its writers and calls.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -87,6 +88,7 @@ private:
     std::set<std::string> directories_;  // known to exist, durably
     // A call on the unfinished file of these objects has failed. On a network file system it may still take effect.
     std::set<ObjectName> spoilt_;
+    std::map<ContainerId, Permits> removing_;
     ReserveFile reserve_;
     std::uint64_t keep_free_ = 0;
     std::uint64_t free_ = UINT64_MAX;  // free bytes at the last check
