@@ -25,6 +25,7 @@ public:
     }
     // A node that sees another storage than the others must leave the containers to them.
     Task<Result<void>> check_mark() override {
+        if (history_.rests_soundly()) co_return ok();
         MR_CO_TRY_VOID(co_await storage_.check_mark());
         if (history_.behind_ && history_.keeper_->is_shared()) MR_CO_TRY_VOID(co_await history_.check());
         co_return ok();

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
+#include "common/runtime/at_once.h"
 #include "common/runtime/mutant.h"
 #include "segmentstore/storage/open/open_storage.h"
 
@@ -28,17 +29,20 @@ std::string HistoryFolder::question_name(std::uint64_t question) { return histor
 std::string HistoryFolder::answer_name(std::uint64_t question, std::uint64_t nonce) {
     return history_name("answer", question, nonce);
 }
+std::string HistoryFolder::rest_name(std::uint64_t nonce) { return history_name("rest", nonce, 0); }
 
 Task<Result<HistoryListing>> HistoryFolder::list() {
     MR_CO_TRY(const std::vector<std::string> names, co_await storage_.list_documents(folder_));
     HistoryListing listing;
     for (const std::string& name : names) {
+        listing.is_taken = listing.is_taken || name == kTakenName;
         if (name.size() < 33) continue;
         const auto first = parse_hex_digits(std::string_view{name}.substr(name.size() - 33, 16));
         const auto second = parse_hex_digits(std::string_view{name}.substr(name.size() - 16));
         if (!first || !second) continue;
         if (name == link_name({*first, *second})) listing.links.insert({*first, *second});
         if (name == question_name(*first)) listing.questions.insert(*first);
+        if (name == rest_name(*first)) listing.rests.insert(*first);
         if (name == answer_name(*first, *second)) listing.answers[*first].push_back(name);
     }
     co_return listing;
@@ -49,6 +53,16 @@ Task<Result<void>> HistoryFolder::create(std::string name, std::string note) {
         co_await storage_.create_document(folder_ + "/" + name, Bytes{encode_history_note(note)});
     // An earlier attempt has succeeded after all.
     co_return !created && created.error().is(ErrorCode::kAlreadyExists) ? ok() : created;
+}
+
+Task<bool> HistoryFolder::has_rest(std::uint64_t nonce) {
+    co_return (co_await storage_.read_document(folder_ + "/" + rest_name(nonce))).ok();
+}
+
+Task<Result<void>> HistoryFolder::wake(std::set<std::uint64_t> rests) {
+    if (rests.empty() || MR_MUTANT("history.wakes_nobody")) co_return ok();
+    const auto end_rest = [this](std::uint64_t nonce) { return remove(rest_name(nonce)); };
+    co_return co_await for_each_at_once(std::vector(rests.begin(), rests.end()), end_rest);
 }
 
 Task<std::string> HistoryFolder::writers(std::vector<std::string> names) {
@@ -78,7 +92,11 @@ Task<void> HistoryFolder::withdraw(std::uint64_t question) {
     for (const std::string& name : listing->answers[question]) (void)co_await remove(name);
 }
 
-Task<Result<void>> HistoryFolder::announce_new_owner(std::string owner) { return create(kTakenName, std::move(owner)); }
+Task<Result<void>> HistoryFolder::announce_new_owner(std::string owner) {
+    MR_CO_TRY_VOID(co_await create(kTakenName, std::move(owner)));
+    MR_CO_TRY(const HistoryListing listing, co_await list());
+    co_return co_await wake(listing.rests);
+}
 
 Task<std::string> HistoryFolder::new_owner(Runtime runtime) {
     const bool needs_word = !MR_MUTANT("history.any_mark_is_a_recovery");
@@ -109,11 +127,14 @@ Task<Result<std::string>> living_servers(Runtime runtime, LongTermStorage& stora
     if (listing.links.empty()) co_return std::string{};
     const std::uint64_t question = runtime.random.next();
     MR_CO_TRY_VOID(co_await folder.create(HistoryFolder::question_name(question), "a command"));
+    MR_CO_TRY(listing, co_await folder.list());
+    MR_CO_TRY_VOID(co_await folder.wake(listing.rests));
     MonotonicTime until = runtime.clock.now() + kHistoryPatience;
     for (bool is_last = false; !is_last;) {
         co_await sleep_for(runtime.clock, std::chrono::milliseconds{500});
         is_last = runtime.clock.now() >= until;
         MR_CO_TRY(listing, co_await folder.list());
+        MR_CO_TRY_VOID(co_await folder.wake(listing.rests));
         // One more poll brings the answers of the other servers.
         if (listing.answers.contains(question)) until = std::min(until, runtime.clock.now() + kHistoryPoll);
     }

@@ -26,6 +26,8 @@ struct HistoryListing {
     std::set<HistoryLink> links;
     std::set<std::uint64_t> questions;
     std::map<std::uint64_t, std::vector<std::string>> answers;  // the names of each question's answers
+    std::set<std::uint64_t> rests;
+    bool is_taken = false;
 };
 
 class HistoryFolder {
@@ -35,11 +37,16 @@ public:
     static std::string link_name(HistoryLink link);
     static std::string question_name(std::uint64_t question);
     static std::string answer_name(std::uint64_t question, std::uint64_t nonce);
+    static std::string rest_name(std::uint64_t nonce);
 
     // Also checks the storage's mark.
     Task<Result<HistoryListing>> list();
     Task<Result<void>> create(std::string name, std::string note);
     Task<Result<void>> remove(std::string name) { return storage_.remove_document(folder_ + "/" + name); }
+    // A resting server only reads a document of its own, which costs far less than a listing. So whoever adds a
+    // question, a link or a new owner lists the folder afterwards, and removes these documents with wake().
+    Task<bool> has_rest(std::uint64_t nonce);
+    Task<Result<void>> wake(std::set<std::uint64_t> rests);
     // The notes of these documents, as one text for a message.
     Task<std::string> writers(std::vector<std::string> names);
     // The writer of the newest link; empty if there is none, or if the listing fails.

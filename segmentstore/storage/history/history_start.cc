@@ -72,7 +72,8 @@ Task<Result<void>> StorageHistory::ask(bool is_original) {
 // questions that the sibling saw, so each of the two has then seen a fresh document of the other.
 Task<Result<void>> StorageHistory::await_answer(std::uint64_t question, bool is_original) {
     Clock& clock = runtime_.clock;
-    const MonotonicTime began = clock.now();
+    MonotonicTime began = clock.now();
+    std::set<std::uint64_t> woken;
     Backoff pauses{std::chrono::milliseconds{10}, std::chrono::milliseconds{400}};
     std::uint64_t wanted = 0;
     bool is_unheard = false;
@@ -91,6 +92,11 @@ Task<Result<void>> StorageHistory::await_answer(std::uint64_t question, bool is_
         const MonotonicTime looked = clock.now();
         if (keeper_->is_shared()) MR_CO_TRY_VOID(co_await refresh());
         MR_CO_TRY(HistoryListing listing, co_await look());
+        // Silence proves nothing while a server rests. The original must start on a storage that takes no removals.
+        if (const Result<void> woke = co_await folder_.wake(listing.rests); !woke && !is_original) co_return woke;
+        for (const std::uint64_t rest : listing.rests) {
+            if (woken.insert(rest).second && !is_original) began = clock.now();
+        }
         answers = std::move(listing.answers[question]);
         is_older = record().newest.number != 0 && !listing.links.contains(record().newest);
         if (!answers.empty() && !keeper_->is_shared()) {

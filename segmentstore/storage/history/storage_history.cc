@@ -21,6 +21,11 @@ constexpr std::size_t kLinksKept = 3;
 constexpr std::chrono::minutes kQuestionLasts{1};
 // For steps that a sibling's write can spoil.
 constexpr int kHistoryAttempts = 8;
+// A rest costs as much as two listings, so it begins only when the links have paused.
+constexpr std::chrono::seconds kRestAfter{8};
+// A resting server still lists this often, which also checks the storage's mark.
+constexpr std::chrono::minutes kRestingPoll{10};
+constexpr std::chrono::milliseconds kCheckCollects{1};
 
 Error contended() { return {ErrorCode::kUnavailable, "other nodes keep changing the record of the storage's history"}; }
 
@@ -135,6 +140,20 @@ Task<Result<HistoryListing>> StorageHistory::check() {
     co_return listing;
 }
 
+Task<Result<void>> StorageHistory::check_together() {
+    if (const std::shared_ptr<SharedCheck> joined = next_check_) {
+        while (!joined->outcome) co_await joined->done.wait();
+        co_return *joined->outcome;
+    }
+    next_check_ = std::make_shared<SharedCheck>();
+    co_await sleep_for(runtime_.clock, kCheckCollects);
+    const std::shared_ptr<SharedCheck> mine = std::exchange(next_check_, nullptr);
+    const Result<HistoryListing> checked = co_await check();
+    mine->outcome.emplace(checked ? ok() : checked.error());
+    mine->done.notify_all();
+    co_return *mine->outcome;
+}
+
 Task<Result<void>> StorageHistory::may_change(Change change) {
     if (MR_MUTANT("history.changes_unchecked")) co_return ok();
     Clock& clock = runtime_.clock;
@@ -151,7 +170,7 @@ Task<Result<void>> StorageHistory::may_change(Change change) {
         }
     }
     if (allowed && (lost_ || behind_ || change != Change::kWrite || clock.now() >= checked_at_ + kCheckLasts)) {
-        if (const Result<HistoryListing> checked = co_await check(); !checked) allowed = checked.error();
+        allowed = co_await check_together();
     }
     if (!allowed) {
         const Error& error = allowed.error();
@@ -208,6 +227,8 @@ Task<Result<void>> StorageHistory::confirm_link() {
         if (lost_) (void)co_await folder_.remove(HistoryFolder::link_name(plan_));
         co_return listing.error();
     }
+    // A rival that rests on would acknowledge events, but change nothing. The next link tries again.
+    (void)co_await folder_.wake(listing->rests);
     if (record().newest.number < plan_.number) {
         HistoryRecord next = record();
         next.newest = plan_;
@@ -260,10 +281,52 @@ Task<void> StorageHistory::answer(HistoryListing listing) {
     }
 }
 
+bool StorageHistory::is_calm() const {
+    return options_.may_rest && options_.may_rest() && !stopping_ && !behind_ && !is_asked_ &&
+           owed_ <= record().newest.number && runtime_.clock.now() >= std::max(extended_at_, stirred_at_) + kRestAfter;
+}
+
+// The server creates its document and then lists, and an asker creates its question and then lists. So at least one
+// sees the other. Any doubt ends a rest, and so does a late removal.
+Task<bool> StorageHistory::listen() {
+    const MonotonicTime began = runtime_.clock.now();
+    // A copy from before the upgrade may run a release that wakes nobody, so a link must outdate it first.
+    if (options_.may_rest && options_.may_rest() && !std::exchange(could_rest_, true)) note_change();
+    if (rests_ && is_calm() && began < listened_at_ + kRestingPoll) {
+        if (co_await folder_.has_rest(*rest_)) {
+            heard_at_ = began;
+            co_return true;
+        }
+        stirred_at_ = runtime_.clock.now();
+    }
+    rests_ = false;
+    const std::optional<std::uint64_t> created = rest_;
+    const Result<HistoryListing> listing = co_await look(true);
+    const bool is_woken = listing && created && !listing->rests.contains(*created);
+    if (is_woken) rest_.reset();
+    if (!listing || is_woken || !listing->questions.empty() || listing->is_taken) stirred_at_ = runtime_.clock.now();
+    if (!is_calm()) co_return listing.ok();
+    rests_ = created.has_value();
+    listened_at_ = heard_at_ = began;
+    // A slow write must not delay the next poll.
+    if (!rest_ && !std::exchange(prepares_rest_, true))
+        gate_.spawn(runtime_.executor, [this] { return prepare_rest(); });
+    co_return true;
+}
+
+Task<void> StorageHistory::prepare_rest() {
+    const std::uint64_t nonce = runtime_.random.next();
+    if (co_await folder_.create(HistoryFolder::rest_name(nonce), options_.name))
+        rest_ = nonce;
+    else if (!stopping_)
+        co_await stopped_.wait_until(runtime_.clock, runtime_.clock.now() + kRestingPoll);
+    prepares_rest_ = false;
+}
+
 Task<void> StorageHistory::keep_listening() {
     while (!stopping_ && !lost_) {
         co_await stopped_.wait_until(runtime_.clock, runtime_.clock.now() + kHistoryPoll);
-        if (stopping_ || co_await look(true) || lost_) continue;
+        if (stopping_ || co_await listen() || lost_) continue;
         const std::string owner = co_await folder_.new_owner(runtime_);
         if (owner.empty() || MR_MUTANT("history.outlives_recovery")) continue;
         (void)lose("a recovery or an import has given the long-term storage '" + storage_->place() + "' to " + owner +

@@ -37,6 +37,8 @@ struct HistoryOptions {
     bool is_known_alone = false;
     // Runs once, when an admitted server has lost the storage. The server must stop acknowledging.
     std::function<void(const Error&)> on_lost = nullptr;
+    // Whether listings cost money, and all who may ask know how to wake a resting server. See HistoryFolder::wake().
+    std::function<bool()> may_rest = nullptr;
 };
 
 class StorageHistory {
@@ -65,6 +67,10 @@ public:
 private:
     friend class GuardedStorage;
     enum class Change : std::uint8_t { kWrite, kRemoval, kDocument };
+    struct SharedCheck {
+        std::optional<Result<void>> outcome;
+        Signal done;
+    };
 
     Task<Result<void>> may_change(Change change);
     void note_change() { owed_ = record().next_number(); }
@@ -79,6 +85,8 @@ private:
     Task<Result<HistoryListing>> look(bool answers = false);
     // Like look(), but also fails on an older copy of a cluster's storage.
     Task<Result<HistoryListing>> check();
+    // Like check(). Calls that come together share a listing, which begins after each of them.
+    Task<Result<void>> check_together();
     Error lose(std::string why);
     Error another_storage(ErrorCode code) const;
 
@@ -89,6 +97,13 @@ private:
     void enter_as_member(HistoryRecord& next) const;
     bool is_recorded_member() const;
     Task<void> answer(HistoryListing listing);
+    // Whether this server has nothing to do or to expect.
+    bool is_calm() const;
+    // Returns false if the folder cannot be listed.
+    Task<bool> listen();
+    Task<void> prepare_rest();
+    // Whether the polls of a rest show that the storage is in place.
+    bool rests_soundly() const { return rests_ && is_calm() && runtime_.clock.now() < heard_at_ + 2 * kHistoryPoll; }
     Task<void> keep_listening();
     Task<void> keep_extending();
 
@@ -112,6 +127,14 @@ private:
     MonotonicTime extended_at_ = runtime_.clock.now();  // by any process
     MonotonicTime checked_at_ = MonotonicTime::min();   // the beginning of the last check that passed
     MonotonicTime retry_at_ = MonotonicTime::min();     // after a failure to extend
+    std::shared_ptr<SharedCheck> next_check_;
+    std::optional<std::uint64_t> rest_;  // the nonce of this server's document
+    bool could_rest_ = options_.may_rest && options_.may_rest();
+    bool prepares_rest_ = false;
+    bool rests_ = false;                               // a listing after the document's creation has found nothing new
+    MonotonicTime stirred_at_ = runtime_.clock.now();  // the last reason not to rest
+    MonotonicTime heard_at_{};                         // the beginning of the last poll that found the document
+    MonotonicTime listened_at_{};                      // the last poll with a listing
     bool admitted_ = false;
     bool interrupted_ = false;
     bool stopping_ = false;

@@ -7,6 +7,7 @@
 #include <deque>
 
 #include "common/metadata/testing/memory_metadata_store.h"
+#include "common/runtime/at_once.h"
 #include "segmentstore/storage/history/history_file.h"
 #include "segmentstore/storage/history/storage_history.h"
 #include "segmentstore/storage/open/open_storage.h"
@@ -21,6 +22,9 @@ namespace {
 using namespace std::chrono_literals;
 using storage::HistoryRole;
 using storage::StorageHistory;
+
+// Whether the servers rest, as they do on S3.
+bool servers_rest = false;
 
 class Histories {
 public:
@@ -75,7 +79,8 @@ public:
                                     .name = "node " + std::to_string(node),
                                     .node = node,
                                     .place = place,
-                                    .on_lost = [&process](const Error& error) { process.lost = error.detail(); }});
+                                    .on_lost = [&process](const Error& error) { process.lost = error.detail(); },
+                                    .may_rest = [] { return servers_rest; }});
         world.spawn([&process]() -> Task<void> { process.admitted = co_await process.history->admit(); });
         return process;
     }
@@ -194,7 +199,9 @@ bool stops_at_a_new_mark(bool is_announced, bool changes_id = true) {
     };
     auto& node = h.start(h.original, 1, 1, nullptr, HistoryRole::kServer, open());
     const auto tool = open();
+    h.world.run_for(1min);
     EXPECT_EQ(h.world.run([&] { return storage::living_servers(h.runtime, *tool); }).value(), "node 1");
+    h.world.run_for(1min);
     storage::HistoryFolder folder{*tool};
     if (is_announced) MR_CHECK(h.world.run([&] { return folder.announce_new_owner("cluster 2"); }).ok());
     if (changes_id) {
@@ -231,6 +238,98 @@ TEST(StorageHistoryRules, HoldUnlessTheirMistakeIsPlanted) {
         const sim::ScopedMutant mutant{rule.mistake};
         EXPECT_FALSE(rule.holds()) << rule.mistake << " is not noticed";
     }
+}
+
+class RestingHistory : public ::testing::Test {
+protected:
+    RestingHistory() { servers_rest = true; }
+    ~RestingHistory() override { servers_rest = false; }
+};
+
+TEST_F(RestingHistory, KeepsAllRules) {
+    for (const Rule& rule : kRules) EXPECT_TRUE(rule.holds()) << "the rule of " << rule.mistake;
+    const sim::ScopedMutant mutant{"history.wakes_nobody"};
+    EXPECT_FALSE(a_copy_refuses_beside_its_resting_original());
+}
+
+TEST_F(RestingHistory, ACopyRefusesAtAnyMomentOfARestsBeginning) {
+    for (std::uint64_t seed = 1; seed <= 200; ++seed) {
+        Histories h{seed};
+        auto& original = h.start(h.original, 1, 1);
+        h.world.run_for((seed % 2 == 0 ? 8s : 10s) + std::chrono::microseconds{h.world.random().between(0, 30'000)} -
+                        10ms);
+        EXPECT_TRUE(h.start(h.copy_of(h.original), 1, 2).refuses() && h.removes(original)) << seed;
+    }
+}
+
+TEST_F(RestingHistory, ACopyThatCannotWakeTheOriginalDoesNotStart) {
+    Histories h;
+    auto& original = h.start(h.original, 1, 1);
+    h.world.run_for(1min);
+    h.documents->refuses_removals = true;
+    EXPECT_FALSE(h.start(h.copy_of(h.original), 1, 2).runs());
+    EXPECT_TRUE(h.removes(original));
+    original.kill();
+    EXPECT_TRUE(h.start(h.original, 1, 1).runs());
+}
+
+TEST_F(RestingHistory, ACopyFromBeforeTheUpgradeRefusesWithoutWakingAnybody) {
+    servers_rest = false;
+    Histories h;
+    auto& original = h.start(h.original, 1, 1);
+    const auto copy = h.copy_of(h.original);
+    servers_rest = true;
+    h.world.run_for(1min);
+    const sim::ScopedMutant older_release{"history.wakes_nobody"};
+    EXPECT_TRUE(h.start(copy, 1, 2).refuses() && h.removes(original));
+}
+
+TEST_F(RestingHistory, StopsWithinAPollOfARivalsLink) {
+    Histories h;
+    auto& original = h.start(h.original, 1, 1);
+    h.world.run_for(1min);
+    // A copy in the same place does not ask.
+    ASSERT_TRUE(h.start(h.copy_of(h.original), 1, 1).runs());
+    h.world.run_for(storage::kHistoryPoll + 100ms);
+    EXPECT_FALSE(original.runs());
+}
+
+TEST_F(RestingHistory, NoticesAnOlderStorageWithinAPoll) {
+    Histories h;
+    auto& node = h.start(h.original, 1, 1);
+    h.world.run_for(1min);
+    const auto older = h.documents->contents;
+    ASSERT_TRUE(h.saves(node));
+    h.world.run_for(1min);
+    h.documents->contents = older;
+    h.world.run_for(storage::kHistoryPoll + 100ms);
+    const auto storage = node.history->guarded();
+    EXPECT_FALSE(h.world.run([&] { return storage->check_mark(); }).ok());
+}
+
+TEST_F(RestingHistory, CostsANodeOneReadForEachPoll) {
+    Histories h;
+    std::vector<std::unique_ptr<storage::LongTermStorage>> nodes;
+    for (std::uint32_t node = 1; node <= 3; ++node) nodes.push_back(h.start(h.original, node, node).history->guarded());
+    h.world.run_for(1min);
+    SimDocuments& sent = *h.documents;
+    sent.created = sent.reads = sent.listings = 0;
+    for (auto passed = 0s; passed < 1h; passed += 5s) {
+        h.world.run_for(5s);
+        for (const auto& node : nodes) ASSERT_TRUE(h.world.run([&] { return node->check_mark(); }).ok());
+    }
+    EXPECT_EQ(sent.created, 0u);
+    EXPECT_LE(sent.listings, 3 * 6u);
+    EXPECT_LE(sent.reads, 3 * 1800u);
+}
+
+TEST(StorageHistory, RemovalsThatComeTogetherShareAListing) {
+    Histories h;
+    const auto storage = h.start(h.original, 1, 1).history->guarded();
+    const std::uint64_t before = h.documents->listings;
+    const auto remove = [&](std::size_t number) { return storage->remove({ContainerId{0}, OwnerEpoch{1}, number}); };
+    EXPECT_TRUE(h.world.run([&] { return for_each_at_once(h.runtime.executor, 8, remove); }).ok());
+    EXPECT_EQ(h.documents->listings, before + 1);
 }
 
 TEST(StorageHistory, RestartsDoNotWaitForAQuestion) {

@@ -21,6 +21,7 @@ public:
     const StorageId& id() const override { return id_; }
     const std::string& place() const override { return place_; }
     Task<Result<void>> check_mark() override {
+        ++documents_->reads;
         if (id_ == documents_->id) co_return ok();
         co_return Error{ErrorCode::kUnavailable, "another storage is in its place"};
     }
@@ -42,15 +43,18 @@ public:
     }
     Task<Result<void>> remove_document(std::string name) override {
         changes_ += !name.starts_with("history/");
-        return change([documents = documents_, name] { documents->contents.erase(name); });
+        if (documents_->refuses_removals) co_return Error{ErrorCode::kPermissionDenied, "no removals"};
+        co_return co_await change([documents = documents_, name] { documents->contents.erase(name); });
     }
     Task<Result<Bytes>> read_document(std::string name) override {
+        ++documents_->reads;
         MR_CO_TRY_VOID(co_await call());
         const auto found = documents_->contents.find(name);
         if (found == documents_->contents.end()) co_return Error{ErrorCode::kNotFound, name};
         co_return found->second;
     }
     Task<Result<std::vector<std::string>>> list_documents(std::string folder) override {
+        ++documents_->listings;
         MR_CO_TRY_VOID(co_await check_mark());
         MR_CO_TRY_VOID(co_await call());
         std::vector<std::string> names;

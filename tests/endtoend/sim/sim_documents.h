@@ -24,6 +24,9 @@ struct SimDocuments {
     std::uint64_t fails_one_in = 0;  // 0: never
     bool is_full = false;
     std::uint64_t created = 0;
+    std::uint64_t reads = 0;  // of documents and of the mark
+    std::uint64_t listings = 0;
+    bool refuses_removals = false;
 };
 
 // One process's view. `is_dead` says when its calls lose their effect. `changes` counts the objects, and the documents
