@@ -36,6 +36,7 @@ public:
     void set_cache_bytes(std::size_t bytes) { cache_bytes_ = bytes; }
     // Updates one container's share of the untiered total.
     void change_untiered(std::uint64_t before, std::uint64_t now);
+    std::uint64_t untiered_bytes() const { return untiered_bytes_; }
 
     // Whether a container with this many untiered bytes should move them now: the total fills a quarter of the cache,
     // and the container's share is at least average. The same amount may be appended during the move.
@@ -49,7 +50,7 @@ public:
 
     // Whether the cache is too small for the bytes that have yet to move.
     bool overflows() const { return untiered_bytes_ > cache_bytes_ + moved_bytes_; }
-    // Bytes that have left the cache move in windows of this size. The containers gather two such windows at a time.
+    // Bytes that have left the cache are gathered in parts of this size. The containers gather two parts at a time.
     std::size_t uncached_window_bytes() const { return std::max<std::size_t>(cache_bytes_ / 8, 4 * 1024 * 1024); }
     std::size_t gather_bytes_max() const { return 2 * uncached_window_bytes(); }
     GatherMemory& gather_memory() { return gather_memory_; }

@@ -15,6 +15,7 @@
 #include "common/runtime/signal.h"
 #include "common/telemetry/rate_limit.h"
 #include "segmentstore/log/journal/journal.h"
+#include "segmentstore/store/backlog_trend.h"
 #include "segmentstore/store/cache_shares.h"
 #include "segmentstore/store/far_logs.h"
 #include "segmentstore/store/far_statuses.h"
@@ -132,6 +133,8 @@ private:
     std::vector<std::unique_ptr<Listener>> listeners_;  // indexed by port
     // When keep_house() first saw that the journal had no room for appends.
     std::optional<MonotonicTime> short_since_;
+    BacklogTrend backlog_{
+        std::min<std::uint64_t>(options_.cache_bytes, 2 * options_.tiering_window_bytes * options_.containers)};
     std::optional<Error> failure_;
     OneShot<Error> failed_;
     bool closing_ = false;

@@ -56,11 +56,13 @@ void SegmentStoreImpl::keep_house() {
     Shard::Report sum;
     std::vector<transport::ConnectionCounters> connections;
     for (const Shard::Report& report : reports()) {
+        sum.untiered_bytes += report.untiered_bytes;
         sum.cache_bytes += report.cache_bytes;
         sum.admitted_bytes += report.admitted_bytes;
         sum.idle_buffer_bytes += report.idle_buffer_bytes;
         connections.push_back(report.connections);
     }
+    backlog_.note(sum.untiered_bytes, runtime_.clock.now());
     ServerMetrics& metrics = commons_.metrics;
     metrics.log_full.set(short_since_ ? 1 : 0);
     metrics.count(connections, *commons_.received, sum.idle_buffer_bytes);
@@ -124,7 +126,9 @@ std::string SegmentStoreImpl::storage_trouble() const {
     for (const Shard::Report& report : reports()) {
         if (!report.storage_trouble.empty()) return report.storage_trouble;
     }
-    return storage_->lack_of_space();
+    if (std::string lack = storage_->lack_of_space(); !lack.empty() || !backlog_.grows()) return lack;
+    return "it is slower than the writers: " + std::to_string(backlog_.bytes() >> 20) +
+           " MiB wait in the journal, and keep growing. Write less, or speed the storage up";
 }
 
 std::string SegmentStoreImpl::compaction_trouble() const {

@@ -193,6 +193,7 @@ Shard::Report Shard::report() const {
     });
     if (host_) report.halted = host_->halted();
     if (host_ && report.compaction_trouble.empty()) report.compaction_trouble = host_->cleaner_trouble();
+    report.untiered_bytes = pace_.untiered_bytes();
     report.cache_bytes = cache_.bytes();
     report.admitted_bytes = credits_.taken();
     report.idle_buffer_bytes = connections_.pool.stats().idle_bytes;

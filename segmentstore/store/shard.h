@@ -58,6 +58,7 @@ public:
         std::string halted;
         std::size_t unknown_objects = 0;
         std::uint64_t segments = 0;
+        std::uint64_t untiered_bytes = 0;
         std::size_t cache_bytes = 0;
         std::size_t admitted_bytes = 0;
         std::size_t idle_buffer_bytes = 0;
@@ -116,6 +117,7 @@ private:
     RateLimit bad_peers_ = kPeerLogLimit;
     container::AdmissionCredits credits_;
     container::DataCache cache_;
+    const tiering::Pace& pace_ = cache_.pace();
     ContainerDirectory containers_;
     BackPressure pressure_;
     std::vector<std::unique_ptr<SessionFactory>> factories_;  // indexed by port

@@ -7,6 +7,7 @@
 
 #include "segmentstore/container/admission.h"
 #include "segmentstore/container/testing/fake_log.h"
+#include "segmentstore/store/backlog_trend.h"
 #include "segmentstore/store/cache_shares.h"
 #include "segmentstore/store/far_logs.h"
 #include "segmentstore/store/placement.h"
@@ -136,6 +137,39 @@ TEST(SharedCredits, OnlyTheFirstOfTwoClaimsGetsTheLastRoomAndKeepsIt) {
     }
     EXPECT_FALSE(first.available());
     EXPECT_EQ(total, 0u);
+}
+
+// Returns the first and the last second of a day at which the trend reports growth; zeros if it never does.
+std::pair<int, int> seconds_of_growth(int (*mebibytes_at)(int second)) {
+    BacklogTrend trend{256 << 20};
+    std::pair<int, int> seconds;
+    for (int second = 5; second <= 86'400; second += 5) {
+        const int window = second * 35 % 64;
+        trend.note(static_cast<std::uint64_t>(mebibytes_at(second) + window) << 20,
+                   MonotonicTime{} + std::chrono::seconds{second});
+        if (trend.grows()) seconds = {seconds.first == 0 ? second : seconds.first, second};
+    }
+    return seconds;
+}
+
+TEST(BacklogTrendTest, ReportsAnOverloadWithinAMinuteUntilTheBacklogShrinks) {
+    const auto [first, last] =
+        seconds_of_growth([](int at) { return std::max(0, std::min(10 * at, 110'000 - 100 * at)); });
+    EXPECT_LE(first, 60);
+    EXPECT_GE(last, 1000);
+    EXPECT_LE(last, 1060);
+}
+
+TEST(BacklogTrendTest, ReportsASlowCreep) {
+    const auto [first, last] = seconds_of_growth([](int at) { return at / 20; });
+    EXPECT_LE(first, 8000);
+    EXPECT_EQ(last, 86'400);
+}
+
+TEST(BacklogTrendTest, IgnoresWindowsAndABacklogThatStaysOrShrinks) {
+    EXPECT_EQ(seconds_of_growth([](int at) { return at % 190; }).first, 0);
+    EXPECT_EQ(seconds_of_growth([](int) { return 5000; }).first, 0);
+    EXPECT_EQ(seconds_of_growth([](int at) { return std::max(0, 5000 - at); }).first, 0);
 }
 
 }  // namespace
