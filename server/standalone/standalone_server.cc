@@ -189,6 +189,7 @@ Task<Result<std::unique_ptr<storage::LongTermStorage>>> StandaloneServer::guard(
                                     .place = history_place(data, place, runtime_.clock.boot_id()),
                                     .is_known_alone = storage::directory_of_place(place).empty(),
                                     .on_lost = [this](const Error& error) { ended_.set(error); }};
+    if (storage::directory_of_place(place).empty()) options.may_rest = [] { return true; };
     history_.emplace(runtime_, std::move(opened), storage::keep_history_in_file(runtime_.disk, data),
                      std::move(options));
     MR_CO_TRY_VOID(co_await history_->admit());

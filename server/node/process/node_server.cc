@@ -271,6 +271,10 @@ Task<Result<void>> NodeServer::guard_storage(Cluster& joined, std::uint32_t id) 
             health_.stopping();
             if (node_) node_->abort(error);
         }};
+    if (storage::directory_of_place(joined.storage->place()).empty())
+        options.may_rest = [this] {
+            return node_ && allows(node_->view().state().settings.level, feature::kDistantStorage);
+        };
     history_.emplace(runtime_, std::move(joined.storage),
                      keep_history_in_zookeeper([this] { return sessions_.current(); }), std::move(options));
     const auto attempt = [this](metadata::MetadataStore&) -> Task<Result<void>> {

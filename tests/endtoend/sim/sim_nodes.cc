@@ -174,7 +174,8 @@ Task<Result<void>> SimNodes::guard_storage(std::uint32_t node, Process& process,
         storage::HistoryOptions{.name = host,
                                 .node = machines_[node - 1].roles.id,
                                 .place = crc32c(as_bytes(host + runtime.clock.boot_id())),
-                                .on_lost = [&process](const Error& error) { process.node->abort(error); }});
+                                .on_lost = [&process](const Error& error) { process.node->abort(error); },
+                                .may_rest = [] { return true; }});
     const auto attempt = [&process](metadata::MetadataStore&) { return process.history->admit(); };
     MR_CO_TRY_VOID(
         co_await server::retry_until_answered<void>(runtime, process.sessions.kept, attempt, &process.ending));
