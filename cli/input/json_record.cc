@@ -19,9 +19,9 @@ Result<JsonRecord> parse_json_record(std::string_view line) {
     JsonRecord record;
     bool has_value = false;
     for (const schema::Json& member : object.items) {
-        if (member.key == "payload" || member.key == "payload_base64") {
+        if (server::events::is_value_member(member)) {
             if (std::exchange(has_value, true)) return misshapen("it has two payloads");
-            MR_TRY(record.value, server::events::bytes_in(member, member.key != "payload"));
+            MR_TRY(record.value, server::events::value_in(member));
             continue;
         }
         MR_TRY(const bool is_known, record.fields.take(member));

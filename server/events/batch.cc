@@ -33,7 +33,7 @@ Result<void> unwrap_line(std::string_view line, const schema::EventEncoder* enco
     if (!object.is(schema::Json::Kind::kObject)) return misshapen();
     const schema::Json* value = nullptr;
     for (const schema::Json& field : object.items) {
-        if (value == nullptr && (field.key == "text" || field.key == "json" || field.key == "data")) {
+        if (value == nullptr && is_value_member(field)) {
             value = &field;
             continue;
         }
@@ -49,7 +49,7 @@ Result<void> unwrap_line(std::string_view line, const schema::EventEncoder* enco
         if (value->key != "json") return bad_event("with a schema, the event must be in the field json");
         return encoder->encode(*value, out);
     }
-    MR_TRY(const std::string bytes, value->key == "json" ? value->dump() : bytes_in(*value, value->key == "data"));
+    MR_TRY(const std::string bytes, value_in(*value));
     out += bytes;
     return ok();
 }

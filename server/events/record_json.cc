@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/events/record_json.h"
 
+#include <algorithm>
+
 #include "common/base/base64.h"
 #include "common/base/text.h"
 #include "common/wire/records.h"
@@ -11,6 +13,9 @@ namespace {
 using JsonKind = schema::Json::Kind;
 
 constexpr std::string_view kBase64Suffix = "_base64";
+// These say where a reader has found the event.
+constexpr std::string_view kIgnoredMembers[] = {"segment", "offset",    "size",   "stream",
+                                                "topic",   "partition", "broker", "tstype"};
 
 Error bad_field(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
@@ -77,14 +82,32 @@ Result<std::string> bytes_in(const schema::Json& member, bool is_base64) {
     return bad_field(member.key + " must be Base64 with padding");
 }
 
+bool is_value_member(const schema::Json& member) {
+    const std::string& name = member.key;
+    if (name == "payload") return !member.is(JsonKind::kNull);
+    return name == "text" || name == "json" || name == "data" || name == "payload_base64";
+}
+
+Result<std::string> value_in(const schema::Json& member) {
+    if (member.key == "json") return member.dump();
+    return bytes_in(member, member.key == "data" || member.key == "payload_base64");
+}
+
 Result<bool> RecordFields::take(const schema::Json& member) {
     if (member.key == "headers") {
         if (!member.is(JsonKind::kArray) && !member.is(JsonKind::kNull)) return header_in(schema::Json{}).error();
-        for (const schema::Json& item : member.items) {
-            MR_TRY(EventHeader header, header_in(item));
+        for (auto item = member.items.begin(); item != member.items.end(); ++item) {
+            // kcat lists names and values in turns.
+            if (item->is(JsonKind::kString) && item + 1 != member.items.end() &&
+                (item[1].is(JsonKind::kString) || item[1].is(JsonKind::kNull))) {
+                headers.push_back({item->text});
+                if ((++item)->is(JsonKind::kString)) headers.back().value = item->text;
+                continue;
+            }
+            MR_TRY(EventHeader header, header_in(*item));
             headers.push_back(std::move(header));
         }
-    } else if (member.key == "timestamp") {
+    } else if (member.key == "timestamp" || member.key == "ts") {
         if (member.is(JsonKind::kNull)) return true;
         if (member.is(JsonKind::kNumber)) timestamp_ms = parse_number<std::int64_t>(member.text);
         if (!timestamp_ms || *timestamp_ms < kNoEventTimestamp)
@@ -92,7 +115,9 @@ Result<bool> RecordFields::take(const schema::Json& member) {
     } else if (member.key == "null") {
         if (!member.is(JsonKind::kBoolean)) return bad_field("null must be true or false");
         is_null = member.is_true();
-    } else if (member.key != "segment" && member.key != "offset" && member.key != "size" && member.key != "stream") {
+    } else if (member.key == "payload" && member.is(JsonKind::kNull)) {
+        is_null = true;
+    } else if (std::ranges::count(kIgnoredMembers, member.key) == 0) {
         return take_bytes_member(member, "key", key);
     }
     return true;

@@ -18,6 +18,11 @@ namespace millrace::server::events {
 // leaves out the last headers, and adds the member fields_cut.
 void append_record_fields(std::string& out, const Event& event, std::size_t bytes_max = SIZE_MAX);
 
+// Whether the member is the event itself, as HTTP, the command line or `kcat -J` names it.
+bool is_value_member(const schema::Json& member);
+// REQUIRES: is_value_member(). Errors: kInvalidArgument.
+Result<std::string> value_in(const schema::Json& member);
+
 // Collects the members of one object.
 struct RecordFields {
     // Returns false if the member belongs to the caller. It also takes the place of an event that was read, and drops
