@@ -63,8 +63,8 @@ config::Sources sources_for(const CommandLine& line, const config::SettingsSet& 
         for (const std::string& name : set->names()) sources.other_names.push_back(name);
     }
     // The test programs use these variables.
-    sources.other_variables = {"MILLRACE_SEED", "MILLRACE_SEEDS", "MILLRACE_FIRST_SEED", "MILLRACE_PROBES",
-                               "MILLRACE_SIM_TRACE"};
+    sources.other_variables = {"MILLRACE_SEED",   "MILLRACE_SEEDS",     "MILLRACE_FIRST_SEED",
+                               "MILLRACE_PROBES", "MILLRACE_SIM_TRACE", "MILLRACE_S3_KMS_KEY"};
     sources.allow_missing = allow_missing;
     return sources;
 }

@@ -112,19 +112,20 @@ Result<Sections> parse_aws_file(std::string_view text) {
     return sections;
 }
 
-Result<AwsSettings> AwsSettings::read(Environment environment) {
+Result<AwsSettings> AwsSettings::read(Environment environment, const std::string& source_profile) {
     MR_TRY(Sections config, read_aws_file(environment, "AWS_CONFIG_FILE", "config"));
     MR_TRY(Sections credentials, read_aws_file(environment, "AWS_SHARED_CREDENTIALS_FILE", "credentials"));
     AwsSettings settings;
     std::string& name = settings.profile_name_;
+    name = source_profile;
     for (const char* variable : {"AWS_PROFILE", "AWS_DEFAULT_PROFILE"}) {
         if (name.empty()) name = environment(variable);
     }
     if (name.empty()) name = "default";
     if (name != "default" && !credentials.contains(name) && !config.contains("profile " + name)) {
         return Error{ErrorCode::kInvalidArgument,
-                     "AWS_PROFILE names the profile '" + name +
-                         "', which is in neither AWS's credentials file nor its config file"};
+                     std::string{source_profile.empty() ? "AWS_PROFILE" : "source_profile"} + " names the profile '" +
+                         name + "', which is in neither AWS's credentials file nor its config file"};
     }
     // The first section that has a key wins.
     settings.profile_ = credentials[name];
@@ -152,6 +153,13 @@ Result<std::string> AwsSettings::region() const {
     if (has_only(lower_case(region), "-_")) return region;
     return Error{ErrorCode::kInvalidArgument,
                  "'" + web::quotable(region) + "' is not the name of a region; check AWS_REGION"};
+}
+
+Result<std::string> AwsSettings::kms_key() const {
+    std::string key = either("MILLRACE_S3_KMS_KEY", "s3.sse_kms_key_id");
+    if (key.empty() || has_only(lower_case(key), "-_:/.")) return key;
+    return Error{ErrorCode::kInvalidArgument,
+                 "'" + web::quotable(key) + "' is not the id, alias or ARN of a KMS key; check MILLRACE_S3_KMS_KEY"};
 }
 
 std::string AwsSettings::configured_endpoint(const std::string& service) const {

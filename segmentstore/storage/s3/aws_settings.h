@@ -28,8 +28,8 @@ Result<std::map<std::string, Fields>> parse_aws_file(std::string_view text);
 // The variables, and the chosen profile of both files as they are at one moment.
 class AwsSettings {
 public:
-    // kInvalidArgument: a file is malformed, or neither has the profile that AWS_PROFILE names.
-    static Result<AwsSettings> read(Environment environment);
+    // kInvalidArgument: a file is malformed, or neither has the profile that `source_profile` or AWS_PROFILE names.
+    static Result<AwsSettings> read(Environment environment, const std::string& source_profile = {});
 
     std::string variable(const std::string& name) const { return environment_(name); }
     // Empty if the profile lacks the key.
@@ -44,6 +44,8 @@ public:
     Result<web::Url> endpoint(const std::string& service) const;
     // The bucket's name is part of the host or of the path.
     Result<web::Url> bucket_url(const std::string& bucket) const;
+    // The key that encrypts new objects; empty for the bucket's default. Errors: kInvalidArgument.
+    Result<std::string> kms_key() const;
 
 private:
     std::string configured_endpoint(const std::string& service) const;

@@ -22,6 +22,7 @@ constexpr std::chrono::minutes kRenewBefore{4};
 constexpr std::chrono::seconds kAskAtMostEvery{10};
 // The services of containers and instances are on this machine, or absent.
 constexpr std::chrono::seconds kLocalSilenceMax{2};
+constexpr int kChainedRolesMax = 5;
 
 Error no_credentials(std::string why) { return {ErrorCode::kUnauthenticated, std::move(why)}; }
 
@@ -40,6 +41,11 @@ bool fits_header(std::string_view text) {
 // Plain HTTP is safe only on this machine, and to the agents of ECS and EKS.
 bool is_local_service(const std::string& host) {
     return web::is_loopback(host) || host == "169.254.170.2" || host == "169.254.170.23" || host == "[fd00:ec2::23]";
+}
+
+bool chains_role(const AwsSettings& profile) {
+    return !profile.in_profile("role_arn").empty() &&
+           (!profile.in_profile("source_profile").empty() || !profile.in_profile("credential_source").empty());
 }
 
 }  // namespace
@@ -88,12 +94,19 @@ void CredentialSource::distrust() {
 }
 
 Result<CredentialSource::Kind> CredentialSource::choose(const AwsSettings& settings) {
+    if (chains_role(settings) && settings.in_profile("credential_source") == "Environment") return Kind::kRole;
     if (!settings.variable("AWS_ACCESS_KEY_ID").empty() || !settings.variable("AWS_SECRET_ACCESS_KEY").empty()) {
         return Kind::kVariables;
     }
+    if (chains_role(settings)) return Kind::kRole;
     if (!settings.either("AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file").empty()) return Kind::kWebIdentity;
     const bool has_keys = !settings.in_profile("aws_access_key_id").empty();
-    for (const std::string key : {"role_arn", "sso_session", "sso_start_url", "credential_process"}) {
+    if (!settings.in_profile("role_arn").empty()) {
+        return Error{ErrorCode::kUnsupported,
+                     "the AWS profile '" + settings.profile_name() +
+                         "' uses role_arn without source_profile, credential_source or a web identity"};
+    }
+    for (const std::string key : {"sso_session", "sso_start_url", "credential_process"}) {
         if (settings.in_profile(key).empty() || (has_keys && key == "credential_process")) continue;
         return Error{ErrorCode::kUnsupported, "the AWS profile '" + settings.profile_name() + "' uses " + key +
                                                   ", which Millrace does not support. Give it keys, or a web identity"};
@@ -109,6 +122,13 @@ Result<CredentialSource::Kind> CredentialSource::choose(const AwsSettings& setti
 Result<CredentialSource::Found> CredentialSource::find() {
     MR_TRY(const AwsSettings settings, AwsSettings::read(environment_));
     MR_TRY(const Kind kind, kind_ ? Result<Kind>{*kind_} : choose(settings));
+    Result<Found> found = from(kind, settings, settings, 0);
+    if (found) kind_ = kind;
+    return found;
+}
+
+Result<CredentialSource::Found> CredentialSource::from(Kind kind, const AwsSettings& settings,
+                                                       const AwsSettings& profile, int depth) {
     Result<Found> found;
     switch (kind) {
         case Kind::kVariables:
@@ -117,11 +137,14 @@ Result<CredentialSource::Found> CredentialSource::find() {
             break;
         case Kind::kProfile:
             found =
-                Found{{settings.in_profile("aws_access_key_id"), settings.in_profile("aws_secret_access_key"),
-                       settings.in_profile("aws_session_token"), "the AWS profile '" + settings.profile_name() + "'"}};
+                Found{{profile.in_profile("aws_access_key_id"), profile.in_profile("aws_secret_access_key"),
+                       profile.in_profile("aws_session_token"), "the AWS profile '" + profile.profile_name() + "'"}};
+            break;
+        case Kind::kRole:
+            found = from_role(settings, profile, depth);
             break;
         case Kind::kWebIdentity:
-            found = from_web_identity(settings);
+            found = from_web_identity(settings, profile, depth);
             break;
         case Kind::kContainer:
             found = from_container(settings);
@@ -139,7 +162,6 @@ Result<CredentialSource::Found> CredentialSource::find() {
     if (!fits_header(got.key_id) || !fits_header(got.secret) || !fits_header(got.token)) {
         return no_credentials("the credentials from " + got.source + " contain a line break or another odd character");
     }
-    kind_ = kind;
     return found;
 }
 
@@ -172,27 +194,84 @@ Result<CredentialSource::Found> CredentialSource::ask_for_json(web::HttpRequest 
                  parse_expiration(field("Expiration"))};
 }
 
-Result<CredentialSource::Found> CredentialSource::from_web_identity(const AwsSettings& settings) {
-    const std::string role = settings.either("AWS_ROLE_ARN", "role_arn");
-    if (role.empty()) return no_credentials("a web identity needs AWS_ROLE_ARN");
-    const auto token = read_text_file(settings.either("AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file"));
+Result<CredentialSource::Found> CredentialSource::from_role(const AwsSettings& settings, const AwsSettings& profile,
+                                                            int depth) {
+    const auto wrong = [&](const std::string& why) {
+        return Error{ErrorCode::kInvalidArgument, "the AWS profile '" + profile.profile_name() + "' " + why};
+    };
+    const std::string name = profile.in_profile("source_profile");
+    const std::string service = profile.in_profile("credential_source");
+    if (!chains_role(profile) || name.empty() == service.empty())
+        return wrong("needs role_arn, and either source_profile or credential_source");
+    if (!profile.in_profile("mfa_serial").empty()) return wrong("uses mfa_serial, but a server cannot ask for a code");
+    if (depth == kChainedRolesMax) return wrong("is part of a circle, or of a chain of over 5 roles");
+    MR_TRY(const AwsSettings source, name.empty() ? profile : AwsSettings::read(environment_, name));
+    // A source's keys count before its role, so a profile can be its own source.
+    Kind kind = Kind::kProfile;
+    if (service == "Environment") {
+        kind = Kind::kVariables;
+    } else if (service == "EcsContainer") {
+        kind = Kind::kContainer;
+    } else if (service == "Ec2InstanceMetadata") {
+        kind = Kind::kInstance;
+    } else if (!service.empty()) {
+        return wrong("has a credential_source other than Environment, EcsContainer and Ec2InstanceMetadata");
+    } else if (source.in_profile("aws_access_key_id").empty()) {
+        if (!source.in_profile("web_identity_token_file").empty()) kind = Kind::kWebIdentity;
+        if (chains_role(source)) kind = Kind::kRole;
+    }
+    MR_TRY(const Found caller, from(kind, settings, source, depth + 1));
+    return ask_sts(settings,
+                   {{"Action", "AssumeRole"},
+                    {"RoleArn", profile.in_profile("role_arn")},
+                    {"RoleSessionName", profile.in_profile("role_session_name")},
+                    {"ExternalId", profile.in_profile("external_id")},
+                    {"DurationSeconds", profile.in_profile("duration_seconds")}},
+                   &caller.credentials);
+}
+
+Result<CredentialSource::Found> CredentialSource::from_web_identity(const AwsSettings& settings,
+                                                                    const AwsSettings& profile, int depth) {
+    // The variables do not override a source profile.
+    const auto value = [&](const char* variable, const char* key) {
+        return depth == 0 ? profile.either(variable, key) : profile.in_profile(key);
+    };
+    const std::string role = value("AWS_ROLE_ARN", "role_arn");
+    if (role.empty())
+        return no_credentials(depth == 0 ? "a web identity needs AWS_ROLE_ARN"
+                                         : "a source profile with a web identity needs role_arn");
+    const auto token = read_text_file(value("AWS_WEB_IDENTITY_TOKEN_FILE", "web_identity_token_file"));
     if (!token) return no_credentials("the token of the web identity: " + token.error().detail());
-    const std::string session = settings.either("AWS_ROLE_SESSION_NAME", "role_session_name");
-    const std::string form = encode_query({{"Action", "AssumeRoleWithWebIdentity"},
-                                           {"Version", "2011-06-15"},
-                                           {"RoleArn", role},
-                                           {"RoleSessionName", session.empty() ? "millrace" : session},
-                                           {"WebIdentityToken", *token}});
+    return ask_sts(settings,
+                   {{"Action", "AssumeRoleWithWebIdentity"},
+                    {"RoleArn", role},
+                    {"RoleSessionName", value("AWS_ROLE_SESSION_NAME", "role_session_name")},
+                    {"WebIdentityToken", *token}},
+                   nullptr);
+}
+
+Result<CredentialSource::Found> CredentialSource::ask_sts(const AwsSettings& settings, Fields form,
+                                                          const Credentials* caller) {
+    std::erase_if(form, [](const auto& one) { return one.second.empty(); });
+    form.try_emplace("RoleSessionName", "millrace");
+    form["Version"] = "2011-06-15";
+    const std::string encoded = encode_query(form);
     MR_TRY(const web::Url url, settings.endpoint("sts"));
-    const std::string source = "the role " + role + " at " + url.to_string();
-    MR_TRY(const std::string body, ask({.method = "POST",
-                                        .url = url.to_string() + "/",
-                                        .headers = {{"content-type", "application/x-www-form-urlencoded"}},
-                                        .body = as_bytes(form)},
-                                       source));
+    web::HttpRequest request{.method = "POST",
+                             .url = url.to_string() + "/",
+                             .headers = {{"content-type", "application/x-www-form-urlencoded"}},
+                             .body = as_bytes(encoded)};
+    if (caller != nullptr) {
+        MR_TRY(const std::string region, settings.region());
+        request.headers["host"] = url.authority();
+        sign({"POST", url.path + "/", "", sha256_hex(request.body), region, http_.clock().wall_now(), "sts"}, *caller,
+             request.headers);
+    }
+    const std::string source = "the role " + form["RoleArn"] + " at " + url.to_string();
+    MR_TRY(const std::string body, ask(request, source));
     const Xml reply{as_bytes(body)};
-    const auto field = [&reply](const std::string& name) {
-        return reply.text("AssumeRoleWithWebIdentityResult/Credentials/" + name);
+    const auto field = [&](const std::string& name) {
+        return reply.text(form["Action"] + "Result/Credentials/" + name);
     };
     return Found{{field("AccessKeyId"), field("SecretAccessKey"), field("SessionToken"), source},
                  parse_expiration(field("Expiration"))};

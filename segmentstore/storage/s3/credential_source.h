@@ -25,7 +25,7 @@ public:
     void distrust();
 
 private:
-    enum class Kind : std::uint8_t { kVariables, kWebIdentity, kProfile, kContainer, kInstance };
+    enum class Kind : std::uint8_t { kVariables, kRole, kWebIdentity, kProfile, kContainer, kInstance };
     struct Found {
         Credentials credentials;
         std::optional<WallTime> expires = {};
@@ -33,7 +33,12 @@ private:
 
     static Result<Kind> choose(const AwsSettings& settings);
     Result<Found> find();
-    Result<Found> from_web_identity(const AwsSettings& settings);
+    // `profile` is that of `settings`, or the source that lies `depth` roles behind it.
+    Result<Found> from(Kind kind, const AwsSettings& settings, const AwsSettings& profile, int depth);
+    Result<Found> from_role(const AwsSettings& settings, const AwsSettings& profile, int depth);
+    Result<Found> from_web_identity(const AwsSettings& settings, const AwsSettings& profile, int depth);
+    // Without a `caller`, the request has no signature.
+    Result<Found> ask_sts(const AwsSettings& settings, Fields form, const Credentials* caller);
     Result<Found> from_container(const AwsSettings& settings);
     Result<Found> from_instance(const AwsSettings& settings);
     Result<Found> ask_for_json(web::HttpRequest request, const std::string& source);

@@ -30,19 +30,22 @@ Result<std::unique_ptr<Client>> Client::make(Clock& clock, Place place, Options 
     MR_TRY(const AwsSettings settings, AwsSettings::read(options.environment));
     MR_TRY(std::string region, settings.region());
     MR_TRY(web::Url url, settings.bucket_url(place.bucket));
+    MR_TRY(std::string kms_key, settings.kms_key());
     if (url.scheme == "http" && !web::is_loopback(url.host)) {
         MR_LOG_WARN("events travel to S3 in plain text; use an https endpoint", {"endpoint", url.authority()});
     }
     return std::unique_ptr<Client>{new Client{clock, std::move(place), std::move(options), seed, std::move(url),
-                                              std::move(region), settings.either("AWS_CA_BUNDLE", "ca_bundle")}};
+                                              std::move(region), settings.either("AWS_CA_BUNDLE", "ca_bundle"),
+                                              std::move(kms_key)}};
 }
 
 Client::Client(Clock& clock, Place place, Options options, std::uint64_t seed, web::Url url, std::string region,
-               std::string ca_bundle)
+               std::string ca_bundle, std::string kms_key)
     : place_{std::move(place)},
       options_{std::move(options)},
       url_{std::move(url)},
       region_{std::move(region)},
+      kms_key_{std::move(kms_key)},
       http_{clock, std::move(ca_bundle), "AWS_CA_BUNDLE"},
       credentials_{http_, options_.environment},
       random_{seed} {}
@@ -99,6 +102,14 @@ Result<web::HttpReply> Client::attempt(const Request& request, const std::string
                           .reply_bytes_max = std::max(request.reply_bytes_max, kErrorBytesMax),
                           .silence_max = options_.silence_max};
     http.headers["host"] = url_.authority();
+    // S3 refuses these headers on reads, and on the parts of an upload.
+    const bool begins_object =
+        request.method == "PUT" ? request.query.empty() : request.method == "POST" && request.query.contains("uploads");
+    const bool encrypts = begins_object && !kms_key_.empty();
+    if (encrypts) {
+        http.headers["x-amz-server-side-encryption"] = "aws:kms";
+        http.headers["x-amz-server-side-encryption-aws-kms-key-id"] = kms_key_;
+    }
     const WallTime signed_at = http_.clock().wall_now() + clock_offset_.load();
     sign({request.method, path, query, payload_hash, region_, signed_at}, credentials, http.headers);
 
@@ -110,6 +121,10 @@ Result<web::HttpReply> Client::attempt(const Request& request, const std::string
     metrics_.received.add(reply->body.size());
     if (reply->succeeded() && (request.expects.empty() || Xml{reply->body.view()}.root() == request.expects)) {
         metrics_.sent.add(request.body.size());
+        if (encrypts && request.method == "PUT" &&
+            !reply->header("x-amz-server-side-encryption").starts_with("aws:kms"))
+            MR_LOG_WARN("the S3 server does not confirm that it encrypts with the KMS key",
+                        {"endpoint", url_.authority()});
         return reply;
     }
     // Servers have different codes for a wrong time, so compare the clocks instead.

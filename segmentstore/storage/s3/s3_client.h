@@ -50,7 +50,7 @@ public:
 
 private:
     Client(Clock& clock, Place place, Options options, std::uint64_t seed, web::Url url, std::string region,
-           std::string ca_bundle);
+           std::string ca_bundle, std::string kms_key);
 
     Result<web::HttpReply> attempt(const Request& request, const std::string& payload_hash);
     // Adopts the server's time if it is far from ours. Returns the error for that, or nothing.
@@ -61,6 +61,7 @@ private:
     const Options options_;
     const web::Url url_;
     const std::string region_;
+    const std::string kms_key_;
     web::Http http_;
     CredentialSource credentials_;
     S3Metrics metrics_;

@@ -78,9 +78,10 @@ void sign(const RequestToSign& request, const Credentials& credentials, Fields& 
     canonical += "\n" + names + "\n" + std::string{request.payload_hash};
 
     const std::string day = stamp.substr(0, stamp.find('T'));
-    const std::string scope = day + "/" + std::string{request.region} + "/s3/aws4_request";
-    const Digest key =
-        hmac(hmac(hmac(hmac(as_bytes("AWS4" + credentials.secret), day), request.region), "s3"), "aws4_request");
+    const std::string scope =
+        day + "/" + std::string{request.region} + "/" + std::string{request.service} + "/aws4_request";
+    const Digest key = hmac(
+        hmac(hmac(hmac(as_bytes("AWS4" + credentials.secret), day), request.region), request.service), "aws4_request");
     const Digest signature =
         hmac(key, "AWS4-HMAC-SHA256\n" + stamp + "\n" + scope + "\n" + sha256_hex(as_bytes(canonical)));
     headers["authorization"] = "AWS4-HMAC-SHA256 Credential=" + credentials.key_id + "/" + scope +

@@ -34,6 +34,7 @@ struct RequestToSign {
     std::string_view payload_hash;
     std::string_view region;
     WallTime time;
+    std::string_view service = "s3";
 };
 
 // Adds the date, the payload's hash, the token and the authorization to `headers`, which must include "host".
