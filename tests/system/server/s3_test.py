@@ -4,6 +4,8 @@
 S3_MIB sets how much the test of an outage writes. Only StandaloneTest is part of every test run.
 """
 
+import collections
+import itertools
 import json
 import os
 import pathlib
@@ -15,6 +17,7 @@ import unittest
 import urllib.parse
 
 from lib import tiers
+from lib.distant_s3 import DistantS3
 from lib.harness import PATIENCE_S, Server, SystemTest, bytes_below, run, spawn, wait_for
 from lib.nodes import ClusterCase
 from lib.secure import Authority
@@ -53,6 +56,16 @@ class OnS3(SystemTest):
         self.proxy = proxy
         self.addCleanup(proxy.close)
         os.environ.update(KEYS, AWS_ENDPOINT_URL=proxy.url)
+
+    def wait_for_rest(self, servers, reads):
+        """Waits until each server has read its document so often, with no other request for the storage's identity."""
+
+        def rests():
+            polls = (line.split()[1] for line in reversed(list(self.proxy.seen)) if "/SERVER " not in line)
+            counts = collections.Counter(itertools.takewhile(lambda path: "/rest-" in path, polls))
+            return len(counts) == servers and min(counts.values()) >= reads
+
+        wait_for(rests, "the servers to rest")
 
 
 class OneServer(OnS3):
@@ -172,6 +185,14 @@ class StandaloneTest(OneServer):
         self.assertTrue(any(line.startswith(f"DELETE {path} ") for line in self.proxy.seen))
 
     @tiers.first
+    def test_an_idle_server_only_reads_until_a_read_fails(self):
+        server = self.start()
+        self.wait_for_rest(1, reads=2)
+        self.proxy.add_fault("reply", "GET /rest-", times=1, status=403)
+        self.proxy.seen.clear()
+        wait_for(lambda: any("list-type" in line and "history" in line for line in self.proxy.seen), "a listing")
+        self.assertEqual(troubles(server), "")
+
     def test_a_prefix_has_one_server(self):
         server = self.start()
         server.freeze()
@@ -251,6 +272,28 @@ class LargeTest(OneServer):
         server.kill()
         self.check_stream(server.start())
 
+    def test_health_reports_a_growing_backlog_which_then_drains_in_large_objects(self):
+        self.use(DistantS3(s3.port, bytes_per_s=500_000))
+        server = self.start("--cache-bytes", "8MiB", "--tiering-window-bytes", "1MiB", containers="1")
+        file = self.make_stream(server, 8)
+        writes = []
+
+        def is_reported():
+            writes.append(self.done(run("write", "s/t", file, "--key", "k", controller=server.controller)))
+            return "slower than the writers" in troubles(server)
+
+        # On a busy machine the backlog grows slowly, which takes minutes to show.
+        wait_for(is_reported, "/health to name the backlog", seconds=600, pause_s=1.5)
+        server.kill()
+        self.use(DistantS3(s3.port))
+        server = self.start("--cache-bytes", "8MiB", containers="1")
+        self.done(run("storage", "flush", controller=server.controller))
+        puts = sum(line.startswith("PUT") and "/00000000/" in line for line in self.proxy.seen)
+        self.assertLessEqual(puts, 1.5 * len(writes) + 12)
+        self.assertEqual(troubles(server), "")
+        self.lines *= len(writes)
+        self.check_stream(server)
+
     def test_a_storage_directory_can_move_to_s3(self):
         server = self.server("--containers", "2", *SMALL_JOURNAL)
         self.done(run("write", "s/t", self.make_stream(server, 24), "--key", "k", controller=server.controller))
@@ -268,6 +311,12 @@ class LargeTest(OneServer):
 
 
 class ClusterTest(OnS3, ClusterCase):
+    def test_idle_nodes_only_read_and_still_hear_a_recovery(self):
+        nodes = self.cluster("--containers", "3", storage=self.place).start()
+        self.wait_for_rest(3, reads=4)
+        recover = run("admin", "recover", "--storage", self.place, "--zookeeper", nodes.zookeeper + "-new")
+        self.refused(recover, 1, "the old cluster still runs on")
+
     def test_a_cluster_survives_an_outage_and_a_kill(self):
         nodes = self.cluster("--containers", "3", *SMALL_WINDOWS, storage=self.place).start()
         load = self.load(nodes.controllers)
