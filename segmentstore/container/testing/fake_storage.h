@@ -4,6 +4,7 @@
 #pragma once
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <memory>
 #include <utility>
@@ -26,6 +27,8 @@ public:
         reads_held_ = held;
         changed_.notify_all();
     }
+    // Each read first waits for `delay`, which gets its length.
+    void delay_reads(std::function<Task<void>(std::size_t)> delay) { read_delay_ = std::move(delay); }
     std::size_t reads_under_way() const { return reads_under_way_; }
     // The total number of reads started.
     std::size_t reads() const { return reads_; }
@@ -60,6 +63,7 @@ public:
         ++reads_;
         bytes_read_ += length;
         ++reads_under_way_;
+        if (read_delay_) co_await read_delay_(length);
         while (reads_held_) co_await changed_.wait();
         --reads_under_way_;
         const auto found = objects_.find(name);
@@ -124,6 +128,7 @@ private:
     bool held_ = false;
     std::size_t waiting_ = 0;
     bool reads_held_ = false;
+    std::function<Task<void>(std::size_t)> read_delay_;
     std::size_t reads_under_way_ = 0;
     std::size_t reads_ = 0;
     std::size_t bytes_read_ = 0;
