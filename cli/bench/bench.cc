@@ -75,7 +75,7 @@ int open_writers(const CommandLine& line, const BenchArguments& arguments, Bench
     texts.insert(texts.end(), arguments.more_streams.begin(), arguments.more_streams.end());
     std::vector<StreamName> names;
     for (const std::string& text : texts) {
-        auto name = StreamName::parse(text);
+        auto name = parse_stream_name(line, text);
         if (!name) return fail_usage(line, name.error());
         names.push_back(std::move(name).value());
     }

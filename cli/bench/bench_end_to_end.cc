@@ -5,6 +5,7 @@
 #include <condition_variable>
 #include <mutex>
 
+#include "common/model/topic.h"
 #include "server/os/clocks.h"
 
 namespace millrace::cli {
@@ -44,7 +45,8 @@ private:
 
 Result<void> measure_end_to_end(const BenchArguments& arguments, const BenchLoad& load, BenchWriters& writers,
                                 BenchReport& report) {
-    MR_TRY(const StreamName name, StreamName::parse(arguments.stream));
+    // open_writers() has checked that a name with '_' is a topic's.
+    MR_TRY(const StreamName name, StreamName::parse(stream_of_topic(arguments.stream)));
     MR_TRY(const auto reader, writers.client->create_reader(name, {.from = ReaderOptions::From::kTail}));
     Histogram& acknowledged = report.latency_ns.emplace();
     Histogram& read = report.end_to_end_ns.emplace();

@@ -33,7 +33,7 @@ Result<void> read_load(const BenchReadArguments& arguments, EventReader& reader,
 }  // namespace
 
 int bench_read(const CommandLine& line, const BenchReadArguments& arguments) {
-    const auto name = StreamName::parse(arguments.stream);
+    const auto name = parse_stream_name(line, arguments.stream);
     if (!name) return fail_usage(line, name.error());
     auto client = connect(line);
     if (!client) return fail_usage(line, client.error());

@@ -52,6 +52,7 @@ Result<void> check_name(std::string_view what, std::string_view name, std::size_
         std::string why = "has a character at position " + std::to_string(i + 1) +
                           " that is not allowed; names are made of A-Z a-z 0-9 . -";
         if (i == 0 && name[i] == '_') why += " (a leading '_' is kept for the system's own names)";
+        if (what == "stream" && name[i] == '_') why += "; a topic's stream has '.' for each '_'";
         return bad_name(what, name, why);
     }
     return ok();

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/model/topic.h"
 #include "common/runtime/with_network.h"
 #include "common/telemetry/audit.h"
 #include "server/console/pages.h"
@@ -92,12 +93,29 @@ private:
     const Job& job_;
 };
 
+// The streams of reader groups and watermarks keep their names, whatever topics exist.
+bool may_name_topic(std::string_view name) {
+    return name.find('_') != name.npos && check_topic_name(name) && !name.starts_with("_RG") &&
+           !name.starts_with("_MARK");
+}
+
+// Replaces a topic's exact name with that of its stream. A typing error must not reach the stream that has '.' there.
+Task<Result<void>> resolve_topic(Call& call) {
+    const std::string name = call.path.at("stream");
+    const auto kind = co_await call.client.controller.kind({call.scope(), stream_of_topic(name)});
+    if (kind && kind->topic == name) call.path["stream"] = stream_of_topic(name);
+    if (check_internal_name("stream", call.path.at("stream"))) co_return ok();
+    if (!kind && !kind.error().is(ErrorCode::kNotFound)) co_return kind.error();
+    co_return bad_input("only a topic's name may have _, and no topic has the name '" + name + "'");
+}
+
 // Returns the scope whose shares and limits the job uses, or "". A stranger cannot spend them.
 std::string scope_to_charge(const Job& job) {
     std::string scope = header_of(job.path.contains("scope") ? job.path : job.query, "scope");
     if (!check_internal_name("scope", scope)) return "";
     if (!job.caller) return scope;
-    const std::string stream = header_of(job.path, "stream");
+    std::string stream = header_of(job.path, "stream");
+    if (may_name_topic(stream)) stream = stream_of_topic(stream);
     // A reader's appends would hold the writers' places until their bodies have arrived.
     if (job.match.handle == append_events)
         return job.caller->may(Permission::kAppend, auth::stream_resource(scope, stream)) ? scope : "";
@@ -110,9 +128,16 @@ Result<void> decode_target(Job& job, const std::string& query) {
         MR_TRY(job.path[name], percent_decoded(encoded));
         // The registry has rules and error codes of its own for these.
         if (name == "subject" || name == "version" || name == "id") continue;
+        if (name == "stream" && may_name_topic(job.path[name])) continue;
         MR_TRY_VOID(check_internal_name(name, job.path[name]));
     }
     MR_TRY(job.query, parse_query(query));
+    // This parameter only filters lists.
+    if (const auto filter = job.query.find("stream"); filter != job.query.end()) {
+        const std::size_t begin = filter->second.find('/') + 1;
+        if (const std::string name = filter->second.substr(begin); may_name_topic(name))
+            filter->second.replace(begin, name.size(), stream_of_topic(name));
+    }
     return ok();
 }
 
@@ -371,6 +396,7 @@ private:
             if (!fits) co_return error_reply(415, fits.error().detail());
             MR_CO_TRY(call.body, parse_body(*job.body));
         }
+        if (may_name_topic(header_of(call.path, "stream"))) MR_CO_TRY_VOID(co_await resolve_topic(call));
         co_return co_await job.match.handle(call);
     }
 
