@@ -56,7 +56,7 @@ Result<std::vector<KeyRange>> divide_partitions(std::vector<KeyRange> partitions
 
 AttributeId start_offset_attribute() { return tagged_attribute("mr-offst", 0); }
 AttributeId end_offset_attribute() { return tagged_attribute("mr-offst", 1); }
-AttributeId cleaned_from_attribute() { return tagged_attribute("mr-offst", 2); }
+AttributeId first_position_attribute() { return tagged_attribute("mr-first", 0); }
 AttributeId gap_bound_attribute(int index) { return tagged_attribute("mr-offst", 2 + index); }
 
 int offset_attribute_number(const AttributeId& id) {

@@ -69,8 +69,8 @@ struct PartitionSpec {
 // committed record. Other segments have no value for them.
 AttributeId start_offset_attribute();
 AttributeId end_offset_attribute();
-// The position from which a reader that takes gaps gets the segment's cleaned records. No value if it has none.
-AttributeId cleaned_from_attribute();
+// The position at which the segment's records begin. It lies below the segment's start if some are cleaned.
+AttributeId first_position_attribute();
 // Likewise the bounds of its gaps (offset_gap.h), from 0. Those behind the last one have no value.
 AttributeId gap_bound_attribute(int index);
 // Returns 0 for the start, 1 for the end, 2 and more for the bounds of gaps, and -1 for any other attribute.

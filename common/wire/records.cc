@@ -32,10 +32,11 @@ std::uint32_t length_of(const NullableText& text) {
 
 }  // namespace
 
-void encode_read_records(const ReadSegment& message, ByteBuffer& out) {
+void encode_read_records(const ReadSegment& message, ByteBuffer& out, ReadForm form) {
     const std::size_t begin = out.size();
     encode(message, out);
     out.append(as_bytes(kRecordsSuffix));
+if (form == ReadForm::kSparse) BigEndianWriter{out}.u8(1);
     BigEndianWriter{out}.patch_u32(begin + 4, static_cast<std::uint32_t>(out.size() - begin - kFrameHeaderBytes));
 }
 
@@ -43,7 +44,40 @@ ReadForm form_of_read(ByteView payload) {
     BigEndianReader in{payload};
     in.bytes(std::size_t{in.u16()} + 8 + 4);  // the segment, the offset and the length
     in.bytes(std::size_t{in.u16()} + 8);      // the token and the request id
-    return as_text(in.bytes(kRecordsSuffix.size())) == kRecordsSuffix ? ReadForm::kRecords : ReadForm::kEvents;
+    if (as_text(in.bytes(kRecordsSuffix.size())) != kRecordsSuffix) return ReadForm::kEvents;
+return in.u8() == 1 ? ReadForm::kSparse : ReadForm::kRecords;
+}
+
+void put_gap(std::int64_t positions, ByteBuffer& out) {
+    out.append(as_bytes(std::string_view{"MRGP"}));
+    BigEndianWriter{out}.u32(8);
+    BigEndianWriter{out}.i64(positions);
+}
+
+std::int64_t gap_positions(ByteView frame) { return BigEndianReader{frame.subspan(8)}.i64(); }
+
+Result<SparseRun> measure_sparse(ByteView reply, std::int64_t positions_max) {
+    const Error malformed{ErrorCode::kCorrupt, "a reply with gaps is cut short or malformed"};
+    SparseRun run;
+    for (std::size_t at = 0; at < reply.size();) {
+        const ByteView frame = reply.subspan(at);
+        std::int64_t positions = 0;
+        if (is_gap(frame)) {
+            positions = gap_positions(frame);
+            if (positions < 0 || BigEndianReader{frame.subspan(4)}.u32() != 8) return malformed;
+            at += kGapFrameBytes;
+        } else {
+            MR_TRY(const RecordHead head, parse_record_head(frame));
+            positions = 8 + static_cast<std::int64_t>(head.value_bytes.value_or(0));
+            at += head.size + head.value_bytes.value_or(0);
+            if (at > reply.size()) return malformed;
+        }
+        if (positions > positions_max - run.positions) return SparseRun{run.bytes, positions_max};
+        run.positions += positions;
+        if (!is_gap(frame)) run.bytes = at;
+    }
+    if (run.positions == 0) return malformed;
+    return run;
 }
 
 Result<RecordHead> parse_record_head(ByteView frame) {

@@ -16,10 +16,11 @@
 namespace millrace::wire {
 
 // The form in which a read gets the contents of a topic's segment. Other segments ignore it.
-enum class ReadForm : std::uint8_t { kEvents, kRecords };
+// kSparse is like kRecords, but the reader is between two records, and takes a reply with gaps.
+enum class ReadForm : std::uint8_t { kEvents, kRecords, kSparse };
 
 // Appends a whole ReadSegment frame with the suffix that asks for records. A server without topics ignores the suffix.
-void encode_read_records(const ReadSegment& message, ByteBuffer& out);
+void encode_read_records(const ReadSegment& message, ByteBuffer& out, ReadForm form = ReadForm::kRecords);
 // `payload` is that of a ReadSegment frame, and may be malformed.
 ReadForm form_of_read(ByteView payload);
 
@@ -57,6 +58,20 @@ inline bool is_record(ByteView frame) {
 Result<RecordHead> parse_record_head(ByteView frame);
 // REQUIRES: `rest` is a tail of RecordHead::header_bytes that is not empty.
 RecordHeaderView take_record_header(ByteView& rest);
+
+// A sparse reply has only whole records and gaps, and begins with a gap. A gap stands for positions without a record.
+inline constexpr std::size_t kGapFrameBytes = 16;
+void put_gap(std::int64_t positions, ByteBuffer& out);
+inline bool is_gap(ByteView frame) { return frame.size() >= kGapFrameBytes && as_text(frame.first(4)) == "MRGP"; }
+// REQUIRES: is_gap().
+std::int64_t gap_positions(ByteView frame);
+
+struct SparseRun {
+    std::size_t bytes = 0;       // of the reply up to the end of its last wanted record, or 0
+    std::int64_t positions = 0;  // that the reader passes, also behind that record; above 0
+};
+// Checks a sparse reply, and finds its records within `positions_max`, which is above 0. Errors: kCorrupt, kUnsupported.
+Result<SparseRun> measure_sparse(ByteView reply, std::int64_t positions_max);
 
 // Appends a head to `out`. It is complete after finish(), and the caller then appends the value.
 class RecordHeadWriter {

@@ -47,7 +47,7 @@ Task<Result<Bytes>> Borders::read(std::int64_t position, bool trusts_damage) {
 
 Task<Result<Borders::Crossing>> Borders::cross(std::int64_t from, std::int64_t goal, bool trusts_damage) {
     constexpr std::int64_t kPrefix = kFramePrefixBytes;
-    const auto last_type = static_cast<std::uint32_t>(segment_->topic ? TopicFrame::kIndex : TopicFrame::kEvent);
+    const auto last_type = static_cast<std::uint32_t>(segment_->topic ? TopicFrame::kPositions : TopicFrame::kEvent);
     ByteBuffer held;
     for (std::int64_t held_at = from; from < goal;) {
         if (from + kPrefix > segment_->committed.length) co_return Crossing{from, {}, true};

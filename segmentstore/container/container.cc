@@ -27,7 +27,7 @@ bool legal_segment_name(std::string_view name) {
            std::all_of(name.begin(), name.end(), [](char c) { return c > ' ' && c < 0x7f; });
 }
 
-bool is_offset_attribute(const AttributeId& id) { return offset_attribute_number({id.bytes}) >= 0; }
+bool is_offset_attribute(const AttributeId& id) { return offset_attribute_number({id.bytes}) >= 0 || id.bytes == first_position_attribute().bytes; }
 
 }  // namespace
 
@@ -427,8 +427,10 @@ AttributeOutcome Container::set_policy(std::string_view name, const ScalePolicy&
 AttributeOutcome Container::offset_at(std::string_view name, std::int64_t time_ms) const {
     const InfoOutcome found = info(name);
     if (found.status != Status::kOk) return {found.status, found.depends_on};
-    const std::int64_t offset = recall_.offset_at(*table_.find(name), time_ms);
-    return {Status::kOk, found.depends_on, std::max(offset, found.start_offset)};
+    const auto segment = table_.find(name);
+const bool is_cleaned = segment->first_position() < segment->visible_start();
+const std::int64_t first = is_cleaned ? segment->first_position() : found.start_offset;
+return {Status::kOk, found.depends_on, std::max(recall_.offset_at(*segment, time_ms), first)};
 }
 
 void Container::release(WriterHandle& handle) {

@@ -73,13 +73,16 @@ public:
     TransactionOutcome begin_transaction(std::string_view partition, const TransactionName& name,
                                          std::int32_t timeout_ms);
     TransactionOutcome end_transaction(std::string_view partition, const TransactionName& name, bool commit);
-    // Appends the batches, raises the end and stores the note in one step. Only a mirror's copy takes this.
+    // These two answer PartitionQuery's kHold and kRelease. A hold lies only in memory, and ends by itself soon.
+std::int64_t hold_begins(std::string_view partition, std::int64_t passing);
+void release_begins(std::string_view partition, bool was_busy);
+// Appends the batches, raises the end and stores the note in one step. Only a mirror's copy takes this.
     CopyOutcome copy_batches(std::string_view partition, const CopiedBatches& copied);
     // Raises the partition's start, but cuts no segment. kTruncated: the offset lies beyond the end.
     Outcome raise_start(std::string_view partition, RecordOffset start);
     // Moves each part of the segment's start up to that of `cut`, and deletes a front that this leaves behind.
     // kTruncated: the cut lies beyond the end. REQUIRES: a walk of this segment has found `cut.frame`.
-    TruncateOutcome truncate_topic(const Segment& segment, const TopicCut& cut);
+    TruncateOutcome truncate_topic(const Segment& segment, const TopicCut& cut, const HiddenRecords& hidden = {});
     // Creates an empty front, whose frames count from `begin`. Delete it with abandon() if it is not switched to; the
     // next owner does that too.
     FrontOutcome create_front(const Segment& segment, TopicPlace begin);

@@ -49,7 +49,7 @@ struct ProduceOutcome {
 enum class TransactionCheck : std::uint8_t {
     kDone,
     kOld,      // the partition has seen a later transaction or epoch of the producer, or this transaction's end
-    kTooMany,  // Partitions::kTransactionsMax are open
+    kTooMany,  // Partitions::kTransactionsMax are open, or a scale holds new ones back
     kAborted,  // a commit has come too late
 };
 

@@ -27,7 +27,7 @@ Bytes joined(const container::ReadOutcome& outcome) {
 // The readers that ask for records go on at the offset that the reply names, and report the gap. Pravega's readers
 // would return to the segment's start, and repeat its events without end, so they keep the error.
 void skip_accepted_loss(wire::ReadForm form, container::ReadOutcome& outcome) {
-    if (outcome.resumes_at == 0 || form != wire::ReadForm::kRecords) return;
+    if (outcome.resumes_at == 0 || form == wire::ReadForm::kEvents) return;
     outcome.status = container::ReadStatus::kTruncated;
     outcome.start_offset = outcome.resumes_at;
 }
@@ -151,7 +151,7 @@ bool SegmentReads::answer_read(const ContainerHandle& container, const Asked& as
                                         kIllegalArgument));
             break;
         case kFailed:
-            shared_.pressure.report_bad_read(outcome.error.value());
+            if (!outcome.error.value().is(ErrorCode::kTruncated)) shared_.pressure.report_bad_read(outcome.error.value());
             replies_.send(
                 error_message(asked.request, asked.segment, outcome.error.value().to_string(), kUnspecifiedError));
             break;

@@ -90,7 +90,7 @@ Task<void> TopicRequests::query(ContainerHandle container, wire::QueryPartition 
         replies_.answer(container, container::Outcome{status, container->fact({})}, reply, asked);
     };
     std::optional<Permits::Permit> permit;
-    if (message.query.kind > Kind::kEnd) permit.emplace(co_await lookups_.take());
+    if (message.query.kind > Kind::kEnd && message.query.kind < Kind::kHold) permit.emplace(co_await lookups_.take());
     if (replies_.stopped()) co_return;
     if (container->stopped() || shared_.containers.is_paused(container->id()))
         co_return replies_.send(wrong_host(asked));
@@ -98,7 +98,7 @@ Task<void> TopicRequests::query(ContainerHandle container, wire::QueryPartition 
         co_return answer(container::Status::kNoSuchSegment);
     if (!segment->topic || segment->topic->committed.role != container::TopicRole::kPartition)
         co_return refuse_argument(container, container->fact({}), asked, "the segment belongs to no partition");
-    if (message.query.kind == Kind::kCut && !shared_.throttle.may_free()) co_return answer(container::Status::kFull);
+    if ((message.query.kind == Kind::kCut || message.query.kind == Kind::kDelete) && !shared_.throttle.may_free()) co_return answer(container::Status::kFull);
     const Result<std::int64_t> value = co_await topics::answer_query(container, segment, message.query);
     if (replies_.stopped()) co_return;
     if (container->stopped()) co_return replies_.send(wrong_host(asked));

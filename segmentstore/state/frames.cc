@@ -7,6 +7,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/error_reasons.h"
+#include "common/kafka/varint.h"
 #include "segmentstore/state/index_entry.h"
 
 namespace millrace::container {
@@ -17,6 +18,9 @@ constexpr std::uint8_t kRecordFrameVersion = 1;
 // The version, the timestamp, the lengths of key and value, and the number of headers.
 constexpr std::int64_t kRecordHeadBytes = 1 + 8 + 4 + 4 + 4;
 constexpr std::uint16_t kBatchFrameVersion = 1;
+constexpr std::uint16_t kCleanedBatchVersion = 2;
+constexpr std::uint8_t kPositionsVersion = 1;
+constexpr std::size_t kPositionsHeadBytes = kFramePrefixBytes + 1 + 8;
 constexpr std::uint8_t kEndFrameVersion = 1;
 constexpr std::int64_t kEndFrameBytes = 69;
 // Two of Kafka's attributes.
@@ -67,7 +71,9 @@ Piece piece_of(unsigned number, BigEndianReader& in) {
 
 Result<void> parse_batch_head(BigEndianReader& in, FrameHead& head) {
     const std::uint16_t piece = in.u16();
-    MR_TRY_VOID(check_frame_version("a batch", in.u16(), kBatchFrameVersion));
+    const std::uint16_t version = in.u16();
+const bool is_cleaned = version == kCleanedBatchVersion;
+if (!is_cleaned) MR_TRY_VOID(check_frame_version("a batch", version, kBatchFrameVersion));
     head.piece = piece_of(piece, in);
     head.event_bytes = in.i32();
     head.offset = RecordOffset{in.i64()};
@@ -83,13 +89,13 @@ Result<void> parse_batch_head(BigEndianReader& in, FrameHead& head) {
     head.records = in.i32();
     if (in.failed() || format != 2 || length + 12 + std::int64_t{kBatchBeginsAt} != head.stored_bytes ||
         head.offsets < 1 || head.offsets > INT32_MAX || head.records < 0 || head.records > head.offsets ||
-        head.event_bytes < kPrefixLength * head.records || (head.records == 0 && head.event_bytes > 0)) {
+        (is_cleaned || head.records == 0 ? head.event_bytes != 0 : head.event_bytes < kPrefixLength * head.records)) {
         return bad_frame("a batch");
     }
     if ((attributes & kControlBatch) != 0) return newer_frame("a control batch");
     if ((attributes & kTransactionalBatch) == 0) return ok();
     head.pending_bytes = std::exchange(head.event_bytes, 0);
-    return head.producer.id < 0 || head.records == 0 ? bad_frame("a transactional batch") : ok();
+    return head.producer.id < 0 || head.pending_bytes == 0 ? bad_frame("a transactional batch") : ok();
 }
 
 Result<void> parse_end_head(BigEndianReader& in, FrameHead& head) {
@@ -244,7 +250,12 @@ Result<FrameHead> parse_frame(ByteView bytes) {
         case TopicFrame::kIndex:
             MR_TRY_VOID(parse_index_head(in, head));
             break;
-        default:
+        case TopicFrame::kPositions:
+MR_TRY_VOID(check_frame_version("a list of positions", in.u8(), kPositionsVersion));
+head.event_bytes = in.i64();
+if (in.failed() || head.event_bytes < 0 || head.event_bytes > kTopicNumberMax) return bad_frame("a list of positions");
+break;
+default:
             return newer_frame("a frame of type " + std::to_string(type));
     }
     if (head.offset && (head.offset->number() < 0 || head.offset->number() > kTopicNumberMax))
@@ -372,6 +383,48 @@ void encode_batch_prefix(std::size_t batch_bytes, std::int64_t event_bytes, Byte
     out.u16(static_cast<std::uint16_t>(piece));
     out.u16(kBatchFrameVersion);
     out.i32(static_cast<std::int32_t>(event_bytes));
+}
+
+void encode_cleaned_prefix(std::size_t batch_bytes, ByteBuffer& out) {
+    encode_batch_prefix(batch_bytes, 0, out);
+    BigEndianWriter{out}.patch_u32(out.size() - 8, kCleanedBatchVersion);
+}
+
+void encode_positions_frame(EventPosition from, EventPosition until, std::span<const PlacedRecord> records, ByteBuffer& bytes) {
+    BigEndianWriter out{bytes};
+    out.i32(static_cast<std::int32_t>(TopicFrame::kPositions));
+    out.i32(0);
+    const std::size_t payload_at = out.size();
+    out.u8(kPositionsVersion);
+    out.i64(until - from);
+    PlacedRecord last{from};
+    for (const PlacedRecord& one : records) {
+        std::array<std::byte, 3 * kafka::kVarintBytesMax> entry{};
+        std::byte* end = kafka::put_varint(entry.data(), static_cast<std::uint64_t>(one.position - last.end()));
+        end = kafka::put_varint(end, kafka::fold_sign(one.offset - last.offset));
+        end = kafka::put_varint(end, static_cast<std::uint64_t>(one.event_bytes - kPrefixLength));
+        out.bytes({entry.data(), end});
+        last = one;
+    }
+    out.patch_u32(payload_at - 4, static_cast<std::uint32_t>(out.size() - payload_at));
+}
+
+Result<std::vector<PlacedRecord>> decode_positions_frame(ByteView frame, EventPosition from) {
+    MR_TRY(const FrameHead head, parse_frame(frame));
+    const Error malformed = bad_frame("a list of positions");
+    if (head.type != TopicFrame::kPositions || head.stored_bytes != std::ssize(frame)) return malformed;
+    std::vector<PlacedRecord> records;
+    PlacedRecord last{from};
+    for (ByteView rest = frame.subspan(kPositionsHeadBytes); !rest.empty(); records.push_back(last)) {
+        std::uint64_t gap = 0;
+        std::uint64_t step = 0;
+        std::uint32_t value_bytes = 0;
+        if (!kafka::take_varint(rest, gap) || !kafka::take_varint(rest, step) || !kafka::take_varint(rest, value_bytes) ||
+            std::cmp_greater(std::max(gap, step / 2), kTopicNumberMax)) return malformed;
+        last = {last.end() + static_cast<std::int64_t>(gap), last.offset + kafka::unfold_sign(step), kPrefixLength + value_bytes};
+        if (last.end() - from > head.event_bytes || last.offset.number() < 0 || last.offset.number() > kTopicNumberMax) return malformed;
+    }
+    return records;
 }
 
 void encode_end_frame(const EndFrame& end, ByteBuffer& bytes) {

@@ -17,7 +17,7 @@
 
 namespace millrace::container {
 
-enum class TopicFrame : std::uint8_t { kEvent = 0, kRecord = 1, kBatch = 2, kStamp = 3, kEnd = 4, kIndex = 5 };
+enum class TopicFrame : std::uint8_t { kEvent = 0, kRecord = 1, kBatch = 2, kStamp = 3, kEnd = 4, kIndex = 5, kPositions = 6 };
 
 // A batch or the end of a transaction may be divided among a partition's segments. The first piece takes the offsets,
 // and the later ones repeat some of them.
@@ -147,6 +147,21 @@ void encode_stamp_frame(RecordOffset next, std::int64_t time_ms, ByteBuffer& out
 // Writes the kBatchBeginsAt bytes before a batch. `event_bytes` counts eight bytes and the value for each record.
 void encode_batch_prefix(std::size_t batch_bytes, std::int64_t event_bytes, ByteBuffer& out,
                          Piece piece = Piece::kWhole);
+// The same for a batch in a front, whose events belong to frames of positions.
+void encode_cleaned_prefix(std::size_t batch_bytes, ByteBuffer& out);
 void encode_end_frame(const EndFrame& end, ByteBuffer& out);
+
+// A record that a cleaning has kept. A frame of type 6 lists such records in the order of their positions.
+struct PlacedRecord {
+    EventPosition position{};
+    RecordOffset offset{};
+    std::int64_t event_bytes = 0;
+    EventPosition end() const { return position + event_bytes; }
+    bool operator==(const PlacedRecord&) const = default;
+};
+// REQUIRES: the records lie between the two positions, one behind the other.
+void encode_positions_frame(EventPosition from, EventPosition until, std::span<const PlacedRecord> records, ByteBuffer& out);
+// `frame` is exactly one frame, and begins at `from`. Errors: those of parse_frame().
+Result<std::vector<PlacedRecord>> decode_positions_frame(ByteView frame, EventPosition from);
 
 }  // namespace millrace::container

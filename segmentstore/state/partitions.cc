@@ -184,7 +184,7 @@ void Partitions::follow(SegmentKey key, const SegmentFrames& frames, std::span<c
     Partition& partition = partitions_.at(frames.partition);
     partition.end = std::max(partition.end, frames.end.offset);
     // A segment begins at its partition's end, which says nothing about the older segments.
-    if (frames.truncations > 0) partition.start = std::max(partition.start, frames.start.offset);
+    if (frames.was_cut()) partition.start = std::max(partition.start, frames.start.offset);
     if (heads.empty() && !std::ranges::binary_search(partition.open, key, {}, &OpenSegment::key))
         relist_sealed(partition, frames.offsets(key));
     const std::int64_t before = age_ms_;

@@ -205,7 +205,7 @@ std::vector<std::shared_ptr<const Segment>> SegmentTable::sorted_by_key() const 
 void SegmentTable::trim_time_indexes(std::int64_t now_ms) {
     std::size_t total = 0;
     by_key_.for_each([&total](const auto& segment) {
-        if (segment->visible_start() > 0) segment->times.drop_before(segment->visible_start());
+        if (segment->visible_start() > 0) segment->times.drop_before(segment->first_position());
         total += segment->times.bytes();
     });
     // The limit grows with the number of segments, so that each can keep some marks.

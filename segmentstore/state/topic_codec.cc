@@ -11,6 +11,8 @@ constexpr std::uint8_t kSettingCompacts = 1;
 constexpr std::uint8_t kSettingDeletes = 2;
 constexpr std::uint8_t kSettingLogAppendTime = 4;
 constexpr std::uint8_t kSettingKafkaHash = 8;
+// In the number of a truncation: the fields of feature level 5 follow.
+constexpr std::uint64_t kLongTruncation = std::uint64_t{1} << 63;
 
 bool is_valid_range(const KeyRange& keys) { return keys.low >= 0 && keys.low < keys.high && keys.high <= 1; }
 
@@ -125,7 +127,9 @@ TopicCreation take_topic_creation(LittleEndianReader& in) {
 }
 
 void put_topic_truncation(const TopicTruncation& truncation, LittleEndianWriter& out) {
-    out.u64(truncation.number);
+    const FrontTimes& times = truncation.front_times;
+const bool is_long = times != FrontTimes{times.cleaned_ms, times.due_ms, times.skipped_until};
+out.u64(truncation.number | (is_long ? kLongTruncation : 0));
     put_topic_place(truncation.cut.frame, out);
     out.i64(truncation.cut.event.number());
     out.i64(truncation.cut.offset.number());
@@ -133,13 +137,29 @@ void put_topic_truncation(const TopicTruncation& truncation, LittleEndianWriter&
     out.i64(truncation.front_times.cleaned_ms);
     out.i64(truncation.front_times.due_ms);
     out.i64(truncation.front_times.skipped_until.number());
+if (!is_long) return;
+out.i64(times.cleaned_from.number());
+out.i64(times.cleaned_until.number());
+out.u8(times.is_uncut ? 1 : 0);
+out.i64(times.hidden.expired_before.number());
+out.i64(times.hidden.deleted_before.number());
 }
 
-TopicTruncation take_topic_truncation(LittleEndianReader& in) {
-    return {in.u64(),
+TopicTruncation take_topic_truncation(LittleEndianReader& in) { TopicTruncation truncation{in.u64(),
             {take_topic_place(in), EventPosition{take_topic_number(in)}, RecordOffset{take_topic_number(in)}},
             SegmentKey{in.u64()},
             {in.i64(), in.i64(), EventPosition{take_topic_number(in)}}};
+if ((truncation.number & kLongTruncation) == 0) return truncation;
+truncation.number &= ~kLongTruncation;
+FrontTimes& times = truncation.front_times;
+const FrontTimes shorter = times;
+times.cleaned_from = EventPosition{take_topic_number(in)};
+times.cleaned_until = EventPosition{take_topic_number(in)};
+const std::uint8_t uncut = in.u8();
+times.is_uncut = uncut == 1;
+times.hidden = {RecordOffset{take_topic_number(in)}, RecordOffset{take_topic_number(in)}};
+if (uncut > 1 || times.cleaned_from > times.cleaned_until || times == shorter) in.fail();
+return truncation;
 }
 
 void put_transaction_name(const TransactionName& name, LittleEndianWriter& out) {

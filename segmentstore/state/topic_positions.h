@@ -75,13 +75,25 @@ struct TopicCreation {
     bool operator==(const TopicCreation&) const = default;
 };
 
+// A cut at an offset cannot take the records of a later commit by its position. So reads pass over them by offset.
+struct HiddenRecords {
+    RecordOffset expired_before{};  // for the readers that can skip a record
+    RecordOffset deleted_before{};  // for all readers
+    bool operator==(const HiddenRecords&) const = default;
+};
+
 // The cleaner keeps these times with a front. The container only stores them.
 struct FrontTimes {
     std::int64_t cleaned_ms = 0;  // when its oldest record was first cleaned
     std::int64_t due_ms = 0;      // the same for its oldest tombstone; 0: it has none
-    // Stream clients skip the events before this position, because a commit among them has lost its first batches.
-    // Their records are not truncated.
-    EventPosition skipped_until{};
+    // The segment alone cannot serve the events before this position, because a commit among them has lost its first
+// batches. Their records are not truncated.
+EventPosition skipped_until{};
+// The rest needs feature::kWholeTopics. The front lists the positions of all records in this range.
+EventPosition cleaned_from{};
+EventPosition cleaned_until{};
+bool is_uncut = false; // only cleanings have moved the start, so it says nothing about the partition's
+HiddenRecords hidden{}; // never falls
     bool operator==(const FrontTimes&) const = default;
 };
 

@@ -232,7 +232,7 @@ Task<Result<void>> Compactor::write_past_times(PastShare& share, BodyWriter& wri
         share.run.times_end = mark.end;
     }
     append_marks(fresh, times);
-    times.drop_before(segment.visible_start());
+    times.drop_before(segment.first_position());
     for (std::int64_t detail = kPastTimesBytesMax / 16; times.bytes() > kPastTimesBytesMax && detail > 0; detail /= 2)
         times.thin(now_ms(), detail);
     share.digest.peak = peak_of(times);

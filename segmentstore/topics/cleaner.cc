@@ -10,6 +10,8 @@
 #include "common/telemetry/log.h"
 #include "segmentstore/container/topic_outcomes.h"
 #include "segmentstore/state/partitions.h"
+#include "segmentstore/topics/front_positions.h"
+#include "segmentstore/topics/partition_view.h"
 #include "segmentstore/topics/transactions.h"
 
 namespace millrace::topics {
@@ -31,6 +33,16 @@ std::int64_t in_ms(std::chrono::nanoseconds time) { return std::chrono::duration
 EventPosition tail_begin(const container::SegmentFrames& frames) {
     const TopicCut& start = frames.start;
     return start.event <= frames.front_times.skipped_until ? std::min(start.event, start.frame.event) : start.event;
+}
+
+// Whether another segment may have older records than this one's front, which no cleaning has seen.
+bool follows_uncleaned(const container::Container& container, const container::Segment& segment) {
+const PartitionView view{container, frames_of(segment).partition};
+if (view.status != Status::kOk || view.needs_shelves(view.start)) return true;
+return std::ranges::any_of(view.partition->segments, [&](container::SegmentKey key) {
+const container::SegmentFrames& other = frames_of(*container.find(key));
+return key != segment.key && other.start.offset < frames_of(segment).start.frame.offset && other.end.event > tail_begin(other);
+});
 }
 
 // A transaction that ends later holds the first frame back. Aborted ones may follow it, and they have no events.
@@ -198,10 +210,38 @@ void Cleaner::leave_queue(container::SegmentKey segment) {
     if (shared_.queue.remove({this, segment}) > 0) shared_.queue_changed.notify_all();
 }
 
+Task<Result<void>> Cleaner::take_back_shelved(std::string partition, Urgency urgency) {
+for (RecordOffset from{0}; PartitionView{container_, partition}.needs_shelves(from);) {
+MR_CO_TRY(const SegmentWindow window, co_await load_window(container_, partition, from));
+for (const SegmentHandle& segment : window.segments) {
+if (notes_.contains(segment->key) || !segment->committed.sealed) continue;
+// Any operation takes a segment back, and this one changes nothing.
+const container::SegmentFrames& frames = segment->topic->admitted;
+if (frames.front != container::SegmentKey{}) continue;
+container::FrontTimes times = frames.front_times;
+times.is_uncut = !frames.was_cut();
+const container::Outcome taken = container_.topics().switch_front(*segment, nullptr, frames.start, frames.start, times);
+if (taken.status != container::Status::kOk || !co_await container_.wait_settled(taken.depends_on))
+co_return Error{ErrorCode::kNotFound, "an old segment cannot leave its shelf now"};
+notes_[segment->key].urgency = urgency;
+has_work_ = true;
+}
+from = window.until;
+}
+co_return ok();
+}
+
 Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
     const container::SegmentFrames& frames = frames_of(*segment);
     const PartitionSettings settings = partition_of(container_, *segment).spec.settings;
-    MR_CO_TRY(const EventPosition until, co_await due_part_of_tail(segment, settings, urgency));
+    if (const container::Partition& partition = partition_of(container_, *segment); settings.compacts && partition.segments.size() + partition.shelved > 1) {
+// Below that level, a cleaning would raise the partition's start above the older segments.
+if (!container_.may_use(feature::kWholeTopics) && (partition.segments.front() != segment->key || partition.shelved > 0))
+co_return Error{ErrorCode::kFailedPrecondition, "it follows other segments. Run 'millrace cluster finish-upgrade'"};
+if (partition.segments.back() == segment->key) MR_CO_TRY_VOID(co_await take_back_shelved(frames.partition, urgency));
+if (segment->committed.deleted) co_return ok();
+}
+MR_CO_TRY(const EventPosition until, co_await due_part_of_tail(segment, settings, urgency));
     StoredPosition limit{0};
     EventPosition limit_event{0};
     if (until > tail_begin(frames) && until >= frames.start.frame.event) {
@@ -266,7 +306,8 @@ CleaningRules Cleaner::rules_for(const container::Segment& segment, Urgency urge
     const container::SegmentFrames& frames = frames_of(segment);
     const SegmentHandle front = front_of(container_, segment);
     CleaningRules rules;
-    if (!has_clean_front(container_, segment)) return rules;
+    is_due = container_.may_use(feature::kWholeTopics) && (front || settings.compacts) && lacks_positions(container_, segment);
+if (!has_clean_front(container_, segment)) return rules;
     const std::int64_t now_ms = std::max<std::int64_t>(wall_ms(), 0);
     // Without the margin, a front whose records expire one by one would be rewritten at every check.
     const auto expire = [&](std::int64_t oldest_ms, std::int64_t life_ms) {
@@ -280,7 +321,7 @@ CleaningRules Cleaner::rules_for(const container::Segment& segment, Urgency urge
     if (has_retention && !is_held && settings.deletes && settings.retention_ms >= 0)
         rules.records_expire_ms = expire(frames.front_times.cleaned_ms, settings.retention_ms);
     // A tombstone must stay while an older segment may have its key.
-    if (settings.compacts && partition.segments.front() == segment.key && partition.shelved == 0)
+    if (settings.compacts && frames.front_times.due_ms > 0 && !follows_uncleaned(container_, segment))
         rules.tombstones_expire_ms = expire(frames.front_times.due_ms, settings.delete_retention_ms);
     is_due = is_due || (urgency != Urgency::kRoutine && frames_of(*front).start.offset < frames.start.offset);
     return rules;
@@ -298,8 +339,14 @@ Task<Result<EventPosition>> Cleaner::due_part_of_tail(SegmentHandle segment, Par
         co_return nothing;
     }
     if (!note.tail_since) note.tail_since = now;
-    const SegmentHandle front = front_of(container_, *segment);
-    const std::int64_t enough = std::max(options.tail_bytes_min, front ? front->live_bytes() : 0);
+    // A sealed tail never grows. Any other must pay for the rewrite of all fronts.
+std::int64_t enough = 0;
+if (!segment->committed.sealed) {
+for (const container::SegmentKey key : partition_of(container_, *segment).segments) {
+if (const SegmentHandle front = front_of(container_, *container_.find(key))) enough += front->live_bytes();
+}
+}
+enough = std::max(enough, options.tail_bytes_min);
     const bool is_urgent =
         urgency != Urgency::kRoutine || in_ms(now - *note.tail_since) >= settings.max_compaction_lag_ms;
     if (!is_urgent && segment->live_bytes() < enough) co_return nothing;

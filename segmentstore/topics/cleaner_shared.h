@@ -29,7 +29,7 @@ struct CleanerOptions {
     std::size_t key_map_bytes = 32 * 1024 * 1024;
     // How often a cleaner looks at its partitions. That costs no read.
     std::chrono::nanoseconds check_every = std::chrono::seconds{5};
-    // A cleaning takes records away from stream clients, so it spares those that a reader at the tail is about to get.
+    // A cleaning spares the records that a reader at the tail is about to get.
     std::chrono::nanoseconds tail_kept = std::chrono::minutes{1};
     // A smaller tail waits for a round or a time limit.
     std::int64_t tail_bytes_min = 1024 * 1024;

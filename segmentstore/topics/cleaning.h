@@ -15,7 +15,7 @@ namespace millrace::topics {
 
 // Errors of both calls: those of StoredFrames::load() and FrontWriter.
 
-// Whether a cleaning has made the segment's front. Otherwise it has none, or one that stream clients read.
+// Whether a cleaning has made the segment's front. Otherwise it has none, or one that a cut has left.
 bool has_clean_front(const container::Container& container, const container::Segment& segment);
 // Whether the segment's first frames, or a front that stream clients read, still have truncated records.
 bool stores_cut_batch(const container::Container& container, const container::Segment& segment);
@@ -35,8 +35,7 @@ struct CleaningRules {
     bool is_brief = false;
 };
 
-// Keeps only the newest committed record of each key. Moves the start for stream clients behind the cleaned frames, and
-// behind the commits of their batches.
+// Keeps only the newest committed record of each key, among these frames and all clean fronts of the partition. Moves the segment's start behind the cleaned frames, and behind the commits of their batches.
 // REQUIRES: !stores_cut_batch(); `until` does not lie before the segment's first frame.
 Task<Result<void>> clean_records(CleanerShared& shared, container::Container& container, SegmentHandle segment,
                                  CleaningRules rules, CleaningHooks hooks);

@@ -24,7 +24,7 @@ Result<std::int64_t> number_in(const Result<RecordOffset>& offset) {
     return offset->number();
 }
 
-// Whether Kafka's consumers may get records from this offset on that a cleaning has taken from stream clients.
+// Whether Kafka's consumers may get records from this offset on that lie before the segment's start.
 bool has_cleaned_records(const container::Container& container, const container::Segment& segment, RecordOffset from) {
     const container::SegmentFrames& frames = frames_of(segment);
     if (frames.start.event > frames.start.frame.event && frames.start.event <= frames.front_times.skipped_until)
@@ -49,7 +49,8 @@ Task<Result<std::int64_t>> position_after_cut(container::Container& container, S
     MR_CO_TRY(const TopicCut cut, co_await find_cut_for_all(container, segment, std::min(offset, frames.end.offset)));
     // The head stays before cleaned records, so that a truncation at their end still counts as one.
     const bool stays = offset < frames.start.frame.offset && has_cleaned_records(container, *segment, offset);
-    co_return stays ? 0 : cut.event.number();
+    const bool lists_more = frames.has_cleaned_range() && cut.event == frames.start.event && cut.event > cut.frame.event;
+co_return stays || lists_more ? 0 : cut.event.number();
 }
 
 // Lost frames give both of the next two their most cautious answer, because a truncation is the way past them.
@@ -85,7 +86,7 @@ Task<Result<std::int64_t>> answer_once(ContainerHandle container, SegmentHandle 
     const PartitionView view{*container, partition};
     if (view.status != Status::kOk || segment->committed.deleted)
         co_return Error{ErrorCode::kNotFound, "the segment is gone"};
-    if (query.kind >= kPositionOf && frames.truncations == 0 && frames.start.offset.number() > query.horizon)
+    if (query.kind >= kPositionOf && !frames.was_cut() && frames.start.offset.number() > query.horizon)
         co_return PartitionQuery::kYounger;
     switch (query.kind) {
         case kStart:
@@ -102,10 +103,16 @@ Task<Result<std::int64_t>> answer_once(ContainerHandle container, SegmentHandle 
             co_return number_in(co_await offset_stored_before(*container, partition, query.number));
         case kStampedBefore:
             co_return co_await stamped_before(container, partition, query.number);
-        case kCut: {
+        case kHold:
+co_return container->topics().hold_begins(partition, query.number);
+case kRelease:
+container->topics().release_begins(partition, query.number == 1);
+break;
+case kDelete:
+case kCut: {
             // Only a restored store can lack the offset, and a refusal would block the stream's workflows.
             if (query.number > view.end.number()) break;
-            const Answer cut = co_await Partitions::truncate(container, partition, query.number, true);
+            const Answer cut = co_await Partitions::truncate(container, partition, query.number, true, query.kind == kDelete);
             MR_CO_TRY_VOID(check_answer(cut));
             co_return cut.start_offset;
         }

@@ -26,9 +26,13 @@ public:
     // The batch's records were first cleaned at `cleaned_ms`. A transactional batch becomes an ordinary one, because
     // the front has no ends. REQUIRES: offsets rise.
     void add(ByteView batch, std::int64_t event_bytes, RecordOffset first, std::int64_t cleaned_ms, bool has_tombstone);
-    // Takes the whole frame of a transactional batch whose end lies behind the front.
+    // Takes the whole frame of a transactional batch whose end lies behind the front, or a list of positions.
     void add_pending(ByteView frame);
     std::int64_t event_bytes() const { return event_bytes_; }
+bool is_empty() const { return bytes_ == 0; }
+// The batches leave their events to lists of positions. Call this before add().
+void list_positions() { lists_positions_ = true; }
+container::FrontTimes& times() { return times_; }
 
     // Call flush() when this holds, to bound the memory.
     bool is_due() const { return appends_.size() > 1; }
@@ -66,6 +70,7 @@ private:
     std::int64_t event_bytes_ = 0;
     std::int64_t stamp_ms_ = container::kNoTimestamp;
     container::FrontTimes times_;
+bool lists_positions_ = false;
 };
 
 }  // namespace millrace::topics

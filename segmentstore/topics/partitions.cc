@@ -170,7 +170,7 @@ Task<Result<void>> settle_cut(container::Container& container, container::Status
 }
 
 Task<Result<void>> cut_segments(container::Container& container, std::string_view partition, RecordOffset goal,
-                                bool for_all) {
+                                bool for_all, bool by_user) {
     // Stream clients may still see records below the partition's start.
     for (RecordOffset from{0}; from < goal;) {
         Result<SegmentWindow> loaded = co_await load_window_patiently(container, partition, from);
@@ -180,10 +180,13 @@ Task<Result<void>> cut_segments(container::Container& container, std::string_vie
         for (const SegmentHandle& segment : window.segments) {
             const RecordOffset offset = std::min(goal, frames_of(*segment).end.offset);
             const RecordOffset start = frames_of(*segment).start.offset;
-            if (offset < start || (offset == start && !for_all)) continue;
+            // A cut by position may have passed the offsets of records that commit behind it.
+const bool hides = for_all && frames_of(*segment).has_transactions && (offset > start || frames_of(*segment).was_cut());
+if (!hides && (offset < start || (offset == start && !for_all))) continue;
+const container::HiddenRecords hidden{hides ? offset : RecordOffset{}, hides && by_user ? offset : RecordOffset{}};
             auto lookup = for_all ? find_cut_for_all(container, segment, offset) : find_cut(container, segment, offset);
             MR_CO_TRY(const TopicCut cut, co_await std::move(lookup));
-            const container::TruncateOutcome outcome = container.topics().truncate_topic(*segment, cut);
+            const container::TruncateOutcome outcome = container.topics().truncate_topic(*segment, cut, hidden);
             MR_CO_TRY_VOID(co_await settle_cut(container, outcome.status, outcome.depends_on));
         }
         from = window.until;
@@ -240,7 +243,7 @@ Task<Position> Partitions::position_of(ContainerHandle container, std::string pa
     co_return position;
 }
 
-Task<Answer> Partitions::truncate(ContainerHandle container, std::string partition, std::int64_t offset, bool for_all) {
+Task<Answer> Partitions::truncate(ContainerHandle container, std::string partition, std::int64_t offset, bool for_all, bool by_user) {
     const PartitionView view{*container, partition};
     const RecordOffset goal{offset};
     Answer answer;
@@ -248,7 +251,7 @@ Task<Answer> Partitions::truncate(ContainerHandle container, std::string partiti
         view.answer(answer, Status::kOutOfRange);
         co_return answer;
     }
-    const Result<void> cut = co_await cut_segments(*container, partition, goal, for_all);
+    const Result<void> cut = co_await cut_segments(*container, partition, goal, for_all, by_user);
     const PartitionView present{*container, partition};
     cut ? present.answer(answer) : present.fail(answer, cut.error());
     co_return answer;

@@ -128,7 +128,7 @@ public:
     // Answers kUnavailable while the disk is full.
     // With `for_all`, it cuts as find_cut_for_all() does.
     static Task<Answer> truncate(ContainerHandle container, std::string partition, std::int64_t offset,
-                                 bool for_all = false);
+                                 bool for_all = false, bool by_user = false);
 
 private:
     class Fetch;

@@ -11,6 +11,10 @@
 
 namespace millrace::topics {
 
+inline std::int64_t event_bytes_of(const kafka::Record& record) {
+return static_cast<std::int64_t>(container::kFramePrefixBytes + record.value.value_or(ByteView{}).size());
+}
+
 class RecordReader {
 public:
     // The views of a record are valid during the call only.

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "segmentstore/topics/front_positions.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "segmentstore/topics/cleaning.h"
+
+namespace millrace::topics {
+
+namespace {
+
+// A list fills about one reply, and its batches lie just before it.
+constexpr std::size_t kListedRecordsMax = 4096;
+constexpr std::int64_t kListedBytesMax = 512 * 1024;
+
+}  // namespace
+
+bool read_positions(StoredFrames& front, const TopicPlace& place, const FrameHead& head, std::vector<PlacedRecord>& records) {
+    ByteView frame;
+    if (!front.view(place.stored, static_cast<std::size_t>(head.stored_bytes), frame)) return false;
+    Result<std::vector<PlacedRecord>> decoded = container::decode_positions_frame(frame, place.event);
+    if (!decoded) return front.fail(place, decoded.error());
+    records = std::move(*decoded);
+    return true;
+}
+
+bool lacks_positions(const container::Container& container, const container::Segment& segment) {
+    const container::SegmentFrames& frames = frames_of(segment);
+    if (frames.front_times.cleaned_until > EventPosition{0} || frames.start.event == EventPosition{0} || stores_cut_batch(container, segment)) return false;
+    if (frames.front != container::SegmentKey{}) return has_clean_front(container, segment);
+    return frames.start.event > frames.start.frame.event;
+}
+
+FrontPositions::FrontPositions(FrontWriter& writer, const container::SegmentFrames& segment)
+    : writer_{writer}, start_{segment.start}, from_{start_.event}, floor_{start_.event} {
+    writer_.list_positions();
+    if (segment.front_times.cleaned_until == EventPosition{0}) return;
+    from_ = segment.front_times.cleaned_from;
+    floor_ = segment.front_times.cleaned_until;
+}
+
+Task<Result<void>> FrontPositions::make_up_positions(StoredFrames& tail, SegmentHandle front) {
+    std::int64_t bytes = front ? frames_of(*front).end.event - frames_of(*front).start.frame.event : 0;
+    std::map<std::int64_t, std::int64_t> pending;
+    FrameHead head;
+    for (TopicPlace place = start_.frame; place.event < start_.event; place = container::place_after(place, head)) {
+        while (!tail.head(place, head)) MR_CO_TRY_VOID(co_await tail.load());
+        std::int64_t& own = pending[head.producer.id] += head.pending_bytes;
+        bytes += head.type == TopicFrame::kEnd ? std::min(std::exchange(own, 0), head.event_bytes) : head.event_bytes;
+    }
+    made_up_ = start_.event + -bytes;
+    from_ = floor_ = EventPosition{0};
+    co_return ok();
+}
+
+bool FrontPositions::pass_cleaned(StoredFrames& front, const TopicPlace& place, const FrameHead& head, std::span<const PlacedRecord> kept) {
+    if (made_up_) {
+        place_all({}, head, head.event_bytes, kept);
+    } else if (head.type == TopicFrame::kPositions) {
+        std::vector<PlacedRecord> listed;
+        if (!read_positions(front, place, head, listed)) return false;
+        for (const PlacedRecord& one : listed) {
+            // The cleaning has yet to judge the records that lie in the segment itself.
+            if (unlisted_.erase(one.offset) > 0 || one.offset >= std::max(start_.frame.offset, start_.offset)) add(one);
+        }
+    } else if (head.event_bytes > 0) {
+        place_orphans(place.event + head.event_bytes);
+    } else {
+        for (const PlacedRecord& one : kept) unlisted_.emplace_hint(unlisted_.end(), one.offset, one.event_bytes);
+    }
+    return true;
+}
+
+// The records whose list is lost take the last positions that it covered.
+void FrontPositions::place_orphans(EventPosition until) {
+    auto last = unlisted_.begin();
+    for (; last != unlisted_.end() && last->second <= until - std::max(end_, from_); ++last) until = until + -last->second;
+    for (auto one = unlisted_.begin(); one != last; one = unlisted_.erase(one)) add({until, one->first, one->second});
+}
+
+void FrontPositions::pass(const TopicPlace& place, const FrameHead& head, std::span<const PlacedRecord> kept) {
+    if (head.is_transactional()) {
+        Pending& own = pending_[head.producer.id];
+        for (const PlacedRecord& one : kept) own.kept.push_back({one.position + own.event_bytes, one.offset, one.event_bytes});
+        own.event_bytes += head.pending_bytes;
+    } else if (head.type != TopicFrame::kEnd) {
+        place_all(place, head, head.event_bytes, kept);
+    } else if (const auto own = pending_.extract(head.producer.id); own && head.commits) {
+        place_all(place, head, own.mapped().event_bytes, own.mapped().kept);
+    }
+}
+
+// A commit counts from its end, because an earlier cleaning may have taken its first batches.
+void FrontPositions::place_all(const TopicPlace& place, const FrameHead& head, std::int64_t bytes, std::span<const PlacedRecord> kept) {
+    EventPosition begin = place.event;
+    EventPosition end = begin + head.event_bytes;
+    if (made_up_ && begin < start_.event) {
+        end = *made_up_ + std::min(bytes, head.event_bytes);
+        begin = std::exchange(*made_up_, end);
+    }
+    for (PlacedRecord one : kept) {
+        one.position = end + (one.position.number() - bytes);
+        if (one.position >= std::max(begin, floor_)) add(one);
+    }
+}
+
+void FrontPositions::add(PlacedRecord record) {
+    if (list_.size() >= kListedRecordsMax || listed_bytes_ >= kListedBytesMax) write(end_);
+    record.position = std::max(record.position, end_);
+    end_ = record.end();
+    listed_bytes_ += record.event_bytes;
+    list_.push_back(record);
+}
+
+void FrontPositions::write(EventPosition until) {
+    ByteBuffer frame;
+    container::encode_positions_frame(std::exchange(written_, until), until, list_, frame);
+    writer_.add_pending(frame.view());
+    list_.clear();
+    listed_bytes_ = 0;
+}
+
+Result<void> FrontPositions::finish(EventPosition until, container::FrontTimes& times) {
+    if (end_ > until) return Error{ErrorCode::kCorrupt, "its cleaned records exceed their positions"};
+    if (!list_.empty() || !writer_.is_empty()) write(until);
+    times.cleaned_from = from_;
+    times.cleaned_until = until;
+    return ok();
+}
+
+}  // namespace millrace::topics
