@@ -74,6 +74,8 @@ inline constexpr Feature kDistantStorage{kFifthLevel};
 // Stream clients see a topic as Kafka's do: it has a hash, its cleaned records keep their positions, and its scales
 // begin only between Kafka's transactions.
 inline constexpr Feature kWholeTopics{kFifthLevel};
+// The metadata names the topics that have changed, and nodes ask each other for the ends of many partitions at once.
+inline constexpr Feature kManyTopics{kFifthLevel};
 
 }  // namespace feature
 

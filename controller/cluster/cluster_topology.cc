@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <map>
 #include <utility>
 
 #include "common/model/segment_name.h"
@@ -78,6 +79,16 @@ Task<Result<cluster::Status>> ClusterTopology::status() {
     // An old state would show a healthy cluster that may no longer exist.
     MR_CO_TRY_VOID(co_await view_.refresh(Deadline::after(clock_, kStatusTime)));
     co_return cluster::status_of(view_.state());
+}
+
+std::vector<std::uint64_t> ClusterTopology::owners() const {
+    std::vector<std::uint64_t> nodes;
+    std::map<std::uint64_t, std::size_t> counts;
+    for (const cluster::NodeId node : view_.state().map.assigned) ++counts[nodes.emplace_back(node)];
+    // A partition keeps its container for ever, so the first container of a node that joins must not get a node's
+    // share.
+    const auto is_joining = [&](const auto& one) { return one.second < nodes.size() / counts.size(); };
+    return std::ranges::any_of(counts, is_joining) ? Topology::owners() : nodes;
 }
 
 void ClusterTopology::stop() {

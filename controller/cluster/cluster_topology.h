@@ -29,6 +29,7 @@ public:
     Task<Result<Endpoint>> store_of(std::string segment) override;
     Task<Result<cluster::Status>> status() override;
     std::uint32_t containers() const override { return view_.state().containers(); }
+    std::vector<std::uint64_t> owners() const override;
     void stop() override;
 
 private:

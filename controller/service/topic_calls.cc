@@ -131,7 +131,7 @@ records::Topic to_topic(const StreamRecord& record) {
     records::Topic topic;
     topic.set_name(record.topic().name());
     topic.set_id(record.topic().id());
-topic.set_kafka_hash(record.topic().kafka_hash());
+    topic.set_kafka_hash(record.topic().kafka_hash());
     topic.set_sealed(record.state() == StreamRecord::SEALED);
     for (const records::PartitionRecord& stored : record.topic().partitions()) {
         records::Topic::Partition& partition = *topic.add_partitions();
@@ -160,7 +160,7 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     topic.set_version(store::kTopicVersion);
     topic.set_name(request.topic());
     topic.set_request(request.request());
-topic.set_kafka_hash(request.kafka_hash() && store_.allows(feature::kWholeTopics));
+    topic.set_kafka_hash(request.kafka_hash() && store_.allows(feature::kWholeTopics));
     if (!request.copy_of().empty()) MR_CO_TRY_VOID(store::mark_as_copy(record, request.copy_of()));
     if (store_.allows(feature::kOffsetCuts)) {
         for (const std::string_view limit : {"retention.ms", "retention.bytes"}) store::renew_limit(topic, limit);
@@ -196,7 +196,7 @@ topic.set_kafka_hash(request.kafka_hash() && store_.allows(feature::kWholeTopics
             MR_CO_TRY_VOID(co_await store_.scope(name.scope));
             co_return to_topic(record);
         }
-        const Result<void> created = co_await store_.create_topic(name, record, topology_.containers());
+        const Result<void> created = co_await store_.create_topic(name, record, topology_.owners());
         was_created = created.ok();
         if (was_created) {
             MR_LOG_INFO("topic is being created", {"stream", name.to_string()}, {"partitions", request.partitions()});
@@ -349,8 +349,12 @@ Task<Result<records::Topic>> Service::delete_topic(TopicRequest request) {
 }
 
 Task<Result<records::TopicsVersion>> Service::topics_version(records::TopicsVersion reply) {
-    MR_CO_TRY(const std::uint64_t version, co_await store_.topics_version());
-    reply.set_version(version);
+    MR_CO_TRY(const store::TopicChanges now, co_await store_.topic_changes({reply.version(), reply.changes()}));
+    reply.Clear();
+    reply.set_version(now.version);
+    reply.set_changes(now.count);
+    reply.set_names_all(now.streams.has_value());
+    if (now.streams) reply.mutable_streams()->Assign(now.streams->begin(), now.streams->end());
     co_return reply;
 }
 

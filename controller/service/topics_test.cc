@@ -49,7 +49,7 @@ TEST(TopicPlacement, GivesNoContainerTwoPartitionsMoreThanAnother) {
     for (const std::uint32_t containers : {1u, 3u, 16u, 4096u}) {
         for (const std::size_t partitions : {1u, 2u, 16u, 17u, 100u, 4096u}) {
             const StreamName name{"s", "t" + std::to_string(partitions)};
-            const stream::Epoch epoch = store::spread_partitions(name, partitions, 5, containers, 0);
+            const stream::Epoch epoch = store::spread_partitions(name, partitions, 5, store::Owners(containers), 0);
             std::vector<int> counts(containers);
             for (const auto& one : epoch.segments)
                 ++counts[container_of(segment_name(name, one.id), containers).number()];
@@ -57,6 +57,21 @@ TEST(TopicPlacement, GivesNoContainerTwoPartitionsMoreThanAnother) {
             EXPECT_GE(epoch.segments.front().id.number(), 5);
             EXPECT_EQ(std::ranges::adjacent_find(epoch.segments, std::ranges::greater_equal{}, &stream::Segment::id),
                       epoch.segments.end());
+        }
+    }
+}
+
+TEST(TopicPlacement, GivesNoNodeTwoPartitionsMoreThanAnother) {
+    for (const std::size_t nodes : {2u, 3u, 5u, 16u}) {
+        store::Owners owners;
+        while (owners.size() < 16) owners.push_back(owners.size() % nodes);
+        for (std::size_t partitions = 1; partitions <= 60; ++partitions) {
+            const StreamName name{"s", "t" + std::to_string(partitions)};
+            const stream::Epoch epoch = store::spread_partitions(name, partitions, 0, owners, 0);
+            std::vector<int> counts(nodes);
+            for (const auto& one : epoch.segments)
+                ++counts[owners[container_of(segment_name(name, one.id), 16).number()]];
+            EXPECT_LE(std::ranges::max(counts) - std::ranges::min(counts), 1) << partitions << " on " << nodes;
         }
     }
 }

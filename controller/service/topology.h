@@ -27,6 +27,8 @@ public:
     virtual Task<Result<Endpoint>> store_of(std::string segment) = 0;
     virtual Task<Result<cluster::Status>> status() = 0;
     virtual std::uint32_t containers() const = 0;
+    // The node that should serve each container.
+    virtual std::vector<std::uint64_t> owners() const { return std::vector<std::uint64_t>(containers()); }
     // Ends all waiting calls.
     virtual void stop() {}
 

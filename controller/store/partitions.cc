@@ -2,6 +2,7 @@
 #include "controller/store/partitions.h"
 
 #include <algorithm>
+#include <map>
 #include <numeric>
 #include <utility>
 
@@ -17,8 +18,13 @@ namespace {
 
 Error cannot_partition(std::string why) { return {ErrorCode::kFailedPrecondition, std::move(why)}; }
 
-// Gives each partition from index `known` on the container that has the fewest.
-stream::Placement place_partitions(const StreamName& name, const records::TopicRecord& topic, int known) {
+// Gives each partition from index `known` on the container that has the fewest, on a node that has the fewest.
+stream::Placement place_partitions(const StreamName& name, const records::TopicRecord& topic, int known,
+                                   Owners owners = {}) {
+    owners.resize(topic.containers());
+    std::map<std::uint64_t, std::size_t> on_node;
+    std::vector<std::size_t*> of_owner;
+    for (const std::uint64_t owner : owners) of_owner.push_back(&on_node[owner]);
     stream::Placement placement{name, topic.containers(), {}};
     std::vector<std::size_t> counts(topic.containers());
     // The topic's id breaks ties, so that topics with one partition do not all meet in one container.
@@ -27,10 +33,13 @@ stream::Placement place_partitions(const StreamName& name, const records::TopicR
         if (std::ssize(placement.partitions) < known) {
             turn = container_of(segment_name(name, SegmentId{partition.first_segment()}), topic.containers()).number();
         } else {
-            for (const std::size_t fewest = std::ranges::min(counts); counts[turn] > fewest;)
-                turn = (turn + 1) % counts.size();
+            for (std::uint64_t step = 1, first = turn; step < counts.size(); ++step) {
+                const std::uint64_t other = (first + step) % counts.size();
+                if (std::pair{*of_owner[other], counts[other]} < std::pair{*of_owner[turn], counts[turn]}) turn = other;
+            }
         }
         ++counts[turn];
+        ++*of_owner[turn];
         placement.partitions.push_back(
             {{partition.low(), partition.high()}, ContainerId{static_cast<std::uint32_t>(turn)}});
     }
@@ -40,7 +49,8 @@ stream::Placement place_partitions(const StreamName& name, const records::TopicR
 
 // Gives `topic` partitions with these keys, and plans the scale of the segments in those that change.
 Result<records::StreamRecord> plan_partitioning(const StreamName& name, const StoredStream& stream,
-                                                records::TopicRecord topic, const std::vector<KeyRange>& keys) {
+                                                records::TopicRecord topic, const std::vector<KeyRange>& keys,
+                                                const Owners& owners) {
     const records::StreamRecord& was = stream.record;
     const int known = topic.partitions_size();
     std::vector<KeyRange> changed;
@@ -68,7 +78,7 @@ Result<records::StreamRecord> plan_partitioning(const StreamName& name, const St
     auto outcome = stream::plan_scale(current, request, 1, was.next_number(), 0, stream.last_epoch);
     if (const auto* refused = std::get_if<stream::ScaleRefused>(&outcome)) return cannot_partition(refused->why);
     auto& plan = std::get<stream::ScalePlan>(outcome);
-    if (const auto refused = place_partitions(name, topic, known).apply(current, plan))
+    if (const auto refused = place_partitions(name, topic, known, owners).apply(current, plan))
         return cannot_partition(refused->why);
     for (int index = known; index < topic.partitions_size(); ++index) {
         const auto low_of = [](const stream::Segment& one) { return one.range.low; };
@@ -171,16 +181,16 @@ Result<std::vector<KeyRange>> even_layout(const records::StreamRecord& record) {
 }
 
 Result<records::StreamRecord> plan_more_partitions(const StreamName& name, const StoredStream& stream,
-                                                   std::size_t count) {
+                                                   std::size_t count, const Owners& owners) {
     if (const Result<void> may = check_scalable(stream.record); !may) return cannot_partition(may.error().detail());
     std::vector<KeyRange> keys = partition_keys(stream.record.topic());
     stream::halve_widest(keys, count);
-    return plan_partitioning(name, stream, stream.record.topic(), keys);
+    return plan_partitioning(name, stream, stream.record.topic(), keys, owners);
 }
 
 Result<records::StreamRecord> plan_conversion(const StreamName& name, const StoredStream& stream,
                                               const std::vector<stream::Segment>& kept, std::size_t count,
-                                              std::uint32_t containers, std::uint64_t topic_id) {
+                                              const Owners& owners, std::uint64_t topic_id) {
     const std::vector<double> borders = stream::uncrossed_borders(to_epoch(stream.record.current()), kept);
     const std::size_t most = std::min(borders.size() + 1, stream::kConvertedPartitionsMax);
     if (count > most) {
@@ -196,9 +206,9 @@ Result<records::StreamRecord> plan_conversion(const StreamName& name, const Stor
     topic.set_version(kTopicVersion);
     topic.set_name(name.stream);
     topic.set_id(topic_id);
-    topic.set_containers(containers);
+    topic.set_containers(static_cast<std::uint32_t>(owners.size()));
     follow_policy(topic, retention_policy(stream.record.config()), static_cast<std::int64_t>(count));
-    return plan_partitioning(name, stream, std::move(topic), stream::partitions_between(borders, count));
+    return plan_partitioning(name, stream, std::move(topic), stream::partitions_between(borders, count), owners);
 }
 
 void adopt_partitions(records::StreamRecord& record) {

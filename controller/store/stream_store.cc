@@ -251,9 +251,9 @@ Task<Result<void>> StreamStore::create(StreamName name, records::StreamRecord re
     co_return co_await create_together(std::move(name), std::move(record), segments, {}, {});
 }
 
-Task<Result<void>> StreamStore::create_topic(StreamName name, records::StreamRecord record, std::uint32_t containers) {
+Task<Result<void>> StreamStore::create_topic(StreamName name, records::StreamRecord record, Owners owners) {
     const auto partitions = static_cast<std::size_t>(record.config().min_segments());
-    co_return co_await create_together(std::move(name), std::move(record), partitions, {}, {}, containers);
+    co_return co_await create_together(std::move(name), std::move(record), partitions, {}, {}, std::move(owners));
 }
 
 Task<Result<void>> StreamStore::create_copy(StreamName name, records::StreamRecord record, stream::Epoch origin) {
@@ -270,7 +270,7 @@ Task<Result<void>> StreamStore::create_copy(StreamName name, records::StreamReco
     }
     if (const std::int32_t chunk = first / kEpochsPerChunk; chunk > kDirectChunks && chunk % kChunksPerGroup != 0)
         history.emplace_back(Create{std::string{metadata::parent_of(epoch_path(name, first).bucket)}, ""});
-    co_return co_await create_together(std::move(name), std::move(record), 0, {}, {}, 1, std::move(history));
+    co_return co_await create_together(std::move(name), std::move(record), 0, {}, {}, Owners(1), std::move(history));
 }
 
 Task<Result<void>> StreamStore::create_with(StreamName name, records::StreamRecord record, std::size_t segments,
@@ -282,7 +282,7 @@ Task<Result<void>> StreamStore::create_with(StreamName name, records::StreamReco
 
 Task<Result<void>> StreamStore::create_together(StreamName name, records::StreamRecord record, std::size_t segments,
                                                 std::vector<Operation> together, std::vector<std::string> scope_buckets,
-                                                std::uint32_t containers, std::vector<Operation> below) {
+                                                Owners owners, std::vector<Operation> below) {
     const BucketedPath path = stream_path(name);
     const BucketedPath intent = intent_path(name);
     scope_buckets.push_back(path.bucket);
@@ -292,12 +292,12 @@ Task<Result<void>> StreamStore::create_together(StreamName name, records::Stream
     MR_CO_TRY(const std::uint32_t number, co_await first_number(name, operations));
     const stream::Epoch epoch = record.has_current() ? to_epoch(record.current())
                                 : record.has_topic()
-                                    ? spread_partitions(name, segments, number, containers, record.created_ms())
+                                    ? spread_partitions(name, segments, number, owners, record.created_ms())
                                     : stream::first_epoch(segments, number, record.created_ms());
     *record.mutable_current() = to_record(epoch, {});
     const auto after_last = static_cast<std::uint32_t>(epoch.segments.back().id.number()) + 1;
     record.set_next_number(std::max({record.next_number(), number, after_last}));
-    if (record.has_topic()) list_partitions(record, containers);
+    if (record.has_topic()) list_partitions(record, static_cast<std::uint32_t>(owners.size()));
     const bool with_retention = has_retention(record);
     follow_retention(operations, name, false, record);
     std::string value = stored(std::move(record));
@@ -362,15 +362,13 @@ Task<Result<void>> StreamStore::update_with(StreamName name, StoredStream was, r
     follow_retention(operations, name, has_retention(was.record), now);
     if (was.record.topic().has_prelude() && !now.topic().has_prelude())
         MR_CO_TRY_VOID(co_await remove_prelude(name, operations));
-    if (changes_topic(was.record, now)) {
-        MR_CO_TRY(Set raise, co_await raise_topics_version());
-        operations.emplace_back(std::move(raise));
-    }
-    Result<void> changed = co_await change(operations, purpose);
+    const bool shows = changes_topic(was.record, now);
+    const auto write = [&] { return shows ? change_topic(name, operations, purpose) : change(operations, purpose); };
+    Result<void> changed = co_await write();
     if (intent == Intent::kBegins && !changed && changed.error().is(ErrorCode::kNotFound)) {
         MR_CO_TRY_VOID(co_await ensure({listed.bucket}, purpose));
         if (has_retention(now)) MR_CO_TRY_VOID(co_await ensure(buckets_of(retention_path(name)), purpose));
-        changed = co_await change(std::move(operations), purpose);
+        changed = co_await write();
     }
     co_return changed;
 }
@@ -395,11 +393,9 @@ Task<Result<void>> StreamStore::advance_epoch(StreamName name, StoredStream was,
         operations.emplace_back(Create{history.bucket, ""});
     }
     operations.emplace_back(Create{history.node, stored(to_history(was.record.current()))});
-    if (shows_partitions && !MR_MUTANT("topic.partitions_keep_version")) {
-        MR_CO_TRY(Set raise, co_await raise_topics_version());
-        operations.emplace_back(std::move(raise));
-    }
     if (intent_ends) operations.emplace_back(Remove{intent_path(name).node});
+    if (shows_partitions && !MR_MUTANT("topic.partitions_keep_version"))
+        co_return co_await change_topic(name, std::move(operations), Purpose::kMakesRoom);
     co_return co_await change(std::move(operations), Purpose::kMakesRoom);
 }
 

@@ -63,6 +63,16 @@ struct Page {
     std::string token;
 };
 
+// The node of each container.
+using Owners = std::vector<std::uint64_t>;
+
+// See records::TopicsVersion.
+struct TopicChanges {
+    std::uint64_t version = 0;
+    std::int64_t count = 0;
+    std::optional<std::vector<std::string>> streams{};
+};
+
 inline constexpr std::size_t kPageNames = 1000;
 
 class StreamStore {
@@ -107,7 +117,7 @@ public:
     Task<Result<void>> create(StreamName name, records::StreamRecord record, std::size_t segments);
 
     // Like create(), for a record that has a topic. Fills in its partitions too, spread over the containers.
-    Task<Result<void>> create_topic(StreamName name, records::StreamRecord record, std::uint32_t containers);
+    Task<Result<void>> create_topic(StreamName name, records::StreamRecord record, Owners owners);
 
     // Like create(), for a record that has its first kept epoch already. `origin` is epoch 0.
     Task<Result<void>> create_copy(StreamName name, records::StreamRecord record, stream::Epoch origin);
@@ -145,8 +155,8 @@ public:
 
     // ---- Topics ----
 
-    // Changes with each write that shows, changes, seals or hides a topic.
-    Task<Result<std::uint64_t>> topics_version();
+    // Returns the writes since `seen` that have shown, changed, sealed or hidden a topic.
+    Task<Result<TopicChanges>> topic_changes(TopicChanges seen);
     // Returns the first id and the length of a block that no other call gets. No id lies below `lowest`.
     Task<Result<std::pair<std::int64_t, std::int64_t>>> take_producer_ids(std::int64_t lowest);
     // Stores the list of a prelude before the record names it. The update that drops the name also removes the list.
@@ -237,10 +247,10 @@ private:
     // the buckets `scope_buckets`. The nodes `below` are created after the stream's own.
     Task<Result<void>> create_together(StreamName name, records::StreamRecord record, std::size_t segments,
                                        std::vector<metadata::Operation> together,
-                                       std::vector<std::string> scope_buckets, std::uint32_t containers = 1,
+                                       std::vector<std::string> scope_buckets, Owners owners = Owners(1),
                                        std::vector<metadata::Operation> below = {});
-    // Returns the operation that changes topics_version().
-    Task<Result<metadata::Set>> raise_topics_version();
+    // Like change(), and adds the stream to topic_changes().
+    Task<Result<void>> change_topic(StreamName name, std::vector<metadata::Operation> operations, Purpose purpose);
     Task<Result<void>> remove_prelude(StreamName name, std::vector<metadata::Operation>& operations);
     Task<Result<Page>> list(std::string parent, std::string token);
     // Returns all streams in a list that has one level of buckets.
@@ -274,6 +284,7 @@ private:
     records::FormatRecord format_;                    // as last read or written
     std::shared_ptr<const Subscribers> subscribers_;  // the cached result; null before the first read
     Permits reading_subscribers_{1};
+    Permits changing_topics_{1};
     Recent<EpochKey, std::shared_ptr<const records::EpochRecord>> epochs_{kCachedEntriesMax};  // weighed by segments
     // Clients ask about each segment of a stream, so no answer may cost a pass over all of them.
     Recent<StreamName, ParsedStream> large_streams_{kLargeStreamSegmentsMax};  // weighed by segments

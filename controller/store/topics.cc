@@ -2,6 +2,7 @@
 #include "controller/store/topics.h"
 
 #include <algorithm>
+#include <map>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -23,6 +24,9 @@ using stream::RetentionPolicy;
 // A node that restarts often wastes few ids, and a busy one writes rarely.
 constexpr std::int64_t kProducerIdsPerBlock = 1000;
 constexpr int kProducerIdAttempts = 64;
+// Hundreds of names. The nodes look every second.
+constexpr std::size_t kTopicChangesBytes = 8 * 1024;
+constexpr int kTopicChangeAttempts = 16;
 
 std::optional<RetentionPolicy> size_policy(const TopicSettings& settings, std::int64_t partitions) {
     const std::int64_t bytes = number_of(settings, "retention.bytes");
@@ -95,17 +99,33 @@ std::string only_compacts(const records::TopicRecord& topic) {
 }  // namespace
 
 stream::Epoch spread_partitions(const StreamName& name, std::size_t partitions, std::uint32_t first_number,
-                                std::uint32_t containers, std::int64_t created_ms) {
+                                const Owners& owners, std::int64_t created_ms) {
     stream::Epoch epoch = stream::first_epoch(partitions, first_number, created_ms);
-    const std::size_t share = partitions / containers;
-    std::size_t extras = partitions % containers;  // so many more containers may exceed the share by one
+    const auto containers = static_cast<std::uint32_t>(owners.size());
+    struct Node {
+        std::size_t containers = 0;
+        std::size_t partitions = 0;
+        std::size_t extras = 0;  // so many of its containers exceed their share by one
+    };
+    std::map<std::uint64_t, Node> nodes;
+    for (const std::uint64_t owner : owners) ++nodes[owner].containers;
+    // The hash chooses the nodes that get one more, so that small topics do not all meet on one.
+    std::size_t rest = partitions % nodes.size();
+    for (auto number = static_cast<std::int32_t>(first_number); rest > 0; ++number) {
+        const std::string segment = segment_name(name, SegmentId::of(number, StreamEpoch{0}));
+        if (std::exchange(nodes[owners[container_of(segment, containers).number()]].partitions, 1) == 0) --rest;
+    }
+    for (auto& [owner, node] : nodes) node.partitions += partitions / nodes.size();
     std::vector<std::size_t> placed(containers);
     auto number = static_cast<std::int32_t>(first_number);
     for (auto segment = epoch.segments.begin(); segment != epoch.segments.end();) {
         const SegmentId id = SegmentId::of(number++, StreamEpoch{0});
-        std::size_t& count = placed[container_of(segment_name(name, id), containers).number()];
-        if (count > share || (count == share && extras == 0)) continue;
-        if (count++ == share) --extras;
+        const std::uint32_t container = container_of(segment_name(name, id), containers).number();
+        Node& node = nodes[owners[container]];
+        const std::size_t share = node.partitions / node.containers;
+        std::size_t& count = placed[container];
+        if (count > share || (count == share && node.extras == node.partitions % node.containers)) continue;
+        if (count++ == share) ++node.extras;
         (segment++)->id = id;
     }
     return epoch;
@@ -170,8 +190,8 @@ TopicSettings settings_of(const records::TopicRecord& topic) {
 
 PartitionSettings partition_settings(const records::TopicRecord& topic) {
     PartitionSettings settings = to_partition_settings(settings_of(topic), topic.settings_version());
-settings.kafka_hash = topic.kafka_hash();
-return settings;
+    settings.kafka_hash = topic.kafka_hash();
+    return settings;
 }
 
 void change_settings(StreamRecord& record, const TopicSettings& settings) {
@@ -271,15 +291,48 @@ Result<void> check_truncatable(const StreamRecord& record) {
 
 // ---- The nodes ----
 
-Task<Result<std::uint64_t>> StreamStore::topics_version() {
-    MR_CO_TRY(const auto stat, co_await metadata_.stat(std::string{kTopics}, metadata::Freshness::kLatest));
-    co_return stat ? stat->changed.number() : 0;
+Task<Result<TopicChanges>> StreamStore::topic_changes(TopicChanges seen) {
+    const std::string path{kTopics};
+    MR_CO_TRY(const auto stat, co_await metadata_.stat(path, metadata::Freshness::kLatest));
+    if (!stat) co_return TopicChanges{};
+    if (stat->changed.number() == seen.version)
+        co_return TopicChanges{seen.version, stat->version.number(), std::vector<std::string>{}};
+    MR_CO_TRY(const metadata::Node node, co_await metadata_.get(path));
+    TopicChanges now{node.stat.changed.number(), node.stat.version.number()};
+    const auto record = parsed<records::TopicChangesRecord>(path, node.value);
+    const bool is_same_node = node.stat.created.number() <= seen.version;
+    if (record && is_same_node && seen.count < now.count && seen.count >= now.count - record->streams_size())
+        now.streams.emplace(record->streams().end() - (now.count - seen.count), record->streams().end());
+    co_return now;
 }
 
-Task<Result<metadata::Set>> StreamStore::raise_topics_version() {
-    MR_CO_TRY(const auto stat, co_await metadata_.stat(std::string{kTopics}));
-    if (!stat) MR_CO_TRY_VOID(co_await ensure({std::string{kTopics}}, Purpose::kMakesRoom));
-    co_return metadata::Set{std::string{kTopics}, ""};
+Task<Result<void>> StreamStore::change_topic(StreamName name, std::vector<metadata::Operation> operations,
+                                             Purpose purpose) {
+    const std::string path{kTopics};
+    MR_CO_TRY(const auto stat, co_await metadata_.stat(path));
+    if (!stat) MR_CO_TRY_VOID(co_await ensure({path}, Purpose::kMakesRoom));
+    operations.emplace_back();
+    if (allows(feature::kManyTopics)) {
+        // So only the writes of different controllers race for the list.
+        const Permits::Permit turn = co_await changing_topics_.take();
+        MR_CO_TRY(metadata::Node node, co_await metadata_.get(path));
+        for (int attempt = 0; attempt < kTopicChangeAttempts; ++attempt) {
+            auto record = parsed<records::TopicChangesRecord>(path, node.value);
+            if (!record) break;
+            auto& streams = *record->mutable_streams();
+            streams.Add(name.to_string());
+            while (record->ByteSizeLong() > kTopicChangesBytes) streams.erase(streams.begin());
+            const metadata::Version expected = node.stat.version;
+            operations.back() = metadata::Set{path, stored(std::move(*record)), expected};
+            Result<void> changed = co_await change(operations, purpose);
+            if (changed || !changed.error().is(ErrorCode::kVersionMismatch)) co_return changed;
+            MR_CO_TRY(node, co_await metadata_.get(path, metadata::Freshness::kLatest));
+            if (node.stat.version == expected) co_return changed;
+        }
+    }
+    // An empty list is always right: it makes the nodes read all their topics again.
+    operations.back() = metadata::Set{path, ""};
+    co_return co_await change(std::move(operations), purpose);
 }
 
 Task<Result<std::pair<std::int64_t, std::int64_t>>> StreamStore::take_producer_ids(std::int64_t lowest) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/model/topic_settings.h"
+#include "controller/store/stream_store.h"
 #include "controller/stream/epoch.h"
 #include "controller/stream/retention_rules.h"
 #include "proto/records/controller.pb.h"
@@ -20,9 +21,10 @@ inline constexpr std::uint32_t kTopicVersion = 1;
 inline constexpr std::string_view kTopics = "/controller/topics";
 inline constexpr std::string_view kProducers = "/controller/producers";
 
-// Builds epoch 0 of a topic. It skips segment numbers, so that no container has two partitions more than another.
+// Builds epoch 0 of a topic. It skips segment numbers, so that no node has two partitions more than another, and
+// neither has a container on its node.
 stream::Epoch spread_partitions(const StreamName& name, std::size_t partitions, std::uint32_t first_number,
-                                std::uint32_t containers, std::int64_t created_ms);
+                                const Owners& owners, std::int64_t created_ms);
 // Makes each current segment a partition.
 void list_partitions(records::StreamRecord& record, std::uint32_t containers);
 

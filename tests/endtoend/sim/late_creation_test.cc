@@ -121,7 +121,7 @@ protected:
         LateSegments late{runtime_.clock, *links_, pause};
         controller::workflow::Steps steps{runtime_, store, late};
         const auto work = [&]() -> Task<void> {
-            auto begin = is_topic ? store.create_topic(name, record, 1) : store.create(name, record, 1);
+            auto begin = is_topic ? store.create_topic(name, record, {1}) : store.create(name, record, 1);
             EXPECT_TRUE((co_await std::move(begin)).ok());
             (void)co_await steps.next(name);
         };
