@@ -16,10 +16,9 @@ namespace millrace::kafka::port {
 Shared::Shared(Runtime main_runtime, Options its_options)
     : main{std::move(main_runtime)},
       options{std::move(its_options)},
-      request_memory{options.memory_bytes / 6},
-      cached_memory{options.memory_bytes / 6},
+      cached_memory{options.memory_bytes / 8},
       read_back_memory{options.memory_bytes / 6},
-      expansion_memory{std::min(options.memory_bytes / 6, kExpansionsMax * kExpansionBytes)} {}
+      expansion_memory{std::min(options.memory_bytes / 15, kExpansionsMax * kExpansionBytes)} {}
 
 Task<MemoryBudget::Grant> take_memory(MemoryBudget& budget, std::size_t bytes, Clock& clock, Deadline deadline) {
     MemoryBudget::Wait wait;

@@ -62,6 +62,9 @@ Task<DescribeConfigsResponse> serve(Exchange& exchange, DescribeConfigsRequest r
     co_await shared.topics.refresh();
     const std::int32_t self = (co_await shared.control.cluster()).self;
     DescribeConfigsResponse response;
+    // Each setting may have a synonym, and the encoded reply has the texts again.
+    if (!co_await exchange.reserve_for_list(request.resources.size() * topic_settings().size() * 512))
+        co_return response;
     std::set<std::pair<ResourceType, std::string_view>> seen;
     for (const auto& resource : request.resources) {
         const std::string& name = resource.resource_name;

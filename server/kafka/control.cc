@@ -38,7 +38,8 @@ Task<Result<std::string>> Control::send(std::string_view method, std::string bod
                                         std::optional<auth::Credentials> user) {
     using Reply = Result<std::string>;
     co_return co_await on(main_.executor, [&]() -> Task<Reply> {
-        if (gate_.closed() || gate_.inside() >= kCallsMax || deadline.passed(main_.clock))
+        // Changes that users ask for must leave room for the port's own reads.
+        if (gate_.closed() || gate_.inside() >= (user ? kCallsMax / 4 * 3 : kCallsMax) || deadline.passed(main_.clock))
             co_return Error{ErrorCode::kUnavailable, "the controller is busy; try again"};
         if (!user) user = options_.authenticator != nullptr ? options_.node_credentials() : auth::Credentials{};
         rpc::Request request{std::string{method}, std::move(body),        {},

@@ -44,7 +44,10 @@ void Loop::welcome(const ContainerHandle& container) {
     if (container->find(groups::kGroupSegment)) (void)coordinator_of(*this, container);
 }
 
-Task<void> Loop::close() { return errands->close(); }
+Task<void> Loop::close() {
+    co_await errands->close();
+    co_await watched.close();
+}
 
 std::string escaped_group_id(std::string_view id) {
     std::string text;

@@ -11,6 +11,12 @@
 namespace millrace::kafka::port {
 namespace {
 
+// A decoded request and its reply take about this multiple of the frame. A Fetch holds less while it waits.
+constexpr std::size_t kMemoryPerRequestByte = 8;
+constexpr std::size_t kMemoryPerFetchByte = 4;
+// A request that exceeds its budget runs alone in it, up to this size or a quarter of the port's memory.
+constexpr std::size_t kLoneRequestBytes = 64 << 20;
+
 // Correct clients meet these while topics and leaders come and go.
 bool is_routine(Code code) {
     return code == Code::kNotLeaderOrFollower || code == Code::kLeaderNotAvailable ||
@@ -50,19 +56,23 @@ Failure Exchange::need(Permission permission, const std::string& resource, Code 
     return {code, std::move(why)};
 }
 
+FoundTopic Exchange::missing_topic(Failure failure) const {
+    return {.failure = texts_left_-- > 0 ? std::move(failure) : Failure{failure.code}};
+}
+
 Task<FoundTopic> Exchange::find_topic(std::string name, Permission permission) const {
     if (const Result<void> named = check_topic_name(name); !named)
-        co_return FoundTopic{.failure = {Code::kInvalidTopicException, named.error().detail()}};
+        co_return missing_topic({Code::kInvalidTopicException, named.error().detail()});
     if (caller_->identity) {
         const std::string resource = auth::stream_resource(caller_->scope, stream_of_topic(name));
         if (Failure denied = need(permission, resource, Code::kTopicAuthorizationFailed))
-            co_return FoundTopic{.failure = std::move(denied)};
+            co_return missing_topic(std::move(denied));
     }
     Result<TopicHandle> found = co_await shared().topics.find(caller_->scope, std::move(name));
     if (found) co_return FoundTopic{std::move(found).value()};
     const Error& error = found.error();
     const bool is_final = error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kInUse);
-    co_return FoundTopic{.failure = is_final ? failure_of(error) : Failure{Code::kRequestTimedOut, error.detail()}};
+    co_return missing_topic(is_final ? failure_of(error) : Failure{Code::kRequestTimedOut, error.detail()});
 }
 
 Task<std::optional<segmentstore::Permit>> Exchange::pay(RequestKind kind, limits::Cost cost, std::size_t bytes,
@@ -100,26 +110,53 @@ Task<std::optional<segmentstore::Permit>> Exchange::pay(RequestKind kind, limits
     co_return permit;
 }
 
+Task<bool> Exchange::admit(std::size_t frame_bytes) {
+    return header_.call == Call::kFetch ? take(shared().fetch_memory, frame_bytes * kMemoryPerFetchByte)
+                                        : take(shared().request_memory, frame_bytes * kMemoryPerRequestByte);
+}
+
 Task<bool> Exchange::reserve(std::size_t bytes) {
     if (bytes <= kFreeBytes) co_return true;
-    MemoryBudget& budget = shared().request_memory;
+    if (bytes > std::max(kLoneRequestBytes, shared().options.memory_bytes / 4))
+        co_return refuse_memory("the request needs " + std::to_string(bytes >> 20) +
+                                " MiB; name less in one request, or raise kafka-memory-bytes");
+    co_return co_await take(header_.call == Call::kProduce ? shared().produce_memory
+                            : header_.call == Call::kFetch ? shared().fetch_memory
+                                                           : shared().reply_memory,
+                            bytes);
+}
+
+Task<bool> Exchange::reserve_for_list(std::size_t bytes) {
+    // One list that waits for a container must not hold up all other replies.
+    return take(shared().reply_memory, std::min(bytes, shared().reply_memory.bytes_max() / 2));
+}
+
+Task<bool> Exchange::take(MemoryBudget& budget, std::size_t bytes) {
+    if (bytes <= kFreeBytes) co_return true;
+    if (std::exchange(last_budget_, &budget) != &budget || !holds_memory()) last_taken_ = 0;
+    if (last_taken_ == budget.bytes_max()) co_return true;
     MemoryBudget::Grant grant;
-    if (holds_memory()) {
-        std::size_t rest = budget.bytes_max();
-        for (const MemoryBudget::Grant& held : grants_) rest -= std::min(rest, held.bytes());
-        if (rest == 0) co_return true;
-        grant = budget.try_take(std::min(bytes, rest));
-    } else {
+    if (last_taken_ > 0)
+        grant = budget.try_take(std::min(bytes, budget.bytes_max() - last_taken_));
+    else
         grant = co_await take_memory(budget, bytes, clock(), Deadline::after(clock(), std::chrono::seconds{10}));
-    }
-    if (grant) {
-        keep(std::move(grant));
-        co_return true;
-    }
-    note({Code::kRequestTimedOut, "the port has no memory for another large request; raise kafka-memory-bytes"});
+    if (!grant) co_return refuse_memory("the port has no memory for another large request; raise kafka-memory-bytes");
+    last_taken_ += grant.bytes();
+    keep(std::move(grant));
+    if (header_.call != Call::kProduce) co_await give_way();
+    co_return true;
+}
+
+Task<void> Exchange::give_way() {
+    const Permits::Permit turn = co_await loop().large_turns.take();
+    co_await yield();
+}
+
+bool Exchange::refuse_memory(std::string why) {
+    note({Code::kRequestTimedOut, std::move(why)});
     omit_reply();
     close_afterwards();
-    co_return false;
+    return false;
 }
 
 Task<void> Exchange::visit(Loop& place, Work work) {

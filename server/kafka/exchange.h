@@ -24,6 +24,8 @@ namespace millrace::kafka::port {
 struct FoundTopic {
     TopicHandle topic{};  // null after a failure
     Failure failure{};
+    // So many more of its partitions get the failure's text. One request may name a hundred thousand.
+    mutable int texts_left = 4;
 };
 
 class Exchange {
@@ -35,6 +37,7 @@ public:
         segmentstore::ConnectionLimits& limits;
         Signal& changed;
         RefusedBatches& refused;
+        FetchSession& fetch_session;
         MonotonicTime opened;  // the connection
     };
     // reserve() takes nothing up to this size. The limit on connections bounds the sum of small requests.
@@ -50,6 +53,7 @@ public:
     const Caller& caller() const { return *caller_; }
     Login& login() const { return home_.login; }
     RefusedBatches& refused_batches() const { return home_.refused; }
+    FetchSession& fetch_session() const { return home_.fetch_session; }
     MonotonicTime connected_at() const { return home_.opened; }
     Loop& loop() const { return home_.loop; }
     Shared& shared() const { return home_.loop.shared; }
@@ -71,8 +75,10 @@ public:
     // How long pay() has waited.
     std::int32_t throttle_time_ms() const { return throttle_time_ms_; }
     // Takes memory for a large request until its reply is queued. If none comes, ends the connection and returns false.
-    // A request that holds memory never waits for more, because it could wait for itself.
+    // A second call never waits, because the request could wait for itself.
     Task<bool> reserve(std::size_t bytes);
+    // Likewise for a list whose size the server's contents decide, so that no size is refused.
+    Task<bool> reserve_for_list(std::size_t bytes);
     bool holds_memory() const { return !grants_.empty(); }
     void keep(MemoryBudget::Grant grant) { grants_.push_back(std::move(grant)); }
     // Gives that memory back early. The work of a request's only visit may call this.
@@ -85,6 +91,8 @@ public:
 
     // Lets the next Produce begin. Its reply still follows this one.
     void let_next_begin();
+    // Sends this instead of what the handler returns.
+    void reply_with(Frame frame) { encoded_ = std::move(frame); }
     void omit_reply() { has_reply_ = false; }
     // Ends the connection after this reply.
     void close_afterwards() { closes_ = true; }
@@ -92,11 +100,23 @@ public:
 private:
     friend class Session;
 
+    // Takes the memory for decoding a request of this size.
+    Task<bool> admit(std::size_t frame_bytes);
+    Task<bool> take(MemoryBudget& budget, std::size_t bytes);
+    // Lets only a few large requests begin in one turn of the loop, which also answers the other nodes.
+    Task<void> give_way();
+    bool refuse_memory(std::string why);
+    FoundTopic missing_topic(Failure failure) const;
+
     const Home home_;
     const RequestHeader header_;
     const std::shared_ptr<const Caller> caller_;
     std::list<std::shared_ptr<Visit>> visits_;
     std::vector<MemoryBudget::Grant> grants_;
+    const MemoryBudget* last_budget_ = nullptr;
+    std::size_t last_taken_ = 0;   // from that budget
+    mutable int texts_left_ = 32;  // for topics that fail
+    std::optional<Frame> encoded_;
     std::int32_t throttle_time_ms_ = 0;
     bool is_cancelled_ = false;
     bool has_turn_ = true;

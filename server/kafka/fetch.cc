@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Fetch. Each loop reads its own partitions and waits for them. The first loop that is done ends the others' waits.
-// A Fetch that waits holds no records.
+// Fetch. Each loop reads its own partitions and waits for them. The first loop with an answer ends the others' waits.
+// A Fetch that waits holds no records, and one that has records waits for no storage.
 #include <algorithm>
 #include <atomic>
 #include <deque>
+#include <map>
 #include <utility>
 
 #include "common/runtime/mutant.h"
+#include "segmentstore/topics/partition_view.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/targets.h"
 
@@ -19,10 +21,10 @@ constexpr std::size_t kFetchBytesMax = 8 << 20;
 constexpr std::chrono::milliseconds kFetchWaitMax{60'000};
 // A large request holds memory for which those of other scopes may wait. This is the default of Kafka's consumers.
 constexpr std::chrono::milliseconds kLargeFetchWaitMax{500};
-// A pass over the partitions waits this long for memory, and then begins no further read from storage.
+// A pass over the partitions waits this long for memory, and an empty reply at least this long for the storage.
 constexpr std::chrono::seconds kPassLimit{1};
-// Partitions::fetch() needs this much besides its result.
-constexpr std::size_t kReadBackExtraBytes = 1 << 20;
+// Of one Fetch, on all loops together.
+constexpr std::size_t kReadsAtOnce = 32;
 constexpr Version kFirstFetchWithStorageError = 6;
 
 class Waker final : public container::WaitingReader {
@@ -34,87 +36,153 @@ private:
     Visit& visit_;
 };
 
+PartitionEnds ends_in(const topics::Answer& answer) {
+    return {answer.start_offset, answer.stable_offset, answer.end_offset};
+}
+
 class Fetching {
 public:
-    Fetching(Exchange& exchange, const FetchRequest& request)
-        : exchange_{exchange},
-          request_{request},
-          wait_{std::clamp(std::chrono::milliseconds{request.max_wait_ms}, {},
-                           exchange.holds_memory() ? kLargeFetchWaitMax : kFetchWaitMax)},
-          until_{exchange.clock().now() + wait_} {}
+    Fetching(Exchange& exchange, const FetchRequest& request, FetchSession& session)
+        : exchange_{exchange}, request_{request}, session_{session} {}
 
     Task<FetchResponse> run();
 
 private:
     struct Part {
-        const FetchRequest::Partition& asked;
-        topics::Fetched fetched{};
-        MemoryBudget::Grant grant{};
-        std::optional<Result<PreludeBatches>> prelude{};  // set if the offset lies there
+        topics::Fetched fetched;
+        MemoryBudget::Grant grant;
+    };
+    // Most partitions of a large Fetch are quiet, so this is small.
+    struct Place {
+        const Topic::Partition* partition = nullptr;  // null if it does not exist
+        PartitionEnds ends;
+        WatchedPartitions::Waiter waiter;
+        std::unique_ptr<Part> part;  // set if it has records
+        Code code = Code::kNone;
+        bool is_quiet = false;  // true until its waiter is woken
     };
     // The state of one pass over a loop's partitions.
     struct Pass {
+        Visit& visit;
         Deadline deadline;
+        std::vector<ContainerHandle> containers{};  // by their numbers
         std::size_t bytes = 0;
+        std::size_t loading = 0;  // partitions that wait for the storage
+        std::size_t reads = 0;    // those that have a WatchedPartitions::Read
         bool has_failure = false;
-        bool is_full = false;                       // some partition gives no more, however long the wait
-        bool lags = false;                          // some partition has records, so no Waker watches it
-        std::vector<ContainerHandle> containers{};  // one for each place
+        bool is_full = false;  // some partition gives no more, however long the wait
+        bool lags = false;     // some partition has records, so nothing watches it
         std::deque<Waker> wakers{};
     };
 
+    const TopicHandle& topic_of(std::size_t place) const { return topics_[session_.partitions[place].topic]; }
+    std::size_t asked_bytes(std::size_t place) const {
+        return static_cast<std::size_t>(std::max(session_.partitions[place].bytes_max, 0));
+    }
+    Task<std::vector<Group>> find_partitions();
     Task<void> read_preludes();
-    void take_prelude(Visit& visit, const ContainerHandle& container, std::size_t place, Pass& pass);
     Task<void> read_and_wait(Visit& visit, std::span<const std::size_t> places);
-    Task<void> read(Visit& visit, const ContainerHandle& container, std::size_t place, Pass& pass);
+    bool watch_if_quiet(std::size_t place, Pass& pass);
+    Task<void> read(std::size_t place, Pass& pass);
+    Task<void> take_cached(std::size_t place, topics::FetchRequest request, Part part, Pass& pass);
+    void take_read(std::size_t place, const WatchedPartitions::ReadKey& key, WatchedPartitions::Read& read, Pass& pass);
+    void take_prelude(std::size_t place, Pass& pass);
+    void take(std::size_t place, Part part, Pass& pass);
+    void fail(std::size_t place, Failure failure, Pass& pass);
+    Task<void> prove(std::span<const std::size_t> places, Pass& pass);
     FetchResponse reply();
 
     Exchange& exchange_;
     Shared& shared_ = exchange_.shared();
     const FetchRequest& request_;
-    const std::chrono::milliseconds wait_;
-    const MonotonicTime until_;
-    std::vector<Target> targets_;
-    std::vector<Part> parts_;  // one for each target
+    FetchSession& session_;
+    const MonotonicTime began_ = exchange_.clock().now();
+    std::chrono::milliseconds wait_{0};
+    std::vector<TopicHandle> topics_;                         // as in the session
+    std::vector<Place> places_;                               // likewise
+    std::map<std::size_t, Result<PreludeBatches>> preludes_;  // of the places whose offset lies in one
     std::size_t bytes_max_ = 0;
-    std::size_t share_ = 0;   // of bytes_max_, for each loop
-    std::size_t enough_ = 0;  // so many bytes end the wait
+    std::size_t share_ = 0;      // of bytes_max_, for each loop
+    std::size_t reads_max_ = 0;  // likewise
+    std::size_t enough_ = 0;     // so many bytes end the wait
     std::atomic<std::size_t> found_bytes_{0};
+    std::atomic<bool> has_failure_{false};
+    Mutex mutex_;
+    std::map<Code, std::string> reasons_ MR_GUARDED_BY(mutex_);  // one for each code, for the log
 };
 
-Task<FetchResponse> Fetching::run() {
-    for (const auto& topic : request_.topics) {
-        const FoundTopic found = co_await exchange_.find_topic(topic.topic, Permission::kRead);
-        for (const auto& partition : topic.partitions) {
-            targets_.emplace_back(found, partition.partition);
-            parts_.push_back({partition});
-        }
+Task<std::vector<Group>> Fetching::find_partitions() {
+    std::vector<Code> codes;
+    for (const std::string& name : session_.topics) {
+        Target first{co_await exchange_.find_topic(name, Permission::kRead), 0};
+        topics_.push_back(std::move(first.topic));
+        codes.push_back(first.failure ? first.failure.code : Code::kUnknownTopicOrPartition);
+        if (!first.failure) continue;
+        const MutexLock lock{mutex_};
+        reasons_.try_emplace(first.failure.code, std::move(first.failure.message));
     }
-    const std::vector<Group> groups = group_by_loop(exchange_, targets_);
+    std::vector<Group> groups;
+    std::vector<std::size_t> group_of(exchange_.loop().shard.containers().size(), SIZE_MAX);
+    places_.resize(session_.partitions.size());
+    for (std::size_t place = 0; place < places_.size(); ++place) {
+        const FetchSession::Wanted& wanted = session_.partitions[place];
+        const TopicHandle& topic = topics_[wanted.topic];
+        if (!topic || wanted.index < 0 || std::cmp_greater_equal(wanted.index, topic->partitions.size())) {
+            places_[place].code = codes[wanted.topic];
+            has_failure_ = true;
+            continue;
+        }
+        const Topic::Partition& partition = topic->partitions[static_cast<std::size_t>(wanted.index)];
+        places_[place].partition = &partition;
+        if (partition.has_in_prelude(wanted.offset)) preludes_.emplace(place, PreludeBatches{});
+        std::size_t& group = group_of[partition.container.number()];
+        if (group == SIZE_MAX) {
+            Loop* const home = &exchange_.loop().home_of(partition.container);
+            group = static_cast<std::size_t>(std::ranges::find(groups, home, &Group::loop) - groups.begin());
+            if (group == groups.size()) groups.push_back({home, {}});
+        }
+        groups[group].places.push_back(place);
+    }
+    co_return groups;
+}
+
+Task<FetchResponse> Fetching::run() {
+    // A request of a few bytes may stand for a large session.
+    if (!exchange_.holds_memory() && !co_await exchange_.reserve(session_.partitions.size() * sizeof(Place)))
+        co_return FetchResponse{};
+    wait_ = std::clamp(std::chrono::milliseconds{request_.max_wait_ms}, {},
+                       exchange_.holds_memory() ? kLargeFetchWaitMax : kFetchWaitMax);
+    const std::vector<Group> groups = co_await find_partitions();
     if (groups.empty()) {
         // A consumer without partitions would otherwise ask again without a pause.
-        if (targets_.empty())
-            co_await exchange_.visit(exchange_.loop(), [this](Visit& visit) { return visit.wait_until(until_); });
+        if (places_.empty())
+            co_await exchange_.visit(exchange_.loop(),
+                                     [this](Visit& visit) { return visit.wait_until(began_ + wait_); });
         co_return reply();
     }
 
     // The size is not known yet, so the request only waits for earlier debts.
-    const Deadline pay_by{std::max(until_, exchange_.clock().now() + kPassLimit)};
+    const Deadline pay_by{std::max(began_ + wait_, exchange_.clock().now() + kPassLimit)};
     const auto permit = co_await exchange_.pay(RequestKind::kRead, {.read = 1}, 0, pay_by);
-    if (!permit) co_return FetchResponse{.throttle_time_ms = exchange_.throttle_time_ms()};
+    if (!permit) {
+        // A session begins with a reply that names all its partitions.
+        if (request_.session_epoch == 0) session_ = {};
+        co_return FetchResponse{.throttle_time_ms = exchange_.throttle_time_ms(), .session_id = session_.id};
+    }
     bytes_max_ = std::min({static_cast<std::size_t>(std::max(request_.max_bytes, 0)), kFetchBytesMax,
-                           shared_.cached_memory.bytes_max() / 4});
+                           shared_.cached_memory.bytes_max() / 3});
     // Small replies let the consumers of a scope take turns.
     if (permit->tenant) bytes_max_ = std::min<std::uint64_t>(bytes_max_, permit->budget().read_per_second() / 8);
     share_ = bytes_max_ / groups.size();
-    if (request_.min_bytes > 0 && std::ranges::none_of(targets_, [](const Target& one) { return !!one.failure; }))
+    reads_max_ = kReadsAtOnce / groups.size() + 1;
+    if (request_.min_bytes > 0 && !has_failure_ && preludes_.empty())
         enough_ = std::min(static_cast<std::size_t>(request_.min_bytes), share_ / 2 + 1);
 
     co_await read_preludes();
     Gate visits;
     const auto visit_group = [this](const Group& group) -> Task<void> {
         co_await exchange_.visit(*group.loop, [&](Visit& visit) { return read_and_wait(visit, group.places); });
-        exchange_.cancel();
+        if (found_bytes_ > 0 || has_failure_) exchange_.cancel();
     };
     for (const Group& other : std::span{groups}.subspan(1))
         visits.spawn(exchange_.loop().runtime.executor, [&] { return visit_group(other); });
@@ -130,155 +198,257 @@ Task<FetchResponse> Fetching::run() {
 Task<void> Fetching::read_preludes() {
     const Deadline deadline = Deadline::after(exchange_.clock(), kPassLimit);
     std::size_t bytes = 0;
-    for (std::size_t place = 0; place < targets_.size(); ++place) {
-        const Target& target = targets_[place];
-        Part& part = parts_[place];
-        if (target.failure || !target.partition().has_in_prelude(part.asked.fetch_offset)) continue;
-        enough_ = 0;
-        part.prelude = PreludeBatches{};
-        if ((bytes > 0 && bytes >= bytes_max_) || deadline.passed(exchange_.clock())) continue;
-        const auto asked = static_cast<std::size_t>(std::max(part.asked.partition_max_bytes, 0));
-        part.prelude = co_await shared_.preludes.fetch({target.topic, target.index, part.asked.fetch_offset},
-                                                       std::min(asked, bytes_max_ - bytes), bytes == 0);
-        if (*part.prelude) bytes += part.prelude->value().bytes.size();
+    for (auto& [place, prelude] : preludes_) {
+        if ((bytes > 0 && bytes >= bytes_max_) || deadline.passed(exchange_.clock())) break;
+        const FetchSession::Wanted& wanted = session_.partitions[place];
+        prelude = co_await shared_.preludes.fetch({topic_of(place), wanted.index, wanted.offset},
+                                                  std::min(asked_bytes(place), bytes_max_ - bytes), bytes == 0);
+        if (prelude) bytes += prelude->bytes.size();
     }
-}
-
-// The container still gives the partition's end, and says whether this node leads it.
-void Fetching::take_prelude(Visit& visit, const ContainerHandle& container, std::size_t place, Pass& pass) {
-    Target& target = targets_[place];
-    Part& part = parts_[place];
-    topics::Fetched& fetched = part.fetched;
-    if (container)
-        static_cast<topics::Answer&>(fetched) = topics::Partitions::describe(*container, target.partition().name);
-    target.failure = failure_of(fetched, visit.loop());
-    if (!target.failure && target.partition().start(fetched.start_offset) > part.asked.fetch_offset)
-        target.failure = {Code::kOffsetOutOfRange};
-    if (!target.failure && !*part.prelude) target.failure = prelude_failure(part.prelude->error());
-    if (target.failure || part.prelude->value().bytes.empty()) return;
-    PreludeBatches& batches = part.prelude->value();
-    pass.bytes += fetched.bytes = batches.bytes.size();
-    fetched.pieces = {std::move(batches.bytes)};
-    part.grant = std::move(batches.grant);
 }
 
 Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> places) {
     Clock& clock = visit.clock();
+    const MonotonicTime storage_until = std::max(began_ + wait_, clock.now() + kPassLimit);
     for (std::size_t counted = 0;;) {
-        Pass pass{Deadline::after(clock, kPassLimit)};
+        Pass pass{visit, Deadline::after(clock, kPassLimit)};
+        pass.containers.resize(visit.loop().shard.containers().size());
         for (const std::size_t place : places) {
-            pass.containers.push_back(visit.find(targets_[place].partition().container));
-            if (parts_[place].prelude)
-                take_prelude(visit, pass.containers.back(), place, pass);
-            else
-                co_await read(visit, pass.containers.back(), place, pass);
+            const ContainerId id = places_[place].partition->container;
+            ContainerHandle& container = pass.containers[id.number()];
+            if (!container) container = visit.find(id);
+            if (!container)
+                fail(place, not_leader(), pass);
+            else if (preludes_.contains(place))
+                take_prelude(place, pass);
+            else if (!watch_if_quiet(place, pass))
+                co_await read(place, pass);
         }
         // The difference may wrap around, which subtracts.
         found_bytes_ += pass.bytes - std::exchange(counted, pass.bytes);
-        if (pass.has_failure || pass.is_full || found_bytes_ >= enough_ || visit.is_cancelled() ||
-            clock.now() >= until_) {
-            const Deadline proof_by = Deadline::after(clock, kProofLimit);
-            // A consumer takes an empty reply for the end. Asking for all proofs first lets the partitions share them.
-            for (std::size_t i = 0; i < places.size() && found_bytes_ == 0; ++i) {
-                if (pass.containers[i] && !targets_[places[i]].failure && !MR_MUTANT("kafka.empty_fetch_without_proof"))
-                    parts_[places[i]].fetched.depends_on = pass.containers[i]->fact(container::Lsn{});
-            }
-            for (std::size_t i = 0; i < places.size(); ++i) {
-                Target& target = targets_[places[i]];
-                // Records need not wait for the proof that another partition has none.
-                if (!pass.containers[i] || (!target.failure && found_bytes_ > 0)) continue;
-                if (co_await visit.settle(pass.containers[i], parts_[places[i]].fetched.depends_on, proof_by))
-                    target.failure = not_leader();
-            }
-            co_return;
-        }
-        for (const std::size_t place : places) {
-            parts_[place].fetched = {};
-            parts_[place].grant = {};
-        }
+        const bool awaits_storage = pass.loading > 0 && found_bytes_ == 0;
+        // If every partition is being read, the wait delays none, and the client learns of the storage's error.
+        const MonotonicTime until = !awaits_storage               ? began_ + wait_
+                                    : pass.reads < places_.size() ? storage_until
+                                                                  : began_ + kFetchWaitMax;
+        const bool is_done = pass.has_failure || pass.is_full || (found_bytes_ >= enough_ && !awaits_storage) ||
+                             visit.is_cancelled() || clock.now() >= until;
         // While there are too few bytes, a pass for each append would read the same ones again and again.
-        if (pass.lags) pass.wakers.clear();
+        if (is_done || pass.bytes > 0) {
+            for (const std::size_t place : places) places_[place].waiter.unlink();
+        }
+        if (is_done) co_return co_await prove(places, pass);
+        for (std::size_t i = 0; i < places.size() && pass.bytes > 0; ++i) places_[places[i]].part.reset();
         const auto pause = std::clamp(wait_ / 10, std::chrono::milliseconds{5}, std::chrono::milliseconds{100});
-        co_await visit.wait_until(pass.lags ? std::min(until_, clock.now() + pause) : until_);
+        co_await visit.wait_until(pass.lags ? std::min(until, clock.now() + pause) : until);
     }
 }
 
-Task<void> Fetching::read(Visit& visit, const ContainerHandle& container, std::size_t place, Pass& pass) {
-    Target& target = targets_[place];
-    Part& part = parts_[place];
-    topics::Fetched& fetched = part.fetched;
-    topics::Partitions& partitions = visit.loop().partitions;
-    const std::string& name = target.partition().name;
-    const bool is_first = pass.bytes == 0;
-    topics::FetchRequest request{part.asked.fetch_offset,
-                                 std::min(static_cast<std::size_t>(std::max(part.asked.partition_max_bytes, 0)),
-                                          share_ - std::min(share_, pass.bytes)),
-                                 is_first, request_.isolation_level == Isolation::kReadCommitted};
-    if (container) fetched = partitions.fetch_now(*container, name, request);
-    if (fetched.status == topics::Status::kOk && fetched.bytes == 0 && !fetched.has_more) {
-        if (found_bytes_ + pass.bytes < enough_)
-            topics::Partitions::wait(*container, name, pass.wakers.emplace_back(visit));
-        co_return;
-    }
-    pass.lags = true;
-    const auto try_take = [](MemoryBudget& budget, std::size_t bytes) {
-        return budget.try_take(std::min(bytes, budget.bytes_max()));
-    };
-    if (fetched.bytes > 0) part.grant = try_take(shared_.cached_memory, fetched.bytes);
-    const bool is_cached = fetched.status != topics::Status::kNotCached;
-    if (!is_cached || (fetched.bytes > 0 && !part.grant)) {
-        if (is_cached) request.bytes_max = std::min(request.bytes_max, fetched.bytes);
-        MemoryBudget& budget = is_cached ? shared_.cached_memory : shared_.read_back_memory;
-        const std::size_t bytes = is_cached ? fetched.bytes : request.bytes_max + kReadBackExtraBytes;
-        fetched = {};
-        // A pass that holds memory must not wait for more.
-        if (is_first && !pass.deadline.passed(visit.clock()))
-            part.grant = co_await take_memory(budget, bytes, visit.clock(), pass.deadline);
-        else if (request.bytes_max > 0 && !pass.deadline.passed(visit.clock()))
-            part.grant = try_take(budget, bytes);
-        if (part.grant)
-            fetched = co_await partitions.fetch(container, name, request);
-        else
-            static_cast<topics::Answer&>(fetched) = topics::Partitions::describe(*container, name);
-        if (fetched.bytes == 0) part.grant = {};
-        if (part.grant && !is_cached) {
-            if (auto exact = try_take(shared_.cached_memory, fetched.bytes)) part.grant = std::move(exact);
+bool Fetching::watch_if_quiet(std::size_t place, Pass& pass) {
+    Place& one = places_[place];
+    if (one.is_quiet && one.waiter.is_linked()) return true;
+    one.waiter.unlink();
+    one.waiter.visit = &pass.visit;
+    one.is_quiet = false;
+    WatchedPartitions::Tail* const tail = pass.visit.loop().watched.tail_of(
+        *pass.containers[one.partition->container.number()], topic_of(place), *one.partition);
+    if (tail == nullptr) return false;
+    one.ends = tail->ends;
+    tail->waiters.push_back(one.waiter);
+    if (session_.partitions[place].offset != one.ends.end) return false;
+    one.is_quiet = tail->is_current;
+    return true;
+}
+
+Task<void> Fetching::read(std::size_t place, Pass& pass) {
+    Place& one = places_[place];
+    const ContainerHandle& container = pass.containers[one.partition->container.number()];
+    Loop& loop = pass.visit.loop();
+    topics::FetchRequest request{session_.partitions[place].offset,
+                                 std::min(asked_bytes(place), share_ - std::min(share_, pass.bytes)), pass.bytes == 0,
+                                 request_.isolation_level == Isolation::kReadCommitted};
+    const WatchedPartitions::ReadKey key{one.partition, request.offset, std::min(asked_bytes(place), share_),
+                                         request.committed};
+    std::shared_ptr<WatchedPartitions::Read> read = loop.watched.find_read(key);
+    const bool was_dropped = read && read->is_dropped;
+    if (read && read->fetched) {
+        const topics::Fetched& old = *read->fetched;
+        // Records must not outlive their truncation, and the first read must get a batch of any size.
+        const bool is_useless =
+            old.status == topics::Status::kOk &&
+            (old.start_offset != topics::PartitionView{*container, one.partition->name}.start.number() ||
+             (old.bytes == 0 && !read->is_whole && pass.reads == 0));
+        if (was_dropped || is_useless || read->container.lock() != container) {
+            loop.watched.forget_read(key);
+            read = nullptr;
         }
     }
-    target.failure = failure_of(fetched, visit.loop());
-    pass.has_failure = pass.has_failure || target.failure;
-    pass.is_full = pass.is_full || (fetched.bytes > 0 && fetched.has_more);
+    if (!read) {
+        request.waker = &pass.wakers.emplace_back(pass.visit);
+        Part part{loop.partitions.fetch_now(*container, one.partition->name, request), {}};
+        request.waker = nullptr;
+        if (part.fetched.status != topics::Status::kNotCached)
+            co_return co_await take_cached(place, request, std::move(part), pass);
+        if (!part.fetched.is_loading && pass.reads < reads_max_ && (request.bytes_max > 0 || request.first_whole))
+            read = loop.watched.start_read(key, container, topic_of(place), pass.reads == 0);
+    }
+    one.waiter.unlink();
+    // A consumer that polls too rarely to collect a read would otherwise never get this partition.
+    if (read && was_dropped && !pass.deadline.passed(pass.visit.clock()))
+        co_await read->ended.wait_until(pass.visit.clock(), pass.deadline.when());
+    if (read) ++pass.reads;
+    if (read && read->fetched) co_return take_read(place, key, *read, pass);
+    ++pass.loading;
+    if (read) read->waiters.push_back(one.waiter);
+}
+
+Task<void> Fetching::take_cached(std::size_t place, topics::FetchRequest request, Part part, Pass& pass) {
+    MemoryBudget& budget = shared_.cached_memory;
+    const std::size_t bytes = part.fetched.bytes;
+    if (bytes > 0) part.grant = budget.try_take(std::min(bytes, budget.bytes_max()));
+    if (bytes > 0 && !part.grant) {
+        part.fetched = {};
+        part.fetched.status = topics::Status::kNotCached;
+        // A pass that holds memory must not wait for more.
+        if (pass.bytes == 0 && !pass.deadline.passed(pass.visit.clock()))
+            part.grant = co_await take_memory(budget, bytes, pass.visit.clock(), pass.deadline);
+        const Topic::Partition& partition = *places_[place].partition;
+        request.bytes_max = std::min(request.bytes_max, bytes);
+        if (part.grant)
+            part.fetched = co_await pass.visit.loop().partitions.fetch(pass.containers[partition.container.number()],
+                                                                       partition.name, request);
+    }
+    take(place, std::move(part), pass);
+}
+
+void Fetching::take_read(std::size_t place, const WatchedPartitions::ReadKey& key, WatchedPartitions::Read& read,
+                         Pass& pass) {
+    WatchedPartitions& watched = pass.visit.loop().watched;
+    const topics::Fetched& fetched = *read.fetched;
+    const bool fits = fetched.bytes == 0 ? read.is_whole || fetched.status != topics::Status::kOk
+                                         : pass.bytes == 0 || pass.bytes + fetched.bytes <= share_;
+    // Waiting for more bytes would mean reading these again.
+    pass.is_full = pass.is_full || fetched.bytes > 0;
+    pass.lags = true;
+    // Another Fetch may have been faster.
+    if (!fits || read.is_dropped || watched.find_read(key).get() != &read) return;
+    watched.forget_read(key);
+    Part part{std::move(*read.fetched), std::move(read.grant)};
+    if (auto grant = shared_.cached_memory.try_take(part.fetched.bytes)) part.grant = std::move(grant);
+    // The partition may have grown since, and a consumer must not see its end go back.
+    part.fetched.end_offset = std::max(part.fetched.end_offset, places_[place].ends.end);
+    part.fetched.stable_offset = std::max(part.fetched.stable_offset, places_[place].ends.stable);
+    take(place, std::move(part), pass);
+}
+
+// The container still gives the partition's end, and says whether this node leads it.
+void Fetching::take_prelude(std::size_t place, Pass& pass) {
+    const Topic::Partition& partition = *places_[place].partition;
+    Result<PreludeBatches>& prelude = preludes_.at(place);
+    Part part;
+    topics::Fetched& fetched = part.fetched;
+    static_cast<topics::Answer&>(fetched) =
+        topics::Partitions::describe(*pass.containers[partition.container.number()], partition.name);
+    if (fetched.status == topics::Status::kOk) {
+        if (partition.start(fetched.start_offset) > session_.partitions[place].offset)
+            return fail(place, {Code::kOffsetOutOfRange}, pass);
+        if (!prelude) return fail(place, prelude_failure(prelude.error()), pass);
+        fetched.bytes = prelude->bytes.size();
+        fetched.pieces = {std::exchange(prelude->bytes, {})};
+        part.grant = std::move(prelude->grant);
+    }
+    take(place, std::move(part), pass);
+}
+
+void Fetching::take(std::size_t place, Part part, Pass& pass) {
+    const topics::Fetched& fetched = part.fetched;
+    if (Failure failure = failure_of(fetched, pass.visit.loop())) return fail(place, std::move(failure), pass);
+    Place& one = places_[place];
+    if (fetched.status == topics::Status::kOk) {
+        one.ends = ends_in(fetched);
+        if (fetched.bytes == 0 && !fetched.has_more) return;
+    }
+    one.waiter.unlink();
+    pass.lags = true;
+    if (fetched.bytes == 0) return;
+    pass.is_full = pass.is_full || fetched.has_more;
     pass.bytes += fetched.bytes;
+    one.part = std::make_unique<Part>(std::move(part));
+}
+
+void Fetching::fail(std::size_t place, Failure failure, Pass& pass) {
+    places_[place].code = failure.code;
+    has_failure_ = pass.has_failure = true;
+    const MutexLock lock{mutex_};
+    reasons_.try_emplace(failure.code, std::move(failure.message));
+}
+
+// A consumer takes an empty reply for the end, and may reset its offset after an error. Records need no proof, and
+// need not wait for the proof that another partition has none.
+Task<void> Fetching::prove(std::span<const std::size_t> places, Pass& pass) {
+    const bool proves_all = found_bytes_ == 0 && !MR_MUTANT("kafka.empty_fetch_without_proof");
+    const auto number_of = [this](std::size_t place) { return places_[place].partition->container.number(); };
+    std::vector<bool> has_failure(pass.containers.size());
+    for (std::size_t i = 0; i < places.size() && pass.has_failure; ++i) {
+        const Code code = places_[places[i]].code;
+        if (code == Code::kOffsetOutOfRange || code == Code::kUnknownTopicOrPartition)
+            has_failure[number_of(places[i])] = true;
+    }
+    std::vector<std::pair<std::size_t, container::Dependency>> proofs;
+    for (std::size_t number = 0; number < pass.containers.size(); ++number) {
+        if (pass.containers[number] && (proves_all || has_failure[number]))
+            proofs.emplace_back(number, pass.containers[number]->fact(container::Lsn{}));
+    }
+    const Deadline deadline = Deadline::after(pass.visit.clock(), kProofLimit);
+    for (const auto& [number, proof] : proofs) {
+        if ((found_bytes_ > 0 && !has_failure[number]) ||
+            !co_await pass.visit.settle(pass.containers[number], proof, deadline))
+            continue;
+        for (const std::size_t place : places) {
+            if (number_of(place) == number && !places_[place].part) fail(place, not_leader(), pass);
+        }
+    }
 }
 
 FetchResponse Fetching::reply() {
-    FetchResponse response{.throttle_time_ms = exchange_.throttle_time_ms()};
+    FetchResponse response{.throttle_time_ms = exchange_.throttle_time_ms(), .session_id = session_.id};
     std::size_t bytes = 0;
-    std::size_t place = 0;
-    for (const auto& topic : request_.topics) {
-        response.responses.push_back({topic.topic});
-        for (const auto& asked : topic.partitions) {
-            Part& part = parts_[place];
-            Failure& failure = targets_[place++].failure;
-            if (failure.code == Code::kKafkaStorageError && exchange_.version() < kFirstFetchWithStorageError)
-                failure.code = Code::kNotLeaderOrFollower;
-            auto& partition = response.responses.back().partitions.emplace_back();
-            partition.partition_index = asked.partition;
-            partition.error_code = exchange_.note(failure);
-            if (failure) continue;
-            partition.high_watermark = part.fetched.end_offset;
-            partition.last_stable_offset = part.fetched.stable_offset;
-            partition.log_start_offset = targets_[place - 1].partition().start(part.fetched.start_offset);
-            if (request_.isolation_level == Isolation::kReadCommitted) partition.aborted_transactions.emplace();
-            // Each loop has taken its first batch whole, but only the reply's first may exceed the limit.
-            if (part.fetched.bytes == 0 || (bytes > 0 && bytes + part.fetched.bytes > bytes_max_)) continue;
-            bytes += part.fetched.bytes;
-            for (const topics::AbortedTransaction& aborted : part.fetched.aborted)
-                partition.aborted_transactions->push_back({aborted.producer, aborted.first_offset});
-            partition.records.parts = std::move(part.fetched.pieces);
-            exchange_.keep(std::move(part.grant));
+    std::uint32_t last_topic = UINT32_MAX;
+    for (std::size_t place = 0; place < places_.size(); ++place) {
+        Place& one = places_[place];
+        FetchSession::Wanted& wanted = session_.partitions[place];
+        // Each loop has taken its first batch whole, but only the reply's first may exceed the limit.
+        if (one.part && bytes > 0 && bytes + one.part->fetched.bytes > bytes_max_) one.part.reset();
+        PartitionEnds ends;
+        if (one.code == Code::kNone) ends = {one.partition->start(one.ends.start), one.ends.stable, one.ends.end};
+        wanted.was_served = one.part || one.code != Code::kNone;
+        if (std::exchange(wanted.told, ends) == ends && !wanted.was_served && request_.session_epoch > 0) continue;
+
+        if (std::exchange(last_topic, wanted.topic) != wanted.topic)
+            response.responses.push_back({session_.topics[wanted.topic]});
+        auto& partition = response.responses.back().partitions.emplace_back();
+        partition.partition_index = wanted.index;
+        if (one.code != Code::kNone) {
+            const bool is_unknown =
+                one.code == Code::kKafkaStorageError && exchange_.version() < kFirstFetchWithStorageError;
+            const MutexLock lock{mutex_};
+            partition.error_code = exchange_.note(
+                {is_unknown ? Code::kNotLeaderOrFollower : one.code, std::exchange(reasons_[one.code], {})});
+            continue;
         }
+        partition.high_watermark = ends.end;
+        partition.last_stable_offset = ends.stable;
+        partition.log_start_offset = ends.start;
+        if (request_.isolation_level == Isolation::kReadCommitted) partition.aborted_transactions.emplace();
+        if (!one.part) continue;
+        bytes += one.part->fetched.bytes;
+        for (const topics::AbortedTransaction& aborted : one.part->fetched.aborted)
+            partition.aborted_transactions->push_back({aborted.producer, aborted.first_offset});
+        partition.records.parts = std::move(one.part->fetched.pieces);
+        exchange_.keep(std::move(one.part->grant));
     }
+    // Without a session, the client gives each partition its turn.
+    if (session_.id != 0 && !response.responses.empty()) session_.rotate();
     found_bytes_ = bytes;
     shared_.metrics.fetched_bytes.add(bytes);
     return response;
@@ -287,10 +457,29 @@ FetchResponse Fetching::reply() {
 }  // namespace
 
 Task<FetchResponse> serve(Exchange& exchange, FetchRequest request) {
-    // The server keeps no sessions. It answers with the id 0, so a client names all partitions each time.
-    if (request.session_epoch != -1 && request.session_epoch != 0)
-        co_return FetchResponse{.error_code = exchange.note({Code::kFetchSessionIdNotFound})};
-    Fetching fetching{exchange, request};
+    const auto refusal = [&](Code code) { return FetchResponse{.error_code = exchange.note({code})}; };
+    FetchSession& kept = exchange.fetch_session();
+    const bool continues = request.session_epoch != -1 && request.session_epoch != 0;
+    if (continues && (kept.id == 0 || kept.id != request.session_id)) co_return refusal(Code::kFetchSessionIdNotFound);
+    if (continues && kept.epoch != request.session_epoch) co_return refusal(Code::kInvalidFetchSessionEpoch);
+    if (!continues && (request.session_epoch == 0 || kept.id == request.session_id)) kept = {};
+    if (request.session_epoch == 0)
+        kept.id = 1 + static_cast<std::int32_t>(exchange.loop().runtime.random.next() % INT32_MAX);
+
+    FetchSession single;
+    FetchSession* session = request.session_epoch == -1 ? &single : &kept;
+    session->update(request);
+    session->epoch = session->epoch % INT32_MAX + 1;
+    if (session == &kept && !kept.fit_into(exchange.shared().session_memory)) {
+        // With the id 0, the client names all its partitions again.
+        single = std::exchange(kept, {});
+        single.id = 0;
+        session = &single;
+        if (continues) co_return refusal(Code::kFetchSessionIdNotFound);
+    }
+    request.topics.clear();
+    request.forgotten_topics_data.clear();
+    Fetching fetching{exchange, request, *session};
     co_return co_await fetching.run();
 }
 

@@ -193,6 +193,8 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
 Task<ListGroupsResponse> serve(Exchange& exchange, ListGroupsRequest request) {
     const Caller& caller = exchange.caller();
     ListGroupsResponse response;
+    // A group's line in the reply is a fraction of its weight.
+    if (!co_await exchange.reserve_for_list(exchange.shared().group_budget.used() / 8)) co_return response;
     const auto list = [&](const groups::GroupKey& key, const groups::Group& group) {
         const groups::Head& head = group.members().head();
         if (caller.may(Permission::kRead, group_resource(key.scope, key.id)) && may_share(caller, key, group.offsets()))

@@ -155,6 +155,9 @@ using CommitStep = std::function<Code(groups::Group&, std::span<groups::OffsetEd
 template <class Request>
 Task<std::vector<TopicOutcomes>> commit_offsets(Exchange& exchange, const Request& request, std::int32_t generation,
                                                 Failure failure, CommitStep step) {
+    std::size_t name_bytes = 0;  // each edit repeats its topic's name
+    for (const auto& topic : request.topics) name_bytes += topic.partitions.size() * topic.name.size();
+    if (!co_await exchange.reserve(name_bytes)) co_return std::vector<TopicOutcomes>{};
     if (!failure) failure = check_group(exchange, request.group_id, false);
     // The topic may just have been made again. A member has fetched its offsets first, which has the same effect.
     if (!failure && generation < 0) co_await exchange.shared().topics.refresh();

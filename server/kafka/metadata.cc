@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "common/base/binary.h"
 #include "server/kafka/handlers.h"
 
 namespace millrace::kafka::port {
@@ -14,6 +15,8 @@ namespace {
 
 // A client asks again for a topic whose creation takes longer.
 constexpr std::chrono::seconds kFirstUseLimit{10};
+// A topic or a partition takes about this much while its reply is built and encoded.
+constexpr std::size_t kDescribedBytes = 320;
 
 // The numbers of the operations in Kafka's access rules.
 enum class Operation : std::uint8_t {
@@ -41,7 +44,7 @@ std::int32_t cluster_operations(const Caller& caller) {
 }
 
 bool may_use(const Caller& caller, Permission permission, const Topic& topic) {
-    return caller.may(permission, auth::stream_resource(caller.scope, stream_of_topic(topic.name)));
+    return !caller.identity || caller.may(permission, auth::stream_resource(caller.scope, stream_of_topic(topic.name)));
 }
 
 std::int32_t topic_operations(const Caller& caller, const Topic& topic) {
@@ -81,10 +84,32 @@ MetadataResponse::Topic describe(const Topic& topic, const std::vector<std::int3
     return described;
 }
 
-Task<Result<std::vector<TopicHandle>>> readable_topics(Exchange& exchange) {
-    MR_CO_TRY(std::vector<TopicHandle> all, co_await exchange.shared().topics.list(exchange.caller().scope));
-    std::erase_if(all, [&](const TopicHandle& one) { return !may_use(exchange.caller(), Permission::kRead, *one); });
-    co_return all;
+std::size_t described_bytes(const std::vector<TopicHandle>& topics) {
+    std::size_t bytes = 0;
+    for (const TopicHandle& topic : topics) bytes += (1 + topic->partitions.size()) * kDescribedBytes;
+    return bytes;
+}
+
+// Clients with a pattern all ask for the same list, so they share its bytes. `key` must determine the reply.
+Frame shared_reply(Exchange& exchange, std::string key, const std::function<MetadataResponse()>& build) {
+    constexpr std::size_t kOwnBytes = 8;  // the length and the correlation id
+    Shared& shared = exchange.shared();
+    Bytes rest;
+    {
+        const MutexLock lock{shared.encoded_mutex};
+        if (const Bytes* const known = shared.encoded_metadata.find(key)) rest = *known;
+    }
+    if (rest.empty()) {
+        rest = encode_response(build(), exchange.version(), 0).joined().slice(kOwnBytes);
+        const std::size_t weight = key.size() + rest.size();
+        const MutexLock lock{shared.encoded_mutex};
+        shared.encoded_metadata.put(std::move(key), rest, weight);
+    }
+    ByteBuffer own;
+    BigEndianWriter out{own};
+    out.u32(static_cast<std::uint32_t>(sizeof(std::int32_t) + rest.size()));
+    out.i32(exchange.header().correlation_id);
+    return {{Bytes{std::move(own)}, rest}, kOwnBytes + rest.size()};
 }
 
 }  // namespace
@@ -94,14 +119,14 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
     co_await shared.topics.refresh();
     MetadataResponse response;
     std::vector<TopicHandle> found;
-    std::vector<TopicHandle> readable;
+    TopicList all;
     const bool asks_for_all = request.asks_for_all(exchange.version());
     // Java's client sends an empty name beside an id.
     const auto is_by_id = [](const MetadataRequest::Topic& one) {
         return !one.name || (one.name->empty() && one.topic_id != TopicId{});
     };
     if (asks_for_all || std::ranges::any_of(*request.topics, is_by_id)) {
-        auto listed = co_await readable_topics(exchange);
+        auto listed = co_await shared.topics.list(exchange.caller().scope);
         if (!listed) {
             // The reply has no code for this, and an empty list would say that the topics are gone.
             exchange.note({Code::kRequestTimedOut, listed.error().detail()});
@@ -109,17 +134,20 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
             exchange.close_afterwards();
             co_return response;
         }
-        readable = std::move(listed).value();
+        all = std::move(listed).value();
     }
-    if (asks_for_all) {
-        found = readable;
-        request.topics.emplace();
-    }
+    if (asks_for_all) request.topics.emplace();
+    const auto is_readable = [&](const TopicHandle& one) {
+        return may_use(exchange.caller(), Permission::kRead, *one);
+    };
 
     const Deadline deadline = Deadline::after(exchange.clock(), kFirstUseLimit);
     std::map<TopicId, TopicHandle> by_id;
-    if (!asks_for_all) {
-        for (const TopicHandle& one : readable) by_id[id_of(*one)] = one;
+    if (all && !asks_for_all) {
+        for (const auto& asked : *request.topics) by_id[asked.topic_id] = nullptr;
+        for (const TopicHandle& one : *all) {
+            if (by_id.contains(id_of(*one)) && is_readable(one)) by_id[id_of(*one)] = one;
+        }
     }
     std::set<std::pair<std::string, TopicId>> seen;
     for (const auto& asked : *request.topics) {
@@ -131,8 +159,8 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
             if (one.failure.code == Code::kUnknownTopicOrPartition && request.allow_auto_topic_creation &&
                 shared.options.creates_topics)
                 one = co_await create_on_first_use(exchange, *asked.name, deadline);
-        } else if (const auto known = by_id.find(asked.topic_id); known != by_id.end()) {
-            one = {known->second};
+        } else if (const TopicHandle& known = by_id[asked.topic_id]) {
+            one = {known};
         }
         if (one.failure.code == Code::kRequestTimedOut) one.failure.code = Code::kLeaderNotAvailable;
         if (one.topic)
@@ -142,6 +170,8 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
                 {exchange.note(one.failure), has_name ? asked.name : std::nullopt, asked.topic_id});
     }
 
+    if (!co_await exchange.reserve_for_list(described_bytes(asks_for_all ? *all : found))) co_return response;
+    if (asks_for_all) std::ranges::copy_if(*all, std::back_inserter(found), is_readable);
     const ClusterMap cluster = co_await shared.control.cluster();
     // A server that still starts knows no node. After a reply without any, librdkafka drops all its addresses.
     if (cluster.nodes.empty() && allows(exchange.loop().shard.commons().options.level(), feature::kTopics)) {
@@ -156,14 +186,31 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
     for (std::uint32_t container = 0; container < leaders.size(); ++container) {
         if (const ClusterMap::Node* const node = cluster.server_of(container)) leaders[container] = node->id;
     }
-    for (const TopicHandle& topic : found) {
-        response.topics.push_back(describe(*topic, leaders));
-        if (request.include_topic_authorized_operations)
-            response.topics.back().topic_authorized_operations = topic_operations(exchange.caller(), *topic);
-    }
     if (request.include_cluster_authorized_operations)
         response.cluster_authorized_operations = cluster_operations(exchange.caller());
-    co_return response;
+    const auto build = [&] {
+        for (const TopicHandle& topic : found) {
+            response.topics.push_back(describe(*topic, leaders));
+            if (request.include_topic_authorized_operations)
+                response.topics.back().topic_authorized_operations = topic_operations(exchange.caller(), *topic);
+        }
+        return std::move(response);
+    };
+    if (described_bytes(found) <= Exchange::kFreeBytes) co_return build();
+
+    // A topic keeps its name, and a partition its container.
+    ByteBuffer key;
+    key.append(encode_response(response, exchange.version(), exchange.version()).joined());
+    BigEndianWriter out{key};
+    for (const std::int32_t leader : leaders) out.i32(leader);
+    for (const TopicHandle& topic : found) {
+        out.u64(topic->id);
+        out.u32(static_cast<std::uint32_t>(topic->partitions.size()));
+        out.i32(request.include_topic_authorized_operations ? topic_operations(exchange.caller(), *topic) : 0);
+    }
+    exchange.reply_with(
+        shared_reply(exchange, exchange.caller().scope + "/" + std::string{as_text(key.view())}, build));
+    co_return MetadataResponse{};
 }
 
 Task<DescribeClusterResponse> serve(Exchange& exchange, DescribeClusterRequest request) {

@@ -250,8 +250,11 @@ Task<DescribeLogDirsResponse> serve(Exchange& exchange, DescribeLogDirsRequest r
         for (const auto& topic : *request.topics)
             wanted[topic.topic].insert(topic.partitions.begin(), topic.partitions.end());
     }
+    std::size_t count = 0;
+    for (const TopicHandle& topic : **all) count += topic->partitions.size();
+    if (!co_await exchange.reserve_for_list(count * 4 * sizeof(Target))) co_return response;
     std::vector<Target> targets;
-    for (const TopicHandle& topic : *all) {
+    for (const TopicHandle& topic : **all) {
         if (!caller.may(Permission::kRead, auth::stream_resource(caller.scope, stream_of_topic(topic->name)))) continue;
         for (std::int32_t index = 0; std::cmp_less(index, topic->partitions.size()); ++index) {
             if (!request.topics || wanted[topic->name].contains(index)) targets.emplace_back(FoundTopic{topic}, index);

@@ -359,7 +359,7 @@ void Production::fill(ProduceResponse& response) {
             Failure& failure = targets_[place++].failure;
             partition.error_code = exchange_.note(failure);
             if (failure) {
-                partition.error_message = std::move(failure.message);
+                if (!failure.message.empty()) partition.error_message = std::move(failure.message);
                 if (acks_ == 0) exchange_.close_afterwards();
                 continue;
             }

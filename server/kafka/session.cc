@@ -11,8 +11,6 @@
 namespace millrace::kafka::port {
 namespace {
 
-// A decoded request and its reply take about this multiple of the frame.
-constexpr std::size_t kMemoryPerRequestByte = 8;
 // Kafka's own limit. By default, franz-go and sarama may fill a Produce up to it, with a batch for each partition.
 constexpr std::size_t kProduceBytesMax = 100 << 20;
 
@@ -102,8 +100,9 @@ Task<Result<void>> Session::begin(Bytes frame) {
         MR_CO_TRY(caller, co_await login_.caller());
         if (is_stopped_) co_return ok();
     }
-    Exchange& exchange = exchanges_.emplace_back(Exchange::Home{loop_, login_, limits_, changed_, refused_, opened_},
-                                                 std::move(request->header), std::move(caller));
+    Exchange& exchange =
+        exchanges_.emplace_back(Exchange::Home{loop_, login_, limits_, changed_, refused_, fetch_session_, opened_},
+                                std::move(request->header), std::move(caller));
     if (MR_MUTANT("kafka.produce_out_of_turn")) exchange.has_turn_ = false;
     gate_.spawn(loop_.runtime.executor, [this, &exchange, service, body = std::move(request->body)]() mutable {
         return answer(exchange, *service, std::move(body));
@@ -117,8 +116,9 @@ Task<Result<void>> Session::begin(Bytes frame) {
 Task<void> Session::answer(Exchange& exchange, const Service& service, Bytes body) {
     const MonotonicTime began = loop_.runtime.clock.now();
     Result<Frame> reply = Frame{};
-    if (service.manner == Manner::kPipelined || co_await exchange.reserve(body.size() * kMemoryPerRequestByte))
+    if (service.manner == Manner::kPipelined || co_await exchange.admit(body.size()))
         reply = co_await service.run(exchange, std::move(body));
+    if (reply && exchange.encoded_) reply = std::move(*exchange.encoded_);
     if (!reply) {
         report(reply.error());
         exchange.close_afterwards();

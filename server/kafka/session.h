@@ -46,6 +46,7 @@ private:
     Login login_{loop_, connection_};
     segmentstore::ConnectionLimits limits_{loop_.shard.pressure(), [] {}, *this, gate_};
     RefusedBatches refused_;
+    FetchSession fetch_session_;
     std::deque<Exchange> exchanges_;  // whose replies are not queued yet, oldest first
     bool is_stopped_ = false;
     bool is_ending_ = false;

@@ -9,6 +9,7 @@
 #include <memory>
 #include <vector>
 
+#include "common/base/recent.h"
 #include "common/kafka/compression.h"
 #include "common/runtime/memory_budget.h"
 #include "common/transport/connection.h"
@@ -20,6 +21,7 @@
 #include "server/kafka/port_metrics.h"
 #include "server/kafka/preludes.h"
 #include "server/kafka/topic_cache.h"
+#include "server/kafka/watched_partitions.h"
 
 namespace millrace::kafka::groups {
 class Coordinator;
@@ -46,11 +48,19 @@ struct Shared {
     TopicCache topics{main, control};
     Preludes preludes{*this};
     // Each use has its own budget, so that a storage that hangs delays no reader at the tail and no producer.
-    MemoryBudget request_memory;
+    // A request that holds request_memory may wait for reply_memory, but never the other way round.
+    MemoryBudget request_memory{options.memory_bytes / 24};
+    MemoryBudget reply_memory{options.memory_bytes / 24};
+    MemoryBudget produce_memory{options.memory_bytes / 12};
+    MemoryBudget fetch_memory{options.memory_bytes / 12};
+    MemoryBudget session_memory{options.memory_bytes / 24};
     MemoryBudget cached_memory;
     MemoryBudget read_back_memory;
     MemoryBudget expansion_memory;
     groups::Budget group_budget{options.memory_bytes / 3};
+    // Large replies to Metadata without their correlation ids. A key has everything that its reply depends on.
+    Mutex encoded_mutex;
+    Recent<std::string, Bytes> encoded_metadata MR_GUARDED_BY(encoded_mutex){options.memory_bytes / 64};
     std::vector<Loop*> loops;  // the store owns them; fixed before the first session
 };
 
@@ -77,6 +87,8 @@ struct Loop final : segmentstore::SessionFactory {
     segmentstore::Shard& shard;
     const Runtime& runtime = shard.runtime();
     topics::Partitions partitions;
+    WatchedPartitions watched{runtime, partitions, shared.read_back_memory};
+    Permits large_turns{4};  // see Exchange::give_way()
     LayoutCache layouts;
     std::map<ContainerId, std::shared_ptr<groups::Coordinator>> coordinators;
     Decompressor decompressor;                    // use its result before you suspend

@@ -10,7 +10,8 @@
 namespace millrace::kafka::port {
 
 Target::Target(const FoundTopic& found, std::int32_t its_index)
-    : topic{found.topic}, index{its_index}, failure{found.failure} {
+    : topic{found.topic}, index{its_index}, failure{found.failure.code} {
+    if (failure && found.texts_left-- > 0) failure.message = found.failure.message;
     // Java's consumer throws on the codes that a broker never puts into a Fetch.
     if (failure.code == Code::kInvalidTopicException) failure.code = Code::kUnknownTopicOrPartition;
     if (failure.code == Code::kRequestTimedOut) failure.code = Code::kNotLeaderOrFollower;
@@ -62,7 +63,8 @@ Task<void> visit_groups(Exchange& exchange, const std::vector<Group>& groups, Gr
                         : for_each_at_once(exchange.loop().runtime.executor, groups.size(), visit_one, groups.size()));
 }
 
-Task<void> search_at_once(Shared& shared, std::size_t count, std::size_t parts, std::function<Task<void>(std::size_t)> search) {
+Task<void> search_at_once(Shared& shared, std::size_t count, std::size_t parts,
+                          std::function<Task<void>(std::size_t)> search) {
     constexpr std::size_t kSearchBytes = 256 * 1024;
     const Executor executor = co_await this_executor();
     std::size_t next = 0;

@@ -4,11 +4,48 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
 #include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
 
 namespace millrace::kafka::port {
+namespace {
+
+// Requests look their topics up one after another. After so many misses, the cache reads the whole scope beside them.
+constexpr std::size_t kSingleReadsMax = 64;
+// A scope that nobody lists again must not collect the names of new topics for ever.
+constexpr std::size_t kUnreadNamesMax = 4096;
+constexpr int kIdleChecksMin = 10;
+
+bool is_no_topic(const Error& error) { return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kInUse); }
+Error cut_off_from_topics() { return {ErrorCode::kUnavailable, "the metadata store does not answer; try again"}; }
+
+}  // namespace
+
+bool TopicCache::Scope::is_valid(const Entry& entry, Generation wanted) const {
+    return entry.read >= std::min(wanted, std::max(entry.changed, all_changed));
+}
+
+void TopicCache::Scope::put(const std::string& stream, TopicHandle topic, Generation read) {
+    if (!topic && !entries.contains(stream)) return;
+    Entry& entry = entries[stream];
+    if (entry.read > read) return;
+    entry = {std::move(topic), read, entry.changed};
+    is_tidy = false;
+}
+
+void TopicCache::Scope::tidy() {
+    // The entry of a deleted topic keeps a slow read from bringing it back.
+    if (running_reads > 0 || std::exchange(is_tidy, true)) return;
+    const auto is_unread = [](const auto& one) { return !one.second.topic && one.second.read < one.second.changed; };
+    if (std::cmp_greater(std::ranges::count_if(entries, is_unread), kUnreadNamesMax)) all_read = 0;
+    std::erase_if(entries,
+                  [&](const auto& one) { return !one.second.topic && (all_read < all_changed || !is_unread(one)); });
+    weight = kTopicWeight;
+    for (const auto& [stream, entry] : entries)
+        weight += kTopicWeight + (entry.topic ? entry.topic->partitions.size() + entry.topic->settings.size() : 0);
+}
 
 void TopicCache::start(std::uint32_t containers) {
     containers_ = containers;
@@ -26,7 +63,8 @@ Task<void> TopicCache::watch() {
         co_await closing_.wait_until(main_.clock, main_.clock.now() + kCheckEvery);
         {
             const MutexLock lock{mutex_};
-            if (gate_.closed() || (entries_.empty() && !is_cut_off_)) continue;
+            trim();
+            if (gate_.closed() || (scopes_.empty() && !is_cut_off_)) continue;
         }
         co_await check_version();
     }
@@ -49,71 +87,206 @@ Task<void> TopicCache::check_version() {
     while (checks_done_ < needed && checks_begun_ > checks_done_) co_await checked_.wait();
     if (checks_done_ >= needed) co_return;
     ++checks_begun_;
-    const auto read = co_await control_.call<records::TopicsVersion>(proto::kTopicsVersionMethod, "",
-                                                                     Deadline::after(main_.clock, kCheckLimit));
+    records::TopicsVersion seen;
+    seen.set_version(version_.value_or(0));
+    seen.set_changes(changes_);
+    const auto read = co_await control_.call<records::TopicsVersion>(
+        proto::kTopicsVersionMethod, seen.SerializeAsString(), Deadline::after(main_.clock, kCheckLimit));
     ++checks_done_;
     checked_.notify_all();
     const MutexLock lock{mutex_};
     is_cut_off_ = !read;
-    if (read && std::exchange(version_, read->version()) != read->version()) ++generation_;
+    if (read && version_ != read->version()) note_changes(*read);
+}
+
+void TopicCache::note_changes(const records::TopicsVersion& news) {
+    ++generation_;
+    version_ = news.version();
+    changes_ = news.changes();
+    if (!news.names_all()) {
+        for (auto& [name, scope] : scopes_) {
+            scope.changed = scope.all_changed = generation_;
+            scope.single_reads = 0;
+        }
+    }
+    for (const std::string& name : news.streams()) {
+        const std::size_t slash = name.find('/');
+        const auto found = scopes_.find(name.substr(0, slash));
+        if (found == scopes_.end()) continue;
+        Scope& scope = found->second;
+        scope.changed = scope.entries[name.substr(slash + 1)].changed = generation_;
+        scope.is_tidy = false;
+    }
+}
+
+void TopicCache::trim() {
+    std::size_t weight = 0;
+    for (auto& [name, scope] : scopes_) {
+        scope.tidy();
+        scope.idle_checks = scope.running_reads > 0 ? 0 : std::min(scope.idle_checks + 1, kIdleChecksMin);
+        weight += scope.weight;
+    }
+    std::erase_if(scopes_, [&weight](const auto& one) {
+        const Scope& scope = one.second;
+        if (scope.idle_checks < kIdleChecksMin || (weight <= kWeightMax && (scope.list || !scope.entries.empty())))
+            return false;
+        weight -= scope.weight;
+        return true;
+    });
+}
+
+TopicHandle TopicCache::cached(const std::string& scope, const std::string& stream, Generation wanted) {
+    const auto found = scopes_.find(scope);
+    if (found == scopes_.end()) return nullptr;
+    Scope& known = found->second;
+    known.idle_checks = 0;
+    const auto entry = known.entries.find(stream);
+    return entry != known.entries.end() && known.is_valid(entry->second, wanted) ? entry->second.topic : nullptr;
+}
+
+TopicList TopicCache::cached_list(const std::string& scope, Generation wanted) {
+    const auto found = scopes_.find(scope);
+    if (found == scopes_.end()) return nullptr;
+    Scope& known = found->second;
+    known.idle_checks = 0;
+    return known.listed >= std::min(wanted, known.changed) ? known.list : nullptr;
 }
 
 Task<Result<TopicHandle>> TopicCache::find(std::string scope, std::string name) {
     MR_CHECK(!name.empty());
-    MR_CO_TRY(const Topics found, co_await get(scope, name));
-    co_return found.front();
+    const std::string stream = stream_of_topic(name);
+    TopicHandle topic;
+    Generation wanted = 0;
+    {
+        const MutexLock lock{mutex_};
+        wanted = is_cut_off_ ? 0 : generation_;
+        topic = cached(scope, stream, wanted);
+    }
+    if (!topic && wanted == 0) co_return cut_off_from_topics();
+    if (!topic) {
+        const Result<void> read = co_await on(main_.executor, [&] { return share_read(scope, stream, wanted); });
+        const MutexLock lock{mutex_};
+        topic = cached(scope, stream, 0);
+        if (!topic && !read && !read.error().is(ErrorCode::kNotFound)) co_return read.error();
+    }
+    if (!topic) co_return Error{ErrorCode::kNotFound, "no topic '" + scope + "/" + name + "'"};
+    if (topic->name == name) co_return topic;
+    co_return Error{ErrorCode::kInUse, "the name '" + name + "' differs only in _ and . from the topic '" +
+                                           topic->name + "'. Use that name, or a different one"};
 }
 
-Task<Result<TopicCache::Topics>> TopicCache::list(std::string scope) { co_return co_await get(scope, ""); }
+Task<Result<TopicList>> TopicCache::list(std::string scope) {
+    for (Generation wanted = 0;;) {
+        {
+            const MutexLock lock{mutex_};
+            if (wanted == 0) wanted = generation_;
+            if (TopicList known = cached_list(scope, is_cut_off_ ? 0 : wanted)) co_return known;
+            if (is_cut_off_) co_return cut_off_from_topics();
+        }
+        MR_CO_TRY_VOID(co_await on(main_.executor, [&] { return share_read(scope, "", wanted); }));
+    }
+}
 
-// An empty name asks for the scope's list.
-Task<Result<TopicCache::Topics>> TopicCache::get(const std::string& scope, const std::string& name) {
-    const std::string key = name.empty() ? scope : scope + "/" + name;
-    std::optional<Topics> known;
-    std::uint64_t generation = 0;
+Task<Result<void>> TopicCache::share_read(std::string scope, std::string stream, Generation wanted) {
+    const std::pair key{scope, stream};
+    // A read that began before this call may have missed a new topic.
+    for (bool is_early = true;; is_early = false) {
+        {
+            const MutexLock lock{mutex_};
+            if (stream.empty() ? !!cached_list(scope, wanted) : !!cached(scope, stream, wanted)) co_return ok();
+        }
+        const auto running = flights_.find(key);
+        if (running == flights_.end()) break;
+        const std::shared_ptr<Flight> flight = running->second;
+        while (!flight->outcome) co_await flight->ended.wait();
+        if (!is_early || (!*flight->outcome && !is_no_topic(flight->outcome->error()))) co_return *flight->outcome;
+    }
+    const std::shared_ptr<Flight> flight = flights_[key] = std::make_shared<Flight>();
+    Generation generation = 0;
     {
         const MutexLock lock{mutex_};
         generation = generation_;
-        if (const auto place = places_.find(key); place != places_.end()) {
-            entries_.splice(entries_.begin(), entries_, place->second);
-            if (place->second->generation == generation || is_cut_off_) co_return place->second->topics;
-            known = place->second->topics;
-        }
-        if (is_cut_off_) co_return Error{ErrorCode::kUnavailable, "the metadata store does not answer; try again"};
+        ++scopes_[scope].running_reads;
     }
-    Result<Topics> loaded = co_await load(scope, name);
-    const bool is_gone = !loaded && (loaded.error().is(ErrorCode::kNotFound) || loaded.error().is(ErrorCode::kInUse));
-    if (!loaded && !is_gone && known) co_return std::move(*known);
+    flight->outcome = co_await (stream.empty() ? read_list(scope, generation) : read_topic(scope, stream, generation));
+    flights_.erase(key);
+    flight->ended.notify_all();
     const MutexLock lock{mutex_};
-    if (is_gone) erase(key);
-    // The entry gets the generation from before the read, so a change meanwhile leaves it invalid.
-    if (loaded) put({key, *loaded, generation});
-    co_return loaded;
+    Scope& known = scopes_[scope];
+    --known.running_reads;
+    if (*flight->outcome && known.all_read < known.all_changed && ++known.single_reads == kSingleReadsMax)
+        gate_.spawn(main_.executor, [this, scope]() -> Task<void> { (void)co_await list(scope); });
+    co_return *flight->outcome;
 }
 
-Task<Result<TopicCache::Topics>> TopicCache::load(const std::string& scope, const std::string& name) {
-    const Deadline deadline = Deadline::after(main_.clock, name.empty() ? kListLimit : Control::kReadLimit);
-    if (!name.empty()) {
-        records::TopicRequest request;
-        request.set_scope(scope);
-        request.set_topic(name);
-        MR_CO_TRY(const auto record, co_await control_.call<records::Topic>(proto::kDescribeTopicMethod,
-                                                                            request.SerializeAsString(), deadline));
-        co_return Topics{to_topic(scope, record)};
+Task<Result<void>> TopicCache::read_topic(const std::string& scope, const std::string& stream, Generation generation) {
+    const Deadline deadline = Deadline::after(main_.clock, Control::kReadLimit);
+    const Permits::Permit turn = co_await reads_.take();
+    records::TopicRequest request;
+    request.set_scope(scope);
+    request.set_topic(stream);
+    request.set_by_stream(true);
+    const auto record =
+        co_await control_.call<records::Topic>(proto::kDescribeTopicMethod, request.SerializeAsString(), deadline);
+    if (!record && !is_no_topic(record.error())) co_return record.error();
+    TopicHandle topic = record ? to_topic(scope, *record) : nullptr;
+    const MutexLock lock{mutex_};
+    scopes_[scope].put(stream, std::move(topic), generation);
+    if (!record) co_return record.error();
+    co_return ok();
+}
+
+Task<Result<void>> TopicCache::read_list(const std::string& scope, Generation generation) {
+    std::vector<std::string> outdated;
+    bool is_complete = false;
+    {
+        const MutexLock lock{mutex_};
+        const Scope& known = scopes_[scope];
+        is_complete = known.all_read >= known.all_changed;
+        for (const auto& [stream, entry] : known.entries) {
+            if (is_complete && !known.is_valid(entry, generation)) outdated.push_back(stream);
+        }
     }
-    Topics all;
+    const auto read_one = [&](const std::string& stream) -> Task<Result<void>> {
+        const Result<void> read = co_await share_read(scope, stream, generation);
+        // One corrupt stream must not fail the whole list.
+        co_return read || is_no_topic(read.error()) || read.error().is(ErrorCode::kCorrupt) ? ok() : read;
+    };
+    MR_CO_TRY_VOID(co_await (is_complete ? for_each_at_once(outdated, read_one) : read_all(scope, generation)));
+    std::vector<TopicHandle> all;
+    const MutexLock lock{mutex_};
+    Scope& known = scopes_[scope];
+    for (const auto& [stream, entry] : known.entries) {
+        if (entry.topic) all.push_back(entry.topic);
+    }
+    std::ranges::sort(all, {}, &Topic::name);
+    known.list = std::make_shared<const std::vector<TopicHandle>>(std::move(all));
+    known.listed = generation;
+    co_return ok();
+}
+
+Task<Result<void>> TopicCache::read_all(const std::string& scope, Generation generation) {
     records::TopicsRequest request;
     request.set_scope(scope);
     do {
-        const auto page =
-            co_await control_.call<records::Topics>(proto::kListTopicsMethod, request.SerializeAsString(), deadline);
-        if (!page && page.error().is(ErrorCode::kNotFound)) co_return Topics{};
+        const auto page = co_await control_.call<records::Topics>(proto::kListTopicsMethod, request.SerializeAsString(),
+                                                                  Deadline::after(main_.clock, kPageLimit));
+        if (!page && page.error().is(ErrorCode::kNotFound)) break;
         if (!page) co_return page.error();
-        for (const records::Topic& record : page->topics()) all.push_back(to_topic(scope, record));
+        for (const records::Topic& record : page->topics()) {
+            const TopicHandle topic = to_topic(scope, record);
+            const MutexLock lock{mutex_};
+            scopes_[scope].put(topic->stream.stream, topic, generation);
+        }
         request.set_token(page->token());
     } while (!request.token().empty());
-    std::ranges::sort(all, {}, &Topic::name);
-    co_return all;
+    const MutexLock lock{mutex_};
+    Scope& known = scopes_[scope];
+    for (const auto& [stream, entry] : known.entries) {
+        if (!known.is_valid(entry, generation)) known.put(stream, nullptr, generation);
+    }
+    known.all_read = generation;
+    co_return ok();
 }
 
 TopicHandle TopicCache::to_topic(const std::string& scope, const records::Topic& record) const {
@@ -128,28 +301,6 @@ TopicHandle TopicCache::to_topic(const std::string& scope, const records::Topic&
     topic.applied = to_partition_settings(topic.settings, 0);
     topic.stream = stream;
     return std::make_shared<const Topic>(std::move(topic));
-}
-
-void TopicCache::erase(const std::string& key) {
-    const auto place = places_.find(key);
-    if (place == places_.end()) return;
-    const auto entry = place->second;
-    weight_ -= entry->weight;
-    places_.erase(place);
-    entries_.erase(entry);
-}
-
-void TopicCache::put(Entry entry) {
-    erase(entry.key);
-    entry.weight = kTopicWeight;
-    for (const TopicHandle& topic : entry.topics)
-        entry.weight += kTopicWeight + topic->partitions.size() + topic->settings.size();
-    // One huge list must not push out the topics that clients are using.
-    if (entry.weight > kWeightMax / 2) return;
-    while (weight_ + entry.weight > kWeightMax) erase(entries_.back().key);
-    weight_ += entry.weight;
-    entries_.push_front(std::move(entry));
-    places_.emplace(entries_.front().key, entries_.begin());
 }
 
 }  // namespace millrace::kafka::port

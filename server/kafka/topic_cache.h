@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Remembers topics, so that Produce and Fetch need no metadata store. One number in that store changes with any topic.
-// An entry is valid while the number stays, and also while the store does not answer.
+// Remembers topics, so that Produce and Fetch need no metadata store. That store names the topics that have changed.
+// An entry is valid until it is named, and also while the store does not answer. Callers share each read.
 // Thread rule: any loop; start() and close() on the main loop. Lifetime: close() must have completed before
 // destruction.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
-#include <list>
+#include <map>
 #include <memory>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "common/base/mutex.h"
@@ -20,6 +19,7 @@
 
 namespace millrace::records {
 class Topic;
+class TopicsVersion;
 }  // namespace millrace::records
 
 namespace millrace::kafka::port {
@@ -49,13 +49,14 @@ struct Topic {
     StreamName stream{};
 };
 using TopicHandle = std::shared_ptr<const Topic>;
+using TopicList = std::shared_ptr<const std::vector<TopicHandle>>;
 
 class TopicCache {
 public:
     static constexpr std::chrono::seconds kCheckEvery{1};
     static constexpr std::chrono::seconds kCheckLimit{2};
-    static constexpr std::chrono::seconds kListLimit{20};
-    // About 30 MB. A partition weighs 1, and a topic kTopicWeight more.
+    static constexpr std::chrono::seconds kPageLimit{20};
+    // Beyond about 30 MB, the scopes that nobody uses go. A partition weighs 1, and a topic kTopicWeight more.
     static constexpr std::size_t kWeightMax = 250'000;
     static constexpr std::size_t kTopicWeight = 6;
 
@@ -71,23 +72,53 @@ public:
     // These check no permission. Errors: kNotFound; kInUse (the name belongs to another stream); others are transient.
     Task<Result<TopicHandle>> find(std::string scope, std::string name);
     // Sorted by name. A scope that does not exist has no topics.
-    Task<Result<std::vector<TopicHandle>>> list(std::string scope);
+    Task<Result<TopicList>> list(std::string scope);
 
     TopicHandle to_topic(const std::string& scope, const records::Topic& record) const;
 
 private:
-    using Topics = std::vector<TopicHandle>;
+    // Rises whenever a check finds changes. A read gets the generation from before it, so a change meanwhile outdates
+    // it.
+    using Generation = std::uint64_t;
     struct Entry {
-        std::string key;  // "scope/topic", or "scope" for a list
-        Topics topics;
-        std::uint64_t generation = 0;
+        TopicHandle topic;  // null if it is gone, or was never read
+        Generation read = 0;
+        Generation changed = 0;
+    };
+    struct Scope {
+        // Whether the entry shows every change up to `wanted`.
+        bool is_valid(const Entry& entry, Generation wanted) const;
+        void put(const std::string& stream, TopicHandle topic, Generation read);
+        void tidy();
+
+        std::map<std::string, Entry> entries;  // by the names of their streams
+        Generation changed = 1;
+        Generation all_changed = 1;  // a check could not name the changes
+        Generation all_read = 0;     // unless this is lower, every topic has an entry
+        TopicList list;
+        Generation listed = 0;
+        std::size_t single_reads = 0;  // since all_changed
+        std::size_t running_reads = 0;
         std::size_t weight = 0;
+        bool is_tidy = false;
+        int idle_checks = 0;
+    };
+    struct Flight {
+        std::optional<Result<void>> outcome;
+        Signal ended;
     };
 
-    Task<Result<Topics>> get(const std::string& scope, const std::string& name);
-    Task<Result<Topics>> load(const std::string& scope, const std::string& name);
-    void erase(const std::string& key) MR_REQUIRES(mutex_);
-    void put(Entry entry) MR_REQUIRES(mutex_);
+    // These return null unless the cache has seen every change up to `wanted`. With 0, anything will do.
+    TopicHandle cached(const std::string& scope, const std::string& stream, Generation wanted) MR_REQUIRES(mutex_);
+    TopicList cached_list(const std::string& scope, Generation wanted) MR_REQUIRES(mutex_);
+
+    // The following functions run on the main loop. An empty `stream` stands for the scope's list.
+    Task<Result<void>> share_read(std::string scope, std::string stream, Generation wanted);
+    Task<Result<void>> read_topic(const std::string& scope, const std::string& stream, Generation generation);
+    Task<Result<void>> read_list(const std::string& scope, Generation generation);
+    Task<Result<void>> read_all(const std::string& scope, Generation generation);
+    void note_changes(const records::TopicsVersion& news) MR_REQUIRES(mutex_);
+    void trim() MR_REQUIRES(mutex_);
     Task<void> check_version();
     Task<void> watch();
 
@@ -96,14 +127,15 @@ private:
     std::uint32_t containers_ = 0;
 
     Mutex mutex_;
-    std::list<Entry> entries_ MR_GUARDED_BY(mutex_);  // the most recently used first
-    std::unordered_map<std::string, std::list<Entry>::iterator> places_ MR_GUARDED_BY(mutex_);
-    std::size_t weight_ MR_GUARDED_BY(mutex_) = 0;
-    std::uint64_t generation_ MR_GUARDED_BY(mutex_) = 0;  // rises whenever the number is seen to differ
-    bool is_cut_off_ MR_GUARDED_BY(mutex_) = false;       // the last check failed
+    std::map<std::string, Scope> scopes_ MR_GUARDED_BY(mutex_);
+    Generation generation_ MR_GUARDED_BY(mutex_) = 1;
+    bool is_cut_off_ MR_GUARDED_BY(mutex_) = false;  // the last check failed
 
     // Only the main loop uses the following members.
     std::optional<std::uint64_t> version_;
+    std::int64_t changes_ = 0;
+    std::map<std::pair<std::string, std::string>, std::shared_ptr<Flight>> flights_;
+    Permits reads_{64};
     std::uint64_t checks_begun_ = 0;
     std::uint64_t checks_done_ = 0;
     Signal checked_;

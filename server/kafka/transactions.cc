@@ -292,6 +292,8 @@ Task<ListTransactionsResponse> serve(Exchange& exchange, ListTransactionsRequest
     const std::set<std::string, std::less<>> states{request.state_filters.begin(), request.state_filters.end()};
     const std::set<std::int64_t> producers{request.producer_id_filters.begin(), request.producer_id_filters.end()};
     ListTransactionsResponse response;
+    // An id's line in the reply is a fraction of its weight.
+    if (!co_await exchange.reserve_for_list(exchange.shared().group_budget.used() / 4)) co_return response;
     for (const std::string& state : states) {
         if (std::ranges::count(groups::kTransactionStates, state) == 0) response.unknown_state_filters.push_back(state);
     }
@@ -346,10 +348,10 @@ Task<DescribeProducersResponse> serve(Exchange& exchange, DescribeProducersReque
         for (auto& one : topic.partitions) {
             Failure& failure = targets[place].failure;
             one.error_code = exchange.note(failure);
-            if (failure)
-                one.error_message = std::move(failure.message);
-            else
+            if (!failure)
                 one.active_producers = std::move(found[place]);
+            else if (!failure.message.empty())
+                one.error_message = std::move(failure.message);
             ++place;
         }
     }

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/kafka/watched_partitions.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "segmentstore/state/partitions.h"
+#include "segmentstore/topics/partition_view.h"
+#include "server/kafka/visit.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+constexpr std::chrono::seconds kWatchSweepEvery{1};
+constexpr std::chrono::seconds kReadMemoryLimit{1};
+constexpr int kKeptSweeps = 5;
+// By default, a consumer may take this long between two polls.
+constexpr int kDroppedReadSweeps = 300;
+
+void wake_fetches(WatchedPartitions::Waiters& waiters) {
+    waiters.clear_and_dispose([](WatchedPartitions::Waiter* one) { one->visit->wake(); });
+}
+
+}  // namespace
+
+void WatchedPartitions::Tail::on_readable() {
+    is_current = false;
+    wake_fetches(waiters);
+}
+
+WatchedPartitions::Tail* WatchedPartitions::tail_of(container::Container& container, const TopicHandle& topic,
+                                                    const Topic::Partition& partition) {
+    Tail& tail = tails_[&partition];
+    if (tail.is_current && tail.is_linked()) return &tail;
+    if (!tail.topic) tail.topic = topic;
+    tail.idle_sweeps = 0;
+    start_sweeps();
+    const topics::PartitionView view{container, partition.name};
+    if (view.status != topics::Status::kOk) return nullptr;
+    const PartitionEnds ends{view.start.number(), view.stable.number(), view.end.number()};
+    if (std::exchange(tail.ends, ends) != ends) wake_fetches(tail.waiters);
+    // Nothing announces the successor of a sealed segment.
+    tail.is_current = !view.partition->open.empty();
+    tail.unlink();
+    topics::Partitions::wait(container, partition.name, tail);
+    return &tail;
+}
+
+std::shared_ptr<WatchedPartitions::Read> WatchedPartitions::find_read(const ReadKey& key) const {
+    const auto found = reads_.find(key);
+    return found == reads_.end() ? nullptr : found->second;
+}
+
+std::shared_ptr<WatchedPartitions::Read> WatchedPartitions::start_read(const ReadKey& key,
+                                                                       topics::ContainerHandle container,
+                                                                       TopicHandle topic, bool is_first) {
+    const auto& [partition, offset, bytes_max, committed] = key;
+    const topics::FetchRequest request{offset, bytes_max, is_first, committed};
+    const std::size_t bytes = bytes_max + kReadExtraBytes;
+    const auto read = std::make_shared<Read>();
+    // The rest is for the first reads of other consumers.
+    if (!is_first) read->grant = read_memory_.try_take(bytes, read_memory_.bytes_max() / 4 * 3);
+    if (gate_.closed() || (!is_first && !read->grant)) return nullptr;
+    read->is_whole = is_first;
+    read->topic = std::move(topic);
+    read->container = container;
+    gate_.spawn(runtime_.executor, [this, read, container, request, bytes, name = partition->name]() -> Task<void> {
+        Clock& clock = runtime_.clock;
+        if (!read->grant)
+            read->grant = co_await take_memory(read_memory_, bytes, clock, Deadline::after(clock, kReadMemoryLimit));
+        topics::Fetched fetched;
+        fetched.status = topics::Status::kNotCached;
+        if (read->grant) fetched = co_await partitions_.fetch(container, name, request);
+        if (fetched.bytes == 0)
+            read->grant = {};
+        else if (auto exact = read_memory_.try_take(fetched.bytes))
+            read->grant = std::move(exact);
+        read->fetched = std::move(fetched);
+        read->ended.notify_all();
+        wake_fetches(read->waiters);
+    });
+    start_sweeps();
+    return reads_[key] = read;
+}
+
+void WatchedPartitions::start_sweeps() {
+    if (std::exchange(is_sweeping_, true)) return;
+    gate_.spawn(runtime_.executor, [this]() -> Task<void> {
+        while (!gate_.closed() && !(tails_.empty() && reads_.empty())) {
+            co_await closing_.wait_until(runtime_.clock, runtime_.clock.now() + kWatchSweepEvery);
+            sweep();
+        }
+        is_sweeping_ = false;
+    });
+}
+
+void WatchedPartitions::sweep() {
+    for (auto next = tails_.begin(); next != tails_.end();) {
+        Tail& tail = next->second;
+        // The truncation of a sealed segment moves the start, and wakes nobody.
+        tail.is_current = false;
+        // A container keeps proving its ownership while a tail waits in it.
+        next = tail.waiters.empty() && ++tail.idle_sweeps > kKeptSweeps ? tails_.erase(next) : std::next(next);
+    }
+    const int kept = read_memory_.waiting() > 0 ? 1 : kKeptSweeps;
+    std::erase_if(reads_, [kept](const auto& one) {
+        Read& read = *one.second;
+        if (!read.fetched || ++read.idle_sweeps <= kept) return false;
+        read.is_dropped = true;
+        read.fetched.emplace();
+        read.grant = {};
+        return read.idle_sweeps > kDroppedReadSweeps;
+    });
+}
+
+Task<void> WatchedPartitions::close() {
+    gate_.shut();
+    closing_.notify_all();
+    co_await gate_.close();
+    tails_.clear();
+    reads_.clear();
+}
+
+}  // namespace millrace::kafka::port

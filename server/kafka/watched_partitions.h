@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// What the Fetches of one loop wait for: the ends of partitions, and reads from storage. Both outlast a request, so a
+// quiet partition costs a Fetch no search, and no reply needs to wait for a read.
+// Thread rule: its event loop. Lifetime: close() must have completed before destruction.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <tuple>
+#include <unordered_map>
+
+#include <boost/intrusive/list.hpp>
+
+#include "segmentstore/topics/partitions.h"
+#include "server/kafka/fetch_session.h"
+#include "server/kafka/topic_cache.h"
+
+namespace millrace::kafka::port {
+
+class Visit;
+
+class WatchedPartitions {
+public:
+    // unlink() and the destructor end its wait.
+    struct Waiter : boost::intrusive::list_base_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
+        Visit* visit = nullptr;
+    };
+    using Waiters = boost::intrusive::list<Waiter, boost::intrusive::constant_time_size<false>>;
+
+    struct Tail final : container::WaitingReader {
+        void on_readable() override;
+
+        PartitionEnds ends;
+        bool is_current = false;
+        int idle_sweeps = 0;
+        Waiters waiters;  // woken when the partition changes
+        TopicHandle topic;
+    };
+    struct Read {
+        std::optional<topics::Fetched> fetched;  // set at the end; kNotCached if no memory came
+        MemoryBudget::Grant grant;
+        bool is_whole = false;    // see FetchRequest::first_whole
+        bool is_dropped = false;  // nobody came for the records in time
+        int idle_sweeps = 0;
+        Waiters waiters;  // woken at the end
+        Signal ended;
+        TopicHandle topic;
+        std::weak_ptr<container::Container> container;
+    };
+    // The partition, the offset, the most bytes, and whether only committed records count.
+    using ReadKey = std::tuple<const Topic::Partition*, std::int64_t, std::size_t, bool>;
+    // Partitions::fetch() needs this much besides its result.
+    static constexpr std::size_t kReadExtraBytes = 1 << 20;
+
+    // The arguments must outlive this object.
+    WatchedPartitions(const Runtime& runtime, topics::Partitions& partitions, MemoryBudget& read_memory)
+        : runtime_{runtime}, partitions_{partitions}, read_memory_{read_memory} {}
+    // REQUIRES: the loop's containers have closed.
+    Task<void> close();
+
+    // Null if the container lacks the partition, which is one of `topic`. Use the result before you suspend.
+    Tail* tail_of(container::Container& container, const TopicHandle& topic, const Topic::Partition& partition);
+
+    std::shared_ptr<Read> find_read(const ReadKey& key) const;
+    // Only the first read of a Fetch waits for memory, and takes a batch of any size. Without memory, another is null.
+    std::shared_ptr<Read> start_read(const ReadKey& key, topics::ContainerHandle container, TopicHandle topic,
+                                     bool is_first);
+    void forget_read(const ReadKey& key) { reads_.erase(key); }
+
+private:
+    void start_sweeps();
+    void sweep();
+
+    const Runtime& runtime_;
+    topics::Partitions& partitions_;
+    MemoryBudget& read_memory_;
+    // Each value holds the topic into which its key points.
+    std::unordered_map<const Topic::Partition*, Tail> tails_;
+    std::map<ReadKey, std::shared_ptr<Read>> reads_;
+    bool is_sweeping_ = false;
+    Signal closing_;
+    Gate gate_;
+};
+
+}  // namespace millrace::kafka::port
