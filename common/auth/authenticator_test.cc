@@ -428,6 +428,75 @@ TEST_F(Auth, TokensOfKubernetesAndKeycloakLogIn) {
     EXPECT_THAT(logged, HasSubstr("ID token"));
 }
 
+TEST_F(Auth, TwoPasswordsCostOneHashEach) {
+    User ann{"ann", PasswordHash::of("new", 1), {}, {}, PasswordHash::of("old", 1)};
+    authenticator.set_users(*Users::parse(ann.to_line()));
+    for (int i = 0; i < 40; ++i)
+        ASSERT_EQ(ask(basic(i % 2 == 0 ? "ann:new" : "ann:old", "192.0.2.1:" + std::to_string(i))), "ann");
+    EXPECT_EQ(hashes(), 2u);
+    ann.old_password.reset();
+    authenticator.set_users(*Users::parse(ann.to_line()));
+    EXPECT_EQ(ask(basic("ann:old")), "refused");
+    EXPECT_EQ(ask(basic("ann:new")), "ann");
+}
+
+TEST_F(Auth, ScramHidesWhoExistsAndSharesTheLimitOnGuesses) {
+    const auto salt_of = [&](const char* name) { return world.run([&] { return authenticator.scram_salt(name); }); };
+    EXPECT_EQ(salt_of("nobody"), salt_of("nobody"));
+    EXPECT_NE(salt_of("nobody"), salt_of("ann"));
+    EXPECT_EQ(salt_of("nobody").bytes.size(), ScramSalt::random().bytes.size());
+    EXPECT_EQ(ask({"Scram ann:", "", ""}), "refused");
+    for (int i = 0; i < 11; ++i) {
+        const ScramProof guess{ScramHash::kSha256, "", std::string(32, 'x')};
+        const auto login = world.run([&] { return authenticator.check_scram("ann", guess, "192.0.2.1:1"); });
+        EXPECT_EQ(login.error().code(), i < 10 ? ErrorCode::kUnauthenticated : ErrorCode::kUnavailable);
+    }
+    EXPECT_EQ(ask(basic("bob:guess")), "deferred");
+}
+
+TEST_F(Auth, RolesAddUpAndProvidersKeepTheirNames) {
+    const Provider pods{'q'};
+    Authenticator both{runtime,
+                       tokens,
+                       {{.issuer = "people", .audience = "m", .roles_claim = "realm.roles"},
+                        {},
+                        {{.issuer = "pods",
+                          .audience = "m",
+                          .audience_claim = "client_id",
+                          .roles_claim = "a.b/groups",
+                          .name_prefix = "k:"}}}};
+    both.set_bearer_keys(*BearerKeys::parse(provider.key_set()));
+    both.set_bearer_keys(*BearerKeys::parse(pods.key_set()), 1);
+    both.set_users(*Users::parse(
+        "admin::prn::*,READ_UPDATE\nbarred::prn::*,NONE\nk%3Aweb::prn::*,READ\n"
+        "closed::prn::*,NONE;login=role\nreaders::prn::*,READ;login=role\nwriters::prn::*,READ_UPDATE;login=role\n"
+        "k%3Awriters::prn::*,APPEND;login=role"));
+    const auto gets = [&](const Provider& signer, const std::string& claims) -> std::string {
+        const Credentials token{"Bearer " + signer.sign("{" + claims + R"(,"exp":)" + in(60s) + "}"), "", ""};
+        const auto identity = world.run([&] { return both.authenticate(token); });
+        return identity ? std::string{permission_name(identity->permission_on(stream_resource("s", "x")))} : "refused";
+    };
+    const auto person = [&](const std::string& name, const std::string& roles) {
+        return gets(provider, R"("iss":"people","aud":"m","sub":")" + name + R"(","realm":{"roles":)" + roles + "}");
+    };
+    EXPECT_EQ(person("ann", R"("readers")"), "READ");
+    EXPECT_EQ(person("ann", R"(["closed",7,"readers","writers"])"), "READ_UPDATE");
+    EXPECT_EQ(person("barred", R"(["writers"])"), "NONE");
+    for (const char* roles :
+         {"[]", "null", R"(["admin"])", R"(["k:writers"])", R"(["k%3Awriters"])", R"({"a":"writers"})"})
+        EXPECT_EQ(person("ann", roles), "refused") << roles;
+    for (const char* name : {"admin", "writers", "k:web", "k%3Aweb"})
+        EXPECT_EQ(person(name, R"(["readers"])"), "refused") << name;
+
+    const std::string pod = R"("iss":"pods","client_id":"m","sub":"web")";
+    EXPECT_EQ(gets(pods, pod), "READ");
+    EXPECT_EQ(gets(pods, pod + R"(,"a.b/groups":["writers"])"), "READ_APPEND");
+    EXPECT_EQ(gets(provider, pod), "refused");
+    EXPECT_EQ(gets(pods, R"("iss":"pods","aud":"m","sub":"web")"), "refused");
+    EXPECT_EQ(gets(pods, R"("iss":"people","aud":"m","sub":"barred")"), "refused");
+    world.run([&] { return both.close(); });
+}
+
 TEST_F(Auth, FetchedKeysFollowTheProvider) {
     Result<std::string> published = Error{ErrorCode::kUnavailable, "connection refused"};
     int fetches = 0;

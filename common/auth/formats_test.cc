@@ -8,6 +8,7 @@
 #include "common/auth/crypto.h"
 #include "common/auth/roles.h"
 #include "common/auth/users.h"
+#include "common/base/base64.h"
 
 namespace millrace::auth {
 namespace {
@@ -251,6 +252,88 @@ TEST(Networks, AreAddressesOrSlash64) {
     for (const char* peer : {"ipv6:%5B2001:db8::1%5D:5", "[2001:db8::a:b:c:d]:6", "[2001:db8:0:0:1::%eth0]:7"})
         EXPECT_EQ(network_of(peer), "2001:db8:0:0::/64");
     EXPECT_EQ(network_of("[2001:db8::1:a:b:c:d]:6"), "2001:db8:0:1::/64");
+}
+
+Rules parsed_rules(const std::string& text) { return Users::parse("u::" + text)->find("u")->rules; }
+
+TEST(AppendRules, AddUpOnlyWithRead) {
+    using enum Permission;
+    const auto on_x = [](std::initializer_list<const char*> words) {
+        std::string text;
+        for (const char* word : words) text += std::string{"prn::/scope:s/*,"} + word + ";";
+        return permission_on(parsed_rules(text), stream_resource("s", "x"));
+    };
+    EXPECT_EQ(on_x({"APPEND", "READ_UPDATE"}), kAppend);
+    EXPECT_EQ(on_x({"APPEND", "READ"}), kReadAppend);
+    EXPECT_EQ(on_x({"READ", "READ_UPDATE", "APPEND"}), kReadAppend);
+    EXPECT_EQ(on_x({"READ", "NONE", "APPEND"}), kRead);
+    EXPECT_FALSE(includes(kRead, kAppend));
+    EXPECT_FALSE(includes(kAppend, kRead));
+    for (const std::string& other : {root_resource(), scope_resource("s"), reader_group_resource("s", "x"),
+                                     table_resource("s", "x"), transactional_id_resource("s", "x")}) {
+        EXPECT_EQ(permission_on(parsed_rules("prn::*,APPEND"), other), kNone) << other;
+        EXPECT_FALSE(check_can_match({other, kAppend})) << other;
+    }
+}
+
+TEST(AppendRules, GrantsAddUpInAnyOrder) {
+    std::vector<std::pair<const char*, Permission>> options;
+    for (const char* target : {"s", "s/x*", "s/x"})
+        for (const Permission one : {Permission::kAppend, Permission::kRead, Permission::kReadUpdate})
+            options.emplace_back(target, one);
+    for (std::size_t choice = 0; choice < 9 * 9 * 9; ++choice) {
+        Rules rules;
+        Permission wanted = Permission::kNone;
+        for (const std::size_t index : {choice % 9, choice / 9 % 9, choice / 81}) {
+            const Rules before = rules;
+            grant(rules, *Role::on_streams(options[index].first, options[index].second));
+            wanted = sum_of(wanted, options[index].second);
+            ASSERT_EQ(permission_on(rules, stream_resource("s", "x")), wanted) << choice;
+            ASSERT_FALSE(withdraws(before, rules)) << choice;
+        }
+    }
+}
+
+TEST(PrefixRules, CreateOnlyTheirOwnNames) {
+    const Rules rules = parsed_rules(
+        "prn::/scope:s/stream:app_secret,NONE;prn::/scope:s/stream:app_*,READ_UPDATE;"
+        "prn::/scope:s/stream:log*,APPEND;prn::/scope:s/stream:one,READ_UPDATE;prn::/scope:s/stream:*,READ_UPDATE");
+    EXPECT_TRUE(may_create_stream(rules, "s", "app.new"));
+    EXPECT_FALSE(may_create_stream(rules, "t", "app.new"));
+    for (const char* name : {"app.secret", "app-new", "logs", "one"})
+        EXPECT_FALSE(may_create_stream(rules, "s", name)) << name;
+}
+
+TEST(Scram, AgreesWithTheExampleOfRfc7677) {
+    const ScramSalt salt{*from_base64("W22ZaJ0SNY7soEsUEjb6gQ=="), 4096};
+    const ScramKeys keys = *ScramKeys::parse(ScramKeys::of("pencil", PasswordHash::of("pencil", 1), salt).to_string());
+    const std::string ours = "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";
+    const std::string last = "c=biws,r=rOprNGfwEbeRWgbNEkqO" + ours + ",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
+    ScramDialogue dialogue = *ScramDialogue::begin(ScramHash::kSha256, "n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
+    ScramDialogue replayed = dialogue;
+    dialogue.challenge(salt, ours);
+    EXPECT_EQ(keys.check(*dialogue.finish(last)), "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
+    for (std::size_t at = 0; at < last.size(); ++at) {
+        std::string changed = last;
+        changed[at] ^= 1;
+        const auto proof = dialogue.finish(changed);
+        EXPECT_FALSE(proof && keys.check(*proof)) << changed;
+    }
+    replayed.challenge(salt, "another");
+    EXPECT_FALSE(replayed.finish(last));
+    EXPECT_EQ(ScramDialogue::begin(ScramHash::kSha512, "y,a=a=2C=3D,n=a=2C=3D,r=1,x=y")->name(), "a,=");
+    for (const char* bad : {"", "n,,n=a", "n,,n=a=,r=1", "n,a=b,n=a,r=1", "p=tls-unique,,n=a,r=1", "n,,m=x,n=a,r=1"})
+        EXPECT_FALSE(ScramDialogue::begin(ScramHash::kSha256, bad)) << bad;
+}
+
+TEST(Scram, KeysEndWithTheirPassword) {
+    User user{"ann", PasswordHash::of("one", 1), {}};
+    user.scram.push_back(ScramKeys::of("one", *user.password, ScramSalt::random()));
+    EXPECT_EQ(Users::parse(user.to_line())->find("ann")->to_line(), user.to_line());
+    user.password = PasswordHash::of("two", 1);
+    const Users edited = *Users::parse(user.to_line());
+    EXPECT_TRUE(edited.find("ann")->scram.empty());
+    EXPECT_EQ(edited.warnings().size(), 1u);
 }
 
 }  // namespace

@@ -19,6 +19,7 @@ const Entries kAuthEntries{{"authorization_header", authorization_header},
                            {"delegation_token", delegation_token},
                            {"bearer_token", bearer_token},
                            {"audit_slot", audit_slot},
+                           {"scram_messages", scram_messages},
                            {"users_file", users_file},
                            {"limits_file", limits_file},
                            {"usage_report", usage_report}};

@@ -71,6 +71,23 @@ void bearer_token(ByteView input) {
     MR_CHECK(claims ? claims->subject == "ann" : claims.error().is(ErrorCode::kUnauthenticated));
 }
 
+void scram_messages(ByteView input) {
+    static const auto keys = auth::ScramKeys::of("unknown", auth::PasswordHash::of("unknown", 1), {"salt", 1});
+    const ByteBuffer own = own_buffer(input);
+    std::string_view last = as_text(own.view());
+    const std::string_view first = take_until(last, '\n');
+    for (const auto hash : {auth::ScramHash::kSha256, auth::ScramHash::kSha512}) {
+        auto dialogue = auth::ScramDialogue::begin(hash, first);
+        MR_CHECK(dialogue ? !dialogue->name().empty() : dialogue.error().is(ErrorCode::kUnauthenticated));
+        if (!dialogue) return;
+        const std::string challenge = dialogue->challenge(keys.salt, "ours");
+        MR_CHECK(split(challenge, ",").size() == 3);
+        const auto proof = dialogue->finish(last);
+        MR_CHECK(proof ? last.find("ours,") != last.npos && !keys.check(*proof)
+                       : proof.error().is(ErrorCode::kUnauthenticated));
+    }
+}
+
 void users_file(ByteView input) {
     const ByteBuffer own = own_buffer(input);
     const std::string_view text = as_text(own.view());

@@ -48,6 +48,8 @@ void authorization_header(ByteView input);
 void delegation_token(ByteView input);
 // A bearer token on the first line, and then a file of public keys.
 void bearer_token(ByteView input);
+// The two messages of a SCRAM client, on two lines.
+void scram_messages(ByteView input);
 // Parses a users file, and edits it.
 void users_file(ByteView input);
 // Decodes a slot of the audit log.
