@@ -54,6 +54,22 @@ TEST_F(S3Faults, PassingFailuresAreRetried) {
     EXPECT_EQ(run(storage_->list(ContainerId{3})).value().size(), 1u);
 }
 
+TEST_F(S3Faults, EachNewObjectNamesTheKmsKey) {
+    variables_["MILLRACE_S3_KMS_KEY"] = "alias/events";
+    ASSERT_OK(reopen());
+    clear_faults();
+    ASSERT_OK(run(store(name_of(1), small_)));
+    ASSERT_OK(run(store(name_of(2), large_)));
+    EXPECT_TRUE(holds(name_of(2), large_));
+    EXPECT_EQ(seen("kms-key-id"), 2);
+    for (const auto& name : {name_of(1), name_of(2)}) {
+        const auto head = other_client()->client().send({.method = "HEAD", .name = name.to_string()});
+        EXPECT_EQ(head.value().header("x-amz-server-side-encryption-aws-kms-key-id"), "alias/events");
+    }
+    variables_["MILLRACE_S3_KMS_KEY"] = "a\r\nb";
+    EXPECT_THAT(outcome(open()), HasSubstr("KMS key"));
+}
+
 TEST_F(S3Faults, RetriesEnd) {
     reply("PUT", 500, error_body("InternalError"));
     const Result<void> stored = run(store(name_of(1), small_));
@@ -291,6 +307,36 @@ TEST_F(S3Settings, AWebIdentityGetsCredentials) {
     EXPECT_OK(open());
     EXPECT_GT(seen("x-amz-security-token=web"), 1);
     EXPECT_EQ(seen("WebIdentityToken"), 3);
+}
+
+TEST_F(S3Settings, AChainOfRolesEndsWithTheLastRolesCredentials) {
+    drop_keys();
+    variables_["AWS_ROLE_ARN"] = "pod";
+    const std::string token = variables_["AWS_WEB_IDENTITY_TOKEN_FILE"] = write("token", "a.b.c\n");
+    variables_["AWS_CONFIG_FILE"] =
+        write("config", "[profile pod]\nrole_arn = pod\nweb_identity_token_file = " + token +
+                            "\n[profile hub]\nrole_arn = hub\nsource_profile = pod\n"
+                            "[profile far]\nrole_arn = far\nsource_profile = hub\nexternal_id = ours\n"
+                            "[profile circle]\nrole_arn = far\nsource_profile = circle\n"
+                            "[profile lost]\nrole_arn = far\nsource_profile = missing\n");
+    const auto grant = [&](const std::string& action, const std::string& role, const std::string& more) {
+        reply("POST Action=" + action + " RoleArn=" + role + " " + more, 200,
+              "<Response><" + action + "Result><Credentials><AccessKeyId>millrace:test</AccessKeyId><SecretAccessKey>" +
+                  kTestSecret + "</SecretAccessKey><SessionToken>" + role +
+                  "</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration></Credentials></" + action +
+                  "Result></Response>");
+    };
+    grant("AssumeRoleWithWebIdentity", "pod", "WebIdentityToken=a.b.c");
+    grant("AssumeRole", "hub", "x-amz-security-token=pod /sts/aws4_request");
+    grant("AssumeRole", "far", "x-amz-security-token=hub ExternalId=ours");
+    variables_["AWS_PROFILE"] = "far";
+    EXPECT_OK(open());
+    EXPECT_GT(seen("x-amz-security-token=far"), 1);
+    EXPECT_EQ(seen("x-amz-security-token=pod"), 1);
+    variables_["AWS_PROFILE"] = "circle";
+    EXPECT_THAT(outcome(open()), HasSubstr("part of a circle"));
+    variables_["AWS_PROFILE"] = "lost";
+    EXPECT_THAT(outcome(open()), HasSubstr("source_profile names the profile 'missing'"));
 }
 
 TEST_F(S3Settings, AContainerGetsAndRenewsCredentials) {
