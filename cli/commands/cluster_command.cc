@@ -297,6 +297,12 @@ int handle_losses(const CommandLine& line, const ClusterArguments& arguments, bo
         });
     if (!found) return fail(line, found.error());
     std::vector<std::string> problems = found->others;
+    if (!problems.empty()) {
+        problems.emplace_back(
+            "no acceptance covers that. Restore the objects from a backup, or else scale the streams whose writers "
+            "fail, "
+            "and truncate or delete what cannot be read");
+    }
     if (!arguments.code && !found->ranges.empty()) {
         problems.push_back(
             "the listed events are lost. Restore the objects that /health names from a backup, or give the events up "

@@ -120,7 +120,9 @@ ReadOutcome Reader::lost(std::int64_t resumes_at) {
     outcome.resumes_at = resumes_at;
     outcome.error =
         Error{ErrorCode::kCorrupt, "data is lost, and an operator has accepted that. The segment goes on at offset " +
-                                       std::to_string(resumes_at)};
+                                       std::to_string(resumes_at) +
+                                       ". Move this reader there or to a later time. For a mirror, truncate the source "
+                                       "behind the loss, and copy it anew"};
     return outcome;
 }
 

@@ -94,6 +94,10 @@ private:
                 for (const ObjectId copy : shelf.place.copies)
                     past_[copy] = "it is one of two copies of a list of sealed segments";
             }
+            if (const auto anchor = container::decode_anchor(view.log(id)->anchor().view())) {
+                for (const ObjectId copy : anchor->objects())
+                    past_[copy] = "it is one of two copies of the newest snapshot";
+            }
         }
         co_await check_objects(view.storage(), id, known, references);
         // A walk would only report the same damage again.
@@ -227,7 +231,7 @@ private:
     const Runtime runtime_;
     const StorePlace place_;
     VerifyReport report_;
-    std::map<ObjectId, std::string> past_;  // the container's past runs and shelves, each with its use
+    std::map<ObjectId, std::string> past_;  // the container's past runs, shelves and snapshots, each with its use
 };
 
 }  // namespace

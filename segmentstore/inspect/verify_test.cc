@@ -124,10 +124,7 @@ TEST_F(VerifyCompactedTest, EveryObjectIsKnownAndMissedAlsoThroughAnIndex) {
     EXPECT_THAT(clean.damage, IsEmpty());
     EXPECT_THAT(clean.remarks, IsEmpty());
     ASSERT_EQ(clean.objects, 9u) << "five of data, an index, past writers, a snapshot and its copy";
-    const std::string copy = object(clean.objects - 2);
-    ASSERT_TRUE(world.run([&] { return node.runtime().disk.rename(copy, "/data/copy"); }).ok());
-    EXPECT_THAT(report().damage, IsEmpty()) << "the snapshot itself suffices";
-    for (std::size_t place = 0; place < clean.objects - 1; ++place) {
+    for (std::size_t place = 0; place < clean.objects; ++place) {
         const std::string file = object(place);
         const std::string name = file.substr(std::string_view{"/data/storage/"}.size());
         ASSERT_TRUE(world.run([&] { return node.runtime().disk.rename(file, "/data/aside"); }).ok());

@@ -20,6 +20,9 @@ namespace {
 constexpr int kScrubRoundAges = 12;
 // The requests for an object's lists count as this many bytes, so that the rate limits them too.
 constexpr std::uint64_t kObjectCostBytes = 256 * 1024;
+// All containers verify at the same time, and share the storage with readers. An error repeats one step.
+constexpr std::size_t kObjectsAtOnce = 4;
+constexpr std::size_t kObjectsPerStep = 32;
 
 }  // namespace
 
@@ -72,11 +75,19 @@ Task<Result<void>> Scrubber::scrub_due(std::int64_t& done_ms) {
 
 Task<Result<void>> Scrubber::read_all(ObjectId& done, std::function<bool()> is_wanted) {
     MR_CO_TRY(const Objects objects, co_await parts_.check.used_objects());
-    for (auto next = objects.upper_bound(done); next != objects.end() && is_wanted(); ++next) {
-        const Result<void> read = co_await read_object(next->second.object, false);
-        if (!read && !is_loss(read.error()) && !read.error().is(ErrorCode::kIo)) co_return read;
-        if (!read) parts_.table.damage().suspect(next->first);
-        done = next->first;
+    const Executor executor = co_await this_executor();
+    for (auto next = objects.upper_bound(done); next != objects.end() && is_wanted();) {
+        std::vector<container::ObjectTable::Object> step;
+        for (; next != objects.end() && step.size() < kObjectsPerStep; ++next) step.push_back(next->second.object);
+        const auto read_one = [&](std::size_t index) -> Task<Result<void>> {
+            if (!is_wanted()) co_return Error{ErrorCode::kCancelled, "the verification has ended"};
+            const Result<void> read = co_await read_object(step[index], false);
+            if (!read && !is_loss(read.error()) && !read.error().is(ErrorCode::kIo)) co_return read;
+            if (!read) parts_.table.damage().suspect(step[index].id);
+            co_return ok();
+        };
+        MR_CO_TRY_VOID(co_await for_each_at_once(executor, step.size(), read_one, kObjectsAtOnce));
+        done = step.back().id;
     }
     co_return ok();
 }
