@@ -3,6 +3,7 @@
 // Damage in long-term storage: what readers get before and after an operator has accepted it, and how it is found.
 #include <gtest/gtest.h>
 
+#include "common/model/offset_gap.h"
 #include "segmentstore/topics/loss_plan.h"
 #include "segmentstore/topics/testing/elastic_rig.h"
 
@@ -150,6 +151,104 @@ TEST_F(DamageTest, ANewRecordNeedsNoStorage) {
     EXPECT_EQ(storage.reads(), reads);
 }
 
+TEST_F(DamageTest, TheLaterRecordsOfAScaledPartitionNeedNoOldObject) {
+    start_with(3);
+    const auto write = [this](const Values& values) {
+        for (std::int32_t number = 0; number < 3; ++number)
+            commit(
+                append(as_events(TestRecords{{"k", values.at(static_cast<std::size_t>(number))}}), name_of(number, 0)));
+    };
+    write({"a", "b", "c"});
+    flush();
+    restart();
+    write({"d", "e", "f"});
+    const std::size_t reads = storage.reads();
+    EXPECT_EQ(consumed(3), (Values{"d", "e", "f"}));
+    EXPECT_EQ(storage.reads(), reads);
+    EXPECT_EQ(consumed(2), (Values{"c", "d", "e", "f"}));
+
+    flush();
+    flip(extents(name_of(2, 0)).front());
+    restart();
+    partitions = {};
+    EXPECT_EQ(consumed(3), (Values{"d", "e", "f"}));
+    EXPECT_EQ(consumed(1), (Values{"b", "failed"}));
+    EXPECT_EQ(consumed(2), Values{"failed"});
+}
+
+TEST_F(DamageTest, ABatchWithADamagedPieceSkipsNoRecord) {
+    start_with(2);
+    Values all;
+    for (int window = 0; window < 3; ++window, flush()) {
+        TestRecords records;
+        while (records.size() < 20)
+            records.push_back({std::to_string(records.size()), all.emplace_back(std::to_string(all.size()))});
+        commit(offer(batch_of(records, {})));
+    }
+    for (const std::int32_t number : {0, 1}) {
+        flip(extents(name_of(number, 0)).at(1));
+        restart();
+        partitions = {};
+        EXPECT_EQ(consumed(20), Values{"failed"});
+        EXPECT_EQ(consumed(40), Values(all.begin() + 40, all.end()));
+        flip(extents(name_of(number, 0)).at(1));
+    }
+}
+
+TEST(DamageSweepTest, ACutInsideATransactionWithALossStopsNoCleaning) {
+    for (std::size_t run = 0; run < 16; ++run) {
+        SCOPED_TRACE(run);
+        const std::size_t lost = run % 4;
+        const bool compacts = run < 12;
+        const auto cut = static_cast<std::int64_t>(run / 4 % 3 + 1);
+        DamageRig rig;
+        rig.start({.compacts = compacts});
+        rig.commit(rig.container->topics().begin_transaction(rig.kName, {7, 0, 1}, 600'000));
+        Values kept;
+        for (std::int32_t number = 0; number < 5; ++number, rig.flush()) {
+            const std::string value = "value" + std::to_string(number);
+            rig.commit(rig.offer(
+                rig.batch_of({{value, value}},
+                             {.transactional = true, .producer_id = 7, .producer_epoch = 0, .base_sequence = number})));
+            if (number >= cut && std::cmp_not_equal(number, lost)) kept.push_back(value);
+        }
+        rig.commit(rig.container->topics().end_transaction(rig.kName, {7, 0, 1}, true));
+        rig.produce_windows({"x", "x"});
+        rig.remove(rig.extents().at(lost));
+        rig.restart();
+        rig.accept();
+        rig.truncate_at(cut * 14);
+        if (!compacts && !rig.try_clean()) {
+            EXPECT_NE(rig.cleaner->erasure_obstacle().find("Truncate behind its end"), std::string::npos);
+            rig.truncate_at(5 * 14);
+            kept.clear();
+        }
+        ASSERT_TRUE(rig.try_clean()) << rig.cleaner->erasure_obstacle();
+        kept.insert(kept.end(), compacts ? 1 : 2, "x");
+        EXPECT_EQ(rig.consumed(rig.partition().start.number()), kept);
+        rig.erase_dead_bytes();
+        EXPECT_EQ(rig.files().find("value0"), std::string::npos);
+    }
+}
+
+TEST_F(DamageTest, APartitionKeepsItsNewestGapsInLogAndSnapshot) {
+    start();
+    for (int round = 1; round <= 10; ++round) {
+        const RecordOffset end = partition().end;
+        is_restored = true;
+        restart();
+        produce({{"k", "v"}});
+        if (round % 2 == 0) flush();
+        restart();
+        EXPECT_GT(partition().end - end, kRecoveryOffsetGap);
+        const std::vector<std::int64_t>& gaps = partition().gaps;
+        EXPECT_EQ(offsets_between(gaps.at(0), partition().end.number(), gaps), std::min(round, 8));
+        EXPECT_EQ(container->attribute(kName, {gap_bound_attribute(1).bytes}).value, gaps.at(1));
+    }
+    EXPECT_EQ(consumed(), Values(10, "v"));
+    EXPECT_EQ(history.replay_problem(world, *container), "");
+}
+
 TEST_F(DamageTest, ALostIndexFrameCostsNoOtherRecord) {
     start();
     produce({{"k", std::string(300'000, 'a'), 10}});
@@ -288,6 +387,42 @@ TEST_F(DamageTest, AShelvedSegmentBehindAnIndexLosesOnlyItsDamagedExtents) {
     commit(container->remove(kPlain));
     world.run_for(1min);
     EXPECT_EQ(container->segments().size(), 1u) << "the notes end with their segment";
+}
+
+TEST_F(DamageTest, ATruncationEndsTheLossOfAnIndexThatCannotBeRebuilt) {
+    tiering.fan_in = 2;
+    tiering.large_run_bytes = 1;
+    start();
+    produce_windows({"a"});
+    const TieredExtent member = extents().front();
+    produce_windows({"b"});
+    world.run_for(2h);
+    ASSERT_TRUE(extents().front().is_page());
+    produce_windows({"c"});
+    remove(extents().front());
+    remove(member);
+    restart();
+    const auto losses = [this] {
+        world.run_for(2h);
+        return world.run([this] { return container->check_storage(); }).value().losses;
+    };
+    EXPECT_NE(losses(), "");
+    EXPECT_EQ(consumed(2), Values{"c"});
+    EXPECT_EQ(world.run([&] { return Partitions::truncate(container, kName, 2); }).start_offset, 2);
+    EXPECT_EQ(losses(), "");
+    EXPECT_EQ(consumed(2), Values{"c"});
+}
+
+TEST_F(DamageTest, AVerificationReadsSeveralObjectsAtOnce) {
+    start();
+    produce_windows({"a", "b", "c", "d", "e"});
+    const std::size_t reads = storage.reads();
+    storage.hold_reads(true);
+    world.after(1s, [&] {
+        EXPECT_EQ(storage.reads() - reads, 4u);
+        storage.hold_reads(false);
+    });
+    EXPECT_TRUE(verify().lines.empty());
 }
 
 TEST_F(DamageTest, ACompactedTopicIsCleanedAgainAfterALossInItsFront) {

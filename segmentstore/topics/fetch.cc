@@ -50,6 +50,9 @@ struct Strand {
     std::uint64_t truncations = 0;    // of the holder, when the fetch began
     std::optional<TopicPlace> place;  // of the next frame; empty until a lookup
     RecordOffset bound{};             // the strand has no more records below it; with a head, the head's first offset
+    // The lookup has passed unread frames below this offset. They matter only if the other strands lack a record.
+    RecordOffset unread_until{};
+    Shortcut shortcut = Shortcut::kToLog;
     bool has_head = false;
     FrameHead head;
     // The transactional batches that the answer has from this strand lie in this range.
@@ -115,7 +118,11 @@ public:
         advance();
         if (strand.place) co_return co_await strand.frames.load();
         MR_PROBE("topics.looks_up_offset");
-        MR_CO_TRY(strand.place, co_await find_place(strand.frames, next_));
+        if (strands_.size() == 1) strand.shortcut = Shortcut::kNone;
+        MR_CO_TRY(strand.place, co_await find_place_or_later(strand.frames, next_, strand.shortcut));
+        if (strand.shortcut != Shortcut::kNone && strand.place != strand.frames.state().start.frame)
+            strand.unread_until = strand.place->offset;
+        unread_until_ = std::max(unread_until_, strand.unread_until);
         strand.frames.start_at(strand.place->stored);
         co_return ok();
     }
@@ -184,6 +191,7 @@ private:
         for (const Strand& strand : strands_) {
             const container::Segment& holder = *strand.frames.segment();
             if (!strand.place || strand.place == strand.frames.state().start.frame) continue;
+            if (strand.unread_until > next_) continue;
             if (holder.committed.sealed && strand.frames.is_end(*strand.place)) continue;
             partitions_.places_.remember({container_.id(), holder.key, next_.number()}, {*strand.place});
         }
@@ -209,6 +217,21 @@ private:
             to_go += state.end.stored - strand.place->stored;
         }
         return begun;
+    }
+
+    // Call this before the fetch passes an offset without a record. Returns whether a strand must look again first.
+    bool undo_shortcut() {
+        if (unread_until_ <= next_) return false;
+        const auto strand =
+            std::ranges::find_if(strands_, [this](const Strand& one) { return one.unread_until > next_; });
+        if (strand == strands_.end()) return false;
+        strand->shortcut = strand->shortcut == Shortcut::kToLog ? Shortcut::kPastDamage : Shortcut::kNone;
+        strand->place.reset();
+        strand->has_head = false;
+        strand->bound = strand->unread_until = {};
+        current_ = nullptr;
+        lacking_ = &*strand;
+        return true;
     }
 
     void add_strand(const SegmentHandle& holder) {
@@ -257,6 +280,7 @@ private:
         if (current_ != nullptr && !look(*current_)) return lack(*current_);
         if (current_ == nullptr || current_->bound > next_) {
             const auto lowest = std::ranges::min_element(strands_, {}, &Strand::bound);
+            if (lowest != strands_.end() && lowest->bound > next_ && undo_shortcut()) return Taken::kLacking;
             if (lowest == strands_.end() || lowest->bound >= limit_) return bridge_gap();
             // The bound of another strand may rise when it is looked at.
             const bool stays =
@@ -288,6 +312,13 @@ private:
                 end = std::max(end, other.head_end());
             }
         }
+        std::int64_t records = 0;
+        RecordOffset begin = end;
+        for (const Strand* const member : group_) {
+            records += member->head.records;
+            begin = std::min(begin, member->bound);
+        }
+        if (records != end - begin && undo_shortcut()) return Taken::kLacking;
         for (const Strand* const member : group_) {
             // The cleaner may have made several batches of one piece.
             if (group_.size() > 1 && member->frames.state().role == container::TopicRole::kFront)
@@ -420,6 +451,7 @@ private:
     const RecordOffset limit_;  // no frame lies across it
     std::size_t read_ahead_ = 0;
     std::vector<Strand> strands_;
+    RecordOffset unread_until_{};  // no strand has a higher one
     Strand* current_ = nullptr;
     Strand* lacking_ = nullptr;
     std::size_t searched_ = 0;  // the strands whose aborts are known

@@ -29,7 +29,7 @@ Task<Result<TopicPlace>> place_behind(StoredFrames& frames, StoredPosition damag
 }
 
 template <class Number>
-Task<Result<TopicPlace>> walk_to(StoredFrames& frames, Number goal) {
+Task<Result<TopicPlace>> walk_to(StoredFrames& frames, Number goal, Shortcut shortcut = Shortcut::kNone) {
     if (goal >= number_like(goal, frames.state().end)) co_return frames.state().end;
     container::MarkSearch search = frames.state().search(goal);
     TopicPlace place = frames.state().start.frame;
@@ -47,15 +47,15 @@ Task<Result<TopicPlace>> walk_to(StoredFrames& frames, Number goal) {
         MR_CO_TRY(const TopicPlace known, co_await next_known_place(frames, logged));
         const std::vector borders{logged.number()};
         const Result<TopicPlace> first = co_await count_back(frames, borders, known);
-        if (first && number_like(goal, *first) <= goal) place = *first;
+        if (first && (number_like(goal, *first) <= goal || shortcut == Shortcut::kToLog)) place = *first;
     }
-    while (!frames.is_end(place)) {
+    while (!frames.is_end(place) && (shortcut == Shortcut::kNone || number_like(goal, place) <= goal)) {
         if (!frames.head(place, head)) {
             const Result<void> loaded = co_await frames.load();
             if (loaded) continue;
             if (!loaded.error().is(ErrorCode::kCorrupt)) co_return loaded.error();
             const Result<TopicPlace> behind = co_await place_behind(frames, place.stored);
-            if (!behind || number_like(goal, *behind) > goal) co_return loaded.error();
+            if (!behind || (number_like(goal, *behind) > goal && shortcut == Shortcut::kNone)) co_return loaded.error();
             place = *behind;
             continue;
         }
@@ -267,5 +267,8 @@ Task<Result<void>> descend(StoredFrames& frames, container::MarkSearch& search) 
 Task<Result<TopicPlace>> find_place(StoredFrames& frames, EventPosition goal) { return walk_to(frames, goal); }
 Task<Result<TopicPlace>> find_place(StoredFrames& frames, RecordOffset goal) { return walk_to(frames, goal); }
 Task<Result<TopicPlace>> find_place(StoredFrames& frames, StoredPosition goal) { return walk_to(frames, goal); }
+Task<Result<TopicPlace>> find_place_or_later(StoredFrames& frames, RecordOffset goal, Shortcut shortcut) {
+    return walk_to(frames, goal, shortcut);
+}
 
 }  // namespace millrace::topics

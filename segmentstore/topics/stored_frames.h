@@ -115,6 +115,10 @@ private:
 Task<Result<TopicPlace>> find_place(StoredFrames& frames, EventPosition goal);
 Task<Result<TopicPlace>> find_place(StoredFrames& frames, RecordOffset goal);
 Task<Result<TopicPlace>> find_place(StoredFrames& frames, StoredPosition goal);
+// How a lookup may spare itself the frames before a later place.
+enum class Shortcut : std::uint8_t { kNone, kPastDamage, kToLog };
+// A place whose offset lies above the goal has unread frames before it, which may have the goal.
+Task<Result<TopicPlace>> find_place_or_later(StoredFrames& frames, RecordOffset goal, Shortcut shortcut);
 // Returns the mark's index frame, or nothing if it is damaged or lost.
 Task<Result<ByteView>> load_index(StoredFrames& frames, container::IndexMark mark);
 // Replaces the search's present mark by the marks of its index frame. Without that frame, the caller walks the whole

@@ -36,7 +36,10 @@ public:
     void open() {
         cache = caches_.emplace_back(std::make_unique<container::DataCache>(cache_bytes)).get();
         log = std::make_unique<log::FakeLog>(disk);
-        const container::ContainerOptions options{.id = ContainerId{3}, .storage = &storage, .tiering = tiering};
+        const container::ContainerOptions options{.id = ContainerId{3},
+                                                  .storage = &storage,
+                                                  .tiering = tiering,
+                                                  .is_restored = std::exchange(is_restored, false)};
         container = std::make_shared<container::Container>(world.executor(), world.clock(), history.record(*log),
                                                            credits, *cache, options, nullptr);
         world.run([this] { return container->recover(); }).value();
@@ -152,6 +155,7 @@ public:
     std::size_t cache_bytes = 64 * 1024 * 1024;
     container::TieringOptions tiering{.level = [] { return kNewestLevel; }, .grace = 1s};
     CleanerOptions cleaning;
+    bool is_restored = false;  // for the next open()
     log::FakeLogDisk disk;
     container::LogHistory history;
     storage::FakeStorage storage;
