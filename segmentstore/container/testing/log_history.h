@@ -20,20 +20,29 @@ namespace millrace::container {
 class LogHistory {
 public:
     // Each owner of the container must use the log that this returns.
-    log::DurableLog& record(log::DurableLog& log) { return recorders_.emplace_back(log, disk_.entries); }
+    log::DurableLog& record(log::DurableLog& log) {
+        // An accepted loss shortens the log.
+        if (log.has_lost_tail()) disk_.entries.resize(log.next().number() - 1);
+        return recorders_.emplace_back(log, disk_.entries);
+    }
 
     // Returns how a replay of the whole log differs from the committed state of its newest owner, or nothing.
     std::string replay_problem(sim::World& world, const Container& live) const {
+        return replay_problem(world, live.id(), &live);
+    }
+    // Without `live`, the replay only has to succeed.
+    std::string replay_problem(sim::World& world, ContainerId id, const Container* live) const {
         // The owner goes on during the replay.
-        const State wanted = state_of(live);
+        const State wanted = live != nullptr ? state_of(*live) : State{};
         log::FakeLogDisk disk = disk_;
         log::FakeLog log{disk};
         AdmissionCredits credits{1 << 20};
         DataCache cache{1 << 20};
-        Container replayed{world.executor(), world.clock(), log, credits, cache, {.id = live.id(), .read_only = true},
+        Container replayed{world.executor(), world.clock(), log, credits, cache, {.id = id, .read_only = true},
                            nullptr};
         const Result<void> recovered = world.run([&] { return replayed.recover(); });
-        const std::string problem = recovered ? difference(wanted, state_of(replayed)) : recovered.error().to_string();
+        std::string problem = recovered ? "" : recovered.error().to_string();
+        if (recovered && live != nullptr) problem = difference(wanted, state_of(replayed));
         world.run([&] { return replayed.close(); });
         return problem.empty() ? "" : "a replay of the whole log: " + problem;
     }
@@ -63,6 +72,7 @@ private:
         Task<Result<void>> truncate(log::Index first, Bytes anchor) override { return log_.truncate(first, anchor); }
         const Bytes& anchor() const override { return log_.anchor(); }
         Task<Result<void>> confirm_ownership() override { return log_.confirm_ownership(); }
+        bool has_lost_tail() const override { return log_.has_lost_tail(); }
         bool is_exclusive() const override { return log_.is_exclusive(); }
         Task<void> close() override { return log_.close(); }
 

@@ -181,6 +181,7 @@ bool KafkaStage::cut_all_power() {
     node_faults_.replace_dead();
     // Until then, a node with a new disk may leave a log with too few copies to survive the power cut.
     if (!wait("balance and all copies", 5min, [this] { return nodes_.at_rest(); })) return false;
+    if (const std::string problem = nodes_.replay_logs(); !problem.empty()) scene_.violations.add("the logs", problem);
     for (std::uint32_t node = 1; node <= nodes_.size(); ++node) nodes_.kill(node, sim::Death::kPowerCut);
     nodes_.start();
     return wait("the cluster's last start", kServeWithin, [this] { return nodes_.serving(); });

@@ -6,6 +6,7 @@
 #include "segmentstore/store/load_reporter.h"
 #include "segmentstore/store/segment_store.h"
 #include "tests/endtoend/sim/embedded_metadata.h"
+#include "tests/endtoend/sim/whole_logs.h"
 #include "tests/sim/sim_loops.h"
 
 namespace millrace::testing {
@@ -78,6 +79,13 @@ void SimCluster::start() {
     for (std::size_t i = 0; i < machines_.size(); ++i) begin(i);
 }
 
+std::string SimCluster::replay_logs() {
+    return whole_logs_->problem(world_, [this](ContainerId) {
+        const std::shared_ptr<Process>& process = machines_.front()->process;
+        return process && process->serving && !process->loops ? process->store.get() : nullptr;
+    });
+}
+
 bool SimCluster::serving() const {
     for (const auto& machine : machines_) {
         if (!machine->process || !machine->process->serving) return false;
@@ -123,6 +131,8 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         options.data_directory = kDirectory;
         options.ports = {segmentstore::data_port({.host = "0.0.0.0", .port = kStorePort})};
         options.containers = options_.containers;
+        if (!whole_logs_) whole_logs_ = std::make_shared<WholeLogs>();
+        whole_logs_->watch(options);
         options.cache_bytes = 8 * 1024 * 1024;
         options.journal.file_bytes = 4 * 1024 * 1024;
         options.journal.keep_free_bytes = 0;

@@ -36,6 +36,7 @@ public:
 
     void start() override;
     bool serving() const override;
+    std::string replay_logs() override;
     void stop() override;
     std::vector<sim::FaultTarget> targets() override;
     // These faults close and reopen the store's containers while its connections stay open.

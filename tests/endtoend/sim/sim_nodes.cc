@@ -21,6 +21,7 @@
 #include "server/node/kafka/kafka_map.h"
 #include "server/node/retry.h"
 #include "tests/endtoend/sim/sim_documents.h"
+#include "tests/endtoend/sim/whole_logs.h"
 #include "tests/sim/sim_loops.h"
 
 namespace millrace::testing {
@@ -446,6 +447,8 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
                 segmentstore::data_port({host, kStorePort}, process.kafka->transaction_steps());
         }
         if (options_.serves_tables) options.store.table_engine = keyvalue::make_fake_engine();
+        if (!whole_logs_) whole_logs_ = std::make_shared<WholeLogs>();
+        whole_logs_->watch(options.store);
         options.store.cache_bytes = 8 * 1024 * 1024;
         if (world_.seed() % 3 == 0)
             options.store.loops = &process.loops.emplace(world_, process.runtime, 2, world_.fork_seed()).loops();
@@ -628,6 +631,14 @@ std::string SimNodes::audit() const {
         }
     }
     return text;
+}
+
+std::string SimNodes::replay_logs() {
+    return whole_logs_->problem(world_, [this](ContainerId id) -> segmentstore::SegmentStore* {
+        if (!serving()) return nullptr;
+        const Process& process = *machines_[state().assignee(id)->place - 1].process;
+        return process.loops ? nullptr : &const_cast<segmentstore::SegmentStore&>(process.node->store());
+    });
 }
 
 bool SimNodes::serving() const {

@@ -75,6 +75,7 @@ public:
     bool serving() const override;
     bool at_rest() const override;
     std::string audit() const override;
+    std::string replay_logs() override;
     void stop() override;
     std::vector<sim::FaultTarget> targets() override;
     // ZooKeeper lags, drops connections and ends sessions, nodes restart cleanly, and all machines lose power.

@@ -15,6 +15,8 @@
 
 namespace millrace::testing {
 
+class WholeLogs;
+
 class SimServers {
 public:
     static constexpr std::uint16_t kControllerPort = 9090;
@@ -38,6 +40,8 @@ public:
     // Describes the garbage that the servers keep and the promises that they broke; empty if there is none. Garbage
     // collection takes some time.
     virtual std::string audit() const { return ""; }
+    // Replays each log from its first entry, and returns what went wrong. REQUIRES: the servers began with empty logs.
+    virtual std::string replay_logs() = 0;
     // Stops the servers cleanly, and waits. REQUIRES: nothing fails any more.
     virtual void stop() = 0;
 
@@ -65,6 +69,7 @@ protected:
     const std::shared_ptr<sim::RpcFaults> rpc_faults_ = std::make_shared<sim::RpcFaults>();
     const std::shared_ptr<ReplyFaults> reply_faults_ = std::make_shared<ReplyFaults>();
     Counts counts_;
+    std::shared_ptr<WholeLogs> whole_logs_;
 };
 
 }  // namespace millrace::testing

@@ -589,7 +589,7 @@ std::string StreamWorkload::clean_up() {
     const auto left = world_.run([&] { return segments_left(*of_transactions); });
     if (!left) return "looking for segments: " + left.error().to_string();
     history_.add(history::Measure{"segments leaked", left->empty() ? "" : left->front(), left->size(), 0});
-    return {};
+    return cluster_->replay_logs();
 }
 
 std::string StreamWorkload::run() {

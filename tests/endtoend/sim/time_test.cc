@@ -2,6 +2,7 @@
 //
 // Seeking by time, and watermarks, in a simulated cluster.
 #include "client/writer/time_notes.h"
+#include "proto/records/controller.pb.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 #include "tests/sim/scoped_mutant.h"
 
@@ -43,6 +44,39 @@ protected:
         ASSERT_TRUE(world_.run([&] { return writer.note(time, position.offsets); }).ok());
     }
 };
+
+TEST_F(StreamTime, ATruncationKnowsTheWrongClockOfAnotherNode) {
+    start_with({.min_segments = kSegments});
+    // Takes the steps of `stream truncate --at`.
+    const auto cut_for = [this](WallTime time) {
+        records::SafeTime safe;
+        safe.set_time_ms(time.time_since_epoch().count());
+        const std::int64_t asked_ms = runtime_.clock.wall_now().time_since_epoch().count();
+        const auto ask = [&] {
+            return client_->controller.call("/millrace.Cluster/getSafeTime", safe.SerializeAsString());
+        };
+        EXPECT_TRUE(safe.ParseFromString(world_.run(ask).value()));
+        return at(
+            WallTime{std::chrono::milliseconds{safe.time_ms() - std::max<std::int64_t>(asked_ms - safe.now_ms(), 0)}});
+    };
+    world_.run_for(3min);
+    nodes_->machine(3).jump_wall_clock(-2min);
+    const WallTime before = next_second();
+    const std::string head = tail().to_string();
+    ASSERT_TRUE(writes_within(10s));
+    ASSERT_NE(at(before), head) << "some new events must look old";
+    EXPECT_EQ(cut_for(before), head);
+
+    world_.run_for(70s);
+    nodes_->machine(3).jump_wall_clock(2min);
+    world_.run_for(6min);
+    restart_all();
+    world_.run_for(70s);
+    EXPECT_EQ(cut_for(before), head);
+    world_.run_for(1min);
+    ASSERT_TRUE(writes_within(1min));
+    EXPECT_EQ(cut_for(next_second()), tail().to_string());
+}
 
 TEST_F(StreamTime, SeekingSurvivesScalesTieringRestartsAndTruncation) {
     start_with({.min_segments = 3}, {.tiering_window_bytes = 64 * 1024});
