@@ -148,7 +148,7 @@ class KafkaCase(SystemTest):
             node.executable = executable or node.executable
         return nodes.start()
 
-    def real_broker(self, more=None):
+    def real_broker(self, more=None, *listeners):
         """Starts Kafka itself, and returns its address. It has the settings of a lone node, and some that save time."""
         port, quorum = reserve_port(), f"127.0.0.1:{reserve_port()}"
         settings = {
@@ -156,7 +156,7 @@ class KafkaCase(SystemTest):
             "node.id": 1,
             "controller.quorum.bootstrap.servers": quorum,
             "controller.listener.names": "CONTROLLER",
-            "listeners": f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://{quorum}",
+            "listeners": ",".join([f"PLAINTEXT://127.0.0.1:{port}", f"CONTROLLER://{quorum}", *listeners]),
             "log.dirs": self.path("topics"),
             "offsets.topic.replication.factor": 1,
             "offsets.topic.num.partitions": 1,
