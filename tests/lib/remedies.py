@@ -14,6 +14,9 @@ from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
 from lib.loads import STREAM, Feeder, by_key
 from lib.pages import words_of
 
+# REMEDY_ON=topic makes the tests' stream a topic.
+DIVISION = "--partitions" if os.environ.get("REMEDY_ON") == "topic" else "--segments"
+
 
 def health(server):
     try:
@@ -62,7 +65,7 @@ class RemedyCase(SystemTest):
         """Creates the stream, and writes its first events."""
         self.controller = controller
         self.cli("scope", "create", "s")
-        self.cli("stream", "create", STREAM, "--segments", str(segments))
+        self.cli("stream", "create", STREAM, DIVISION, str(segments))
         return self.write()
 
     def new_lines(self, count=200, size=20):

@@ -16,6 +16,7 @@ from lib.bookies import Ensemble
 from lib.harness import Server, SystemTest, run, wait_for
 from lib.nodes import ClusterCase
 from lib.pages import commands_of, run_commands
+from lib.remedies import DIVISION
 from lib.storage_servers import BUCKET, KEYS, S3Server, isolate_from_aws
 
 
@@ -39,7 +40,7 @@ class Events(SystemTest):
     def begin(self, controller):
         self.at, self.events = controller, []
         self.cli("scope", "create", "s")
-        self.cli("stream", "create", "s/t", "--segments", "8")
+        self.cli("stream", "create", "s/t", DIVISION, "8")
         self.write()
 
     def write(self, flush=False):

@@ -16,6 +16,7 @@ from pathlib import Path
 from lib import tiers
 from lib.harness import run, wait_for
 from lib.nodes import ClusterCase
+from lib.remedies import DIVISION
 
 MIB = 1 << 20
 STREAM = "s/repair"
@@ -44,7 +45,7 @@ class RepairTest(ClusterCase):
     def start(self):
         self.nodes.start()
         self.done(self.nodes.run("scope", "create", "s"))
-        self.done(self.nodes.run("stream", "create", STREAM, "--segments", "8"))
+        self.done(self.nodes.run("stream", "create", STREAM, DIVISION, "8"))
         self.wait_for_copies()
         self.write()
         return self.nodes

@@ -106,6 +106,7 @@ class DamagedFilesTest(RemedyCase):
 
         # The sealed segment still lists the object, until a truncation removes that segment.
         self.refused(self.attempt("storage", "flush"), 1, lost.name)
+        self.refused(self.attempt("storage", "accept-loss"), 1, lost.name, "scale the streams")
         self.cli("stream", "truncate", STREAM, "--at", "tail")
         self.acknowledged[STREAM] = []
         self.write()

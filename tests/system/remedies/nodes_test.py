@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import subprocess
 import time
@@ -126,6 +127,28 @@ class RepairTest(NodesCase):
         self.count("s/topic")
         # A container that moves before its next snapshot gets a second gap.
         self.expect_gaps("s/topic", 200, gaps=(1, 2))
+
+    def test_a_topic_skips_the_offsets_that_trusted_disks_lack(self):
+        nodes = self.start_three(containers=1)
+        self.cli("stream", "create", "s/topic", "--partitions", "1")
+        self.write(stream="s/topic")
+        for number in NUMBERS:
+            nodes[number].freeze()
+        for number in NUMBERS:
+            nodes.kill(number)
+            shutil.copytree(shutil.move(nodes[number].directory, self.path(f"old{number}")), nodes[number].directory)
+        for number in NUMBERS:
+            nodes.launch(number)
+        self.wait_for_trouble("logs")
+        for number in (1, 2):
+            doubt = wait_for(lambda node=nodes[number]: re.search(r"doubt (\d+)", str(node.health())), "a doubt")[1]
+            nodes.kill(number)
+            nodes[number].options += ("--trust-disk", doubt)
+            nodes.launch(number)
+        self.wait_healthy()
+        self.write(stream="s/topic")
+        self.count("s/topic")
+        self.expect_gaps("s/topic", 200, gaps=(1, 2, 3))
 
     def test_an_old_disk_returns_with_the_last_copy(self):
         nodes = self.start_three(containers=1)

@@ -77,6 +77,36 @@ class RestoreTest(RestoreCase):
         self.expect(self.cli("read", STREAM, "--from", "@" + self.path("at-backup")), kept + later + lost)
         self.expect(self.cli("read", STREAM, "--group", "g"), kept + later + lost)
 
+    def test_no_restore_gives_an_offset_out_twice(self):
+        server = self.server(*SMALL)
+        self.begin(server.controller, segments=1)
+        self.cli("stream", "create", "s/topic", "--partitions", "1")
+
+        def next_offset():
+            self.write(1, stream="s/topic")
+            return int(self.json("stream", "describe", "s/topic")["topic"]["partitions"][0]["end_offset"]) - 1
+
+        self.back_up(server)
+        server.terminate()
+        # The move of a stopped server leaves no gap.
+        shutil.copytree(shutil.move(server.directory, self.path("stopped")), server.directory)
+        server.start()
+        offsets = [next_offset()]
+        for restore in (
+            lambda: self.restore(server, self.path("stopped")),
+            lambda: self.restore(server, self.path("stopped")),
+            lambda: shutil.copytree(self.path("backup"), server.directory),
+        ):
+            server.kill()
+            shutil.rmtree(server.directory)
+            restore()
+            server.start()
+            offsets.append(next_offset())
+        self.assertEqual(offsets, sorted({0, *offsets}))
+        server.kill()
+        server.start()
+        self.assertEqual(next_offset(), offsets[-1] + 1)
+
     def test_a_lost_disk_is_restored_at_another_address(self):
         # The backup must have the objects, and not this link.
         os.makedirs(self.path("data"))

@@ -4,11 +4,12 @@
 import json
 import re
 import shutil
+import subprocess
 import unittest
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import Server, run, wait_for
+from lib.harness import PATIENCE_S, Server, run, spawn, wait_for
 from lib.kafka import NO_DELAY, KafkaCase, kcat
 from lib.nodes import needs_zookeeper
 from lib.pages import words_of
@@ -85,8 +86,68 @@ class RotCase(KafkaCase):
 class StandaloneTest(RotCase):
     def setUp(self) -> None:
         super().setUp()
-        self.running = self.kafka_server(*SMALL, *(("--scrub-period-seconds", "1") if "scrub" in self.id() else ()))
+        options = ("--scrub-period-seconds", "1") if "scrub" in self.id() else ()
+        if "each_object" in self.id():
+            # A storage that a setting names also has a history and copies of the metadata.
+            options = ("--storage-dir", self.path("data/storage"))
+        self.running = self.kafka_server(*SMALL, *options)
         self.fill(self.running.directory)
+
+    def restore_mark(self, *options: str) -> None:
+        place = {"file:/mnt/millrace": f"file:{self.storage}"}
+        self.cli(*words_of("damage.md", "Restore the mark", "millrace admin", place)[1:], *options)
+
+    def test_a_running_server_goes_on_with_its_restored_mark(self) -> None:
+        mark, own = self.storage / "STORAGE", ("--node-dir", self.running.directory)
+        sound = mark.read_bytes()
+        mark.unlink()
+        self.write(3)
+        self.fails(f"admin recover --dry-run --storage file:{self.storage}", "millrace admin restore-mark")
+        self.fails(f"admin restore-mark --storage file:{self.storage}", "--node-dir")
+        Path(self.path("unmounted")).mkdir()
+        self.fails(f"admin restore-mark --storage file:{self.path('unmounted')} {' '.join(own)}", "is empty")
+        self.restore_mark(*own)
+        self.assertEqual(mark.read_bytes(), sound)
+        self.cli("storage", "flush")
+
+    @tiers.night
+    def test_the_loss_of_an_open_transaction_is_accepted_after_its_commit(self) -> None:
+        for name in ("stream", "topic"):
+            command = ("write", f"kafka/{name}", "--atomic", "--lease", "10m")
+            pipes = {"stdin": subprocess.PIPE, "stderr": subprocess.DEVNULL}
+            writer = self.enterContext(spawn(*command, controller=self.controller, **pipes))
+            self.addCleanup(writer.kill)
+            for line in (b"lost-" + name.encode(), b"kept-" + name.encode()):
+                writer.stdin.write(line + b"\n")
+                writer.stdin.flush()
+                wait_for(lambda text=line: (self.cli("storage", "flush"), self.objects(text))[1], "a tiered event")
+            self.running.kill()
+            flip(self.objects(b"lost-" + name.encode())[0], b"lost-")
+            self.running.start()
+            self.fails("storage verify", "end the transaction first")
+            writer.communicate(timeout=PATIENCE_S)
+            self.assertEqual(writer.returncode, 0)
+            self.assertIn(f"kafka/{name}/".encode(), self.accept())
+            self.assertEqual(self.cli("read", f"kafka/{name}").split()[60:], [line])
+
+    @tiers.night
+    def test_a_mirror_names_its_way_past_an_accepted_loss(self) -> None:
+        self.running.kill()
+        flip(self.objects(b"stream-1-0")[0], b"stream-1-0")
+        self.running.start()
+        self.accept()
+        target = self.server(*SMALL, name="target").controller
+        mirror = ("mirror", "--from", self.controller, "--streams", "kafka/stream", "--finish")
+        log = Path(self.path("mirror.log"))
+        with log.open("w") as out, spawn(*mirror, controller=target, stdout=out, stderr=out) as first:
+            try:
+                said = wait_for(lambda: re.search(r"goes on at offset (\d+).*copy it anew", log.read_text()), "advice")
+            finally:
+                first.kill()
+        self.cli("stream", "truncate", "kafka/stream", "--at", f"kafka/stream:0.0@{said[1]}")
+        self.done(run("stream", "delete", "kafka/stream", "--seal", controller=target))
+        self.done(run(*mirror, controller=target))
+        self.assertEqual(self.done(run("read", "kafka/stream", controller=target)).out.split(), lines_of("stream", 2))
 
     def test_each_object_in_turn(self) -> None:
         server = self.running
@@ -96,7 +157,11 @@ class StandaloneTest(RotCase):
         for path in self.objects():
             extents = re.findall(rb"(?:stream|topic)-\d-0", path.read_bytes())
             cases += [(path, at) for at in (None, 20, -70, -40, *extents)]
-        sample = [(self.objects(b"stream-0-0")[0], None), (self.objects(b"topic-1-0")[0], b"topic-1-0")]
+        with_events, mark = self.objects(), self.storage / "STORAGE"
+        for path in sorted(self.storage.rglob("*")):
+            if path.is_file() and path not in with_events:
+                cases += [(path, at) for at in (None, 8, path.stat().st_size // 2)]
+        sample = [(mark, 8), (self.objects(b"stream-0-0")[0], None), (self.objects(b"topic-1-0")[0], b"topic-1-0")]
         for path, at in cases if tiers.AT_NIGHT else sample:
             with self.subTest(object=path.name, at=at):
                 shutil.rmtree(server.directory)
@@ -107,6 +172,8 @@ class StandaloneTest(RotCase):
                 else:
                     lost = at if isinstance(at, bytes) else b""
                     flip(path, at)
+                if path == mark:
+                    self.restore_mark()
                 server.start()
                 self.write(3)
                 self.accept()
@@ -115,7 +182,7 @@ class StandaloneTest(RotCase):
                 server.start()
                 self.expect_all_but(lost, server)
                 self.cli("storage", "erase")
-                self.assertEqual((reasons(server), path.exists()), ("", False))
+                self.assertEqual((reasons(server), path in with_events and path.exists()), ("", False))
             server.kill()
 
     def test_the_scrub_names_damage_and_later_records_stay_readable(self) -> None:

@@ -3,17 +3,20 @@
 
 import itertools
 import json
+import os
 import shutil
+import subprocess
 import unittest
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import Server, reserve_port, wait_for
+from lib.harness import PATIENCE_S, Server, reserve_port, wait_for
 from lib.kafka import kcat
 from lib.loads import STREAM
 from lib.nodes import ClusterCase
 from lib.pages import commands_of, run_commands
 from lib.remedies import RemedyCase, reasons
+from lib.storage_servers import BUCKET, KEYS, S3Server, isolate_from_aws
 
 TOPIC = "s/topic"
 SMALL = ("--containers", "1", "--journal-file-bytes", "4MiB", "--retention-period-seconds", "1")
@@ -108,6 +111,8 @@ class ServerRecoveryTest(ServerCase):
         self.cli("stream", "create", "s/limited", *limit)
         self.cli("stream", "create", "s/raised", *limit)
         self.cli("stream", "create", "s/bounded", "--partitions", "1", *limit)
+        expiring = ("--set", "cleanup.policy=compact,delete", "--set", "retention.ms=1")
+        self.cli("stream", "create", "s/expiring", "--partitions", "1", *expiring)
         self.cli("storage", "flush")
         server.terminate()
         self.assertIn("resume-retention", self.recover(server, has_directory=False))
@@ -124,11 +129,101 @@ class ServerRecoveryTest(ServerCase):
         for stream in streams:
             self.count(stream)
         self.assertIn("millrace_controller_retention_checks_total 0", server.get("/metrics")[1])
+
+        def cleaned() -> bytes:
+            self.cli("storage", "erase")
+            return bytes(kcat(consume[0], "-C", "-t", "expiring", "-e"))
+
+        kcat(consume[0], "-P", "-t", "expiring", "-K:", stdin=b"key:value")
+        self.assertEqual([cleaned(), cleaned()], [b"value\n"] * 2)
         self.cli("stream", "update", "s/raised", "--retention", "none")
         self.type("backup.md", "Recover a cluster", "millrace cluster resume-retention")
         self.wait_until_well(server)
         wait_for(lambda: len(self.cli("read", "s/limited").splitlines()) < 400, "retention", pause_s=0.2)
         self.count("s/raised")
+        wait_for(lambda: not cleaned(), "the record to expire")
+
+    @tiers.night
+    def test_a_second_recovery_has_new_offsets_and_a_lost_mark_keeps_its_owner(self) -> None:
+        server = self.start()
+        server.terminate()
+        old = shutil.move(server.directory, self.path("old"))
+        backup = shutil.copytree(self.storage, self.path("backup"), ignore=shutil.ignore_patterns("reserve"))
+        end = 0
+        for _ in range(2):
+            shutil.rmtree(self.storage)
+            shutil.copytree(backup, self.storage)
+            self.recover(server, has_directory=False)
+            self.assertGreater(self.end_offset(), end)
+            self.write(stream=TOPIC)
+            end = self.end_offset()
+            server.terminate()
+        mark, restore = self.storage / "STORAGE", ("admin", "restore-mark", "--storage", f"file:{self.storage}")
+        sound = mark.read_bytes()
+        for also_lost in ("nothing", "0001-*"):
+            for path in (mark, *self.storage.glob(f"meta/metadata/{also_lost}")):
+                path.unlink()
+            self.refused(self.attempt(*restore, "--node-dir", old), 1, "is not the long-term storage of")
+            self.cli(*restore)
+            self.assertEqual(mark.read_bytes(), sound)
+
+
+@tiers.night
+class InterruptedTest(ServerCase):
+    def test_a_recovery_that_was_killed_is_repeated(self) -> None:
+        server = self.start(inside=True)
+        self.write_both()
+        server.kill()
+        sound, old = shutil.move(server.directory, self.path("sound")), self.path("old")
+        recover = ("admin", "recover", "--storage", f"file:{self.storage}", "--node-dir", old)
+        recover += ("--data-dir", server.directory)
+        # Each step leaves one of these files.
+        steps = ["metadata/*", "journal/*", "storage/meta/history/*/taken*", "storage/STORAGE.tmp"]
+        steps += ["storage/0*/*/*.tmp", "storage/meta/recoveries/*", "storage/meta/metadata/*", "segmentstore.format*"]
+        for step in steps:
+            with self.subTest(step):
+                for directory in (old, server.directory):
+                    shutil.rmtree(directory, ignore_errors=True)
+                shutil.copytree(sound, old, ignore=shutil.ignore_patterns("reserve"))
+                os.renames(f"{old}/storage", self.storage)
+                process = self.spawn(*recover, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+                while process.poll() is None and not any(Path(server.directory).glob(step)):
+                    os.sched_yield()
+                process.kill()
+                process.wait()
+                if not Path(server.directory, "segmentstore.format").exists():
+                    self.cli(*recover)
+                server.start()
+                self.count_both()
+                self.expect_gaps(TOPIC, 0)
+                self.cli("storage", "verify")
+            server.close()
+
+    def test_on_s3_without_the_mark(self) -> None:
+        isolate_from_aws()
+        s3 = S3Server("moto", self.directory)
+        self.addCleanup(s3.close)
+        url = f"http://127.0.0.1:{s3.wait_until_ready().port}"
+        os.environ.update(KEYS, AWS_ENDPOINT_URL=url)
+        place = ("--storage", f"s3://{BUCKET}/server")
+        server = self.server(*SMALL, *place)
+        self.begin(server.controller)
+        self.cli("stream", "create", TOPIC, "--partitions", "1")
+        self.write_both()
+        self.cli("storage", "flush")
+        server.kill()
+        shutil.rmtree(server.directory)
+        removal = f"boto3.client('s3', endpoint_url='{url}').delete_object(Bucket='{BUCKET}', Key='server/STORAGE')"
+        subprocess.run([s3.process.args[0], "-c", f"import boto3; {removal}"], check=True, timeout=PATIENCE_S)
+        recover = ("admin", "recover", *place, "--data-dir", server.directory)
+        self.refused(self.attempt(*recover), 1, "restore-mark")
+        self.cli("admin", "restore-mark", *place)
+        self.cli(*recover)
+        server.start()
+        self.write_both()
+        self.cli("storage", "verify")
+        self.count_both()
+        self.expect_gaps(TOPIC, 200)
 
 
 @tiers.night
@@ -168,6 +263,25 @@ class SweepTest(ServerCase):
                     self.cli("storage", "verify", "--timeout-seconds", "20")
                 finally:
                     server.kill()
+
+    def test_no_other_file_costs_any_event(self) -> None:
+        server = self.start()
+        server.terminate()
+        (self.storage / "reserve").unlink()
+        shutil.copytree(self.storage, self.path("intact"))
+        others = {path for path in self.storage.rglob("*") if path.is_file()} - set(self.storage.glob("0*/*/*"))
+        place = ("--storage", f"file:{self.storage}")
+        for path, is_lost in itertools.product(sorted(others), (False, True)):
+            with self.subTest(file=path.name, is_lost=is_lost):
+                shutil.rmtree(self.storage)
+                shutil.rmtree(server.directory)
+                shutil.copytree(self.path("intact"), self.storage)
+                path.unlink() if is_lost else flip(path, 8)
+                self.cli("admin", "restore-mark", *place)
+                self.cli("admin", "recover", *place, "--data-dir", server.directory, "--force")
+                server.start()
+                self.count_both()
+            server.close()
 
 
 @tiers.night
