@@ -55,7 +55,8 @@ public:
              CleaningHooks hooks)
         : shared_{shared},
           container_{container},
-          segment_{std::move(segment)}, hooks_{hooks},
+          segment_{std::move(segment)},
+          hooks_{hooks},
           writer_{std::make_unique<FrontWriter>(
               shared, container, segment_,
               TopicPlace{
@@ -76,11 +77,11 @@ public:
         }
         if (until.event == start_.event && until.offset < start_.offset && frames_of(*segment_).has_transactions) {
             MR_CO_TRY(until, co_await pass_aborts(until));
-if (until.offset < deleted_before_) {
-// The deleted batches of later commits move to the front, and lose their contents there.
-MR_CO_TRY(const TopicPlace kept, co_await find_place(tail_, deleted_before_));
-if (kept.event == until.event && tail_.losses().previous(kept.stored.number()) == nullptr) until = kept;
-}
+            if (until.offset < deleted_before_) {
+                // The deleted batches of later commits move to the front, and lose their contents there.
+                MR_CO_TRY(const TopicPlace kept, co_await find_place(tail_, deleted_before_));
+                if (kept.event == until.event && tail_.losses().previous(kept.stored.number()) == nullptr) until = kept;
+            }
         }
         if (until == start_.frame && !stores_cut_batch(container_, *segment_)) co_return FrontSwitch{};
         MR_CO_TRY_VOID(co_await find_pending(until));
@@ -97,18 +98,18 @@ if (kept.event == until.event && tail_.losses().previous(kept.stored.number()) =
 
     Task<Result<FrontSwitch>> clean(CleaningRules rules) {
         rules_ = rules;
-MR_CO_TRY_VOID(co_await begin_positions());
+        MR_CO_TRY_VOID(co_await begin_positions());
         const EndSearch::Visit note_abort = [this](const TopicPlace&, const FrameHead& abort) {
             aborted_.emplace(std::pair{abort.producer.id, *abort.offset}, abort.begun_at);
         };
         MR_CO_TRY_VOID(co_await visit_ends(tail_, {false, start_.frame.stored, rules_.until}, note_abort));
         MR_CO_TRY(const TopicPlace until, co_await map_keys());
-if (until != start_.frame || !front_is_clean_) MR_CO_TRY_VOID(co_await clean_other_fronts());
-co_return co_await rewrite(until);
-}
+        if (until != start_.frame || !front_is_clean_) MR_CO_TRY_VOID(co_await clean_other_fronts());
+        co_return co_await rewrite(until);
+    }
 
 private:
-Task<Result<FrontSwitch>> rewrite(TopicPlace until) {
+    Task<Result<FrontSwitch>> rewrite(TopicPlace until) {
         EventPosition readable = std::max(until.event, start_.event);
         const EndSearch::Visit pass_commit = [&readable](const TopicPlace& place, const FrameHead& commit) {
             if (!MR_MUTANT("topics.cleaning_breaks_commits"))
@@ -118,100 +119,110 @@ Task<Result<FrontSwitch>> rewrite(TopicPlace until) {
         MR_CO_TRY_VOID(co_await copy(until));
         if (!marks_fit()) co_return lost_meanwhile();
         if (positions_) {
-MR_CO_TRY_VOID(co_await list_overhang(until, readable));
-MR_CO_TRY_VOID(positions_->finish(readable, writer_->times()));
-}
-co_return switch_to({until, readable, start_.offset}, readable > until.event ? readable : EventPosition{0});
+            MR_CO_TRY_VOID(co_await list_overhang(until, readable));
+            MR_CO_TRY_VOID(positions_->finish(readable, writer_->times()));
+        }
+        co_return switch_to({until, readable, start_.offset}, readable > until.event ? readable : EventPosition{0});
     }
 
-Task<Result<void>> begin_positions() {
-// A node may learn of the level later than the container's previous owner.
-if (!container_.may_use(feature::kWholeTopics) && tail_.state().front_times.cleaned_until == EventPosition{0}) co_return ok();
-positions_.emplace(*writer_, frames_of(*segment_));
-if (lacks_positions(container_, *segment_)) MR_CO_TRY_VOID(co_await positions_->make_up_positions(tail_, front_));
-co_return ok();
-}
+    Task<Result<void>> begin_positions() {
+        // A node may learn of the level later than the container's previous owner.
+        if (!container_.may_use(feature::kWholeTopics) && tail_.state().front_times.cleaned_until == EventPosition{0})
+            co_return ok();
+        positions_.emplace(*writer_, frames_of(*segment_));
+        if (lacks_positions(container_, *segment_))
+            MR_CO_TRY_VOID(co_await positions_->make_up_positions(tail_, front_));
+        co_return ok();
+    }
 
-// Lists the records that stay in the segment, but lie before its new start.
-Task<Result<void>> list_overhang(TopicPlace place, EventPosition end) {
-StoredFrames frames{container_, segment_, kCleaningAhead};
-for (FrameHead head; place.event < end; place = container::place_after(place, head)) {
-while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
-placed_.clear();
-EventPosition at{0};
-const auto note = [&](RecordOffset offset, const kafka::Record& record) {
-if (record.key && offset >= start_.offset) placed_.push_back({at, offset, event_bytes_of(record)});
-at = at + event_bytes_of(record);
-return true;
-};
-while (!records_.each(frames, place, head, note)) MR_CO_TRY_VOID(co_await frames.load());
-positions_->pass(place, head, placed_);
-if (writer_->is_due()) MR_CO_TRY_VOID(co_await writer_->flush());
-if (turns_.is_over()) co_await turns_.rest();
-}
-co_return ok();
-}
+    // Lists the records that stay in the segment, but lie before its new start.
+    Task<Result<void>> list_overhang(TopicPlace place, EventPosition end) {
+        StoredFrames frames{container_, segment_, kCleaningAhead};
+        for (FrameHead head; place.event < end; place = container::place_after(place, head)) {
+            while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
+            placed_.clear();
+            EventPosition at{0};
+            const auto note = [&](RecordOffset offset, const kafka::Record& record) {
+                if (record.key && offset >= start_.offset) placed_.push_back({at, offset, event_bytes_of(record)});
+                at = at + event_bytes_of(record);
+                return true;
+            };
+            while (!records_.each(frames, place, head, note)) MR_CO_TRY_VOID(co_await frames.load());
+            positions_->pass(place, head, placed_);
+            if (writer_->is_due()) MR_CO_TRY_VOID(co_await writer_->flush());
+            if (turns_.is_over()) co_await turns_.rest();
+        }
+        co_return ok();
+    }
 
-// The fronts of a partition together have each key once. The others lose their replaced records first, so a tombstone in a front never expires before its key's value has gone.
-Task<Result<void>> clean_other_fronts() {
-const Error changed{ErrorCode::kNotFound, "the partition has changed during the cleaning"};
-if (segment_->committed.deleted) co_return changed;
-for (const container::SegmentKey key : std::vector{partition_of(container_, *segment_).segments}) {
-const SegmentHandle other = container_.find(key);
-if (!other || other == segment_ || !has_clean_front(container_, *other)) continue;
-const SegmentHandle front = front_of(container_, *other);
-MR_CO_TRY(const bool has_replaced, co_await compare_keys(front));
-if (!has_replaced) continue;
-if (other->committed.deleted || front_of(container_, *other) != front || !partition_of(container_, *other).spec.settings.compacts) co_return changed;
-const auto cleaning = std::make_unique<Cleaning>(shared_, container_, other, false, hooks_);
-cleaning->keys_.swap(keys_);
-MR_CO_TRY_VOID(co_await cleaning->begin_positions());
-MR_CO_TRY(FrontSwitch last, co_await cleaning->rewrite(cleaning->start_.frame));
-cleaning->keys_.swap(keys_);
-MR_CO_TRY_VOID(co_await make_switch(shared_, std::move(last)));
-}
-co_return ok();
-}
+    // The fronts of a partition together have each key once. The others lose their replaced records first, so a
+    // tombstone in a front never expires before its key's value has gone.
+    Task<Result<void>> clean_other_fronts() {
+        const Error changed{ErrorCode::kNotFound, "the partition has changed during the cleaning"};
+        if (segment_->committed.deleted) co_return changed;
+        for (const container::SegmentKey key : std::vector{partition_of(container_, *segment_).segments}) {
+            const SegmentHandle other = container_.find(key);
+            if (!other || other == segment_ || !has_clean_front(container_, *other)) continue;
+            const SegmentHandle front = front_of(container_, *other);
+            MR_CO_TRY(const bool has_replaced, co_await compare_keys(front));
+            if (!has_replaced) continue;
+            if (other->committed.deleted || front_of(container_, *other) != front ||
+                !partition_of(container_, *other).spec.settings.compacts)
+                co_return changed;
+            const auto cleaning = std::make_unique<Cleaning>(shared_, container_, other, false, hooks_);
+            cleaning->keys_.swap(keys_);
+            MR_CO_TRY_VOID(co_await cleaning->begin_positions());
+            MR_CO_TRY(FrontSwitch last, co_await cleaning->rewrite(cleaning->start_.frame));
+            cleaning->keys_.swap(keys_);
+            MR_CO_TRY_VOID(co_await make_switch(shared_, std::move(last)));
+        }
+        co_return ok();
+    }
 
-// Notes the front's newer records of the mapped keys, and returns whether it has older ones.
-Task<Result<bool>> compare_keys(SegmentHandle front) {
-StoredFrames frames{container_, std::move(front), kCleaningAhead};
-bool has_replaced = false;
-const auto compare = [&](RecordOffset offset, const kafka::Record& record) {
-if (!record.key || !keys_->is_replaced(*record.key, RecordOffset{-1})) return true;
-if (keys_->is_replaced(*record.key, offset)) has_replaced = true; else keys_->put(*record.key, offset);
-return true;
-};
-FrameHead head;
-for (TopicPlace place = frames.state().start.frame; !frames.is_end(place); place = container::place_after(place, head)) {
-while (!frames.head(place, head) || !records_.each(frames, place, head, compare)) MR_CO_TRY_VOID(co_await frames.load());
-if (turns_.is_over()) co_await turns_.rest();
-}
-co_return has_replaced;
-}
+    // Notes the front's newer records of the mapped keys, and returns whether it has older ones.
+    Task<Result<bool>> compare_keys(SegmentHandle front) {
+        StoredFrames frames{container_, std::move(front), kCleaningAhead};
+        bool has_replaced = false;
+        const auto compare = [&](RecordOffset offset, const kafka::Record& record) {
+            if (!record.key || !keys_->is_replaced(*record.key, RecordOffset{-1})) return true;
+            if (keys_->is_replaced(*record.key, offset))
+                has_replaced = true;
+            else
+                keys_->put(*record.key, offset);
+            return true;
+        };
+        FrameHead head;
+        for (TopicPlace place = frames.state().start.frame; !frames.is_end(place);
+             place = container::place_after(place, head)) {
+            while (!frames.head(place, head) || !records_.each(frames, place, head, compare))
+                MR_CO_TRY_VOID(co_await frames.load());
+            if (turns_.is_over()) co_await turns_.rest();
+        }
+        co_return has_replaced;
+    }
 
-// A commit counts on the sizes of its batches, so a deleted one keeps values of zeros. No reader gets them.
-bool copy_blank(StoredFrames& frames, const TopicPlace& place, const FrameHead& head) {
-std::optional<kafka::RecordWalk> walk;
-if (!frames.records(place, head, decompressor_, walk)) return false;
-kafka::BatchHeader header = walk->header();
-header.compression = kafka::Compression::kLz4;
-ByteBuffer batch;
-kafka::BatchBuilder builder{batch, header};
-for (kafka::Record record; walk->next(record);) {
-const ByteBuffer zeros(record.value.value_or(ByteView{}).size(), std::byte{0});
-builder.add({record.offset_delta, record.timestamp, std::nullopt, zeros.view()});
-}
-if (const Result<void> status = walk->status(); !status) return frames.fail(place, status.error());
-builder.finish();
-ByteBuffer frame;
-container::encode_batch_prefix(batch.size(), head.pending_bytes, frame, head.piece);
-frame.append(batch.view());
-writer_->add_pending(frame.view());
-return true;
-}
+    // A commit counts on the sizes of its batches, so a deleted one keeps values of zeros. No reader gets them.
+    bool copy_blank(StoredFrames& frames, const TopicPlace& place, const FrameHead& head) {
+        std::optional<kafka::RecordWalk> walk;
+        if (!frames.records(place, head, decompressor_, walk)) return false;
+        kafka::BatchHeader header = walk->header();
+        header.compression = kafka::Compression::kLz4;
+        ByteBuffer batch;
+        kafka::BatchBuilder builder{batch, header};
+        for (kafka::Record record; walk->next(record);) {
+            const ByteBuffer zeros(record.value.value_or(ByteView{}).size(), std::byte{0});
+            builder.add({record.offset_delta, record.timestamp, std::nullopt, zeros.view()});
+        }
+        if (const Result<void> status = walk->status(); !status) return frames.fail(place, status.error());
+        builder.finish();
+        ByteBuffer frame;
+        container::encode_batch_prefix(batch.size(), head.pending_bytes, frame, head.piece);
+        frame.append(batch.view());
+        writer_->add_pending(frame.view());
+        return true;
+    }
 
-// The commit that a truncation has cut into.
+    // The commit that a truncation has cut into.
     struct CutCommit {
         std::int64_t producer = 0;
         RecordOffset begun_at;
@@ -342,7 +353,7 @@ return true;
         return number / kMarksInBlock < marks_.size() && marks_[number / kMarksInBlock][number % kMarksInBlock];
     }
     // A loss that is accepted between two walks hides records, so the later marks would hit the wrong ones.
-    bool marks_fit() const { return !numbered_ || *numbered_ == walked_; }
+    bool marks_fit() const { return !numbered_ || *numbered_ == walked_ || MR_MUTANT("topics.marks_outlast_loss"); }
     static Error lost_meanwhile() { return {ErrorCode::kNotFound, "a loss was accepted during the cleaning"}; }
 
     Task<Result<TopicPlace>> map_keys_of(SegmentHandle holder, TopicPlace place, bool may_stop) {
@@ -377,7 +388,7 @@ return true;
             MR_CO_TRY_VOID(co_await copy_of(front_, old.start.frame, old.end.stored, front_is_clean_));
         }
         if (positions_) positions_->end_cleaned();
-co_return co_await copy_of(segment_, start_.frame, until.stored, false);
+        co_return co_await copy_of(segment_, start_.frame, until.stored, false);
     }
 
     Task<Result<void>> copy_of(SegmentHandle holder, TopicPlace place, StoredPosition end, bool is_clean) {
@@ -385,8 +396,9 @@ co_return co_await copy_of(segment_, start_.frame, until.stored, false);
         for (FrameHead head; place.stored < end; place = container::place_after(place, head)) {
             while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
             while (!copy_frame(frames, place, head, is_clean)) MR_CO_TRY_VOID(co_await frames.load());
-if (positions_ && !is_clean) positions_->pass(place, head, placed_);
-while (positions_ && is_clean && !positions_->pass_cleaned(frames, place, head, placed_)) MR_CO_TRY_VOID(co_await frames.load());
+            if (positions_ && !is_clean) positions_->pass(place, head, placed_);
+            while (positions_ && is_clean && !positions_->pass_cleaned(frames, place, head, placed_))
+                MR_CO_TRY_VOID(co_await frames.load());
             walked_ += static_cast<std::uint64_t>(head.records);
             if (writer_->is_due()) MR_CO_TRY_VOID(co_await writer_->flush());
             if (turns_.is_over()) co_await turns_.rest();
@@ -406,10 +418,10 @@ while (positions_ && is_clean && !positions_->pass_cleaned(frames, place, head, 
 
     // Returns false as the calls of StoredFrames do, and has no effect then.
     bool copy_frame(StoredFrames& frames, const TopicPlace& place, const FrameHead& head, bool is_clean) {
-placed_.clear();
+        placed_.clear();
         if (is_pending(head)) {
             MR_PROBE("topics.front_takes_pending");
-if (*head.offset + head.offsets <= deleted_before_) return copy_blank(frames, place, head);
+            if (*head.offset + head.offsets <= deleted_before_) return copy_blank(frames, place, head);
             ByteView frame;
             if (!frames.view(place.stored, static_cast<std::size_t>(head.stored_bytes), frame)) return false;
             writer_->add_pending(frame);
@@ -438,7 +450,7 @@ if (*head.offset + head.offsets <= deleted_before_) return copy_blank(frames, pl
             if (keys_ ? is_marked(number++) || !keeps(offset, record, cleaned_ms) : is_truncated) return true;
             if (parts.empty() || parts.back().bytes + record.size > kRebuiltBytes) parts.emplace_back();
             parts.back().offsets.push_back(offset);
-placed_.push_back({EventPosition{position - place.event - bytes}, offset, bytes});
+            placed_.push_back({EventPosition{position - place.event - bytes}, offset, bytes});
             parts.back().bytes += record.size;
             parts.back().has_tombstone = parts.back().has_tombstone || !record.value;
             ++kept;
@@ -478,8 +490,8 @@ placed_.push_back({EventPosition{position - place.event - bytes}, offset, bytes}
     CleanerShared& shared_;
     container::Container& container_;
     const SegmentHandle segment_;
-const CleaningHooks hooks_;
-const RecordOffset deleted_before_ = frames_of(*segment_).front_times.hidden.deleted_before;
+    const CleaningHooks hooks_;
+    const RecordOffset deleted_before_ = frames_of(*segment_).front_times.hidden.deleted_before;
     const TopicCut start_ = frames_of(*segment_).start;
     const SegmentHandle front_ = front_of(container_, *segment_);
     const bool front_is_clean_ = has_clean_front(container_, *segment_);
@@ -487,8 +499,8 @@ const RecordOffset deleted_before_ = frames_of(*segment_).front_times.hidden.del
     const std::int64_t now_ms_ = std::max<std::int64_t>(shared_.runtime.clock.wall_now().time_since_epoch().count(), 1);
     std::unique_ptr<FrontWriter> writer_;
     CleaningRules rules_;
-std::optional<FrontPositions> positions_;
-std::vector<PlacedRecord> placed_; // the records that the present frame keeps
+    std::optional<FrontPositions> positions_;
+    std::vector<PlacedRecord> placed_;  // the records that the present frame keeps
     std::optional<LargeMap::Place> large_map_;
     std::optional<KeyMap> keys_;  // empty if only truncated records go
     // The replaced records, by their number in a walk over front and tail. Offsets would be too sparse in a front.
@@ -541,12 +553,13 @@ Task<Result<void>> finish_cut(CleanerShared& shared, container::Container& conta
 
 Task<Result<void>> clean_records(CleanerShared& shared, container::Container& container, SegmentHandle segment,
                                  CleaningRules rules, CleaningHooks hooks) {
-    if (const container::Partition& partition = partition_of(container, *segment); partition.segments.size() + partition.shelved > 1) {
-// The other fronts are compared with one map of keys, and must not change before the switch.
-rules.is_brief = true;
-hooks.on_written = [](std::int64_t) -> Task<void> { co_return; };
-}
-auto cleaning = std::make_unique<Cleaning>(shared, container, std::move(segment), false, std::move(hooks));
+    if (const container::Partition& partition = partition_of(container, *segment);
+        partition.segments.size() + partition.shelved > 1) {
+        // The other fronts are compared with one map of keys, and must not change before the switch.
+        rules.is_brief = true;
+        hooks.on_written = [](std::int64_t) -> Task<void> { co_return; };
+    }
+    auto cleaning = std::make_unique<Cleaning>(shared, container, std::move(segment), false, std::move(hooks));
     MR_CO_TRY(FrontSwitch last, co_await cleaning->clean(rules));
     cleaning.reset();
     co_return co_await make_switch(shared, std::move(last));

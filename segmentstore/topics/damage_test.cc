@@ -6,6 +6,7 @@
 #include "common/model/offset_gap.h"
 #include "segmentstore/topics/loss_plan.h"
 #include "segmentstore/topics/testing/elastic_rig.h"
+#include "tests/sim/scoped_mutant.h"
 
 namespace millrace::topics {
 namespace {
@@ -438,6 +439,38 @@ TEST_F(DamageTest, ACompactedTopicIsCleanedAgainAfterALossInItsFront) {
     accept();
     clean();
     EXPECT_EQ(consumed(), Values{"b"});
+}
+
+// An extent that is readable at times lets a cleaning begin. Its loss is accepted after so many steps.
+bool keeps_the_newest_records_with_a_loss_after(int steps) {
+    DamageRig rig;
+    rig.cleaning = {.key_map_bytes = 2 * 32, .turn = {}};
+    rig.start({.compacts = true});
+    rig.produce_windows({"lost", "a", "b", "a", "c", "d", "e", "f", "g", "h"});
+    const TieredExtent first = rig.extents().front();
+    rig.flip(first);
+    rig.restart();
+    const LossPlan plan = rig.verify();
+    rig.flip(first);
+    rig.cleaner->erase();
+    rig.world.run_until([&] { return steps-- == 0; }, 1s);
+    (void)rig.world.run([&] { return accept_losses(*rig.container, plan); });
+    rig.clean();
+    Values kept = rig.consumed();
+    std::erase(kept, "lost");
+    return kept == Values{"b", "a", "c", "d", "e", "f", "g", "h"};
+}
+
+TEST(DamageDuringCleaning, MakesNoMarkHitAnotherRecord) {
+    const auto always_keeps = [] {
+        for (int steps = 0; steps < 200; steps += 8) {
+            if (!keeps_the_newest_records_with_a_loss_after(steps)) return false;
+        }
+        return true;
+    };
+    EXPECT_TRUE(always_keeps());
+    const sim::ScopedMutant mutant{"topics.marks_outlast_loss"};
+    EXPECT_FALSE(always_keeps());
 }
 
 TEST_F(DamageTest, TheScrubMendsFromMemory) {
