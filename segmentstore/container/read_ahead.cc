@@ -15,6 +15,7 @@ constexpr std::size_t kSlotOverheadBytes = 384;
 constexpr std::size_t kTracksMax = 4096;
 // Slots overlap only where compaction has replaced extents during a replay.
 constexpr int kOverlapsMax = 16;
+constexpr std::size_t kSealedStartReads = 4;
 constexpr std::int64_t kKeptBehindBytes = 32 * 1024;
 constexpr std::chrono::milliseconds kTrackSweepEvery{250};
 
@@ -115,6 +116,8 @@ void ReadAhead::advance(const SegmentHandle& segment, std::int64_t from, std::in
         const std::string_view name = segment->name;
         kept->second.stream = std::hash<std::string_view>{}(name.substr(0, name.rfind('/')));
         kept->second.key = segment->key;
+        // A replay through many scales would otherwise gather speed anew in each segment.
+        if (to == 0 && segment->committed.sealed) kept->second.recent = kSealedStartReads * length;
         sweep_later();
     } else if (kept->first != goal) {
         auto node = tracks_.extract(kept);
@@ -126,7 +129,9 @@ void ReadAhead::advance(const SegmentHandle& segment, std::int64_t from, std::in
     Track& track = kept->second;
     track.segment = segment;
     track.position = to;
-    track.kept_from = track.end() < to ? to : std::max(from, to - kKeptBehindBytes);
+    // A Fetch may find no room for the records that it has taken, and then takes them again.
+    const std::int64_t behind = segment->topic ? to - from : std::min(to - from, kKeptBehindBytes);
+    track.kept_from = track.end() < to ? to : to - behind;
     track.length = std::max(track.length, length);
     track.recent += static_cast<std::size_t>(to - from);
     track.used_at = clock_.now();

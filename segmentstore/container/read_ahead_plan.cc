@@ -24,6 +24,9 @@ constexpr std::ptrdiff_t kListedMax = 32;
 // A reader with such a window is fast enough to claim the room of readers that have stopped.
 constexpr std::size_t kFastWindowBytes = 2 * 1024 * 1024;
 constexpr std::chrono::milliseconds kShortFor{300};
+// A plan visits every track, so with many of them a pause keeps it from taking much of the loop's time.
+constexpr std::size_t kFewTracks = 32;
+constexpr std::chrono::microseconds kPlanPausePerTrack{4};
 
 // The first of the extents that end beyond `offset`, in reverse order.
 std::vector<TieredExtent> list_from(const std::vector<TieredExtent>& extents, std::int64_t offset) {
@@ -115,8 +118,8 @@ bool ReadAhead::admit(Track& track, std::size_t bytes, Round& round) {
     const bool is_fair = !round.is_short && (total <= most / 4 * 3 || bytes_ + bytes <= share);
     if (is_fair && total <= (track.is_starved() ? most : most / 8 * 7)) return true;
     if (!track.waiting.empty() || window(track) >= kFastWindowBytes) room().short_until = clock_.now() + kShortFor;
-    if (!track.is_starved()) return false;
     round.is_short = true;
+    if (!track.is_starved()) return false;
     if (track.takes_turns && round.supplied.contains(track.stream)) return false;
     if (total <= room().bytes_with_reserve()) return true;
     refuse(track);
@@ -135,7 +138,9 @@ bool ReadAhead::extend(Track& track, Round& round) {
     const SlotHandle shared = slot_at(track.key, track.end());
     const bool is_at_hand = shared || loader_.has(track.listed.back());
     if (!is_at_hand && !may_request()) return false;
-    const std::vector<Track*> tracks = is_at_hand ? std::vector{&track} : with_neighbours(track, round);
+    // Most tracks are refused while room is short, so they skip the search for neighbours.
+    const bool is_alone = is_at_hand || (round.is_short && round.supplied.contains(track.stream));
+    const std::vector<Track*> tracks = is_alone ? std::vector{&track} : with_neighbours(track, round);
     std::size_t bytes = 0;
     for (const Track* const one : tracks) bytes += one->listed.back().length;
     const auto unlist = [&](const DataCache::ReadKey& key, const Track* one) {
@@ -171,9 +176,9 @@ bool ReadAhead::extend(Track& track, Round& round) {
 void ReadAhead::plan_soon() {
     if (stopped_ || std::exchange(will_plan_, true)) return;
     gate_.spawn(executor_, [this]() -> Task<void> {
+        if (tracks_.size() > kFewTracks) co_await sleep_for(clock_, std::ssize(tracks_) * kPlanPausePerTrack);
         plan();
         will_plan_ = false;
-        co_return;
     });
 }
 

@@ -211,7 +211,7 @@ private:
             }
             if (state.start.frame.offset <= next_ || &strand == lacking_)
                 ++begun;
-            else if (++later > kLaterStrandsMax || to_go > kLaterStrandsWithin)
+            else if (++later > kLaterStrandsMax || to_go > kLaterStrandsWithin || request_.bytes_max < kFetchAheadMin)
                 continue;
             strand.frames.advance(strand.place->stored);
             to_go += state.end.stored - strand.place->stored;
