@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Turns the settings of the identity providers into the authenticator's options (docs/operate/identity-providers.md).
+// Turns the settings of the identity providers into the authenticator's options (docs/operate/users.md).
 // It reads files, so call it on a blocking pool.
 #pragma once
 
