@@ -93,6 +93,12 @@ std::optional<MemoryLimit> memory_limit(const std::string& root) {
     for (const cgroups::Group& group : cgroups::of_this_process("memory", root)) {
         const std::string file = group.directory + (group.unified ? "/memory.max" : "/memory.limit_in_bytes");
         take(cgroups::number_in(cgroups::contents_of(root + file)), file);
+        // Above memory.high the kernel stalls the process. Version 1 also shows the limits of parents that are hidden.
+        const std::string other = group.directory + (group.unified ? "/memory.high" : "/memory.stat");
+        const std::string_view label = group.unified ? "" : "hierarchical_memory_limit";
+        const std::string text = cgroups::contents_of(root + other);
+        if (const std::size_t at = text.find(label); at != std::string::npos)
+            take(cgroups::number_in(std::string_view{text}.substr(at + label.size())), other);
     }
     return least;
 }

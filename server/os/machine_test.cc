@@ -43,6 +43,9 @@ TEST_F(MemoryLimits, IsTheLeastOfTheMachineAndAllGroupsAbove) {
     EXPECT_EQ(found(), "1024 /sys/fs/cgroup/apps.slice/memory.max");
     file("/sys/fs/cgroup/apps.slice/one.service/memory.max", "536870912");
     EXPECT_EQ(found(), "512 /sys/fs/cgroup/apps.slice/one.service/memory.max");
+    file("/sys/fs/cgroup/apps.slice/one.service/memory.high", "max");
+    file("/sys/fs/cgroup/apps.slice/memory.high", "268435456");
+    EXPECT_EQ(found(), "256 /sys/fs/cgroup/apps.slice/memory.high");
 }
 
 TEST_F(MemoryLimits, OfVersionOneAndOfContainersThatSeeTheirOwnGroupOnly) {
@@ -53,6 +56,9 @@ TEST_F(MemoryLimits, OfVersionOneAndOfContainersThatSeeTheirOwnGroupOnly) {
          "42 32 0:39 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw");
     file("/sys/fs/cgroup/memory/memory.limit_in_bytes", "268435456");
     EXPECT_EQ(found(), "256 /sys/fs/cgroup/memory/memory.limit_in_bytes");
+    // A parent that the container cannot see has a lower limit.
+    file("/sys/fs/cgroup/memory/memory.stat", "cache 4096\nhierarchical_memory_limit 209715200\ntotal_rss 1");
+    EXPECT_EQ(found(), "200 /sys/fs/cgroup/memory/memory.stat");
     // A hierarchy that is mounted at its root.
     file("/proc/self/mountinfo", "36 32 0:33 / /sys/fs/cgroup/memory ro master:9 - cgroup cgroup rw,memory");
     file("/sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712");
