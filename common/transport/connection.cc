@@ -179,6 +179,7 @@ void Connection::flush_soon() {
         flush();
         if (writing_ || over_ || queue_.bytes() == 0) return;
         writing_ = true;
+        watch_.write_since = runtime_.clock.now();
         gate_.spawn(runtime_.executor, [this]() -> Task<void> { return write_loop(); });
     });
 }
@@ -215,7 +216,6 @@ void Connection::drop_queue() {
 }
 
 Task<void> Connection::write_loop() {
-    watch_.write_since = runtime_.clock.now();
     watch_.written_seen = written_bytes_;
     watch_soon();
     while (!over_ && queue_.bytes() > 0) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/base/error_reasons.h"
+#include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "common/transport/connection.h"
 #include "common/wire/messages.h"
@@ -171,7 +172,9 @@ bool Connection::check_sending(MonotonicTime now) {
         watch_.over_limit_since = now;
         watch_.written_at_limit = written_bytes_;
     }
-    if (queue_.bytes() == 0 || written_bytes_ != watch_.written_seen) {
+    // Bytes that wait for their flush have not been offered to the peer yet.
+    const bool is_offered = writing_ || MR_MUTANT("transport.stalls_before_flush");
+    if (queue_.bytes() == 0 || !is_offered || written_bytes_ != watch_.written_seen) {
         watch_.written_seen = written_bytes_;
         watch_.write_since = now;
     } else if (options_.write_limit.count() > 0 && now - watch_.write_since >= options_.write_limit) {

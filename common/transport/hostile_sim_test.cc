@@ -284,6 +284,27 @@ TEST_P(HostilePeers, APeerThatNeverReadsCostsItsQueueAndIsCutOff) {
     EXPECT_LE(server.budget().most_taken(), 8 * kMiB);
 }
 
+TEST_P(HostilePeers, AReplyThatAwaitsItsFlushIsNoStall) {
+    serve();
+    // The loop is held up, so the connection's first check comes between a reply and its flush.
+    const auto is_cut_off = [&]() -> Task<bool> {
+        const Runtime runtime = peer_node_.runtime();
+        Connection connection{runtime, (co_await stream_to_server()).value(), options_};
+        peer_node_.pause();
+        post(runtime.executor, [&] { connection.send(frame_of(5, 10, std::byte{5})); });
+        co_await sleep_for(world_.clock(), 2s);
+        peer_node_.resume();
+        co_await sleep_for(world_.clock(), 2s);
+        const bool is_over = connection.over();
+        co_await connection.close();
+        co_return is_over;
+    };
+    world_.run_for(2min);
+    EXPECT_FALSE(world_.run(is_cut_off, 1h));
+    const sim::ScopedMutant mutant{"transport.stalls_before_flush"};
+    EXPECT_TRUE(world_.run(is_cut_off, 1h));
+}
+
 // Peers within their own limits must also respect the shared one, and are disconnected before others starve.
 TEST_P(HostilePeers, ManyPeersThatNeverReadShareOneBound) {
     constexpr std::size_t kReplyBytes = 500 * kKiB;
