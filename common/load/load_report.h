@@ -58,7 +58,8 @@ struct LoadReport {
     // Rises by 1 with each report of a store, so a gap reveals a lost report. 0: the store does not count.
     std::uint64_t sequence = 0;
     std::uint32_t pace = 1;  // the seconds between reports; see ClusterState::pace()
-    // For each of `containers`: the appended bytes, plus kWorkPerEvent for each event. Only the leader gets this.
+    // For each of `containers`: the appended bytes, kWorkPerEvent for each event, and a part of the read bytes. Only
+    // the leader gets this.
     std::vector<std::uint64_t> work{};
     bool operator==(const LoadReport&) const = default;
 };

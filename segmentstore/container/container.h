@@ -149,9 +149,11 @@ public:
     AttributeOutcome set_policy(std::string_view name, const ScalePolicy& policy);
     // Returns an offset such that all bytes stored at or after `time_ms` lie at or after it.
     AttributeOutcome offset_at(std::string_view name, std::int64_t time_ms) const;
-bool may_use(Feature feature) const { return options_.tiering.level && allows(options_.tiering.level(), feature); }
+    bool may_use(Feature feature) const { return options_.tiering.level && allows(options_.tiering.level(), feature); }
     // See LoadMeter::take().
     bool take_load(bool roll_call, const LoadVisitor& visit) { return !stopped_ && meter_.take(roll_call, visit); }
+    // Adds bytes that go to a client to the load.
+    void count_served(std::string_view segment, std::size_t bytes) { meter_.note_read(segment, bytes); }
     // Call this when the handle's connection has closed.
     void release(WriterHandle& handle);
 

@@ -52,6 +52,8 @@ bool LoadMeter::take(bool roll_call, const LoadVisitor& visit) {
         table_.for_each([this](const std::shared_ptr<Segment>& segment) { follow_policy(segment); });
         return false;
     }
+    if (const auto kib = static_cast<std::uint32_t>(std::exchange(read_bytes_, 0) >> 10); kib > 0)
+        visit(read_segment_, {.read_kib = kib});
     if (roll_call) {
         for (const auto& segment : scalable_) {
             if (segment->load.empty()) visit(segment->name, {});

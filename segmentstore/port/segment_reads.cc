@@ -76,7 +76,7 @@ container::ReadOutcome SegmentReads::read_cached(container::Container& container
                                                  std::size_t limit, wire::ReadForm form, Read* waker) {
     if (cursor.is_in_topic())
         return shared_.topic_reads.read_now(container, cursor.state(), topics::EventPosition{cursor.offset()}, limit,
-form, waker);
+                                            form, waker);
     container::ReadOutcome outcome = container.read_now(cursor, limit);
     if (waker != nullptr && outcome.status == container::ReadStatus::kNotCached)
         return container.reader().replay_now(cursor, limit, *waker);
@@ -126,6 +126,7 @@ bool SegmentReads::answer(const Read& read, container::ReadOutcome& outcome) {
 }
 
 bool SegmentReads::answer_read(const ContainerHandle& container, const Asked& asked, container::ReadOutcome& outcome) {
+    container->count_served(asked.segment, size_of(outcome));
     using enum container::ReadStatus;
     switch (outcome.status) {
         case kNotYet:
@@ -151,7 +152,8 @@ bool SegmentReads::answer_read(const ContainerHandle& container, const Asked& as
                                         kIllegalArgument));
             break;
         case kFailed:
-            if (!outcome.error.value().is(ErrorCode::kTruncated)) shared_.pressure.report_bad_read(outcome.error.value());
+            if (!outcome.error.value().is(ErrorCode::kTruncated))
+                shared_.pressure.report_bad_read(outcome.error.value());
             replies_.send(
                 error_message(asked.request, asked.segment, outcome.error.value().to_string(), kUnspecifiedError));
             break;
@@ -234,7 +236,8 @@ Task<void> SegmentReads::load(Read& read) {
     container::ReadOutcome outcome;
     if (read.cursor.is_in_topic()) {
         const topics::EventPosition position{read.cursor.offset()};
-        outcome = co_await shared_.topic_reads.read_back(read.container, read.cursor.state(), position, read.limit, read.form);
+        outcome = co_await shared_.topic_reads.read_back(read.container, read.cursor.state(), position, read.limit,
+                                                         read.form);
     } else {
         outcome = co_await read.container->read_back(read.cursor, read.limit);
     }

@@ -11,6 +11,8 @@ namespace {
 // The reporter lets appends proceed after it has handled this many segments.
 constexpr std::size_t kReportedPerTurn = 500;
 constexpr std::chrono::microseconds kRestBetweenTurns{500};
+// A read byte needs no copies and no sync, so it counts a quarter of an appended one.
+constexpr std::uint64_t kWorkPerReadKib = 256;
 
 // Leaves one row for each segment, however many transactions it had.
 void add_up(std::vector<cluster::LoadReport::Segment>& rows) {
@@ -76,10 +78,10 @@ Task<cluster::LoadReport> LoadReporter::collect(bool roll_call) {
     std::size_t handled = 0;
     std::map<ContainerId, std::uint64_t> work;
     for (const auto& [length, load] : loads) {
-        add_load(rest.substr(0, length), load, report);
-        if (cluster_ != nullptr && load.bytes > 0) {
+        if (load.read_kib == 0) add_load(rest.substr(0, length), load, report);
+        if (cluster_ != nullptr && (load.bytes > 0 || load.read_kib > 0)) {
             work[container_of(rest.substr(0, length), cluster_->containers())] +=
-                load.bytes + load.events * cluster::LoadReport::kWorkPerEvent;
+                load.bytes + load.events * cluster::LoadReport::kWorkPerEvent + load.read_kib * kWorkPerReadKib;
         }
         rest.remove_prefix(length);
         if (++handled % kReportedPerTurn == 0) co_await sleep_for(clock_, kRestBetweenTurns);

@@ -373,6 +373,7 @@ void Fetching::take(std::size_t place, Part part, Pass& pass) {
     if (fetched.bytes == 0) return;
     pass.is_full = pass.is_full || fetched.has_more;
     pass.bytes += fetched.bytes;
+    pass.containers[one.partition->container.number()]->count_served(one.partition->name, fetched.bytes);
     one.part = std::make_unique<Part>(std::move(part));
 }
 
