@@ -141,6 +141,20 @@ def costs() -> dict[str, Table]:
                 Text("{} bytes", of("segments-idle", "B6")("resident bytes per idle segment, after a start")),
             ),
         ),
+        "replay": Table(
+            ("MB/s from S3", "our reader", "kcat"),
+            *(
+                variants(title, of("replay"), f"MB/s, {{}}, {case}", "reader", "kcat")
+                for title, case in (
+                    ("1 partition", "1 partitions, 1 loops"),
+                    ("16 partitions", "16 partitions, 1 loops"),
+                    ("100 partitions", "100 partitions, 1 loops"),
+                    ("100 partitions, in 512 MiB", "100 partitions, 1 loops, 512 MiB"),
+                    ("1,000 partitions", "1000 partitions, 1 loops"),
+                )
+            ),
+            ("48 plain GETs at once, without Millrace", of("replay")("MB/s of plain GETs"), None),
+        ),
         "slow": Table(
             ("case", "result"),
             (

@@ -1,0 +1,148 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""replay_bench.py DIRECTORY: replays from an S3 that takes 40 ms for a request, and gives 100 MB/s on a connection.
+
+  replay  Our reader and kcat read a topic of 1, 16, 100 and 1,000 partitions after a restart, with each number of
+          loops. With 100 they also read in 512 MiB, and with 1,000 a consumer searches by time.
+  beside  Ten readers replay at full speed beside a writer.
+  drain   One container moves a backlog that has grown while the storage held its requests.
+
+Each rate includes the start of its client, and is compared with plain parallel GETs from the same storage.
+That storage runs in this process, so it shares the processors. MILLRACE names the executable.
+"""
+
+import argparse
+import contextlib
+import http.client
+import multiprocessing
+import tempfile
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from types import SimpleNamespace
+from typing import cast
+
+from bench_server import BenchServer, new_stream
+from figures import BenchParser, Figures, positive
+from steady_writer import SteadyWriter, p99
+
+from lib.memory_s3 import MemoryS3
+from lib.replays import ColdServer
+from lib.storage_servers import BUCKET
+
+GET_BYTES = 1 << 20
+GETS_AT_ONCE = 48
+SMALL = ("--memory-bytes", "512MiB")
+
+
+def get_in_parallel(port: int, megabytes: int) -> float:
+    each = max(1, megabytes // GETS_AT_ONCE)
+
+    def get(_: int) -> None:
+        buffer = bytearray(GET_BYTES)
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port)) as client:
+            for _ in range(each):
+                client.request("GET", f"/{BUCKET}/plain")
+                assert client.getresponse().readinto(buffer) == GET_BYTES
+
+    began = time.monotonic()
+    with ThreadPoolExecutor(GETS_AT_ONCE) as pool:
+        list(pool.map(get, range(GETS_AT_ONCE)))
+    return GETS_AT_ONCE * each * GET_BYTES / 1e6 / (time.monotonic() - began)
+
+
+def plain_mb_per_s(s3: MemoryS3, megabytes: int) -> float:
+    s3.objects["plain"] = bytes(GET_BYTES), ""
+    with multiprocessing.get_context("spawn").Pool(1) as process:
+        return process.apply(get_in_parallel, (s3.server_port, megabytes))
+
+
+@contextlib.contextmanager
+def cold_server(parent: str, *options: str) -> Iterator[ColdServer]:
+    with tempfile.TemporaryDirectory(dir=parent) as directory, contextlib.closing(ColdServer(directory)) as cold:
+        cold.restart(*options)
+        yield cold
+
+
+def replay(arguments: argparse.Namespace, figures: Figures) -> None:
+    for partitions in arguments.partitions:
+        with cold_server(arguments.directory) as cold:
+            cold.fill("old", "partitions", partitions, arguments.megabytes)
+            plain = plain_mb_per_s(cold.s3, arguments.megabytes)
+            figures.add("replay", "MB/s of plain GETs", plain)
+            for loops in arguments.loops:
+                for memory in ((), SMALL) if partitions == 100 else ((),):
+                    case = f", {partitions} partitions, {loops} loops{', 512 MiB' if memory else ''}"
+                    for client, read in (("reader", cold.reader), ("kcat", cold.consumer)):
+                        cold.restart("--event-loops", str(loops), *memory)
+                        costs = cold.measure(read, "old")
+                        add = figures.adder("replay", f", {client}{case}")
+                        add("MB/s", costs.mb_per_s, at_least=50 if memory else 100 if partitions > 100 else 200)
+                        add("MB/s to plain GETs", costs.mb_per_s / plain)
+                        add("fetched to delivered", costs.fetched_per_delivered, at_most=1.2)
+                        add("GETs per MB", costs.gets_per_mb, at_most=4)
+                if partitions > 100:
+                    cold.restart("--event-loops", str(loops))
+                    began = time.monotonic()
+                    cold.offsets_for_time("old", partitions, 1)
+                    figures.add("replay", f"s of a search by time{case}", time.monotonic() - began, at_most=5)
+
+
+def beside(arguments: argparse.Namespace, figures: Figures) -> None:
+    names = [f"old{number}" for number in range(10)]
+    with cold_server(arguments.directory) as cold:
+        for name in names:
+            cold.fill(name, "segments", 4, arguments.megabytes // 4)
+        cold.restart()
+        cold.command("scope", "create", "bench")
+        controller = cold.server.controller
+        server = SimpleNamespace(controller=controller, stream=partial(new_stream, controller))
+        writer = SteadyWriter(cast(BenchServer, server), 2000)
+        try:
+            writer.wait_for_seconds(4)
+            with ThreadPoolExecutor(len(names)) as pool:
+                cold.events["all"] = sum(cold.events.values())
+                costs = cold.measure(lambda _: sum(pool.map(cold.reader, names)), "all")
+            until = max(len(writer.seconds), 5)
+            writer.wait_for_seconds(until)
+        finally:
+            writer.end()
+    add = figures.adder("beside")
+    add("MB/s of ten replays", costs.mb_per_s)
+    add("fetched to delivered", costs.fetched_per_delivered, at_most=1.2)
+    add("write p99 before, us", p99(writer.seconds[1:4]))
+    add("write p99 meanwhile to before", p99(writer.seconds[4:until]) / p99(writer.seconds[1:4]), at_most=2)
+
+
+def drain(arguments: argparse.Namespace, figures: Figures) -> None:
+    for loops in arguments.loops:
+        for memory in ((), SMALL):
+            with cold_server(arguments.directory, "--event-loops", str(loops), *memory) as cold:
+                cold.command("stream", "create", "kafka/new")
+                cold.s3.add_fault("hang", "PUT")
+                cold.write("new", arguments.megabytes)
+                cold.s3.clear()
+                began = time.monotonic()
+                cold.command("storage", "flush")
+                rate = arguments.megabytes / (time.monotonic() - began)
+            case = f"{loops} loops{', 512 MiB' if memory else ''}"
+            figures.add("drain", f"MB/s until a flush ends, {case}", rate, at_least=50 if memory else 150)
+
+
+def main() -> None:
+    scenarios = {"replay": replay, "beside": beside, "drain": drain}
+    parser = BenchParser(__doc__, scenarios, rounds=3)
+    parser.add_argument("--megabytes", type=positive, default=1000, help="of each topic or backlog; default: 1000")
+    parser.add_argument("--partitions", type=positive, nargs="+", default=[1, 16, 100, 1000])
+    parser.add_argument("--loops", type=positive, nargs="+", default=[1, 15])
+    arguments = parser.parse()
+    figures = Figures(arguments.json)
+    for _ in range(arguments.rounds):
+        for name in arguments.scenarios:
+            scenarios[name](arguments, figures)
+    figures.summary()
+
+
+if __name__ == "__main__":
+    main()
