@@ -122,6 +122,14 @@ const TopicSetting* find_topic_setting(std::string_view name) {
     return found == kTopicSettings.end() ? nullptr : &*found;
 }
 
+bool takes_effect(std::string_view name) {
+    return has_item(
+        "cleanup.policy,compression.type,delete.retention.ms,max.compaction.lag.ms,max.message.bytes,"
+        "message.timestamp.after.max.ms,message.timestamp.before.max.ms,message.timestamp.type,"
+        "min.compaction.lag.ms,retention.bytes,retention.ms",
+        name);
+}
+
 Result<std::string> checked_topic_setting(std::string_view name, std::string_view value) {
     const TopicSetting* const setting = find_topic_setting(name);
     if (setting == nullptr) {

@@ -31,6 +31,8 @@ struct TopicSetting {
 std::span<const TopicSetting> topic_settings();
 // Null if the name is unknown.
 const TopicSetting* find_topic_setting(std::string_view name);
+// Whether Millrace acts on the setting, and does not only store it.
+bool takes_effect(std::string_view name);
 
 // The settings that a user has given a topic, by name. The others have their initial values.
 using TopicSettings = std::map<std::string, std::string, std::less<>>;

@@ -55,7 +55,24 @@ Result<void> apply_change(TopicSettings& settings, const TopicRequest::Change& c
 
 Result<void> apply_changes(StreamRecord& record, const TopicRequest& request) {
     TopicSettings settings = request.replace_settings() ? TopicSettings{} : store::settings_of(record.topic());
-    for (const TopicRequest::Change& change : request.settings()) MR_TRY_VOID(apply_change(settings, change));
+    records::TopicRecord& topic = *record.mutable_topic();
+    const std::string before = topic.SerializeAsString();
+    const auto inherit = [&settings](records::TopicDefaultRecord& one) {
+        one.set_overridden(!settings.emplace(one.name(), one.value()).second);
+    };
+    if (request.replace_settings()) std::ranges::for_each(*topic.mutable_defaults(), inherit);
+    for (const TopicRequest::Change& change : request.settings()) {
+        MR_TRY_VOID(apply_change(settings, change));
+        for (records::TopicDefaultRecord& one : *topic.mutable_defaults()) {
+            if (one.name() == change.name()) inherit(one);
+        }
+    }
+    if (request.replicas() < 0 || request.replicas() > INT16_MAX)
+        return Error{ErrorCode::kInvalidArgument, "a replication factor is a number from 1 to 32767"};
+    if (request.replicas() > 0) topic.set_replicas(request.replicas());
+    // The nodes notice a change by this number.
+    if (record.has_current() && topic.SerializeAsString() != before)
+        topic.set_settings_version(topic.settings_version() + 1);
     MR_TRY_VOID(check_together(settings));
     if (record.has_current() && to_partition_settings(settings, 0).compacts)
         MR_TRY_VOID(store::check_compactable(record));
@@ -76,6 +93,14 @@ Result<void> configure_topic(StreamRecord& record, const TopicRequest& request) 
                      "a new topic has one segment for each partition. Raise its minimum once it exists"};
     }
     record.mutable_config()->set_min_segments(request.partitions());
+    TopicSettings defaults;
+    for (const TopicRequest::Change& change : request.defaults()) MR_TRY_VOID(apply_change(defaults, change));
+    for (const auto& [name, value] : defaults) {
+        records::TopicDefaultRecord& one = *record.mutable_topic()->add_defaults();
+        one.set_name(name);
+        one.set_value(value);
+    }
+    store::change_settings(record, defaults);
     MR_TRY_VOID(apply_changes(record, request));
     if (!store::retention_policy(config)) {
         config.set_retention_type(record.config().retention_type());
@@ -147,7 +172,12 @@ records::Topic to_topic(const StreamRecord& record) {
         records::Topic::Setting& setting = *topic.add_settings();
         setting.set_name(stored.name());
         setting.set_value(stored.value());
+        for (const records::TopicDefaultRecord& one : record.topic().defaults()) {
+            if (one.name() == stored.name() && one.value() == stored.value() && !one.overridden())
+                topic.add_inherited(one.name());
+        }
     }
+    topic.set_replicas(record.topic().replicas());
     return topic;
 }
 
@@ -166,6 +196,10 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
         for (const std::string_view limit : {"retention.ms", "retention.bytes"}) store::renew_limit(topic, limit);
     }
     MR_CO_TRY_VOID(configure_topic(record, request));
+    if (!store_.allows(feature::kTopicDefaults)) {
+        topic.clear_replicas();
+        topic.clear_defaults();
+    }
     if (!request.validate_only()) topic.set_id(std::max<std::uint64_t>(record.nonce(), 1));
 
     const Deadline deadline = workflow_deadline();
@@ -290,6 +324,9 @@ Task<Result<records::Topics>> Service::list_topics(records::TopicsRequest reques
 }
 
 Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
+    if (request.replicas() != 0 && !store_.allows(feature::kTopicDefaults))
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "a new replication factor needs 'millrace cluster finish-upgrade' first"};
     MR_CO_TRY(const StreamName name, stream_in(request));
     const Deadline deadline = workflow_deadline();
     std::optional<Error> last;

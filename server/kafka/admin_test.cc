@@ -156,6 +156,98 @@ TEST_P(KafkaAdmin, DeletesRecordsUpToAnOffsetInsideABatch) {
     EXPECT_EQ(delete_before(client, 4).error_code, Code::kPolicyViolation);
 }
 
+TEST_P(KafkaAdmin, ShowsTheFactorThatAToolHasSetAndTheNodesThatAreUp) {
+    using Ids = std::vector<std::int32_t>;
+    const auto cluster = std::make_shared<port::ClusterMap>(port::ClusterMap{
+        "test", 7, {{7, {"server", 9092}}, {5, {"b", 9092}}, {9, {"c", 9092}}}, Ids(kContainers, 7), {}, 3});
+    options_.cluster = [cluster] { return *cluster; };
+    start();
+    Client& client = connect();
+    const auto made =
+        call<CreateTopicsResponse>(client, CreateTopicsRequest{{{"t", 2, 2}, {"usual"}, {"many", 1, 9}}}).topics;
+    EXPECT_EQ((Ids{made.at(0).replication_factor, made.at(1).replication_factor, made.at(2).replication_factor}),
+              (Ids{2, 3, 3}));
+    EXPECT_EQ(look_up(client, "t").partitions.at(1).isr_nodes, (Ids{7, 9}));
+    EXPECT_EQ(call<MetadataResponse>(client, MetadataRequest{}).controller_id, 5);
+
+    const auto reassign = [&](std::vector<AlterPartitionReassignmentsRequest::Partition> partitions) {
+        const AlterPartitionReassignmentsRequest request{0, {{"t", std::move(partitions)}}};
+        return call<AlterPartitionReassignmentsResponse>(client, request).responses.at(0).partitions.at(0).error_code;
+    };
+    EXPECT_EQ(reassign({{0}}), Code::kNoReassignmentInProgress);
+    EXPECT_EQ(reassign({{2, Ids{7}}}), Code::kUnknownTopicOrPartition);
+    EXPECT_EQ(reassign({{0, Ids{7, 9}}}), Code::kNone);
+    EXPECT_EQ(reassign({{0, Ids{7}}}), Code::kInvalidReplicaAssignment);
+    for (const Ids& ids : {Ids{}, Ids{8}, Ids{7, 7, 7}, Ids{5, 9}})
+        EXPECT_EQ(reassign({{0, ids}, {1, ids}}), Code::kInvalidReplicaAssignment);
+    EXPECT_EQ(reassign({{0, Ids{5, 7, 9}}, {1, Ids{9, 5, 7}}}), Code::kNone);
+    EXPECT_TRUE(call<ListPartitionReassignmentsResponse>(client, ListPartitionReassignmentsRequest{}).topics.empty());
+    const ElectLeadersRequest election{0, std::vector<TopicPartitions>{{"t", {0}}}};
+    EXPECT_EQ(
+        call<ElectLeadersResponse>(client, election).replica_election_results.at(0).partition_result.at(0).error_code,
+        Code::kElectionNotNeeded);
+    const auto grow = [&](const Ids& ids) {
+        const CreatePartitionsRequest request{{{"t", 3, std::vector{CreatePartitionsRequest::Assignment{ids}}}}};
+        return call<CreatePartitionsResponse>(client, request).results.at(0).error_code;
+    };
+    EXPECT_EQ(grow({5, 7, 8}), Code::kInvalidReplicaAssignment);
+    EXPECT_EQ(grow({5, 7, 9}), Code::kNone);
+
+    cluster->nodes.pop_back();
+    cluster->absent = {9};
+    const MetadataResponse::Partition partition = look_up(client, "t").partitions.at(2);
+    EXPECT_EQ(partition.replica_nodes, (Ids{7, 9, 5}));
+    EXPECT_EQ(partition.isr_nodes, (Ids{7, 5}));
+    EXPECT_EQ(partition.offline_replicas, Ids{9});
+}
+
+TEST_P(KafkaAdmin, KeepsTheDefaultsOfATopicsCreationApartFromItsOwnSettings) {
+    options_.topic_defaults = {{"max.message.bytes", "3000000"}};
+    start();
+    look_up(connect(), "t", true);
+    stop();
+    options_.topic_defaults = {{"retention.ms", "1"}};
+    start();
+    Client& client = connect();
+    const auto expect_limit = [&](const char* value, ConfigSource source) {
+        EXPECT_EQ(setting(client, "max.message.bytes").value, value);
+        EXPECT_EQ(setting(client, "max.message.bytes").config_source, source);
+    };
+    expect_limit("3000000", ConfigSource::kStaticBroker);
+    EXPECT_EQ(produce(client, "t", batch_of({std::string(2'000'000, 'v')})).error_code, Code::kNone);
+    change(client, {"max.message.bytes", ConfigOperation::kSet, "3000000"});
+    expect_limit("3000000", ConfigSource::kTopic);
+    change(client, {"max.message.bytes", ConfigOperation::kDelete});
+    expect_limit("3000000", ConfigSource::kStaticBroker);
+    change(client, {"max.message.bytes", ConfigOperation::kSet, "5"});
+    expect_limit("5", ConfigSource::kTopic);
+    call<AlterConfigsResponse>(client, AlterConfigsRequest{{{ResourceType::kTopic, "t"}}});
+    expect_limit("3000000", ConfigSource::kStaticBroker);
+    EXPECT_EQ(setting(client, "retention.ms").value, "-1");
+}
+
+TEST_P(KafkaAdmin, DeletesByAnIdOnlyTheTopicThatHadIt) {
+    start();
+    Client& client = connect();
+    const TopicId id = create(client, "t").topic_id;
+    EXPECT_EQ(look_up(client, "t").topic_id, id);
+    const auto remove = [&](DeleteTopicsRequest::Topic topic) {
+        return call<DeleteTopicsResponse>(client, DeleteTopicsRequest{.topics = {std::move(topic)}}).responses.at(0);
+    };
+    EXPECT_EQ(remove({"t", id}).error_code, Code::kInvalidRequest);
+    EXPECT_EQ(remove({}).error_code, Code::kInvalidRequest);
+    EXPECT_EQ(remove({.topic_id = id}).name, "t");
+    ASSERT_EQ(create(client, "t").error_code, Code::kNone);
+    EXPECT_EQ(remove({.topic_id = id}).error_code, Code::kUnknownTopicId);
+    EXPECT_EQ(remove({"t"}).error_code, Code::kNone);
+}
+
+TEST_P(KafkaAdmin, CreatesNoneOfKafkasOwnTopicsByUse) {
+    start();
+    EXPECT_EQ(look_up(connect(), "__consumer_offsets", true).error_code, Code::kUnknownTopicOrPartition);
+    EXPECT_EQ(topic_names(connect()), Values{});
+}
+
 INSTANTIATE_TEST_SUITE_P(Loops, KafkaAdmin, ::testing::Values(3));
 
 }  // namespace

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// DescribeConfigs, for topics and for this node.
+// DescribeConfigs, for topics and for this node, and DescribeClientQuotas.
 #include <algorithm>
 #include <set>
 #include <utility>
 
 #include "common/kafka/mirror_names.h"
 #include "server/kafka/handlers.h"
+#include "server/kafka/replicas.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -18,20 +19,21 @@ Described describe_topic(const Topic& topic, bool with_synonyms) {
     for (const TopicSetting& setting : topic_settings()) {
         const std::string name{setting.name};
         const std::string value{value_of(topic.settings, name)};
-        const bool is_given = topic.settings.contains(name);
+        const ConfigSource source = source_of(topic, name);
         all.push_back({.name = name,
                        .value = value,
-                       .config_source = is_given ? ConfigSource::kTopic : ConfigSource::kDefault,
-                       .config_type = static_cast<ConfigType>(setting.type)});
+                       .config_source = source,
+                       .config_type = static_cast<ConfigType>(setting.type),
+                       .is_default = source != ConfigSource::kTopic});
         if (!with_synonyms) continue;
-        if (is_given) all.back().synonyms.push_back({name, value, ConfigSource::kTopic});
+        if (source != ConfigSource::kDefault) all.back().synonyms.push_back({name, value, source});
         all.back().synonyms.push_back({name, std::string{setting.initial}, ConfigSource::kDefault});
     }
     return all;
 }
 
-// Has the settings by which Kafka's programs learn the defaults of new topics.
-Described describe_node(const Options& options, std::int32_t id) {
+// Has those of a broker's settings that have a true value here.
+Described describe_node(const Options& options, const ClusterMap& cluster) {
     Described all;
     const auto add = [&all](const char* name, ConfigType type, std::string_view value) {
         all.push_back({.name = name,
@@ -41,26 +43,62 @@ Described describe_node(const Options& options, std::int32_t id) {
                        .config_type = type});
     };
     add("auto.create.topics.enable", ConfigType::kBoolean, options.creates_topics ? "true" : "false");
-    add("broker.id", ConfigType::kInt, std::to_string(id));
-    add("default.replication.factor", ConfigType::kInt, "1");
     add("delete.topic.enable", ConfigType::kBoolean, "true");
-    add("log.cleanup.policy", ConfigType::kList, value_of({}, "cleanup.policy"));
-    add("log.message.timestamp.type", ConfigType::kString, value_of({}, "message.timestamp.type"));
-    add("log.retention.bytes", ConfigType::kLong, value_of({}, "retention.bytes"));
-    add("log.retention.ms", ConfigType::kLong, value_of({}, "retention.ms"));
-    add("message.max.bytes", ConfigType::kInt, value_of({}, "max.message.bytes"));
-    add("min.insync.replicas", ConfigType::kInt, value_of({}, "min.insync.replicas"));
-    add("node.id", ConfigType::kInt, std::to_string(id));
-    add("num.partitions", ConfigType::kInt, std::to_string(options.partitions));
+    add("group.coordinator.rebalance.protocols", ConfigType::kList, "classic");
+    const std::pair<const char*, std::int64_t> numbers[] = {
+        {"broker.id", cluster.self},
+        {"default.replication.factor", Replicas{cluster}.factor(0)},
+        {"group.initial.rebalance.delay.ms", options.group_delay.count()},
+        {"group.max.session.timeout.ms", options.session_max.count()},
+        {"group.min.session.timeout.ms", options.session_min.count()},
+        {"node.id", cluster.self},
+        {"num.partitions", options.partitions},
+        {"offsets.retention.minutes", options.offset_retention / std::chrono::minutes{1}}};
+    for (const auto& [name, number] : numbers) add(name, ConfigType::kInt, std::to_string(number));
+    constexpr std::pair<const char*, std::string_view> kOfTopics[] = {
+        {"compression.type", "compression.type"},
+        {"log.cleaner.delete.retention.ms", "delete.retention.ms"},
+        {"log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms"},
+        {"log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms"},
+        {"log.cleanup.policy", "cleanup.policy"},
+        {"log.message.timestamp.after.max.ms", "message.timestamp.after.max.ms"},
+        {"log.message.timestamp.before.max.ms", "message.timestamp.before.max.ms"},
+        {"log.message.timestamp.type", "message.timestamp.type"},
+        {"log.retention.bytes", "retention.bytes"},
+        {"log.retention.ms", "retention.ms"},
+        {"message.max.bytes", "max.message.bytes"},
+        {"min.insync.replicas", "min.insync.replicas"}};
+    for (const auto& [name, of_topic] : kOfTopics)
+        add(name, static_cast<ConfigType>(find_topic_setting(of_topic)->type),
+            value_of(options.topic_defaults, of_topic));
+    if (const auto self = std::ranges::find(cluster.nodes, cluster.self, &ClusterMap::Node::id);
+        self != cluster.nodes.end()) {
+        const std::string login = options.authenticator != nullptr ? "SASL_" : "";
+        add("advertised.listeners", ConfigType::kList,
+            login + (options.has_tls ? "SSL://" : "PLAINTEXT://") + self->address.to_string());
+        if (!self->zone.empty()) add("broker.rack", ConfigType::kString, self->zone);
+    }
     return all;
 }
 
 }  // namespace
 
+// Tools remove each setting of the topic itself that their files lack, so a server's default must not look like one.
+ConfigSource source_of(const Topic& topic, std::string_view setting) {
+    if (!topic.settings.contains(setting)) return ConfigSource::kDefault;
+    return std::ranges::count(topic.inherited, setting) > 0 ? ConfigSource::kStaticBroker : ConfigSource::kTopic;
+}
+
+// Limits belong to scopes, so no user, client id or address has a quota.
+Task<DescribeClientQuotasResponse> serve(Exchange&, DescribeClientQuotasRequest) {
+    co_return DescribeClientQuotasResponse{.entries = std::vector<DescribeClientQuotasResponse::Entry>{}};
+}
+
 Task<DescribeConfigsResponse> serve(Exchange& exchange, DescribeConfigsRequest request) {
     Shared& shared = exchange.shared();
     co_await shared.topics.refresh();
-    const std::int32_t self = (co_await shared.control.cluster()).self;
+    const ClusterMap cluster = co_await shared.control.cluster();
+    const std::int32_t self = cluster.self;
     DescribeConfigsResponse response;
     // Each setting may have a synonym, and the encoded reply has the texts again.
     if (!co_await exchange.reserve_for_list(request.resources.size() * topic_settings().size() * 512))
@@ -85,7 +123,7 @@ Task<DescribeConfigsResponse> serve(Exchange& exchange, DescribeConfigsRequest r
         } else if (resource.resource_type != ResourceType::kBroker) {
             failure = {Code::kInvalidRequest, "only topics and brokers have settings"};
         } else if (name == std::to_string(self)) {
-            configs = describe_node(shared.options, self);
+            configs = describe_node(shared.options, cluster);
         } else if (!name.empty()) {  // the empty name asks for the settings that were changed for all brokers
             failure = {Code::kInvalidRequest, "this broker has the id " + std::to_string(self)};
         }

@@ -21,8 +21,10 @@ std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerH
     std::shared_ptr<groups::Coordinator>& slot = loop.coordinators[container->id()];
     if (!slot) {
         const Options& options = loop.shared.options;
-        slot = groups::Coordinator::start(loop.runtime, container, loop.shard.credits(), loop.shared.group_budget,
-                                          {options.group_delay, options.offset_retention}, loop.errands.get());
+        slot = groups::Coordinator::start(
+            loop.runtime, container, loop.shard.credits(), loop.shared.group_budget,
+            {options.group_delay, options.offset_retention, options.session_min, options.session_max},
+            loop.errands.get());
     }
     return slot;
 }

@@ -17,6 +17,7 @@ namespace millrace::kafka::port {
 namespace {
 
 constexpr Version kFirstLeaveWithMembers = 3;
+constexpr const char* kClassicType = "classic";
 // The bits of READ, DELETE and DESCRIBE in Kafka's access rules.
 constexpr std::int32_t kGroupUseOperations = 1 << 3 | 1 << 6;
 constexpr std::int32_t kGroupDescribeOperation = 1 << 8;
@@ -39,11 +40,29 @@ std::vector<std::string> without_repeats(std::vector<std::string> ids) {
     return ids;
 }
 
-bool has_state(const std::vector<std::string>& wanted, std::string_view state) {
+bool passes_filter(const std::vector<std::string>& wanted, std::string_view word) {
     const auto lower = [](unsigned char c) { return std::tolower(c); };
     return wanted.empty() || std::ranges::any_of(wanted, [&](const std::string& one) {
-               return std::ranges::equal(one, state, {}, lower, lower);
+               return std::ranges::equal(one, word, {}, lower, lower);
            });
+}
+
+FindCoordinatorResponse::Coordinator locate_coordinator(Exchange& exchange, const ClusterMap& cluster, KeyType type,
+                                                        const std::string& key) {
+    Failure failure = type == KeyType::kGroup         ? check_group(exchange, key, true)
+                      : type == KeyType::kTransaction ? check_transactional_id(exchange, key)
+                                                      : Failure{Code::kInvalidRequest, "the key's type is unknown"};
+    if (!failure) {
+        const ContainerId place =
+            groups::container_of_group({exchange.caller().scope, key}, exchange.loop().shard.containers().size());
+        if (const ClusterMap::Node* const node = cluster.server_of(place.number()))
+            return {.key = key, .node_id = node->id, .host = node->address.host, .port = node->address.port};
+        failure = {Code::kCoordinatorNotAvailable,
+                   "no node with a Kafka port serves container " + to_string(place) + " now"};
+        if (!allows(exchange.loop().shard.commons().options.level(), feature::kTopics))
+            failure.message += ". Upgrade all nodes, and then run 'millrace cluster finish-upgrade'";
+    }
+    return {.key = key, .error_code = exchange.note(failure), .error_message = failure.message};
 }
 
 }  // namespace
@@ -65,23 +84,17 @@ Task<Failure> check_scope_of_group(Exchange& exchange) {
 }
 
 Task<FindCoordinatorResponse> serve(Exchange& exchange, FindCoordinatorRequest request) {
-    Failure failure = request.key_type == KeyType::kGroup ? check_group(exchange, request.key, true)
-                      : request.key_type == KeyType::kTransaction
-                          ? check_transactional_id(exchange, request.key)
-                          : Failure{Code::kInvalidRequest, "the key's type is unknown"};
-    if (!failure) {
-        const ContainerId place = groups::container_of_group({exchange.caller().scope, request.key},
-                                                             exchange.loop().shard.containers().size());
-        const ClusterMap cluster = co_await exchange.shared().control.cluster();
-        if (const ClusterMap::Node* const node = cluster.server_of(place.number()))
-            co_return FindCoordinatorResponse{
-                .node_id = node->id, .host = node->address.host, .port = node->address.port};
-        failure = {Code::kCoordinatorNotAvailable,
-                   "no node with a Kafka port serves container " + to_string(place) + " now"};
-        if (!allows(exchange.loop().shard.commons().options.level(), feature::kTopics))
-            failure.message += ". Upgrade all nodes, and then run 'millrace cluster finish-upgrade'";
+    constexpr std::size_t kAnswerBytes = 512;
+    FindCoordinatorResponse response;
+    if (!co_await exchange.reserve(request.coordinator_keys.size() * kAnswerBytes)) co_return response;
+    const ClusterMap cluster = co_await exchange.shared().control.cluster();
+    if (exchange.version() < kFirstFindWithManyKeys) {
+        const auto one = locate_coordinator(exchange, cluster, request.key_type, request.key);
+        co_return FindCoordinatorResponse{0, one.error_code, one.error_message, one.node_id, one.host, one.port};
     }
-    co_return FindCoordinatorResponse{.error_code = exchange.note(failure), .error_message = failure.message};
+    for (const std::string& key : request.coordinator_keys)
+        response.coordinators.push_back(locate_coordinator(exchange, cluster, request.key_type, key));
+    co_return response;
 }
 
 Task<JoinGroupResponse> serve(Exchange& exchange, JoinGroupRequest request) {
@@ -193,12 +206,13 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
 Task<ListGroupsResponse> serve(Exchange& exchange, ListGroupsRequest request) {
     const Caller& caller = exchange.caller();
     ListGroupsResponse response;
+    if (!passes_filter(request.types_filter, kClassicType)) co_return response;
     // A group's line in the reply is a fraction of its weight.
     if (!co_await exchange.reserve_for_list(exchange.shared().group_budget.used() / 8)) co_return response;
     const auto list = [&](const groups::GroupKey& key, const groups::Group& group) {
         const groups::Head& head = group.members().head();
         if (caller.may(Permission::kRead, group_resource(key.scope, key.id)) && may_share(caller, key, group.offsets()))
-            response.groups.push_back({key.id, head.protocol_type, std::string{to_string(head.phase)}});
+            response.groups.push_back({key.id, head.protocol_type, std::string{to_string(head.phase)}, kClassicType});
     };
     for (Loop* const loop : exchange.shared().loops) {
         Failure failure;
@@ -210,7 +224,7 @@ Task<ListGroupsResponse> serve(Exchange& exchange, ListGroupsRequest request) {
     std::set<std::string> left_out;
     for (const groups::Phase phase :
          {groups::Phase::kEmpty, groups::Phase::kJoining, groups::Phase::kSyncing, groups::Phase::kStable}) {
-        if (!has_state(request.states_filter, to_string(phase))) left_out.emplace(to_string(phase));
+        if (!passes_filter(request.states_filter, to_string(phase))) left_out.emplace(to_string(phase));
     }
     std::erase_if(response.groups, [&](const auto& one) { return left_out.contains(one.group_state); });
     co_return response;

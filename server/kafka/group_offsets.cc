@@ -150,6 +150,32 @@ Task<Failure> fetch_listed_offsets(Exchange& exchange, const OffsetFetchRequest&
     co_return co_await copy_offsets_out(exchange, request.group_id, size_of, look_up);
 }
 
+Task<OffsetFetchResponse> fetch_group_offsets(Exchange& exchange, OffsetFetchRequest request) {
+    OffsetFetchResponse response;
+    if (request.topics) {
+        std::map<std::string_view, std::size_t> places;
+        std::set<std::pair<std::size_t, std::int32_t>> seen;
+        for (const auto& topic : *request.topics) {
+            const auto [place, is_new] = places.try_emplace(topic.name, response.topics.size());
+            if (is_new) response.topics.push_back({topic.name});
+            for (const std::int32_t index : topic.partition_indexes) {
+                if (seen.emplace(place->second, index).second)
+                    response.topics[place->second].partitions.push_back({index});
+            }
+        }
+    }
+    Failure failure = check_group(exchange, request.group_id, true);
+    if (!failure)
+        failure = co_await (request.topics ? fetch_listed_offsets : fetch_all_offsets)(exchange, request, response);
+    if (!failure) co_return response;
+    response.error_code = exchange.note(failure);
+    if (exchange.version() >= kFirstFetchWithGroupError) response.topics.clear();
+    for (auto& topic : response.topics) {
+        for (auto& one : topic.partitions) one = {.partition_index = one.partition_index, .error_code = failure.code};
+    }
+    co_return response;
+}
+
 using CommitStep = std::function<Code(groups::Group&, std::span<groups::OffsetEdit>, const groups::Context&)>;
 
 template <class Request>
@@ -204,30 +230,26 @@ Task<TxnOffsetCommitResponse> serve(Exchange& exchange, TxnOffsetCommitRequest r
 }
 
 Task<OffsetFetchResponse> serve(Exchange& exchange, OffsetFetchRequest request) {
+    // A topic that was made again must not inherit the old one's offsets.
+    co_await exchange.shared().topics.refresh();
+    if (exchange.version() < kFirstFetchWithManyGroups)
+        co_return co_await fetch_group_offsets(exchange, std::move(request));
     OffsetFetchResponse response;
-    if (request.topics) {
-        std::map<std::string_view, std::size_t> places;
-        std::set<std::pair<std::size_t, std::int32_t>> seen;
-        for (const auto& topic : *request.topics) {
-            const auto [place, is_new] = places.try_emplace(topic.name, response.topics.size());
-            if (is_new) response.topics.push_back({topic.name});
-            for (const std::int32_t index : topic.partition_indexes) {
-                if (seen.emplace(place->second, index).second)
-                    response.topics[place->second].partitions.push_back({index});
-            }
+    std::set<std::string_view> seen;
+    std::size_t unreserved_bytes = 0;
+    for (auto& group : request.groups) {
+        if (!seen.insert(group.group_id).second) continue;
+        OffsetFetchResponse one =
+            co_await fetch_group_offsets(exchange, {group.group_id, std::move(group.topics), request.require_stable});
+        // A large group has taken its own memory, but many small ones add up.
+        std::size_t bytes = 0;
+        for (const auto& topic : one.topics) {
+            for (const auto& partition : topic.partitions) bytes += 2 * (sizeof partition + partition.metadata->size());
         }
-    }
-    Failure failure = check_group(exchange, request.group_id, true);
-    if (!failure) {
-        // A topic that was made again must not inherit the old one's offsets.
-        co_await exchange.shared().topics.refresh();
-        failure = co_await (request.topics ? fetch_listed_offsets : fetch_all_offsets)(exchange, request, response);
-    }
-    if (!failure) co_return response;
-    response.error_code = exchange.note(failure);
-    if (exchange.version() >= kFirstFetchWithGroupError) response.topics.clear();
-    for (auto& topic : response.topics) {
-        for (auto& one : topic.partitions) one = {.partition_index = one.partition_index, .error_code = failure.code};
+        unreserved_bytes += std::min(bytes, Exchange::kFreeBytes);
+        if (unreserved_bytes > Exchange::kFreeBytes && !co_await exchange.reserve(std::exchange(unreserved_bytes, 0)))
+            break;
+        response.groups.push_back({group.group_id, std::move(one.topics), one.error_code});
     }
     co_return response;
 }

@@ -303,6 +303,44 @@ TEST_P(KafkaGroups, AnOperatorSeesTheLagAndResetsAnEmptyGroup) {
     EXPECT_EQ(offset_of(client, "new"), 4);
 }
 
+TEST_P(KafkaGroups, AnswersForSeveralGroupsInOneRequest) {
+    start();
+    Client& client = connect();
+    create(client, "t");
+    call<OffsetCommitResponse>(client, OffsetCommitRequest{.group_id = "a", .topics = {{"t", {{0, 5}}}}}, 1);
+    const std::string too_long(2000, 'g');
+    const auto found =
+        call<FindCoordinatorResponse>(client, FindCoordinatorRequest{.coordinator_keys = {too_long, "a"}}).coordinators;
+    EXPECT_EQ(found.at(0).error_code, Code::kInvalidGroupId);
+    EXPECT_EQ(found.at(1).node_id, 7);
+    const auto fetched =
+        call<OffsetFetchResponse>(client, OffsetFetchRequest{.groups = {{too_long}, {"b"}, {"a"}}}).groups;
+    EXPECT_EQ(fetched.at(0).error_code, Code::kInvalidGroupId);
+    EXPECT_THAT(fetched.at(1).topics, IsEmpty());
+    EXPECT_EQ(fetched.at(2).topics.at(0).partitions.at(0).committed_offset, 5);
+    EXPECT_EQ(call<ListGroupsResponse>(client, ListGroupsRequest{{}, {"Classic"}}).groups.at(0).group_type, "classic");
+    EXPECT_THAT(call<ListGroupsResponse>(client, ListGroupsRequest{{}, {"share"}}).groups, IsEmpty());
+}
+
+TEST_P(KafkaGroups, TellsAStaticLeaderThatRestartsThatItStillLeads) {
+    options_.session_max = 1h;
+    start();
+    Client& client = connect();
+    JoinGroupRequest request{"g", 3'600'000, 10'000, "", "pod", "connect", {{"range"}}};
+    const auto first = call<JoinGroupResponse>(client, request);
+    ASSERT_EQ(first.error_code, Code::kNone);
+    EXPECT_FALSE(first.skip_assignment);
+    call<SyncGroupResponse>(client, SyncGroupRequest{"g", first.generation_id, first.member_id, "pod"});
+    const auto second = call<JoinGroupResponse>(client, request);
+    EXPECT_EQ(second.generation_id, first.generation_id);
+    EXPECT_EQ(second.leader, second.member_id);
+    EXPECT_EQ(second.members.size(), 1u);
+    EXPECT_TRUE(second.skip_assignment);
+    EXPECT_EQ(call<JoinGroupResponse>(client, request, 8).leader, second.member_id);
+    ++request.session_timeout_ms;
+    EXPECT_EQ(call<JoinGroupResponse>(client, request).error_code, Code::kInvalidSessionTimeout);
+}
+
 INSTANTIATE_TEST_SUITE_P(Loops, KafkaGroups, ::testing::Values(1, 3));
 
 }  // namespace

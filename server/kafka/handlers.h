@@ -21,6 +21,13 @@ Task<SaslAuthenticateResponse> serve(Exchange& exchange, SaslAuthenticateRequest
 // metadata.cc
 Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request);
 Task<DescribeClusterResponse> serve(Exchange& exchange, DescribeClusterRequest request);
+TopicId id_of(const Topic& topic);
+
+// replicas.cc
+Task<AlterPartitionReassignmentsResponse> serve(Exchange& exchange, AlterPartitionReassignmentsRequest request);
+Task<ListPartitionReassignmentsResponse> serve(Exchange& exchange, ListPartitionReassignmentsRequest request);
+Task<ElectLeadersResponse> serve(Exchange& exchange, ElectLeadersRequest request);
+Task<AlterReplicaLogDirsResponse> serve(Exchange& exchange, AlterReplicaLogDirsRequest request);
 
 // produce.cc
 Task<ProduceResponse> serve(Exchange& exchange, ProduceRequest request);
@@ -42,6 +49,7 @@ Task<AlterConfigsResponse> serve(Exchange& exchange, AlterConfigsRequest request
 Task<IncrementalAlterConfigsResponse> serve(Exchange& exchange, IncrementalAlterConfigsRequest request);
 // Creates a topic with the port's defaults, as the caller.
 Task<FoundTopic> create_on_first_use(Exchange& exchange, std::string name, Deadline deadline);
+Task<Failure> set_replication_factor(Exchange& exchange, const Topic& topic, std::int32_t factor, Deadline deadline);
 
 // group_members.cc
 Task<FindCoordinatorResponse> serve(Exchange& exchange, FindCoordinatorRequest request);
@@ -70,5 +78,7 @@ Task<DescribeProducersResponse> serve(Exchange& exchange, DescribeProducersReque
 
 // configs.cc
 Task<DescribeConfigsResponse> serve(Exchange& exchange, DescribeConfigsRequest request);
+Task<DescribeClientQuotasResponse> serve(Exchange& exchange, DescribeClientQuotasRequest request);
+ConfigSource source_of(const Topic& topic, std::string_view setting);
 
 }  // namespace millrace::kafka::port

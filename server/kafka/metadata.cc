@@ -9,6 +9,7 @@
 
 #include "common/base/binary.h"
 #include "server/kafka/handlers.h"
+#include "server/kafka/replicas.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -26,6 +27,7 @@ enum class Operation : std::uint8_t {
     kDelete = 6,
     kAlter = 7,
     kDescribe = 8,
+    kClusterAction = 9,
     kDescribeConfigs = 10,
     kAlterConfigs = 11,
     kIdempotentWrite = 12,
@@ -40,6 +42,7 @@ constexpr std::int32_t bits_of(std::initializer_list<Operation> operations) {
 std::int32_t cluster_operations(const Caller& caller) {
     using enum Operation;
     return bits_of({kDescribe, kDescribeConfigs, kIdempotentWrite}) |
+           (caller.identity ? 0 : bits_of({kAlter, kAlterConfigs, kClusterAction})) |
            (caller.may(Permission::kReadUpdate, auth::scope_resource(caller.scope)) ? bits_of({kCreate}) : 0);
 }
 
@@ -49,38 +52,21 @@ bool may_use(const Caller& caller, Permission permission, const Topic& topic) {
 
 std::int32_t topic_operations(const Caller& caller, const Topic& topic) {
     using enum Operation;
-    return bits_of({kRead, kDescribe, kDescribeConfigs}) |
+    return bits_of({kRead, kDescribe, kDescribeConfigs}) | (cluster_operations(caller) & bits_of({kCreate})) |
            (may_use(caller, Permission::kReadUpdate, topic) ? bits_of({kWrite, kDelete, kAlter, kAlterConfigs}) : 0);
-}
-
-// The constant first half keeps an id apart from those that Kafka reserves.
-TopicId id_of(const Topic& topic) {
-    TopicId id{};
-    std::ranges::copy(as_bytes("millrace"), id.begin());
-    for (std::size_t i = 0; i < 8; ++i) id[8 + i] = static_cast<std::byte>(topic.id >> (56 - 8 * i));
-    return id;
 }
 
 NullableString rack_of(const ClusterMap::Node& node) { return node.zone.empty() ? NullableString{} : node.zone; }
 
-// Every node serves the calls that Kafka's clients send to the controller.
+// Every node serves the calls that Kafka's clients send to the controller, but monitors expect all to name the same.
 std::int32_t controller_of(const ClusterMap& cluster) {
-    if (std::ranges::count(cluster.nodes, cluster.self, &ClusterMap::Node::id) > 0) return cluster.self;
-    return cluster.nodes.empty() ? kNoBroker : cluster.nodes.front().id;
+    return cluster.nodes.empty() ? kNoBroker : std::ranges::min_element(cluster.nodes, {}, &ClusterMap::Node::id)->id;
 }
 
-MetadataResponse::Topic describe(const Topic& topic, const std::vector<std::int32_t>& leaders) {
+MetadataResponse::Topic describe(const Topic& topic, const Replicas& replicas) {
     MetadataResponse::Topic described{.name = topic.name, .topic_id = id_of(topic)};
-    for (const Topic::Partition& partition : topic.partitions) {
-        const auto index = static_cast<std::int32_t>(described.partitions.size());
-        auto& one = described.partitions.emplace_back();
-        one.partition_index = index;
-        one.leader_id = leaders[partition.container.number()];
-        if (one.leader_id == kNoBroker)
-            one.error_code = Code::kLeaderNotAvailable;
-        else
-            one.replica_nodes = one.isr_nodes = {one.leader_id};
-    }
+    for (std::int32_t index = 0; index < std::ssize(topic.partitions); ++index)
+        described.partitions.push_back(replicas.describe(topic, index));
     return described;
 }
 
@@ -113,6 +99,14 @@ Frame shared_reply(Exchange& exchange, std::string key, const std::function<Meta
 }
 
 }  // namespace
+
+// The constant first half keeps an id apart from those that Kafka reserves.
+TopicId id_of(const Topic& topic) {
+    TopicId id{};
+    std::ranges::copy(as_bytes("millrace"), id.begin());
+    for (std::size_t i = 0; i < 8; ++i) id[8 + i] = static_cast<std::byte>(topic.id >> (56 - 8 * i));
+    return id;
+}
 
 Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
     Shared& shared = exchange.shared();
@@ -182,15 +176,12 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
     response.controller_id = controller_of(cluster);
     for (const auto& node : cluster.nodes)
         response.brokers.push_back({node.id, node.address.host, node.address.port, rack_of(node)});
-    std::vector<std::int32_t> leaders(exchange.loop().shard.containers().size(), kNoBroker);
-    for (std::uint32_t container = 0; container < leaders.size(); ++container) {
-        if (const ClusterMap::Node* const node = cluster.server_of(container)) leaders[container] = node->id;
-    }
+    const Replicas replicas{cluster};
     if (request.include_cluster_authorized_operations)
         response.cluster_authorized_operations = cluster_operations(exchange.caller());
     const auto build = [&] {
         for (const TopicHandle& topic : found) {
-            response.topics.push_back(describe(*topic, leaders));
+            response.topics.push_back(describe(*topic, replicas));
             if (request.include_topic_authorized_operations)
                 response.topics.back().topic_authorized_operations = topic_operations(exchange.caller(), *topic);
         }
@@ -202,9 +193,12 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
     ByteBuffer key;
     key.append(encode_response(response, exchange.version(), exchange.version()).joined());
     BigEndianWriter out{key};
-    for (const std::int32_t leader : leaders) out.i32(leader);
+    for (const std::int32_t leader : cluster.servers) out.i32(leader);
+    out.u64(cluster.absent.size());
+    for (const std::int32_t node : cluster.absent) out.i32(node);
     for (const TopicHandle& topic : found) {
         out.u64(topic->id);
+        out.i32(replicas.factor(topic->replicas));
         out.u32(static_cast<std::uint32_t>(topic->partitions.size()));
         out.i32(request.include_topic_authorized_operations ? topic_operations(exchange.caller(), *topic) : 0);
     }

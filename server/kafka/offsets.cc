@@ -17,7 +17,8 @@ namespace {
 
 using topics::Partitions;
 
-constexpr Version kFirstWithMaxTimestamp = 7;
+// Each later version adds one special timestamp.
+constexpr Version kLastWithTwoSpecialTimestamps = 6;
 // A node runs few readings of preludes at a time, so one request takes only this part of the usual searches.
 constexpr std::size_t kPreludeSearchParts = 4;
 
@@ -26,7 +27,8 @@ Task<topics::Found> find_offset(ContainerHandle container, std::string partition
     if (timestamp == kOffsetOfMaxTimestamp)
         co_return co_await Partitions::find_latest_time(container, std::move(partition));
     topics::Found found{Partitions::describe(*container, partition)};
-    found.offset = timestamp == kLatestOffset ? found.end_offset : found.start_offset;
+    if (timestamp != kLatestTieredOffset)
+        found.offset = timestamp == kLatestOffset ? found.end_offset : found.start_offset;
     co_return found;
 }
 
@@ -175,7 +177,7 @@ Task<DeleteRecordsResponse::Topic> delete_records(Exchange& exchange, DeleteReco
 }  // namespace
 
 Task<ListOffsetsResponse> serve(Exchange& exchange, ListOffsetsRequest request) {
-    const std::int64_t lowest = exchange.version() >= kFirstWithMaxTimestamp ? kOffsetOfMaxTimestamp : kEarliestOffset;
+    const std::int64_t lowest = kEarliestOffset - std::max(exchange.version() - kLastWithTwoSpecialTimestamps, 0);
     std::vector<Target> targets;
     std::vector<std::int64_t> timestamps;
     std::map<std::pair<std::string_view, std::int32_t>, std::size_t> places;
@@ -184,7 +186,8 @@ Task<ListOffsetsResponse> serve(Exchange& exchange, ListOffsetsRequest request) 
         for (const auto& partition : topic.partitions) {
             const auto [first, is_new] = places.try_emplace({topic.name, partition.partition_index}, targets.size());
             Failure& failure = targets.emplace_back(found, partition.partition_index).failure;
-            timestamps.push_back(partition.timestamp);
+            // Tiering is invisible to clients, so all records count as local.
+            timestamps.push_back(partition.timestamp == kEarliestLocalOffset ? kEarliestOffset : partition.timestamp);
             if (!failure && partition.timestamp < lowest)
                 failure = {Code::kUnsupportedVersion, "this version of ListOffsets has no such special timestamp"};
             if (!is_new)

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "common/auth/authenticator.h"
+#include "common/model/topic_settings.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/network.h"
 
@@ -42,6 +43,8 @@ struct ClusterMap {
     std::int32_t self = kNoBroker;
     std::vector<Node> nodes{};            // those with a Kafka port
     std::vector<std::int32_t> servers{};  // the node of each container
+    std::vector<std::int32_t> absent{};   // the nodes that are down, and that the cluster expects back
+    std::int32_t copies = 1;              // of each entry of a log
 };
 
 struct Options {
@@ -53,6 +56,10 @@ struct Options {
     // See groups::Rules.
     std::chrono::milliseconds group_delay = std::chrono::seconds{3};
     std::chrono::milliseconds offset_retention = std::chrono::days{7};
+    std::chrono::milliseconds session_min = std::chrono::seconds{6};
+    std::chrono::milliseconds session_max = std::chrono::minutes{30};
+    TopicSettings topic_defaults{};  // of the topics that the port creates
+    bool has_tls = false;
 
     // Reaches the controller of this process, through its guard.
     rpc::Handler controller{};

@@ -159,7 +159,9 @@ TEST_P(KafkaRecords, FindsOffsetsByTheRecordsOwnTimestamps) {
     EXPECT_EQ(list_offset(*client_, "t", 1001).offset, 1);
     EXPECT_EQ(list_offset(*client_, "t", kOffsetOfMaxTimestamp).timestamp, 1002);
     EXPECT_EQ(list_offset(*client_, "t", 1003).offset, -1);
-    EXPECT_EQ(list_offset(*client_, "t", -4).error_code, Code::kUnsupportedVersion);
+    EXPECT_EQ(list_offset(*client_, "t", kEarliestLocalOffset).offset, 0);
+    EXPECT_EQ(list_offset(*client_, "t", kLatestTieredOffset).offset, -1);
+    EXPECT_EQ(list_offset(*client_, "t", -6).error_code, Code::kUnsupportedVersion);
     for (const std::int64_t offset : {-1, 4})
         EXPECT_EQ(fetch(*client_, fetch_request("t", 0, offset)).error_code, Code::kOffsetOutOfRange);
 

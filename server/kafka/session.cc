@@ -33,7 +33,9 @@ transport::ConnectionOptions connection_options(Loop& loop) {
 Error unserved(const RequestHeader& header) {
     return {ErrorCode::kBadRequest, "the Kafka port does not serve version " + std::to_string(header.version) +
                                         " of call " + std::to_string(static_cast<int>(header.call)) + " (" +
-                                        std::string{to_string(header.call)} + "); ApiVersions lists what it serves"};
+                                        std::string{to_string(header.call)} + "), which the client '" +
+                                        header.client_id.value_or("").substr(0, 80) +
+                                        "' has sent; ApiVersions lists what it serves"};
 }
 
 }  // namespace

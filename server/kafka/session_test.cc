@@ -70,7 +70,7 @@ TEST_P(KafkaSession, TellsANewerClientWhichVersionToUse) {
     Client& client = connect();
     client.send_frame(from_hex("0012 0063 00000005 ffff 00 ffffff"));
     const Bytes reply = world_.run([&] { return client.receive_frame(); }).value();
-    EXPECT_EQ(to_hex(reply), "00000005002300000001001200000003");
+    EXPECT_EQ(to_hex(reply), "00000005002300000001001200000004");
     EXPECT_EQ(call<ApiVersionsResponse>(client, ApiVersionsRequest{}, 0).error_code, Code::kNone);
 }
 

@@ -300,6 +300,8 @@ TopicHandle TopicCache::to_topic(const std::string& scope, const records::Topic&
     for (const auto& setting : record.settings()) topic.settings[setting.name()] = setting.value();
     topic.applied = to_partition_settings(topic.settings, 0);
     topic.stream = stream;
+    topic.replicas = record.replicas();
+    topic.inherited.assign(record.inherited().begin(), record.inherited().end());
     return std::make_shared<const Topic>(std::move(topic));
 }
 

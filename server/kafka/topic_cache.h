@@ -47,6 +47,8 @@ struct Topic {
     TopicSettings settings{};  // those that a user has given
     PartitionSettings applied{};
     StreamName stream{};
+    std::int32_t replicas = 0;             // 0: nobody has chosen a replication factor
+    std::vector<std::string> inherited{};  // the names in `settings` that have the server's defaults
 };
 using TopicHandle = std::shared_ptr<const Topic>;
 using TopicList = std::shared_ptr<const std::vector<TopicHandle>>;

@@ -12,6 +12,7 @@
 #include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/kafka/handlers.h"
+#include "server/kafka/replicas.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -63,6 +64,12 @@ Failure add_change(records::TopicRequest& request, const std::string& name, cons
 Task<FoundTopic> create_topic(Exchange& exchange, records::TopicRequest request, Deadline deadline) {
     Shared& shared = exchange.shared();
     request.set_request(exchange.loop().runtime.random.next() | 1);
+    request.set_kafka_hash(true);
+    for (const auto& [name, value] : shared.options.topic_defaults) {
+        Change& one = *request.add_defaults();
+        one.set_name(name);
+        one.set_value(value);
+    }
     auto made = co_await call_as_user(exchange, proto::kCreateTopicMethod, request, deadline);
     // The guard has let the caller pass, so only the scope is missing. Other scopes are an operator's to create.
     if (!made && made.error().is(ErrorCode::kNotFound) && request.scope() == shared.options.scope) {
@@ -82,8 +89,9 @@ Task<FoundTopic> create_topic(Exchange& exchange, records::TopicRequest request,
                                                                  request.scope() + "'"}};
 }
 
-// The cluster decides where partitions lie and how many copies they have, so assignments only give their number.
-Failure translate(const CreateTopicsRequest::Topic& topic, const Options& options, records::TopicRequest& request) {
+// The cluster decides where partitions lie, so assignments only give the numbers of partitions and replicas.
+Failure translate(const CreateTopicsRequest::Topic& topic, const Options& options, const Replicas& replicas,
+                  records::TopicRequest& request) {
     if (Failure failure = check_name(topic.name)) return failure;
     std::int64_t partitions = topic.num_partitions == -1 ? options.partitions : topic.num_partitions;
     if (!topic.assignments.empty()) {
@@ -94,11 +102,17 @@ Failure translate(const CreateTopicsRequest::Topic& topic, const Options& option
         partitions = std::ssize(topic.assignments);
         if (std::ssize(indexes) != partitions || *indexes.begin() != 0 || *indexes.rbegin() != partitions - 1)
             return {Code::kInvalidReplicaAssignment, "the assignments must name each partition from 0 on once"};
+        const std::size_t factor = topic.assignments.front().broker_ids.size();
+        for (const auto& assignment : topic.assignments) {
+            if (Failure failure = replicas.check(assignment.broker_ids, factor)) return failure;
+        }
+        request.set_replicas(static_cast<std::int32_t>(factor));
     }
     if (const Result<void> fits = check_partition_count(partitions); !fits)
         return {Code::kInvalidPartitions, fits.error().detail()};
     if (topic.replication_factor < 1 && topic.replication_factor != -1)
         return {Code::kInvalidReplicationFactor, "the replication factor must be at least 1, or -1 for the default"};
+    if (topic.replication_factor > 0) request.set_replicas(topic.replication_factor);
     request.set_partitions(static_cast<std::int32_t>(partitions));
     for (const ConfigValue& config : topic.configs) {
         if (Failure failure = add_change(request, config.name, config.value)) return failure;
@@ -128,11 +142,41 @@ Task<Failure> add_partitions(Exchange& exchange, const CreatePartitionsRequest::
     }
     if (asked.assignments && std::ssize(*asked.assignments) != added)
         co_return Failure{Code::kInvalidReplicaAssignment, "give one assignment for each new partition, or none"};
+    if (asked.assignments) {
+        const Replicas replicas{co_await exchange.shared().control.cluster()};
+        const auto factor = static_cast<std::size_t>(replicas.factor(found.topic->replicas));
+        for (const auto& assignment : *asked.assignments) {
+            if (Failure failure = replicas.check(assignment.broker_ids, factor)) co_return failure;
+        }
+    }
     records::TopicRequest request = request_for(exchange, asked.name, validate_only);
     request.set_id(found.topic->id);
     request.set_partitions(asked.count);
     const auto done = co_await call_as_user(exchange, proto::kPartitionTopicMethod, request, deadline);
     co_return done ? Failure{} : failure_of(done.error(), Code::kInvalidPartitions);
+}
+
+// With an id other than 0, a later topic of the same name stays.
+Task<Failure> delete_topic(Exchange& exchange, std::string name, std::uint64_t id, Deadline deadline) {
+    if (check_name(name)) co_return Failure{Code::kUnknownTopicOrPartition};
+    records::TopicRequest request = request_for(exchange, name);
+    request.set_id(id);
+    const auto deleted = co_await call_as_user(exchange, proto::kDeleteTopicMethod, request, deadline);
+    if (!deleted && id != 0 && deleted.error().is(ErrorCode::kNotFound)) co_return Failure{Code::kUnknownTopicId};
+    co_return deleted ? Failure{} : failure_of(deleted.error());
+}
+
+// Has only the topics that the caller may see, because an answer reveals the name.
+Task<Result<std::map<TopicId, TopicHandle>>> topics_by_id(Exchange& exchange) {
+    const Caller& caller = exchange.caller();
+    co_await exchange.shared().topics.refresh();
+    MR_CO_TRY(const TopicList all, co_await exchange.shared().topics.list(caller.scope));
+    std::map<TopicId, TopicHandle> by_id;
+    for (const TopicHandle& topic : *all) {
+        if (caller.may(Permission::kRead, auth::stream_resource(caller.scope, stream_of_topic(topic->name))))
+            by_id[id_of(*topic)] = topic;
+    }
+    co_return by_id;
 }
 
 ConfigOperation operation_of(const ConfigValue&) { return ConfigOperation::kSet; }
@@ -147,7 +191,8 @@ Task<std::vector<ResourceOutcome>> alter_configs(Exchange& exchange, Alteration 
         Failure failure = check_name(resource.resource_name);
         if (resource.resource_type != ResourceType::kTopic)
             failure = {Code::kInvalidRequest,
-                       "only a topic's settings can change; a server reads its own at its start"};
+                       "only a topic's settings can change; a server reads its own, such as kafka-topic-defaults, at "
+                       "its start"};
         if (!failure && counts.at(resource.resource_name) > 1) failure = repeated_topic();
         records::TopicRequest request = request_for(exchange, resource.resource_name, alteration.validate_only);
         request.set_replace_settings(Alteration::kCall == Call::kAlterConfigs);
@@ -168,6 +213,11 @@ Task<std::vector<ResourceOutcome>> alter_configs(Exchange& exchange, Alteration 
 }  // namespace
 
 Task<FoundTopic> create_on_first_use(Exchange& exchange, std::string name, Deadline deadline) {
+    // A monitor would take an empty topic of such a name for a cluster without groups or transactions.
+    for (const char* internal :
+         {"__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"}) {
+        if (name == internal) co_return FoundTopic{.failure = {Code::kUnknownTopicOrPartition}};
+    }
     records::TopicRequest request = request_for(exchange, name);
     request.set_partitions(exchange.shared().options.partitions);
     FoundTopic made = co_await create_topic(exchange, std::move(request), deadline);
@@ -179,16 +229,25 @@ Task<FoundTopic> create_on_first_use(Exchange& exchange, std::string name, Deadl
     co_return made;
 }
 
+Task<Failure> set_replication_factor(Exchange& exchange, const Topic& topic, std::int32_t factor, Deadline deadline) {
+    records::TopicRequest request = request_for(exchange, topic.name);
+    request.set_id(topic.id);
+    request.set_replicas(factor);
+    const auto changed = co_await call_as_user(exchange, proto::kChangeTopicMethod, request, deadline);
+    co_return changed ? Failure{} : failure_of(changed.error(), Code::kInvalidReplicaAssignment);
+}
+
 Task<CreateTopicsResponse> serve(Exchange& exchange, CreateTopicsRequest request) {
     const Deadline deadline = exchange.deadline_of(request.timeout_ms);
     auto counts = count_names(request.topics, &CreateTopicsRequest::Topic::name);
+    const Replicas replicas{co_await exchange.shared().control.cluster()};
     CreateTopicsResponse response;
     for (const auto& topic : request.topics) {
         const std::size_t count = std::exchange(counts[topic.name], 0);
         if (count == 0) continue;
         records::TopicRequest creation = request_for(exchange, topic.name, request.validate_only);
-        FoundTopic made{.failure =
-                            count > 1 ? repeated_topic() : translate(topic, exchange.shared().options, creation)};
+        FoundTopic made{.failure = count > 1 ? repeated_topic()
+                                             : translate(topic, exchange.shared().options, replicas, creation)};
         if (!made.failure) made = co_await create_topic(exchange, creation, deadline);
         response.topics.push_back({topic.name, exchange.note(made.failure)});
         auto& answer = response.topics.back();
@@ -197,12 +256,13 @@ Task<CreateTopicsResponse> serve(Exchange& exchange, CreateTopicsRequest request
             continue;
         }
         answer.num_partitions = creation.partitions();
-        answer.replication_factor = 1;
+        answer.replication_factor = static_cast<std::int16_t>(replicas.factor(made.topic->replicas));
+        if (!request.validate_only) answer.topic_id = id_of(*made.topic);
         answer.configs.emplace();
         for (const TopicSetting& setting : topic_settings()) {
             const TopicSettings& given = made.topic->settings;
             answer.configs->push_back({std::string{setting.name}, std::string{value_of(given, setting.name)}, false,
-                                       given.contains(setting.name) ? ConfigSource::kTopic : ConfigSource::kDefault});
+                                       source_of(*made.topic, setting.name)});
         }
     }
     co_await exchange.shared().topics.refresh();
@@ -228,15 +288,29 @@ Task<CreatePartitionsResponse> serve(Exchange& exchange, CreatePartitionsRequest
 Task<DeleteTopicsResponse> serve(Exchange& exchange, DeleteTopicsRequest request) {
     const Deadline deadline = exchange.deadline_of(request.timeout_ms);
     DeleteTopicsResponse response;
-    for (const auto& [name, count] : count_names(request.topic_names, std::identity{})) {
-        Failure failure = count > 1 ? repeated_topic() : Failure{};
-        if (!failure && check_name(name)) failure = {Code::kUnknownTopicOrPartition};
-        if (!failure) {
-            const auto deleted =
-                co_await call_as_user(exchange, proto::kDeleteTopicMethod, request_for(exchange, name), deadline);
-            if (!deleted) failure = failure_of(deleted.error());
+    std::map<std::pair<NullableString, TopicId>, std::size_t> counts;
+    for (std::string& name : request.topic_names) ++counts[{std::move(name), {}}];
+    for (auto& topic : request.topics) ++counts[{std::move(topic.name), topic.topic_id}];
+    Result<std::map<TopicId, TopicHandle>> by_id = std::map<TopicId, TopicHandle>{};
+    if (std::ranges::any_of(counts, [](const auto& one) { return !one.first.first; }))
+        by_id = co_await topics_by_id(exchange);
+    for (const auto& [asked, count] : counts) {
+        auto [name, id] = asked;
+        Failure failure{Code::kUnknownTopicId};
+        if (count > 1) {
+            failure = repeated_topic();
+        } else if (name.has_value() == (id != TopicId{})) {
+            failure = {Code::kInvalidRequest, "give either the name or the id of a topic"};
+        } else if (name) {
+            failure = co_await delete_topic(exchange, *name, 0, deadline);
+        } else if (!by_id) {
+            failure = {Code::kRequestTimedOut, by_id.error().detail()};
+        } else if (const auto found = by_id->find(id); found != by_id->end()) {
+            name = found->second->name;
+            failure = co_await delete_topic(exchange, *name, found->second->id, deadline);
         }
-        response.responses.push_back({name, exchange.note(failure)});
+        response.responses.push_back({std::move(name), exchange.note(failure),
+                                      failure.message.empty() ? NullableString{} : failure.message, id});
     }
     co_await exchange.shared().topics.refresh();
     co_return response;

@@ -297,8 +297,10 @@ Task<ListTransactionsResponse> serve(Exchange& exchange, ListTransactionsRequest
     for (const std::string& state : states) {
         if (std::ranges::count(groups::kTransactionStates, state) == 0) response.unknown_state_filters.push_back(state);
     }
+    const std::int64_t now_ms = exchange.clock().wall_now().time_since_epoch().count();
     const auto list = [&](const groups::GroupKey& key, const groups::TransactionalId& id) {
         const groups::IdHead& head = id.head();
+        if (request.duration_filter >= 0 && now_ms - head.began_ms <= request.duration_filter) return;
         if ((states.empty() || states.contains(id.state())) &&
             (producers.empty() || producers.contains(head.producer.id)) && may_see_id(caller, key.scope, head.user))
             response.transaction_states.push_back({key.id, head.producer.id, std::string{id.state()}});

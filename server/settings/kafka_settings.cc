@@ -34,7 +34,21 @@ Result<void> KafkaSettings::validate() const {
         return wrong(advertise, "give a name or an address that clients can connect to");
     if (const Result<void> named = check_user_name("scope", *scope); !named)
         return wrong(scope, named.error().detail());
+    if (const auto defaults = defaults_of_topics(); !defaults) return wrong(topic_defaults, defaults.error().detail());
+    if (*session_min > *session_max) return wrong(session_min, "it cannot be above " + session_max.flag());
     return ok();
+}
+
+Result<TopicSettings> KafkaSettings::defaults_of_topics() const {
+    TopicSettings defaults;
+    for (std::string_view text : split(*topic_defaults, " ")) {
+        if (text.find('=') == std::string_view::npos)
+            return Error{ErrorCode::kInvalidArgument, "write each setting as NAME=VALUE, with spaces between them"};
+        const std::string name{take_until(text, '=')};
+        MR_TRY(defaults[name], checked_topic_setting(name, text));
+    }
+    MR_TRY_VOID(check_together(defaults));
+    return defaults;
 }
 
 std::optional<std::uint16_t> KafkaSettings::listening_port() const { return parse_number<std::uint16_t>(*port); }

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "common/config/settings_set.h"
-#include "common/model/topic.h"
+#include "common/model/topic_settings.h"
 
 namespace millrace::server {
 
@@ -46,6 +46,22 @@ struct KafkaSettings {
                                               1,
                                               "Number of partitions of a topic whose creator names none",
                                               {.min = 1, .max = kMaxPartitions}};
+    Text topic_defaults{owner,
+                        "kafka-topic-defaults",
+                        "",
+                        "Defaults of the topics that Kafka's clients create from now on, such as "
+                        "'retention.ms=604800000 max.message.bytes=4000000'",
+                        {.placeholder = "SETTINGS"}};
+    config::Setting<config::Duration> session_min{owner,
+                                                  "kafka-session-min-seconds",
+                                                  std::chrono::seconds{6},
+                                                  "Shortest session timeout that a member of a Kafka group may ask for",
+                                                  {.min = std::chrono::seconds{0}, .max = std::chrono::days{24}}};
+    config::Setting<config::Duration> session_max{owner,
+                                                  "kafka-session-max-seconds",
+                                                  std::chrono::minutes{30},
+                                                  "Longest session timeout that a member of a Kafka group may ask for",
+                                                  {.min = std::chrono::seconds{1}, .max = std::chrono::days{24}}};
     config::Setting<config::Duration> group_delay{
         owner,
         "kafka-group-delay-seconds",
@@ -67,6 +83,7 @@ struct KafkaSettings {
 
     // REQUIRES for all of these: loaded.
     Result<void> validate() const;
+    Result<TopicSettings> defaults_of_topics() const;
     // Empty while the port is off.
     std::optional<std::uint16_t> listening_port() const;
     // Replaces the parts of `usual` that kafka-advertise gives.

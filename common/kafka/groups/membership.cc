@@ -12,6 +12,7 @@ namespace millrace::kafka::groups {
 namespace {
 
 constexpr Version kFirstWithRequiredId = 4;
+constexpr Version kFirstWithSkipAssignment = 9;
 // With a shorter time, no member could ever finish a rebalance.
 constexpr Time kRebalanceTimeoutMin = std::chrono::seconds{1};
 constexpr std::size_t kNameBytesMax = 255;
@@ -111,7 +112,7 @@ void Membership::join(JoinGroupRequest request, const Origin& origin, const Cont
     const bool is_invited = !member.instance && invited_.contains(member.id);
 
     Code code = member.id.empty() || is_invited ? Code::kNone : check(member.id, member.instance);
-    if (session < kSessionTimeoutMin || session > kSessionTimeoutMax) code = Code::kInvalidSessionTimeout;
+    if (session < context.rules.session_min || session > context.rules.session_max) code = Code::kInvalidSessionTimeout;
     if (code == Code::kNone &&
         !accepts(request.protocol_type, member, holder == instances_.end() ? member.id : holder->second))
         code = Code::kInconsistentGroupProtocol;
@@ -119,7 +120,7 @@ void Membership::join(JoinGroupRequest request, const Origin& origin, const Cont
         if (!member.id.empty() && !is_invited)
             code = rejoin(std::move(member), origin.ticket, context);
         else if (holder != instances_.end())
-            code = replace_static(std::move(member), origin.ticket, context);
+            code = replace_static(std::move(member), origin, context);
         else
             code = admit(std::move(member), request.protocol_type, origin, context);
     }
@@ -171,7 +172,7 @@ Code Membership::rejoin(Member member, Ticket ticket, const Context& context) {
 }
 
 // A static member that starts again takes over its old share, and fences its predecessor.
-Code Membership::replace_static(Member member, Ticket ticket, const Context& context) {
+Code Membership::replace_static(Member member, const Origin& origin, const Context& context) {
     const auto old = seats_.find(instances_.at(*member.instance));
     member.id = new_member_id(*member.instance, context.random);
     member.assignment = old->second.member.assignment;
@@ -186,13 +187,18 @@ Code Membership::replace_static(Member member, Ticket ticket, const Context& con
     if (head_.phase == Phase::kStable && reads_the_same && choose_protocol() == head_.protocol) {
         renew(seat, context.now);
         JoinGroupResponse reply = join_reply(seat.member.id);
-        // If the member knew that it leads, it would compute shares that a stable group ignores.
-        reply.leader = old_leader;
-        reply.members.clear();
-        replies_.push_back({ticket, std::move(reply)});
+        if (origin.version >= kFirstWithSkipAssignment) {
+            // Only a member that knows that it leads watches for new partitions.
+            reply.skip_assignment = seat.member.id == head_.leader;
+        } else {
+            // If the member knew that it leads, it would compute shares that a stable group ignores.
+            reply.leader = old_leader;
+            reply.members.clear();
+        }
+        replies_.push_back({origin.ticket, std::move(reply)});
         return Code::kNone;
     }
-    seat.join = ticket;
+    seat.join = origin.ticket;
     begin_rebalance(context);
     return Code::kNone;
 }

@@ -23,9 +23,6 @@
 namespace millrace::kafka::groups {
 
 inline constexpr std::string_view kConsumerType = "consumer";
-// These are the defaults of Kafka's brokers.
-inline constexpr Time kSessionTimeoutMin = std::chrono::seconds{6};
-inline constexpr Time kSessionTimeoutMax = std::chrono::minutes{30};
 // A join takes time in proportion to the product of these two.
 inline constexpr std::size_t kMembersMax = 4096;
 inline constexpr std::size_t kProtocolsMax = 32;
@@ -34,6 +31,9 @@ struct Rules {
     // An empty group waits this long after each new member for more, so that they share one rebalance.
     Time initial_delay = std::chrono::seconds{3};
     Time offset_retention = std::chrono::days{7};
+    // The bounds of a member's session timeout.
+    Time session_min = std::chrono::seconds{6};
+    Time session_max = std::chrono::minutes{30};
 };
 
 // The circumstances of one step.
@@ -125,7 +125,7 @@ private:
 
     Code admit(Member member, const std::string& type, const Origin& origin, const Context& context);
     Code rejoin(Member member, Ticket ticket, const Context& context);
-    Code replace_static(Member member, Ticket ticket, const Context& context);
+    Code replace_static(Member member, const Origin& origin, const Context& context);
     void assign(std::vector<SyncGroupRequest::Assignment> assignments, Seat& leader, const Context& context);
 
     Seat& put(Member member);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/kafka/messages/calls.h"
 
+#include <utility>
+
 namespace millrace::kafka {
 
 std::span<const CallInfo> calls() {
@@ -18,8 +20,18 @@ const CallInfo* find_call(Call call) {
 }
 
 std::string_view to_string(Call call) {
-    const CallInfo* info = find_call(call);
-    return info != nullptr ? info->name : "unknown";
+    static constexpr std::pair<std::int16_t, std::string_view> kOthers[] = {
+        {23, "OffsetForLeaderEpoch"},      {27, "WriteTxnMarkers"},        {38, "CreateDelegationToken"},
+        {39, "RenewDelegationToken"},      {40, "ExpireDelegationToken"},  {41, "DescribeDelegationToken"},
+        {49, "AlterClientQuotas"},         {55, "DescribeQuorum"},         {57, "UpdateFeatures"},
+        {64, "UnregisterBroker"},          {68, "ConsumerGroupHeartbeat"}, {69, "ConsumerGroupDescribe"},
+        {71, "GetTelemetrySubscriptions"}, {74, "ListConfigResources"},    {75, "DescribeTopicPartitions"},
+        {76, "ShareGroupHeartbeat"}};
+    if (const CallInfo* info = find_call(call)) return info->name;
+    for (const auto& [key, name] : kOthers) {
+        if (Call{key} == call) return name;
+    }
+    return "unknown";
 }
 
 }  // namespace millrace::kafka

@@ -170,26 +170,48 @@ struct MetadataResponse {
 
 enum class KeyType : std::int8_t { kGroup = 0, kTransaction = 1 };
 
+inline constexpr Version kFirstFindWithManyKeys = 4;
+
 struct FindCoordinatorRequest {
     static constexpr Call kCall = Call::kFindCoordinator;
     std::string key{};
     KeyType key_type = KeyType::kGroup;
+    std::vector<std::string> coordinator_keys{};
     MR_WALK {
-        MR_FIELD(key);
+        if (v.version < kFirstFindWithManyKeys) MR_FIELD(key);
         if (v.version >= 1) MR_FIELD(key_type);
+        if (v.version >= kFirstFindWithManyKeys) MR_FIELD(coordinator_keys);
     }
 };
 
 struct FindCoordinatorResponse {
     static constexpr Call kCall = Call::kFindCoordinator;
+    struct Coordinator {
+        std::string key{};
+        std::int32_t node_id = -1;
+        std::string host{};
+        std::int32_t port = -1;
+        Code error_code = Code::kNone;
+        NullableString error_message{};
+        MR_WALK {
+            MR_FIELD(key);
+            MR_FIELD(node_id);
+            MR_FIELD(host);
+            MR_FIELD(port);
+            MR_FIELD(error_code);
+            MR_FIELD(error_message);
+        }
+    };
     std::int32_t throttle_time_ms = 0;
     Code error_code = Code::kNone;
     NullableString error_message{};
     std::int32_t node_id = -1;
     std::string host{};
     std::int32_t port = -1;
+    std::vector<Coordinator> coordinators{};
     MR_WALK {
         if (v.version >= 1) MR_FIELD(throttle_time_ms);
+        if (v.version >= kFirstFindWithManyKeys) return MR_FIELD(coordinators);
         MR_FIELD(error_code);
         if (v.version >= 1) MR_FIELD(error_message);
         MR_FIELD(node_id);
@@ -293,6 +315,64 @@ struct DescribeLogDirsResponse {
         MR_FIELD(throttle_time_ms);
         if (v.version >= 3) MR_FIELD(error_code);
         MR_FIELD(results);
+    }
+};
+
+struct DescribeClientQuotasRequest {
+    static constexpr Call kCall = Call::kDescribeClientQuotas;
+    struct Component {
+        std::string entity_type{};
+        std::int8_t match_type = 0;
+        NullableString match{};
+        MR_WALK {
+            MR_FIELD(entity_type);
+            MR_FIELD(match_type);
+            MR_FIELD(match);
+        }
+    };
+    std::vector<Component> components{};
+    bool strict = false;
+    MR_WALK {
+        MR_FIELD(components);
+        MR_FIELD(strict);
+    }
+};
+
+struct DescribeClientQuotasResponse {
+    static constexpr Call kCall = Call::kDescribeClientQuotas;
+    struct Entity {
+        std::string entity_type{};
+        NullableString entity_name{};
+        MR_WALK {
+            MR_FIELD(entity_type);
+            MR_FIELD(entity_name);
+        }
+    };
+    struct Value {
+        std::string key{};
+        std::int64_t value = 0;  // the bits of a double
+        MR_WALK {
+            MR_FIELD(key);
+            MR_FIELD(value);
+        }
+    };
+    struct Entry {
+        std::vector<Entity> entity{};
+        std::vector<Value> values{};
+        MR_WALK {
+            MR_FIELD(entity);
+            MR_FIELD(values);
+        }
+    };
+    std::int32_t throttle_time_ms = 0;
+    Code error_code = Code::kNone;
+    NullableString error_message{};
+    std::optional<std::vector<Entry>> entries{};
+    MR_WALK {
+        MR_FIELD(throttle_time_ms);
+        MR_FIELD(error_code);
+        MR_FIELD(error_message);
+        MR_FIELD(entries);
     }
 };
 

@@ -65,6 +65,7 @@ Result<Request> split_request(const Bytes& frame) {
         request.body = in.rest();
     }
     if (in.failed()) return in.error("a request");
+    if (!header.is_known()) in.field("client_id", header.client_id);
     return request;
 }
 

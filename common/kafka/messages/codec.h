@@ -32,7 +32,7 @@ struct Request {
     Bytes body;  // empty unless header.is_known()
 };
 
-// An unknown call or version is no error; its header then has no client id. Errors: kBadRequest.
+// An unknown call or version is no error; its header may then lack the client id. Errors: kBadRequest.
 Result<Request> split_request(const Bytes& frame);
 
 // The lists of a decoded message take at most this much memory. Its strings and bytes take at most the body's size

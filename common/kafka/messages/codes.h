@@ -66,6 +66,7 @@ namespace millrace::kafka {
     X(TransactionalIdAuthorizationFailed, 53) \
     X(OperationNotAttempted, 55)              \
     X(KafkaStorageError, 56)                  \
+    X(LogDirNotFound, 57)                     \
     X(SaslAuthenticationFailed, 58)           \
     X(UnknownProducerId, 59)                  \
     X(NonEmptyGroup, 68)                      \
@@ -77,8 +78,11 @@ namespace millrace::kafka {
     X(UnsupportedCompressionType, 76)         \
     X(OffsetNotAvailable, 78)                 \
     X(MemberIdRequired, 79)                   \
+    X(PreferredLeaderNotAvailable, 80)        \
     X(GroupMaxSizeReached, 81)                \
     X(FencedInstanceId, 82)                   \
+    X(ElectionNotNeeded, 84)                  \
+    X(NoReassignmentInProgress, 85)           \
     X(GroupSubscribedToTopic, 86)             \
     X(InvalidRecord, 87)                      \
     X(UnstableOffsetCommit, 88)               \

@@ -24,6 +24,7 @@ struct JoinGroupRequest {
     NullableString group_instance_id{};
     std::string protocol_type{};
     std::vector<Protocol> protocols{};
+    NullableString reason{};
     MR_WALK {
         MR_FIELD(group_id);
         MR_FIELD(session_timeout_ms);
@@ -32,6 +33,7 @@ struct JoinGroupRequest {
         if (v.version >= 5) MR_FIELD(group_instance_id);
         MR_FIELD(protocol_type);
         MR_FIELD(protocols);
+        if (v.version >= 8) MR_FIELD(reason);
     }
 };
 
@@ -55,6 +57,7 @@ struct JoinGroupResponse {
     std::string leader{};
     std::string member_id{};
     std::vector<Member> members{};
+    bool skip_assignment = false;
     MR_WALK {
         if (v.version >= 2) MR_FIELD(throttle_time_ms);
         MR_FIELD(error_code);
@@ -62,6 +65,7 @@ struct JoinGroupResponse {
         if (v.version >= 7) MR_FIELD(protocol_type);
         MR_FIELD_NULL_FROM(protocol_name, 7);
         MR_FIELD(leader);
+        if (v.version >= 9) MR_FIELD(skip_assignment);
         MR_FIELD(member_id);
         MR_FIELD(members);
     }
@@ -144,9 +148,11 @@ struct LeaveGroupRequest {
     struct Member {
         std::string member_id{};
         NullableString group_instance_id{};
+        NullableString reason{};
         MR_WALK {
             MR_FIELD(member_id);
             MR_FIELD(group_instance_id);
+            if (v.version >= 5) MR_FIELD(reason);
         }
     };
     std::string group_id{};
@@ -238,8 +244,10 @@ struct DescribeGroupsResponse {
 struct ListGroupsRequest {
     static constexpr Call kCall = Call::kListGroups;
     std::vector<std::string> states_filter{};  // an empty list asks for all
+    std::vector<std::string> types_filter{};   // likewise
     MR_WALK {
         if (v.version >= 4) MR_FIELD(states_filter);
+        if (v.version >= 5) MR_FIELD(types_filter);
     }
 };
 
@@ -249,10 +257,12 @@ struct ListGroupsResponse {
         std::string group_id{};
         std::string protocol_type{};
         std::string group_state{};
+        std::string group_type{};
         MR_WALK {
             MR_FIELD(group_id);
             MR_FIELD(protocol_type);
             if (v.version >= 4) MR_FIELD(group_state);
+            if (v.version >= 5) MR_FIELD(group_type);
         }
     };
     std::int32_t throttle_time_ms = 0;

@@ -7,5 +7,6 @@
 #include "common/kafka/messages/groups.h"
 #include "common/kafka/messages/offsets.h"
 #include "common/kafka/messages/records.h"
+#include "common/kafka/messages/replicas.h"
 #include "common/kafka/messages/topics.h"
 #include "common/kafka/messages/transactions.h"

@@ -193,6 +193,8 @@ struct FetchResponse {
 inline constexpr std::int64_t kLatestOffset = -1;
 inline constexpr std::int64_t kEarliestOffset = -2;
 inline constexpr std::int64_t kOffsetOfMaxTimestamp = -3;
+inline constexpr std::int64_t kEarliestLocalOffset = -4;
+inline constexpr std::int64_t kLatestTieredOffset = -5;
 
 struct ListOffsetsRequest {
     static constexpr Call kCall = Call::kListOffsets;

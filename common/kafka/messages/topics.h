@@ -64,7 +64,7 @@ struct CreateTopicsRequest {
     MR_WALK {
         MR_FIELD(topics);
         MR_FIELD(timeout_ms);
-        MR_FIELD(validate_only);
+        if (v.version >= 1) MR_FIELD(validate_only);
     }
 };
 
@@ -91,10 +91,12 @@ struct CreateTopicsResponse {
         std::int32_t num_partitions = -1;
         std::int16_t replication_factor = -1;
         std::optional<std::vector<Config>> configs{};
+        TopicId topic_id{};
         MR_WALK {
             MR_FIELD(name);
+            if (v.version >= 7) MR_FIELD(topic_id);
             MR_FIELD(error_code);
-            MR_FIELD(error_message);
+            if (v.version >= 1) MR_FIELD(error_message);
             if (v.version >= 5) {
                 MR_FIELD(num_partitions);
                 MR_FIELD(replication_factor);
@@ -105,17 +107,29 @@ struct CreateTopicsResponse {
     std::int32_t throttle_time_ms = 0;
     std::vector<Topic> topics{};
     MR_WALK {
-        MR_FIELD(throttle_time_ms);
+        if (v.version >= 2) MR_FIELD(throttle_time_ms);
         MR_FIELD(topics);
     }
 };
 
+inline constexpr Version kFirstDeleteWithIds = 6;
+
 struct DeleteTopicsRequest {
     static constexpr Call kCall = Call::kDeleteTopics;
+    struct Topic {
+        NullableString name{};
+        TopicId topic_id{};
+        MR_WALK {
+            MR_FIELD(name);
+            MR_FIELD(topic_id);
+        }
+    };
     std::vector<std::string> topic_names{};
     std::int32_t timeout_ms = 0;
+    std::vector<Topic> topics{};
     MR_WALK {
-        MR_FIELD(topic_names);
+        if (v.version >= kFirstDeleteWithIds) MR_FIELD(topics);
+        if (v.version < kFirstDeleteWithIds) MR_FIELD(topic_names);
         MR_FIELD(timeout_ms);
     }
 };
@@ -123,17 +137,21 @@ struct DeleteTopicsRequest {
 struct DeleteTopicsResponse {
     static constexpr Call kCall = Call::kDeleteTopics;
     struct Topic {
-        std::string name{};
+        NullableString name{};
         Code error_code = Code::kNone;
+        NullableString error_message{};
+        TopicId topic_id{};
         MR_WALK {
-            MR_FIELD(name);
+            MR_FIELD_NULL_FROM(name, kFirstDeleteWithIds);
+            if (v.version >= kFirstDeleteWithIds) MR_FIELD(topic_id);
             MR_FIELD(error_code);
+            if (v.version >= 5) MR_FIELD(error_message);
         }
     };
     std::int32_t throttle_time_ms = 0;
     std::vector<Topic> responses{};
     MR_WALK {
-        MR_FIELD(throttle_time_ms);
+        if (v.version >= 1) MR_FIELD(throttle_time_ms);
         MR_FIELD(responses);
     }
 };
@@ -201,7 +219,7 @@ struct DescribeConfigsRequest {
     bool include_documentation = false;
     MR_WALK {
         MR_FIELD(resources);
-        MR_FIELD(include_synonyms);
+        if (v.version >= 1) MR_FIELD(include_synonyms);
         if (v.version >= 3) MR_FIELD(include_documentation);
     }
 };
@@ -227,13 +245,15 @@ struct DescribeConfigsResponse {
         std::vector<Synonym> synonyms{};
         ConfigType config_type = ConfigType::kUnknown;
         NullableString documentation{};
+        bool is_default = false;
         MR_WALK {
             MR_FIELD(name);
             MR_FIELD(value);
             MR_FIELD(read_only);
-            MR_FIELD(config_source);
+            if (v.version == 0) MR_FIELD(is_default);
+            if (v.version >= 1) MR_FIELD(config_source);
             MR_FIELD(is_sensitive);
-            MR_FIELD(synonyms);
+            if (v.version >= 1) MR_FIELD(synonyms);
             if (v.version >= 3) {
                 MR_FIELD(config_type);
                 MR_FIELD(documentation);

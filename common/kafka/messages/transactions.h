@@ -252,9 +252,11 @@ struct ListTransactionsRequest {
     static constexpr Call kCall = Call::kListTransactions;
     std::vector<std::string> state_filters{};
     std::vector<std::int64_t> producer_id_filters{};
+    std::int64_t duration_filter = -1;  // asks for those that began more than so many milliseconds ago
     MR_WALK {
         MR_FIELD(state_filters);
         MR_FIELD(producer_id_filters);
+        if (v.version >= 1) MR_FIELD(duration_filter);
     }
 };
 

@@ -19,6 +19,19 @@ namespace millrace::kafka::testing {
 
 inline constexpr Version kNewest = -1;
 
+// The newest version that has the fields which the request uses.
+template <class Message>
+Version newest_for(const Message& request) {
+    if constexpr (Message::kCall == Call::kFindCoordinator) {
+        if (request.coordinator_keys.empty()) return kFirstFindWithManyKeys - 1;
+    } else if constexpr (Message::kCall == Call::kOffsetFetch) {
+        if (request.groups.empty()) return kFirstFetchWithManyGroups - 1;
+    } else if constexpr (Message::kCall == Call::kDeleteTopics) {
+        if (request.topics.empty()) return kFirstDeleteWithIds - 1;
+    }
+    return find_call(Message::kCall)->last_version;
+}
+
 class Client {
 public:
     static Task<Result<std::unique_ptr<Client>>> connect(Runtime runtime, Endpoint endpoint);
@@ -26,7 +39,7 @@ public:
 
     template <class Message>
     void send(const Message& request, Version version = kNewest) {
-        if (version == kNewest) version = find_call(Message::kCall)->last_version;
+        if (version == kNewest) version = newest_for(request);
         connection_.send(encode_request(request, version, ++last_id_, "test").joined());
         if constexpr (requires { request.acks; }) {
             if (request.acks == 0) return;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/node/kafka/kafka_map.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/load/load_report.h"
@@ -21,6 +22,12 @@ kafka::port::ClusterMap kafka_map(const cluster::ClusterState& state, std::strin
         if (server == nullptr) server = state.assignee(ContainerId{container});
         map.servers.push_back(server != nullptr ? static_cast<std::int32_t>(server->id) : kafka::port::kNoBroker);
     }
+    for (const auto& [id, address] : state.map.known) {
+        const cluster::Member* const member = state.member(id);
+        const bool is_down = member == nullptr || (!member->kafka && member->state == cluster::NodeState::kStarting);
+        if (is_down && !state.map.drained.contains(id)) map.absent.push_back(static_cast<std::int32_t>(id));
+    }
+    map.copies = std::max(static_cast<std::int32_t>(state.settings.copies), 1);
     return map;
 }
 

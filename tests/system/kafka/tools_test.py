@@ -41,7 +41,8 @@ class ToolsTest(KafkaCase):
         )
         described = self.topics("--describe", version=version)
         self.assertRegex(described, r"Topic: web_orders\s.*PartitionCount: 2\s.*Configs: retention.ms=86400000\n")
-        self.assertRegex(described, r"Partition: 1\s+Leader: (\d)\s+Replicas: \1\s+Isr: \1")
+        others = r",\d" * self.brokers.count(",")
+        self.assertRegex(described, rf"Partition: 1\s+Leader: (\d)\s+Replicas: (\1{others})\s+Isr: \2\s")
 
         kcat(self.brokers, "-P", "-t", "web_orders", "-p", 0, stdin=LINES)
         cut = Path(self.path("cut.json"))

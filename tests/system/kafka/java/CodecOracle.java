@@ -215,6 +215,7 @@ public final class CodecOracle {
             case "INT16" -> (short) (random.nextInt() | 0x100);
             case "INT32" -> random.nextInt();
             case "INT64" -> random.nextLong();
+            case "FLOAT64" -> random.nextDouble();
             case "UUID" -> new Uuid(random.nextLong(), random.nextLong());
             case "STRING" -> text();
             case "BYTES" -> ByteBuffer.wrap(bytes());
@@ -276,6 +277,8 @@ public final class CodecOracle {
         } else if (value instanceof Uuid id) {
             return "'" + HEX.toHexDigits(id.getMostSignificantBits()) + HEX.toHexDigits(id.getLeastSignificantBits())
                     + "'";
+        } else if (value instanceof Double number) {
+            return print(Double.doubleToLongBits(number));
         } else if (value instanceof Boolean flag) {
             return flag ? "1" : "0";
         }
