@@ -24,6 +24,10 @@ constexpr std::chrono::minutes kUnacknowledgedLimit{10};
 // The pieces of a request's batches may exceed them by this much. The container's loop divides the other batches, one
 // at a time.
 constexpr std::size_t kPiecesGrowthMax = 1 << 20;
+// Compressing takes about ten times as long as expanding.
+constexpr std::size_t kCompressionEffort = 10;
+// A reply names at most this many bad records. A producer that sends the others again learns of the next ones.
+constexpr std::size_t kRecordErrorsMax = 1024;
 constexpr Version kFirstWithStorageError = 4;
 constexpr Version kFirstWithZstd = 7;
 
@@ -42,6 +46,33 @@ Failure check_timestamps(const TopicSettings& settings, const BatchSummary& summ
         summary.max_timestamp - now_ms > number_of(settings, kAfter))
         return refusal(summary.max_timestamp, kAfter);
     return {};
+}
+
+// Applies the rules that concern single records, to the summary of one or of many.
+Failure check_records(const Topic& topic, const BatchSummary& summary, std::int64_t now_ms) {
+    if (summary.record_bytes_max > topics::Partitions::kRecordBytesMax)
+        return {Code::kMessageTooLarge, "a record may have at most 8 MiB"};
+    if (topic.applied.compacts && summary.lacks_key)
+        return {Code::kInvalidRecord, "a compacted topic takes only records with a key"};
+    return topic.applied.log_append_time ? Failure{} : check_timestamps(topic.settings, summary, now_ms);
+}
+
+Compression compression_of(const Topic& topic) {
+    using enum Compression;
+    const auto given = topic.settings.find("compression.type");
+    if (given == topic.settings.end()) return kNone;
+    const std::string& name = given->second;
+    return name == "gzip" ? kGzip : name == "snappy" ? kSnappy : name == "lz4" ? kLz4 : name == "zstd" ? kZstd : kNone;
+}
+
+// Returns the batch as it is unless it shrinks. REQUIRES: it is checked, and not compressed.
+Bytes compressed(const Bytes& batch, Compression compression) {
+    BatchHeader header = read_batch_header(batch).value();
+    header.compression = compression;
+    ByteBuffer out(kBatchHeaderBytes, std::byte{0});
+    compress(compression, batch.view().subspan(kBatchHeaderBytes), out);
+    write_batch_header(header, out.view().subspan(kBatchHeaderBytes), out.mutable_view());
+    return out.size() < batch.size() ? Bytes::copy_of(out.view()) : batch;
 }
 
 class Production {
@@ -63,6 +94,7 @@ private:
         LayoutCache::Handle known_layout{};
         std::int64_t log_append_time = -1;
         std::optional<RefusedBatches::Batch> numbered{};  // set for an idempotent producer
+        std::vector<ProduceResponse::RecordError> record_errors{};
         container::ProduceOutcome outcome{};
         ContainerHandle container{};  // set between admit() and settle(), which both run on its loop
     };
@@ -70,6 +102,8 @@ private:
     Task<void> check_all();
     Task<Failure> check(const Topic& topic, Batch& batch);
     Task<Result<BatchSummary>> summarize(const Bytes& bytes);
+    Task<void> name_bad_records(const Topic& topic, Batch& batch, std::int64_t now_ms);
+    Task<void> work_on(std::size_t bytes, std::function<void(Decompressor&)> work);
     Task<void> divide(const Target& target, Batch& batch);
     Task<void> admit(Visit& visit, std::span<const std::size_t> places);
     Failure append(Loop& loop, const ContainerHandle& container, const Target& target, Batch& batch);
@@ -86,6 +120,7 @@ private:
     std::vector<Batch> batches_;  // one for each target
     std::size_t expanded_bytes_ = 0;
     std::size_t pieces_room_ = kPiecesGrowthMax;
+    std::size_t record_errors_left_ = kRecordErrorsMax;
 };
 
 Task<ProduceResponse> Production::run(ProduceRequest request) {
@@ -189,18 +224,18 @@ Task<Failure> Production::check(const Topic& topic, Batch& batch) {
     const BatchHeader& header = summary->header;
     if (header.compression == Compression::kZstd && exchange_.version() < kFirstWithZstd)
         co_return Failure{Code::kUnsupportedCompressionType, "zstd needs version 7 of Produce"};
-    if (summary->record_bytes_max > topics::Partitions::kRecordBytesMax)
-        co_return Failure{Code::kMessageTooLarge, "a record may have at most 8 MiB"};
-    if (settings.compacts && summary->lacks_key)
-        co_return Failure{Code::kInvalidRecord, "a compacted topic takes only records with a key"};
     const std::int64_t now_ms =
         std::chrono::floor<std::chrono::milliseconds>(exchange_.clock().wall_now().time_since_epoch()).count();
-    if (!settings.log_append_time) {
-        if (Failure failure = check_timestamps(topic.settings, *summary, now_ms)) co_return failure;
-    }
-
     batch.records = header.count;
     batch.expanded_bytes = summary->expanded_bytes;
+    if (Failure failure = check_records(topic, *summary, now_ms)) {
+        co_await name_bad_records(topic, batch, now_ms);
+        co_return failure;
+    }
+    if (const Compression wanted = compression_of(topic);
+        wanted != Compression::kNone && header.compression == Compression::kNone)
+        co_await work_on(bytes.size() * kCompressionEffort, [&](Decompressor&) { bytes = compressed(bytes, wanted); });
+
     batch.checked.event_bytes = std::int64_t{header.count} * 8 + static_cast<std::int64_t>(summary->value_bytes);
     if (!settings.log_append_time && header.max_timestamp == summary->max_timestamp) co_return Failure{};
     ByteBuffer copy;
@@ -230,26 +265,49 @@ Task<Result<BatchSummary>> Production::summarize(const Bytes& bytes) {
     });
 }
 
+// Runs work that takes as long as expanding so many bytes. Skips it if the pool has no room in time.
+Task<void> Production::work_on(std::size_t bytes, std::function<void(Decompressor&)> work) {
+    Loop& loop = exchange_.loop();
+    if (bytes <= kLoopExpansionBytes) {
+        work(loop.decompressor);
+        expanded_bytes_ += bytes;
+    } else if (const MemoryBudget::Grant grant =
+                   co_await take_memory(loop.shared.expansion_memory, Shared::kExpansionBytes, exchange_.clock(),
+                                        exchange_.deadline_of(0))) {
+        co_await run_blocking(loop.runtime.blocking, [&work] {
+            Decompressor decompressor;
+            work(decompressor);
+            return true;
+        });
+    }
+}
+
+Task<void> Production::name_bad_records(const Topic& topic, Batch& batch, std::int64_t now_ms) {
+    return work_on(batch.expanded_bytes, [this, &topic, &batch, now_ms](Decompressor& decompressor) {
+        Result<RecordWalk> walk = RecordWalk::open(batch.checked.bytes, decompressor);
+        for (Record record; walk && record_errors_left_ > 0 && walk->next(record);) {
+            const BatchSummary one{.header = {},
+                                   .record_bytes_max = record.size,
+                                   .max_timestamp = record.timestamp,
+                                   .min_timestamp = record.timestamp == kNoTimestamp ? INT64_MAX : record.timestamp,
+                                   .lacks_key = !record.key};
+            if (Failure failure = check_records(topic, one, now_ms)) {
+                batch.record_errors.push_back({record.offset_delta, std::move(failure.message)});
+                --record_errors_left_;
+            }
+        }
+    });
+}
+
 // A batch that stays whole here is divided on its container's loop.
 Task<void> Production::divide(const Target& target, Batch& batch) {
     Loop& loop = exchange_.loop();
     batch.keyless_position = position_of_hash(loop.runtime.random.next());
     batch.known_layout = loop.layouts.find(target.partition().name);
     if (!batch.known_layout) co_return;
-    const auto run = [&batch](Decompressor& decompressor) {
-        return topics::divide(batch.checked, batch.known_layout, batch.keyless_position, decompressor).ok();
-    };
-    if (batch.expanded_bytes <= kLoopExpansionBytes) {
-        run(loop.decompressor);
-        expanded_bytes_ += batch.expanded_bytes;
-    } else if (const MemoryBudget::Grant grant =
-                   co_await take_memory(loop.shared.expansion_memory, Shared::kExpansionBytes, exchange_.clock(),
-                                        exchange_.deadline_of(0))) {
-        co_await run_blocking(loop.runtime.blocking, [run] {
-            Decompressor decompressor;
-            return run(decompressor);
-        });
-    }
+    co_await work_on(batch.expanded_bytes, [&batch](Decompressor& decompressor) {
+        (void)topics::divide(batch.checked, batch.known_layout, batch.keyless_position, decompressor);
+    });
     std::size_t bytes = 0;
     for (const container::BatchPiece& piece : batch.checked.pieces) bytes += piece.bytes.size();
     pieces_room_ += batch.checked.bytes.size();
@@ -355,11 +413,12 @@ void Production::fill(ProduceResponse& response) {
     std::size_t place = 0;
     for (auto& topic : response.responses) {
         for (auto& partition : topic.partition_responses) {
-            const Batch& batch = batches_[place];
+            Batch& batch = batches_[place];
             Failure& failure = targets_[place++].failure;
             partition.error_code = exchange_.note(failure);
             if (failure) {
                 if (!failure.message.empty()) partition.error_message = std::move(failure.message);
+                partition.record_errors = std::move(batch.record_errors);
                 if (acks_ == 0) exchange_.close_afterwards();
                 continue;
             }
