@@ -10,7 +10,7 @@ millrace_library(kafka_port
   USES auth base client container controller coordinator frontend kafka kafka_batch kafka_groups limits model proto rpc runtime store telemetry tls topics transport wire
   UNOPTIMIZED configs group_admin topic_changes)
 add_subdirectory(testing)
-millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc groups_test.cc records_test.cc session_test.cc
+millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc groups_test.cc produce_test.cc records_test.cc session_test.cc
     transactions_test.cc
   USES kafka_port_testing LABELS sim SECOND *KafkaTransactions.ACrash* *KafkaTransactions.ManyPartitions*)
 millrace_test(kafka_preludes SOURCES pieces_test.cc preludes_test.cc USES kafka_port_testing LABELS sim)

@@ -17,6 +17,9 @@ constexpr std::size_t kMemoryPerFetchByte = 4;
 // A request that exceeds its budget runs alone in it, up to this size or a quarter of the port's memory.
 constexpr std::size_t kLoneRequestBytes = 64 << 20;
 
+// A client that pauses does not notice that an operator has raised the limit.
+constexpr std::chrono::milliseconds kThrottleTimeMax{30'000};
+
 // Correct clients meet these while topics and leaders come and go.
 bool is_routine(Code code) {
     return code == Code::kNotLeaderOrFollower || code == Code::kLeaderNotAvailable ||
@@ -95,7 +98,15 @@ Task<std::optional<segmentstore::Permit>> Exchange::pay(RequestKind kind, limits
     permit.is_state = call == Call::kJoinGroup || call == Call::kSyncGroup || call == Call::kOffsetCommit ||
                       call == Call::kTxnOffsetCommit || call == Call::kInitProducerId ||
                       call == Call::kAddPartitionsToTxn || call == Call::kAddOffsetsToTxn;
-    if (home_.limits.try_take(kind, permit, cost)) co_return permit;
+    const auto note_debt = [&] {
+        const auto debt =
+            std::chrono::ceil<std::chrono::milliseconds>(permit.budget().ready_at(cost).first - clock().now());
+        throttle_time_ms_ = static_cast<std::int32_t>(std::clamp(debt, {}, kThrottleTimeMax).count());
+    };
+    if (home_.limits.try_take(kind, permit, cost)) {
+        note_debt();
+        co_return permit;
+    }
     if (is_cancelled_) co_return std::nullopt;
     permit.until = deadline.when();
     const auto is_paid = std::make_shared<std::optional<bool>>();
@@ -103,9 +114,12 @@ Task<std::optional<segmentstore::Permit>> Exchange::pay(RequestKind kind, limits
         *is_paid = !permit.has_expired(home.loop.runtime.clock);
         home.changed.notify_all();
     });
+    waits_for_rate_ = true;
+    home_.changed.notify_all();
     while (!is_paid->has_value() && !is_cancelled_) co_await home_.changed.wait();
-    throttle_time_ms_ =
-        static_cast<std::int32_t>(std::chrono::ceil<std::chrono::milliseconds>(clock().now() - began).count());
+    waits_for_rate_ = false;
+    home_.backlog.note_wait(clock().now() - began);
+    note_debt();
     if (!is_paid->value_or(false)) co_return std::nullopt;
     co_return permit;
 }

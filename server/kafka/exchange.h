@@ -15,6 +15,7 @@
 
 #include "common/kafka/messages/codec.h"
 #include "segmentstore/store/connection_limits.h"
+#include "server/kafka/backlog.h"
 #include "server/kafka/login.h"
 #include "server/kafka/refused_batches.h"
 #include "server/kafka/visit.h"
@@ -37,6 +38,7 @@ public:
         segmentstore::ConnectionLimits& limits;
         Signal& changed;
         RefusedBatches& refused;
+        Backlog& backlog;
         FetchSession& fetch_session;
         MonotonicTime opened;  // the connection
     };
@@ -55,6 +57,11 @@ public:
     RefusedBatches& refused_batches() const { return home_.refused; }
     FetchSession& fetch_session() const { return home_.fetch_session; }
     MonotonicTime connected_at() const { return home_.opened; }
+    MonotonicTime received_at() const { return received_at_; }
+    // The client may have sent the request as early as this.
+    MonotonicTime sent_at() const { return sent_at_; }
+    // Whether the client is known to have sent another request without waiting for this reply.
+    bool is_followed() const { return is_followed_; }
     Loop& loop() const { return home_.loop; }
     Shared& shared() const { return home_.loop.shared; }
     Clock& clock() const { return home_.loop.runtime.clock; }
@@ -72,7 +79,7 @@ public:
     // they do not by the deadline. `bytes` is the memory that the request holds meanwhile.
     Task<std::optional<segmentstore::Permit>> pay(RequestKind kind, limits::Cost cost, std::size_t bytes,
                                                   Deadline deadline);
-    // How long pay() has waited.
+    // How long the client should pause after the reply, so that its next request need not wait.
     std::int32_t throttle_time_ms() const { return throttle_time_ms_; }
     // Takes memory for a large request until its reply is queued. If none comes, ends the connection and returns false.
     // A second call never waits, because the request could wait for itself.
@@ -111,6 +118,8 @@ private:
     const Home home_;
     const RequestHeader header_;
     const std::shared_ptr<const Caller> caller_;
+    const MonotonicTime received_at_ = clock().now();
+    const MonotonicTime sent_at_ = received_at_ - home_.backlog.delay();
     std::list<std::shared_ptr<Visit>> visits_;
     std::vector<MemoryBudget::Grant> grants_;
     const MemoryBudget* last_budget_ = nullptr;
@@ -119,7 +128,9 @@ private:
     std::optional<Frame> encoded_;
     std::int32_t throttle_time_ms_ = 0;
     bool is_cancelled_ = false;
-    bool has_turn_ = true;
+    bool is_followed_ = false;
+    bool waits_for_rate_ = false;
+    bool has_turn_ = true;  // or waits for it
     bool has_reply_ = true;
     bool closes_ = false;
     std::optional<Frame> reply_;  // set when the handler has ended

@@ -99,6 +99,7 @@ private:
         ContainerHandle container{};  // set between admit() and settle(), which both run on its loop
     };
 
+    Task<bool> pay(std::size_t bytes);
     Task<void> check_all();
     Task<Failure> check(const Topic& topic, Batch& batch);
     Task<Result<BatchSummary>> summarize(const Bytes& bytes);
@@ -146,13 +147,7 @@ Task<ProduceResponse> Production::run(ProduceRequest request) {
     }
     if (acks_ < -1 || acks_ > 1) fail_all({Code::kInvalidRequiredAcks, "acks must be -1, 0 or 1"});
     // A caller without permission must not use up the rates of the scope.
-    if (bytes > 0) {
-        const auto paid = co_await exchange_.pay(RequestKind::kAdds, {.written = bytes}, bytes, deadline_);
-        if (paid)
-            permit_ = *paid;
-        else
-            fail_all({Code::kRequestTimedOut, "the scope is over its limits, and nothing was stored; send less"});
-    }
+    if (bytes > 0 && !co_await pay(bytes)) co_return response;
     response.throttle_time_ms = exchange_.throttle_time_ms();
     co_await check_all();
 
@@ -177,6 +172,27 @@ Task<ProduceResponse> Production::run(ProduceRequest request) {
     }
     fill(response);
     co_return response;
+}
+
+// A batch must not be stored once its client may have given up, because the client then sends it again.
+// Returns false if the connection ends instead of a reply.
+Task<bool> Production::pay(std::size_t bytes) {
+    const bool is_idempotent = batches_.front().numbered.has_value();
+    const MonotonicTime since = is_idempotent ? exchange_.received_at() : exchange_.sent_at();
+    const Deadline by = acks_ == 0 ? deadline_ : Deadline{since + (deadline_.when() - exchange_.clock().now()) * 4 / 5};
+    if (const auto paid = co_await exchange_.pay(RequestKind::kAdds, {.written = bytes}, bytes, by)) {
+        permit_ = *paid;
+        co_return true;
+    }
+    fail_all({Code::kRequestTimedOut, "the scope is over its limits, and nothing was stored; send less"});
+    if (is_idempotent || acks_ == 0 || (!exchange_.is_followed() && since == exchange_.received_at())) co_return true;
+    // Later batches could overtake a refused one. On a new connection, the client repeats all of them in order.
+    exchange_.note({Code::kRequestTimedOut,
+                    "the scope's rate cannot take a producer's waiting batches within their timeout, so it must "
+                    "connect and send them again"});
+    exchange_.omit_reply();
+    exchange_.close_afterwards();
+    co_return false;
 }
 
 Failure Production::full_disk() const {

@@ -81,9 +81,10 @@ Task<Result<void>> Session::begin(Bytes frame) {
     Result<Request> request = split_request(frame);
     const Service* const service = request ? find_service(request->header) : nullptr;
     const bool is_pipelined = service != nullptr && service->manner == Manner::kPipelined;
+    if (!exchanges_.empty()) exchanges_.back().is_followed_ = true;
     // A bad frame waits too, so the requests before it get their replies.
     while (!is_stopped_ && !exchanges_.empty() &&
-           (!is_pipelined || exchanges_.back().has_turn_ || exchanges_.size() == kInFlightMax))
+           (!is_pipelined || !takes_another_produce() || exchanges_.size() == kInFlightMax))
         co_await changed_.wait();
     if (!replies_have_room()) MR_CO_TRY_VOID(co_await room_for_replies());
     if (is_stopped_) co_return ok();
@@ -102,29 +103,57 @@ Task<Result<void>> Session::begin(Bytes frame) {
         MR_CO_TRY(caller, co_await login_.caller());
         if (is_stopped_) co_return ok();
     }
-    Exchange& exchange =
-        exchanges_.emplace_back(Exchange::Home{loop_, login_, limits_, changed_, refused_, fetch_session_, opened_},
-                                std::move(request->header), std::move(caller));
+    const std::size_t ahead = !exchanges_.empty() && exchanges_.back().has_turn_ ? frame.size() : 0;
+    bytes_ahead_ += ahead;
+    loop_.shard.pressure().delayed_bytes += ahead;
+    Exchange& exchange = exchanges_.emplace_back(
+        Exchange::Home{loop_, login_, limits_, changed_, refused_, backlog_, fetch_session_, opened_},
+        std::move(request->header), std::move(caller));
     if (MR_MUTANT("kafka.produce_out_of_turn")) exchange.has_turn_ = false;
-    gate_.spawn(loop_.runtime.executor, [this, &exchange, service, body = std::move(request->body)]() mutable {
-        return answer(exchange, *service, std::move(body));
+    gate_.spawn(loop_.runtime.executor, [this, &exchange, service, ahead, body = std::move(request->body)]() mutable {
+        return answer(exchange, *service, std::move(body), ahead);
     });
     // The session reads nothing more until the batches are admitted. That bounds its memory, and a producer that closes
     // the connection without waiting for a reply loses nothing.
-    while (is_pipelined && !is_stopped_ && !exchanges_.empty() && exchanges_.back().has_turn_) co_await changed_.wait();
+    while (is_pipelined && !is_stopped_ && !takes_another_produce()) co_await changed_.wait();
     co_return ok();
 }
 
-Task<void> Session::answer(Exchange& exchange, const Service& service, Bytes body) {
+// While a Produce waits for a rate, the session reads a little ahead. It thus learns how long the next requests have
+// waited, and whether the client has given up.
+bool Session::takes_another_produce() const {
+    using segmentstore::ConnectionLimits;
+    if (exchanges_.empty() || !exchanges_.back().has_turn_) return true;
+    const Exchange& holder = *std::ranges::find(exchanges_, true, &Exchange::has_turn_);
+    const auto& pressure = loop_.shard.pressure();
+    return holder.waits_for_rate_ && holder.has_reply_ && holder.header().call == Call::kProduce &&
+           bytes_ahead_ < ConnectionLimits::kBytesMax &&
+           pressure.delayed_bytes < ConnectionLimits::kAllBytesMax / pressure.loops / 2;
+}
+
+Task<void> Session::wait_for_turn(const Exchange& exchange) {
+    while (!is_stopped_ && &*std::ranges::find(exchanges_, true, &Exchange::has_turn_) != &exchange)
+        co_await changed_.wait();
+}
+
+Task<void> Session::answer(Exchange& exchange, const Service& service, Bytes body, std::size_t bytes_ahead) {
+    if (bytes_ahead > 0) co_await wait_for_turn(exchange);
+    bytes_ahead_ -= bytes_ahead;
+    loop_.shard.pressure().delayed_bytes -= bytes_ahead;
     const MonotonicTime began = loop_.runtime.clock.now();
     Result<Frame> reply = Frame{};
-    if (service.manner == Manner::kPipelined || co_await exchange.admit(body.size()))
+    if (bytes_ahead > 0 && is_stopped_)
+        exchange.close_afterwards();
+    else if (service.manner == Manner::kPipelined || co_await exchange.admit(body.size()))
         reply = co_await service.run(exchange, std::move(body));
     if (reply && exchange.encoded_) reply = std::move(*exchange.encoded_);
     if (!reply) {
         report(reply.error());
         exchange.close_afterwards();
     }
+    // The earlier batches get their acknowledgements first, or their producer would send them again.
+    while (exchange.closes_ && exchange.has_turn_ && !is_stopped_ && &exchanges_.front() != &exchange)
+        co_await changed_.wait();
     if (exchange.closes_) stop_intake();
     // The reply keeps its own memory while the connections of this loop have too many unsent bytes.
     if (!exchange.grants_.empty() && !replies_have_room()) (void)co_await room_for_replies();

@@ -31,7 +31,9 @@ public:
 private:
     Task<Result<void>> serve_frames();
     Task<Result<void>> begin(Bytes frame);
-    Task<void> answer(Exchange& exchange, const Service& service, Bytes body);
+    Task<void> answer(Exchange& exchange, const Service& service, Bytes body, std::size_t bytes_ahead);
+    bool takes_another_produce() const;
+    Task<void> wait_for_turn(const Exchange& exchange);
     void send_ready_replies();
     void report(const Error& error);
 
@@ -46,6 +48,8 @@ private:
     Login login_{loop_, connection_};
     segmentstore::ConnectionLimits limits_{loop_.shard.pressure(), [] {}, *this, gate_};
     RefusedBatches refused_;
+    Backlog backlog_{connection_};
+    std::size_t bytes_ahead_ = 0;  // of the Produce requests that wait for the turn
     FetchSession fetch_session_;
     std::deque<Exchange> exchanges_;  // whose replies are not queued yet, oldest first
     bool is_stopped_ = false;
