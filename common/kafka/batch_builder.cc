@@ -2,6 +2,7 @@
 #include "common/kafka/batch_builder.h"
 
 #include <algorithm>
+#include <array>
 
 #include "common/kafka/varint.h"
 
@@ -31,6 +32,21 @@ std::byte* extend(ByteBuffer& out, std::size_t size) {
 void append_header(ByteBuffer& out, std::string_view key, std::optional<ByteView> value) {
     std::byte* at = extend(out, sized_size(as_bytes(key)) + sized_size(value));
     put_sized(put_sized(at, as_bytes(key)), value);
+}
+
+void append_marker(ByteBuffer& out, BatchHeader header, bool commits, std::int64_t timestamp) {
+    // The key has a version and the outcome. The value has a version and the coordinator's epoch, which no client uses.
+    std::array<std::byte, 4> key{};
+    key.back() = static_cast<std::byte>(commits);
+    const std::array<std::byte, 6> value{};
+    header.transactional = header.control = true;
+    BatchBuilder builder{out, header};
+    builder.append(timestamp, ByteView{key}, ByteView{value});
+    builder.finish();
+}
+
+void append_gap_marker(ByteBuffer& out, std::int64_t end) {
+    append_marker(out, {.base_offset = end - 1, .producer_id = kGapProducer, .producer_epoch = 0}, true, kNoTimestamp);
 }
 
 BatchBuilder::BatchBuilder(ByteBuffer& out, const BatchHeader& header)

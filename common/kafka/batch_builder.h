@@ -16,6 +16,18 @@ namespace millrace::kafka {
 // Appends one header in the encoding of RecordHeaders::bytes.
 void append_header(ByteBuffer& out, std::string_view key, std::optional<ByteView> value);
 
+// Appends a control batch, which ends a transaction. `header` gives its offset and its producer.
+void append_marker(ByteBuffer& out, BatchHeader header, bool commits, std::int64_t timestamp);
+
+// No producer gets this id.
+inline constexpr std::int64_t kGapProducer = 0;
+// Appends a commit of nothing, which moves a consumer to `end` over offsets without records. Some clients repeat, fail
+// or stall after a batch without records, but all pass a marker.
+void append_gap_marker(ByteBuffer& out, std::int64_t end);
+inline bool is_gap_marker(const BatchHeader& header) {
+    return header.control && header.producer_id == kGapProducer && header.max_timestamp == kNoTimestamp;
+}
+
 // Appends one batch to a buffer, which nothing else may change until finish(). No record may point into that buffer.
 class BatchBuilder {
 public:

@@ -11,6 +11,7 @@
 #include "segmentstore/container/topic_outcomes.h"
 #include "segmentstore/state/partitions.h"
 #include "segmentstore/topics/front_positions.h"
+#include "segmentstore/topics/front_writer.h"
 #include "segmentstore/topics/partition_view.h"
 #include "segmentstore/topics/transactions.h"
 
@@ -37,12 +38,13 @@ EventPosition tail_begin(const container::SegmentFrames& frames) {
 
 // Whether another segment may have older records than this one's front, which no cleaning has seen.
 bool follows_uncleaned(const container::Container& container, const container::Segment& segment) {
-const PartitionView view{container, frames_of(segment).partition};
-if (view.status != Status::kOk || view.needs_shelves(view.start)) return true;
-return std::ranges::any_of(view.partition->segments, [&](container::SegmentKey key) {
-const container::SegmentFrames& other = frames_of(*container.find(key));
-return key != segment.key && other.start.offset < frames_of(segment).start.frame.offset && other.end.event > tail_begin(other);
-});
+    const PartitionView view{container, frames_of(segment).partition};
+    if (view.status != Status::kOk || view.needs_shelves(view.start)) return true;
+    return std::ranges::any_of(view.partition->segments, [&](container::SegmentKey key) {
+        const container::SegmentFrames& other = frames_of(*container.find(key));
+        return key != segment.key && other.start.offset < frames_of(segment).start.frame.offset &&
+               other.end.event > tail_begin(other);
+    });
 }
 
 // A transaction that ends later holds the first frame back. Aborted ones may follow it, and they have no events.
@@ -211,37 +213,42 @@ void Cleaner::leave_queue(container::SegmentKey segment) {
 }
 
 Task<Result<void>> Cleaner::take_back_shelved(std::string partition, Urgency urgency) {
-for (RecordOffset from{0}; PartitionView{container_, partition}.needs_shelves(from);) {
-MR_CO_TRY(const SegmentWindow window, co_await load_window(container_, partition, from));
-for (const SegmentHandle& segment : window.segments) {
-if (notes_.contains(segment->key) || !segment->committed.sealed) continue;
-// Any operation takes a segment back, and this one changes nothing.
-const container::SegmentFrames& frames = segment->topic->admitted;
-if (frames.front != container::SegmentKey{}) continue;
-container::FrontTimes times = frames.front_times;
-times.is_uncut = !frames.was_cut();
-const container::Outcome taken = container_.topics().switch_front(*segment, nullptr, frames.start, frames.start, times);
-if (taken.status != container::Status::kOk || !co_await container_.wait_settled(taken.depends_on))
-co_return Error{ErrorCode::kNotFound, "an old segment cannot leave its shelf now"};
-notes_[segment->key].urgency = urgency;
-has_work_ = true;
-}
-from = window.until;
-}
-co_return ok();
+    for (RecordOffset from{0}; PartitionView{container_, partition}.needs_shelves(from);) {
+        MR_CO_TRY(const SegmentWindow window, co_await load_window(container_, partition, from));
+        for (const SegmentHandle& segment : window.segments) {
+            if (notes_.contains(segment->key) || !segment->committed.sealed) continue;
+            // Any operation takes a segment back, and this one changes nothing.
+            const container::SegmentFrames& frames = segment->topic->admitted;
+            if (frames.front != container::SegmentKey{}) continue;
+            container::FrontTimes times = frames.front_times;
+            times.is_uncut = !frames.was_cut();
+            const container::Outcome taken =
+                container_.topics().switch_front(*segment, nullptr, frames.start, frames.start, times);
+            if (taken.status != container::Status::kOk || !co_await container_.wait_settled(taken.depends_on))
+                co_return Error{ErrorCode::kNotFound, "an old segment cannot leave its shelf now"};
+            notes_[segment->key].urgency = urgency;
+            has_work_ = true;
+        }
+        from = window.until;
+    }
+    co_return ok();
 }
 
 Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
     const container::SegmentFrames& frames = frames_of(*segment);
     const PartitionSettings settings = partition_of(container_, *segment).spec.settings;
-    if (const container::Partition& partition = partition_of(container_, *segment); settings.compacts && partition.segments.size() + partition.shelved > 1) {
-// Below that level, a cleaning would raise the partition's start above the older segments.
-if (!container_.may_use(feature::kWholeTopics) && (partition.segments.front() != segment->key || partition.shelved > 0))
-co_return Error{ErrorCode::kFailedPrecondition, "it follows other segments. Run 'millrace cluster finish-upgrade'"};
-if (partition.segments.back() == segment->key) MR_CO_TRY_VOID(co_await take_back_shelved(frames.partition, urgency));
-if (segment->committed.deleted) co_return ok();
-}
-MR_CO_TRY(const EventPosition until, co_await due_part_of_tail(segment, settings, urgency));
+    if (const container::Partition& partition = partition_of(container_, *segment);
+        settings.compacts && partition.segments.size() + partition.shelved > 1) {
+        // Below that level, a cleaning would raise the partition's start above the older segments.
+        if (!container_.may_use(feature::kWholeTopics) &&
+            (partition.segments.front() != segment->key || partition.shelved > 0))
+            co_return Error{ErrorCode::kFailedPrecondition,
+                            "it follows other segments. Run 'millrace cluster finish-upgrade'"};
+        if (partition.segments.back() == segment->key)
+            MR_CO_TRY_VOID(co_await take_back_shelved(frames.partition, urgency));
+        if (segment->committed.deleted) co_return ok();
+    }
+    MR_CO_TRY(const EventPosition until, co_await due_part_of_tail(segment, settings, urgency));
     StoredPosition limit{0};
     EventPosition limit_event{0};
     if (until > tail_begin(frames) && until >= frames.start.frame.event) {
@@ -306,8 +313,10 @@ CleaningRules Cleaner::rules_for(const container::Segment& segment, Urgency urge
     const container::SegmentFrames& frames = frames_of(segment);
     const SegmentHandle front = front_of(container_, segment);
     CleaningRules rules;
-    is_due = container_.may_use(feature::kWholeTopics) && (front || settings.compacts) && lacks_positions(container_, segment);
-if (!has_clean_front(container_, segment)) return rules;
+    is_due = container_.may_use(feature::kWholeTopics) && (front || settings.compacts) &&
+             lacks_positions(container_, segment);
+    if (urgency != Urgency::kNow) rules.last = partition.end + -1;
+    if (!has_clean_front(container_, segment)) return rules;
     const std::int64_t now_ms = std::max<std::int64_t>(wall_ms(), 0);
     // Without the margin, a front whose records expire one by one would be rewritten at every check.
     const auto expire = [&](std::int64_t oldest_ms, std::int64_t life_ms) {
@@ -323,6 +332,8 @@ if (!has_clean_front(container_, segment)) return rules;
     // A tombstone must stay while an older segment may have its key.
     if (settings.compacts && frames.front_times.due_ms > 0 && !follows_uncleaned(container_, segment))
         rules.tombstones_expire_ms = expire(frames.front_times.due_ms, settings.delete_retention_ms);
+    if (settings.compacts && frames.front_times.due_ms == kOnlyLastIsDue && urgency != Urgency::kRoutine)
+        is_due = is_due || urgency == Urgency::kNow || frames_of(*front).end.offset < partition.end;
     is_due = is_due || (urgency != Urgency::kRoutine && frames_of(*front).start.offset < frames.start.offset);
     return rules;
 }
@@ -340,13 +351,13 @@ Task<Result<EventPosition>> Cleaner::due_part_of_tail(SegmentHandle segment, Par
     }
     if (!note.tail_since) note.tail_since = now;
     // A sealed tail never grows. Any other must pay for the rewrite of all fronts.
-std::int64_t enough = 0;
-if (!segment->committed.sealed) {
-for (const container::SegmentKey key : partition_of(container_, *segment).segments) {
-if (const SegmentHandle front = front_of(container_, *container_.find(key))) enough += front->live_bytes();
-}
-}
-enough = std::max(enough, options.tail_bytes_min);
+    std::int64_t enough = 0;
+    if (!segment->committed.sealed) {
+        for (const container::SegmentKey key : partition_of(container_, *segment).segments) {
+            if (const SegmentHandle front = front_of(container_, *container_.find(key))) enough += front->live_bytes();
+        }
+    }
+    enough = std::max(enough, options.tail_bytes_min);
     const bool is_urgent =
         urgency != Urgency::kRoutine || in_ms(now - *note.tail_since) >= settings.max_compaction_lag_ms;
     if (!is_urgent && segment->live_bytes() < enough) co_return nothing;

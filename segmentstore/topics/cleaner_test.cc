@@ -83,9 +83,9 @@ TEST_F(CleanerTest, ErasesReplacedValuesAndThenTheirTombstones) {
     tiering.erase_within = 12h;
     start({.compacts = true, .deletes = false, .delete_retention_ms = 2 * kDayMs});
     produce({{"ann", "old address"}, {"secret key", "secret value"}});
-    produce({{"ann", "new address"}, {"secret key", std::nullopt}});
+    produce({{"ann", "new address"}, {"secret key", std::nullopt}, {"bob", "the last record"}});
     world.run_for(24h);
-    EXPECT_THAT(offsets(), ElementsAre(2, 3));
+    EXPECT_THAT(offsets(), ElementsAre(2, 3, 4));
     EXPECT_FALSE(has_in_files("old address") || has_in_files("secret value"));
     // An idle topic is not rewritten, also by a new owner, until its tombstone is due.
     const std::uint64_t before = cleanings();
@@ -94,9 +94,33 @@ TEST_F(CleanerTest, ErasesReplacedValuesAndThenTheirTombstones) {
     EXPECT_EQ(cleanings(), before);
     world.run_for(25h);
     EXPECT_EQ(cleanings(), before + 1);
-    EXPECT_THAT(offsets(), ElementsAre(2));
+    EXPECT_THAT(offsets(), ElementsAre(2, 4));
     EXPECT_FALSE(has_in_files("secret key"));
-    EXPECT_EQ(consume(fetch(3).pieces)->next_offset, 4);
+}
+
+TEST_F(CleanerTest, KeepsALastTombstoneUntilARecordFollowsOrAnOperatorErases) {
+    cleaning = {.erase_every = 6h, .check_every = 10min};
+    start({.compacts = true, .deletes = false, .delete_retention_ms = 0});
+    produce({{"ann", "address"}, {"bob", std::nullopt}, {"eve", std::nullopt}});
+    world.run_for(13h);
+    EXPECT_THAT(offsets(), ElementsAre(0, 2));
+    const std::uint64_t before = cleanings();
+    make_cold();
+    world.run_for(13h);
+    EXPECT_EQ(cleanings(), before);
+
+    produce({{"secret key", std::nullopt}});
+    world.run_for(13h);
+    EXPECT_THAT(offsets(), ElementsAre(0, 3));
+    erase();
+    EXPECT_THAT(offsets(), ElementsAre(0));
+    EXPECT_FALSE(has_in_files("secret key"));
+    for (const std::int64_t offset : {1, 3}) {
+        const kafka::BatchHeader marker = kafka::read_batch_header(fetch(offset).pieces.at(0)).value();
+        EXPECT_TRUE(marker.control);
+        EXPECT_EQ(marker.base_offset, 3);
+        EXPECT_TRUE(fetch(offset, 70, false).has_more);
+    }
 }
 
 TEST_F(CleanerTest, CleansWhenTheTailIsAsLargeAsTheFrontAndSparesNewRecords) {

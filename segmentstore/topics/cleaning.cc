@@ -410,10 +410,11 @@ private:
     bool keeps(RecordOffset offset, const kafka::Record& record, std::optional<std::int64_t> cleaned_ms) const {
         if (offset < start_.offset) return false;
         // A record without a key is older than the topic's compaction. Kafka drops it too.
-        if (!record.key || keys_->is_replaced(*record.key, offset)) return false;
+        if (record.key ? keys_->is_replaced(*record.key, offset) : offset != rules_.last) return false;
         if (!record.value && MR_MUTANT("topics.tombstone_goes_at_once")) return false;
         if (!cleaned_ms) return true;
-        return *cleaned_ms > rules_.records_expire_ms && (record.value || *cleaned_ms > rules_.tombstones_expire_ms);
+        return *cleaned_ms > rules_.records_expire_ms &&
+               (record.value || *cleaned_ms > rules_.tombstones_expire_ms || offset == rules_.last);
     }
 
     // Returns false as the calls of StoredFrames do, and has no effect then.
@@ -452,7 +453,10 @@ private:
             parts.back().offsets.push_back(offset);
             placed_.push_back({EventPosition{position - place.event - bytes}, offset, bytes});
             parts.back().bytes += record.size;
-            parts.back().has_tombstone = parts.back().has_tombstone || !record.value;
+            const bool is_overdue =
+                keys_ && (!record.key || (!record.value && cleaned_ms && *cleaned_ms <= rules_.tombstones_expire_ms));
+            if (is_overdue) writer_->note_overdue();
+            parts.back().has_tombstone = parts.back().has_tombstone || (!record.value && !is_overdue);
             ++kept;
             return true;
         });

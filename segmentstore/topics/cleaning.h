@@ -31,12 +31,16 @@ struct CleaningRules {
     // Records and tombstones go if they were first cleaned at or before these times.
     std::int64_t records_expire_ms = -1;
     std::int64_t tombstones_expire_ms = -1;
+    // The record at this offset ends the partition. As in Kafka, it stays although it has no key, or is an old
+    // tombstone.
+    RecordOffset last{-1};
     // Whether the cleaning ends with its first full map of keys.
     bool is_brief = false;
 };
 
-// Keeps only the newest committed record of each key, among these frames and all clean fronts of the partition. Moves the segment's start behind the cleaned frames, and behind the commits of their batches.
-// REQUIRES: !stores_cut_batch(); `until` does not lie before the segment's first frame.
+// Keeps only the newest committed record of each key, among these frames and all clean fronts of the partition. Moves
+// the segment's start behind the cleaned frames, and behind the commits of their batches. REQUIRES:
+// !stores_cut_batch(); `until` does not lie before the segment's first frame.
 Task<Result<void>> clean_records(CleanerShared& shared, container::Container& container, SegmentHandle segment,
                                  CleaningRules rules, CleaningHooks hooks);
 

@@ -95,8 +95,11 @@ public:
         if (view_.status != Status::kOk || !is_in_range()) return true;
         Taken taken = Taken::kYes;
         while (taken == Taken::kYes && next_ < limit_) taken = take_next();
+        if (has_only_gap() && next_ >= visible_end(view_)) mark_gap();
         return taken != Taken::kLacking;
     }
+    // Set if the window has no record for the consumer, but later segments may have one from this offset on.
+    std::optional<RecordOffset> next_window() const { return has_only_gap() ? std::optional{next_} : std::nullopt; }
     // Call this once the answer takes no more records.
     bool find_aborted() {
         const EndSearch::Visit note = [this](const TopicPlace&, const FrameHead& abort) { note_abort(abort); };
@@ -281,7 +284,7 @@ private:
         if (current_ == nullptr || current_->bound > next_) {
             const auto lowest = std::ranges::min_element(strands_, {}, &Strand::bound);
             if (lowest != strands_.end() && lowest->bound > next_ && undo_shortcut()) return Taken::kLacking;
-            if (lowest == strands_.end() || lowest->bound >= limit_) return bridge_gap();
+            if (lowest == strands_.end() || lowest->bound >= limit_) return pass_gap();
             // The bound of another strand may rise when it is looked at.
             const bool stays =
                 current_ != nullptr && current_->bound < limit_ && MR_MUTANT("topics.fetch_stays_in_segment");
@@ -377,6 +380,7 @@ private:
             group_.front()->frames.fail(*group_.front()->place, made.error());
             return lack(*group_.front());
         }
+        if (woven.size() == kafka::kBatchHeaderBytes) return Taken::kYes;  // the rest of the batch has no records
         if (!has_room(woven.size())) return Taken::kNoRoom;
         const Bytes batch{std::move(woven)};
         out_.add(batch, 0, batch.size());
@@ -434,13 +438,22 @@ private:
         wrapping_.reset();
     }
 
-    // No record lies before the limit. If the answer is empty, a batch without records moves the consumer there.
-    Taken bridge_gap() {
-        if (size() > 0 || !has_room(kafka::kBatchHeaderBytes)) return Taken::kNoRoom;
-        MR_PROBE("topics.bridges_gap");
+    // No record lies before the limit. An answer that has records ends with them.
+    Taken pass_gap() {
+        if (size() > 0) return Taken::kNoRoom;
         next_ = limit_;
-        kafka::BatchBuilder{out_.buffer(), {.base_offset = next_.number() - 1, .last_offset_delta = 0}}.finish();
         return Taken::kYes;
+    }
+    bool has_only_gap() const { return size() == 0 && next_ >= limit_ && next_.number() > request_.offset; }
+
+    void mark_gap() {
+        MR_PROBE("topics.bridges_gap");
+        ByteBuffer marker;
+        kafka::append_gap_marker(marker, next_.number());
+        if (has_room(marker.size()))
+            out_.buffer().append(marker.view());
+        else
+            next_ = RecordOffset{request_.offset};
     }
 
     Partitions& partitions_;
@@ -473,8 +486,10 @@ Fetched Partitions::fetch_now(container::Container& container, std::string_view 
     Fetched fetched;
     if (offset < view.start || !view.needs_shelves(offset)) {
         Fetch fetch{*this, container, view, view.window(offset), request};
-        if ((fetch.take_records() || fetch.size() > 0) && fetch.find_aborted()) return fetch.finish(view);
-        fetched.is_loading = request.waker != nullptr && fetch.size() == 0 && fetch.wait_loaded(*request.waker);
+        if ((fetch.take_records() || fetch.size() > 0) && !fetch.next_window() && fetch.find_aborted())
+            return fetch.finish(view);
+        fetched.is_loading =
+            request.waker != nullptr && fetch.size() == 0 && !fetch.next_window() && fetch.wait_loaded(*request.waker);
     }
     fetched.status = Status::kNotCached;
     return fetched;
@@ -491,6 +506,10 @@ Task<Result<Fetched>> Partitions::try_fetch(container::Container& container, std
         if (!loaded && fetch.size() == 0) co_return loaded.error();
         // The next fetch reports the error.
         if (!loaded) break;
+    }
+    if (const std::optional<RecordOffset> next = fetch.next_window()) {
+        request.offset = next->number();
+        co_return co_await try_fetch(container, partition, request);
     }
     while (!fetch.find_aborted()) {
         const Result<void> loaded = co_await fetch.load();

@@ -14,6 +14,10 @@
 namespace millrace::topics {
 
 // Errors of all calls: kNotFound (the segment was truncated, deleted or configured meanwhile), kNoSpace, kClosed.
+// As the time of a front's oldest tombstone, this says that only the partition's last record is overdue. It never
+// comes.
+inline constexpr std::int64_t kOnlyLastIsDue = std::int64_t{1} << 52;
+
 class FrontWriter {
 public:
     FrontWriter(CleanerShared& shared, container::Container& container, SegmentHandle segment, const TopicPlace& begin,
@@ -29,12 +33,16 @@ public:
     // Takes the whole frame of a transactional batch whose end lies behind the front, or a list of positions.
     void add_pending(ByteView frame);
     std::int64_t event_bytes() const { return event_bytes_; }
-bool is_empty() const { return bytes_ == 0; }
-// The batches leave their events to lists of positions. Call this before add().
-void list_positions() { lists_positions_ = true; }
-container::FrontTimes& times() { return times_; }
+    bool is_empty() const { return bytes_ == 0; }
+    // The batches leave their events to lists of positions. Call this before add().
+    void list_positions() { lists_positions_ = true; }
+    container::FrontTimes& times() { return times_; }
 
     // Call flush() when this holds, to bound the memory.
+    // The front has a record that stays only because it ends the partition.
+    void note_overdue() {
+        if (times_.due_ms == 0) times_.due_ms = kOnlyLastIsDue;
+    }
     bool is_due() const { return appends_.size() > 1; }
     Task<Result<void>> flush() { return write(1); }
     // Moves the segment's start from `expected` to `cut`. Without any batch, the segment gets no front.
@@ -70,7 +78,7 @@ private:
     std::int64_t event_bytes_ = 0;
     std::int64_t stamp_ms_ = container::kNoTimestamp;
     container::FrontTimes times_;
-bool lists_positions_ = false;
+    bool lists_positions_ = false;
 };
 
 }  // namespace millrace::topics

@@ -112,7 +112,7 @@ Result<void> weave(std::span<const ByteView> batches, std::int64_t from, std::in
         header.base_sequence =
             static_cast<std::int32_t>((header.base_sequence + from - header.base_offset) & INT32_MAX);
     header.base_offset = from;
-    header.last_offset_delta = static_cast<std::int32_t>(end - from - 1);
+    header.last_offset_delta = 0;  // it ends with its last record, so that a gap behind it gets a marker
     header.compression = kafka::Compression::kNone;
     out.reserve(out.size() + bytes);
     kafka::BatchBuilder builder{out, header};
@@ -164,18 +164,10 @@ Result<std::vector<container::CheckedBatch>> check_copied_batches(const Bytes& b
 }
 
 void append_control_batch(const container::FrameHead& end, ByteBuffer& out) {
-    // The key has a version and the outcome. The value has a version and the coordinator's epoch, which no client uses.
-    ByteBuffer key;
-    BigEndianWriter{key}.u32(end.commits ? 1 : 0);
-    const ByteBuffer value(6, std::byte{0});
-    kafka::BatchBuilder builder{out,
-                                {.base_offset = end.offset->number(),
-                                 .transactional = true,
-                                 .control = true,
-                                 .producer_id = end.producer.id,
-                                 .producer_epoch = end.producer.epoch}};
-    builder.append(end.stamp_ms, key.view(), value.view());
-    builder.finish();
+    kafka::append_marker(
+        out,
+        {.base_offset = end.offset->number(), .producer_id = end.producer.id, .producer_epoch = end.producer.epoch},
+        end.commits, end.stamp_ms);
 }
 
 }  // namespace millrace::topics

@@ -125,9 +125,9 @@ Task<Result<void>> Preludes::Reading::run() {
     } while (done && !is_full_ && !is_at_end() && !steps_by.passed(clock_) && !state_.gate.closed());
     if (from_ms == 0) remember();
     if (!batches.empty()) co_return ok();  // the next Fetch meets the error again
-    // The bytes in between are truncated, so a batch without records moves the consumer on.
+    // The bytes in between are truncated, so a marker moves the consumer on.
     if (bytes_max && offset_ > asked_.offset && !MR_MUTANT("kafka.prelude_stalls_in_gap")) {
-        BatchBuilder{batches, {.base_offset = offset_ - 1, .last_offset_delta = 0}}.finish();
+        append_gap_marker(batches, offset_);
         co_return ok();
     }
     co_return done;

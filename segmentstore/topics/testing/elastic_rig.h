@@ -39,6 +39,7 @@ inline Result<Polled> poll(const Fetched& fetched) {
         polled.next_offset = batch.next_offset;
         for (; aborted != fetched.aborted.end() && aborted->first_offset < polled.next_offset; ++aborted)
             aborting.insert(aborted->producer);
+        if (kafka::is_gap_marker(header)) continue;
         if (header.control) {
             const bool commits = batch.records.at(0).key == std::string("\0\0\0\1", 4);
             if (!commits) aborting.erase(header.producer_id);

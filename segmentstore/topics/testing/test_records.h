@@ -95,7 +95,8 @@ inline Result<Consumed> consume(const std::vector<Bytes>& pieces) {
         if (header.size > rest.size()) return Error{ErrorCode::kCorrupt, "the last batch is cut short"};
         MR_TRY_VOID(kafka::check_batch(rest.first(header.size), decompressor, {.stored = true}));
         MR_TRY(kafka::RecordWalk walk, kafka::RecordWalk::open(rest, decompressor));
-        for (kafka::Record record; walk.next(record);) {
+        if (header.count == 0) return Error{ErrorCode::kCorrupt, "some clients cannot pass a batch without records"};
+        for (kafka::Record record; !kafka::is_gap_marker(header) && walk.next(record);) {
             const std::optional<kafka::RecordHeader> first = kafka::take_header(record.headers);
             consumed.records.push_back({text_of(record.key), text_of(record.value), record.timestamp,
                                         first ? text_of(first->value) : std::nullopt,

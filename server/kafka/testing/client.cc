@@ -75,7 +75,8 @@ Result<std::vector<FetchedRecord>> records_of(const FetchResponse::Partition& pa
         if (header.size > rest.size()) return Error{ErrorCode::kCorrupt, "the reply ends inside a batch"};
         MR_TRY_VOID(check_batch(rest.first(header.size), decompressor, {.stored = true}));
         MR_TRY(RecordWalk walk, RecordWalk::open(rest, decompressor));
-        for (Record record; walk.next(record);) {
+        if (header.count == 0) return Error{ErrorCode::kCorrupt, "some clients cannot pass a batch without records"};
+        for (Record record; !is_gap_marker(header) && walk.next(record);) {
             records.push_back({header.base_offset + record.offset_delta,
                                std::string{as_text(record.value.value_or(ByteView{}))}, record.timestamp});
         }
