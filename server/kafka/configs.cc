@@ -7,6 +7,7 @@
 
 #include "common/kafka/mirror_names.h"
 #include "server/kafka/handlers.h"
+#include "server/kafka/mirror_answers.h"
 #include "server/kafka/replicas.h"
 
 namespace millrace::kafka::port {
@@ -109,17 +110,13 @@ Task<DescribeConfigsResponse> serve(Exchange& exchange, DescribeConfigsRequest r
         if (!seen.emplace(resource.resource_type, name).second) continue;
         Failure failure;
         Described configs;
-        if (resource.resource_type == ResourceType::kTopic) {
+        if (name == kReadersResource && is_mirror(exchange)) {
+            failure = co_await add_readers(exchange, configs);
+        } else if (resource.resource_type == ResourceType::kTopic) {
             const FoundTopic found = co_await exchange.find_topic(name, Permission::kRead);
             failure = found.failure;
             if (found.topic) configs = describe_topic(*found.topic, request.include_synonyms);
-            if (found.topic && exchange.header().client_id.value_or("") == kMirrorClientId) {
-                configs.push_back({.name = std::string{kTopicIdSetting},
-                                   .value = std::to_string(found.topic->id),
-                                   .read_only = true,
-                                   .config_source = ConfigSource::kDefault,
-                                   .config_type = ConfigType::kString});
-            }
+            if (found.topic && is_mirror(exchange)) add_identity(*found.topic, configs);
         } else if (resource.resource_type != ResourceType::kBroker) {
             failure = {Code::kInvalidRequest, "only topics and brokers have settings"};
         } else if (name == std::to_string(self)) {

@@ -10,6 +10,7 @@
 #include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
 #include "server/kafka/handlers.h"
+#include "server/kafka/mirror_answers.h"
 #include "server/kafka/targets.h"
 
 namespace millrace::kafka::port {
@@ -177,6 +178,7 @@ Task<DeleteRecordsResponse::Topic> delete_records(Exchange& exchange, DeleteReco
 }  // namespace
 
 Task<ListOffsetsResponse> serve(Exchange& exchange, ListOffsetsRequest request) {
+    if (asks_by_age(exchange, request)) co_return co_await list_by_age(exchange, std::move(request));
     const std::int64_t lowest = kEarliestOffset - std::max(exchange.version() - kLastWithTwoSpecialTimestamps, 0);
     std::vector<Target> targets;
     std::vector<std::int64_t> timestamps;

@@ -299,6 +299,7 @@ TopicHandle TopicCache::to_topic(const std::string& scope, const records::Topic&
     }
     for (const auto& setting : record.settings()) topic.settings[setting.name()] = setting.value();
     topic.applied = to_partition_settings(topic.settings, 0);
+    topic.applied.kafka_hash = record.kafka_hash();
     topic.stream = stream;
     topic.replicas = record.replicas();
     topic.inherited.assign(record.inherited().begin(), record.inherited().end());

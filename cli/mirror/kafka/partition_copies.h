@@ -101,6 +101,7 @@ struct TopicCopy {
     std::size_t copied_partitions = 0;  // that the target has; fewer only in a dry run
 
     bool is_from_kafka = false;
+    bool has_other_hash = false;
     std::vector<std::string> left_out;  // settings
     std::uint64_t skipped_offsets = 0;
     std::map<std::int32_t, records::CopySkip> unnoted;  // by partition; they share the next call

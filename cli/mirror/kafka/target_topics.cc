@@ -85,6 +85,7 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
     const TopicSettings& settings = config.settings;
     records::TopicRequest wanted = request_for(topic);
     wanted.set_partitions(partitions);
+    wanted.set_kafka_hash(config.id.empty() || config.hash == "kafka");
     for (const auto& [name, value] : settings) {
         records::TopicRequest::Change& change = *wanted.add_settings();
         change.set_name(name);
@@ -92,7 +93,9 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
     }
     Result<records::Copy> copy = co_await describe_copy(target_.controller, topic.stream);
     if (!copy && copy.error().is(ErrorCode::kNotFound) && topic.id == 0) {
-        MR_CO_TRY_VOID(co_await create(wanted));
+        records::TopicRequest creation = wanted;
+        creation.set_replicas(source.replicas);
+        MR_CO_TRY_VOID(co_await create(std::move(creation)));
         if (is_dry_run_) co_return Shape{};
         copy = co_await describe_copy(target_.controller, topic.stream);
     }
@@ -128,7 +131,7 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
         if (!grown) co_return as_cause(grown.error(), "follow the source's new partitions without a new copy");
         found = std::move(*grown);
     }
-    Shape shape{.id = found.id(), .copy = std::move(*copy)};
+    Shape shape{.id = found.id(), .copy = std::move(*copy), .has_other_hash = found.kafka_hash() != wanted.kafka_hash()};
     for (const auto& partition : found.partitions()) {
         if (is_dry_run_ && partition.end_offset() < 0)
             co_return Error{ErrorCode::kUnavailable, "a partition of the copy does not answer"};

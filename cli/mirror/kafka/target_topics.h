@@ -22,6 +22,7 @@ public:
         std::vector<SegmentId> partitions{};  // empty if it was finished while the mirror followed it
         std::vector<std::int64_t> ends{};  // only in a dry run
         records::Copy copy{};
+        bool has_other_hash = false;
     };
 
     TargetTopics(client::ClientCore& target, std::string scope, bool is_dry_run) : target_{target}, scope_{std::move(scope)}, is_dry_run_{is_dry_run} {}

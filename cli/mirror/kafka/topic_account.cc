@@ -74,6 +74,10 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
         account.lacking.emplace(Lack::kSettings, "the records of " + topic.name + " would age from their arrival: " + topic.ages_trouble);
     for (const std::string& setting : topic.left_out)
         account.lacking.emplace(Lack::kSettings, "Millrace does not take the setting " + setting + " of " + topic.name);
+    if (topic.has_other_hash) {
+        account.remarks.insert("the copy of " + topic.name + " was begun by an older version or feature level, so "
+                               "Millrace's own writers may choose other partitions for its keys than the source had");
+    }
     account.copied.insert("the topic " + topic.name + ", with " + counted(topic.partitions.size(), "partition") + ", " +
                           counted(offsets, "offset") + " and " + counted(topic.settings.size(), "setting"));
     co_return ok();
