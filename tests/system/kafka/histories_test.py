@@ -1,0 +1,114 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A real Kafka broker and Millrace live through the same histories, and four clients must see the same in both.
+
+MILLRACE_SEEDS sets the number of histories, and MILLRACE_SEED replays one.
+"""
+
+import base64
+import os
+from typing import Any
+
+from lib import tiers
+from lib.kafka import NO_DELAY, KafkaCase
+from lib.partition_readers import Answer, Reader, Reading, all_readers
+from lib.topic_histories import History, Subject
+from lib.topic_mirror import Side
+
+STEPS = 20
+READ_EVERY = 4
+# kafka-go and kafka-python hand the markers of transactions to the program.
+MARKER_KEYS = {base64.b64encode(bytes([0, 0, 0, kind])).decode() for kind in (0, 1)}
+PROMPT_BROKER = {"log.cleaner.backoff.ms": 200, "log.retention.check.interval.ms": 300, "log.initial.task.delay.ms": 0}
+SMALL_BROKER = {"log.cleaner.dedupe.buffer.size": 2 << 20, "log.index.size.max.bytes": 4096}
+
+
+def comparable(answer: Answer, cleaned_end: int) -> dict[str, object]:
+    """Leaves out the time of a marker, and the markers that a cleaner may drop in a round of its own choice."""
+    fields = {name: value for name, value in answer.items() if name != "records"} | {"offsets": []}
+    for record in answer["records"]:
+        is_marker = record["key"] in MARKER_KEYS
+        if not is_marker or record["offset"] >= cleaned_end:
+            fields["offsets"].append(record["offset"])
+            fields[f"record {record['offset']}"] = record | ({"timestamp": 0} if is_marker else {})
+    return fields
+
+
+class Trial:
+    """One history, and all differences that it shows."""
+
+    def __init__(self, seed: int, subjects: list[Subject], readers: dict[tuple[str, str], Reader]) -> None:
+        self.history, self.readers = History(seed, subjects, self.compare), readers
+        self.differences: list[str] = []
+        self.records = 0
+
+    def compare(self, what: str, pair: list[Any]) -> None:
+        kafka, ours = pair
+        if isinstance(kafka, dict) and isinstance(ours, dict):
+            for name in kafka | ours:
+                self.compare(f"{what}, {name}", [kafka.get(name), ours.get(name)])
+        elif kafka != ours:
+            self.differences.append(f"after step {len(self.history.steps)}, {what}: Kafka {kafka}, Millrace {ours}")
+
+    def run(self) -> None:
+        history = self.history
+        history.begin()
+        for number in range(1, STEPS + 1):
+            history.advance()
+            self.check_comparable()
+            time_ms = history.dice.randint(history.oldest_ms - 200, history.newest_ms)
+            self.compare("admin", [one.describe(time_ms, history.newest_ms) for one in history.subjects])
+            if number % READ_EVERY == 0 or history.steps[-1].startswith(("clean", "truncate")):
+                self.read(history.dice.randrange(history.first.count), history.dice.choice([0, history.dice.random()]))
+        history.end_transactions()
+        for partition in range(history.first.count):
+            self.read(partition, 0)
+
+    def check_comparable(self) -> None:
+        kafka, ours = (one.ends() for one in self.history.subjects)
+        assert kafka == ours, f"the partitions end at {kafka} in Kafka and at {ours} in Millrace"
+
+    def read(self, partition: int, share: float) -> None:
+        """Each client skips this share of the partition, and reads the rest."""
+        history = self.history
+        start, end = history.first.starts()[partition], history.first.ends()[partition]
+        for (client, isolation), reader in self.readers.items():
+            reading = Reading(history.first.topic, partition, start + int(share * (end - start)), isolation)
+            answers = [reader(one.side, reading) for one in history.subjects]
+            self.records += len(answers[0]["records"])
+            what = f"{client} reads {isolation} from {partition}:{reading.offset}"
+            if all("error" in one for one in answers):
+                self.differences.append(f"{what}, and fails on both brokers with {answers[0]['error']}")
+            self.compare(what, [comparable(one, history.cleaned.get(partition, 0)) for one in answers])
+
+
+@tiers.night
+class HistoriesTest(KafkaCase):
+    def test_clients_see_the_same_after_each_step(self) -> None:
+        kafka = Side(self.real_broker(PROMPT_BROKER | SMALL_BROKER))
+        # Kafka starts its coordinator at the first use, and librdkafka's admin client does not wait for that.
+        kafka.create("first", 1)
+        kafka.commit("first", "first", [0])
+        self.kafka_server(*NO_DELAY, "--retention-period-seconds", "1", "--containers", "2")
+        self.check_seeds(kafka, Side(self.brokers))
+
+    def check_seeds(self, kafka: Side, ours: Side) -> None:
+        readers = self.enterContext(all_readers())
+        first = int(os.environ.get("MILLRACE_SEED", "1"))
+        count = int(os.environ.get("MILLRACE_SEEDS", "1" if "MILLRACE_SEED" in os.environ else "6"))
+        for seed in range(first, first + count):
+            topic = f"history-{seed}"
+            subjects = [Subject(kafka, topic, lambda: None), Subject(ours, topic, lambda: self.cli("storage", "erase"))]
+            trial = Trial(seed, subjects, readers)
+            with self.subTest(MILLRACE_SEED=seed):
+                try:
+                    trial.run()
+                except Exception as error:
+                    trial.differences.append(f"the last step has failed: {error!r}")
+                steps = [f"{number}. {step}" for number, step in enumerate(trial.history.steps, 1)]
+                print(f"seed {seed}: {len(steps)} steps, {trial.records} records compared", flush=True)
+                if trial.differences:
+                    self.fail("\n".join(["the brokers differ", *steps, *trial.differences]))
+
+
+if __name__ == "__main__":
+    tiers.main()
