@@ -283,7 +283,7 @@ night_kafka() {
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/sarama -o "$root/build/kafka-clients/sarama"
     prepare npm install --prefix build/kafka-clients --loglevel=error --no-audit --no-fund --ignore-scripts kafkajs@2.2.4
     export TEST_TIER=night JAVA_CLIENT_BUILD=$root/build/release/java-client
-    for test in records security streams tools failover elastic elastic_clients oracle retention; do check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
+    for test in records security streams tools failover elastic elastic_clients oracle histories retention; do check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
     check python3 -B tests/system/cluster/cluster_script_test.py -k kafka
 }
 
@@ -294,7 +294,7 @@ night_s3() {
 night_kafka_programs() {
     prepare scripts/build.sh release millrace
     for test in compaction streams flink spark copiers streams_once flink_once iceberg; do check build/schemas/bin/python -B "tests/system/kafka/programs/${test}_test.py"; done
-    for test in mirror mirror_gaps move_in; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
+    for test in mirror mirror_gaps mirror_kafka4 move_in; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
     may_skip build/schemas/bin/python -uB tests/system/kafka/programs/debezium_test.py -v
 }
 night_erasure() {
@@ -372,6 +372,7 @@ night_upgrade() {
     # This is the last release before feature level 5 changed the retention of topics.
     OLDER_MILLRACE=$root/build/older-65bf9c0/build/release/bin/millrace TEST_TIER=night \
         check build/schemas/bin/python -B tests/system/kafka/retention_test.py -k Upgrade
+        check build/schemas/bin/python -B tests/system/kafka/mirror_account_test.py -k OlderSide
     # This is the last release without topics, and without the guard against copies of a cluster.
     export OLDER_MILLRACE=$root/build/older-74d68e0/build/release/bin/millrace
     TEST_TIER=night check python3 -B tests/system/cluster/copies_test.py -k released

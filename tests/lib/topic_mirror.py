@@ -4,6 +4,7 @@
 import contextlib
 import signal
 from collections import namedtuple
+from pathlib import Path
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
@@ -134,6 +135,12 @@ class TopicMirrorCase(KafkaCase):
 
     def run_mirror(self, *options, **selection):
         return run(*self.arguments(*options, **selection), controller=self.controller)
+
+    def kafka_config(self, settings):
+        """Returns the option for a private file with these settings."""
+        path = self.properties("source.properties", settings)
+        Path(path).chmod(0o600)
+        return "--kafka-config", path
 
     def wait_for_copy(self, mirror, topic):
         mirror.wait_for(lambda: self.target.bounds(topic) == self.source.bounds(topic), f"the copy of {topic}")

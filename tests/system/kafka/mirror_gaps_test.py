@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A mirror stops at a gap in a compacted topic only if it was away for too long. Run it with build/schemas/bin/python.
+"""A mirror doubts a gap in a compacted topic only if it was away for too long. Run it with build/schemas/bin/python.
 
 These cases sleep, because the time itself must pass.
 """
@@ -35,10 +35,11 @@ class GapTest(TwoSides):
         self.copy_orders(BRIEF_TOMBSTONES).close()
         self.leave_a_gap()
         time.sleep(TOMBSTONE_LIFE_MIN_S)
-        self.assert_copy_stops(self.mirror(), "may have dropped tombstones")
+        self.assert_copy_stops(self.mirror("--finish", "--accept", "records"), "may have dropped tombstones")
         for name, value in (("delete.retention.ms", "86400000"), ("cleanup.policy", "delete")):
             self.source.change("orders", name, value)
             self.assert_copy_stops(self.mirror("--finish"), "may have dropped tombstones")
+        self.assertIn(b"offsets 10 to 11", self.done(self.run_mirror("--finish", "--accept", "tombstones")).out)
 
     def test_a_life_of_tombstones_that_was_shortened_for_a_while(self):
         self.copy_orders({"cleanup.policy": "compact"}).close()
@@ -124,7 +125,7 @@ class GapTest(TwoSides):
         self.source.change("orders", "retention.ms", "10000")
         self.write_and_let_expire("orders")
         self.target_server.start()
-        self.assert_stops(mirror, "may have dropped records and tombstones")
+        mirror.wait_for(lambda: "may have dropped tombstones" in mirror.out.read_text(), "its doubt")
 
     def test_a_gap_after_an_outage_of_the_target_within_the_life_of_tombstones(self):
         mirror = self.copy_orders({"cleanup.policy": "compact"})
@@ -137,6 +138,7 @@ class GapTest(TwoSides):
         self.target = Side(self.target.brokers)
         self.wait_for_copy(mirror, "orders")
         self.assertEqual(self.target.read("orders")[0][-1], self.source.read("orders")[0][-1])
+        self.assertNotIn("dropped", mirror.out.read_text())
 
     def test_a_gap_that_another_mirror_has_copied_in_time(self):
         mirror = self.copy_orders(BRIEF_TOMBSTONES)
@@ -149,6 +151,7 @@ class GapTest(TwoSides):
         self.source.write("orders", numbered(range(10, 20)))
         mirror.process.send_signal(signal.SIGCONT)
         self.wait_for_copy(mirror, "orders")
+        self.assertNotIn("dropped", mirror.out.read_text())
 
 
 if __name__ == "__main__":

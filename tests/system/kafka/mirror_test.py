@@ -98,7 +98,7 @@ class CopyTest(TwoSides):
         self.wait_for_copy(mirror, "orders")
         mirror.wait_for(lambda: "tries runs on the target" in mirror.out.read_text(), "its word on the group")
         source.truncate("orders", 0, 55)
-        self.done(self.run_mirror("--finish"))
+        self.assertIn(b"tries runs on the target", self.done(self.run_mirror("--finish", "--accept", "groups")).out)
         self.assertEqual(target.read("orders"), source.read("orders"))
         self.assertEqual([target.committed(group, "orders")[0][0] for group in ("moves", "tries")], [30, 45])
         self.assertEqual(target.setting("orders", "retention.bytes"), "7000000")
@@ -194,7 +194,8 @@ class StopTest(TwoSides):
     def test_a_copy_is_not_its_own_source(self):
         self.copy_orders().close()
         itself = ("mirror", "--from", self.target.brokers, "--topics", "orders", "--finish", "--into")
-        self.refused(run(*itself, "shop", controller=self.controller), 1, "names the target itself")
+        own_id = self.kafka_config({"client.id": "move"})
+        self.refused(run(*itself, "shop", *own_id, controller=self.controller), 1, "names the target itself")
         self.assertIn("the stream is a copy", run("write", "shop/orders", controller=self.controller, stdin=b"x\n").err)
         self.cli(*itself, "other")
         self.assertEqual(len(self.cli("read", "other/orders").splitlines()), 10)
@@ -234,12 +235,6 @@ class StopTest(TwoSides):
         self.target_server.start()
         self.wait_for_copy(mirror, "orders")
 
-    def test_unread_records_that_the_source_has_dropped(self):
-        self.copy_orders().close()
-        self.source.write("orders", numbered(range(10, 20)))
-        self.source.truncate("orders", 0, 11)
-        self.assert_copy_stops(self.mirror(), "starts at offset 11", "ends at 10")
-
     def test_dropped_records_of_an_added_partition(self):
         self.copy_orders().close()
         self.source.admin.create_partitions([NewPartitions("orders", 2)])["orders"].result()
@@ -248,7 +243,7 @@ class StopTest(TwoSides):
         self.source.truncate("orders", 1, 3)
         # The second mirror finds the partition in the copy already.
         for _ in range(2):
-            self.assert_stops(self.mirror("--finish"), "partition 1 starts at offset 3", "ends at 0")
+            self.assert_stops(self.mirror("--finish"), "(records)", "offsets 0 to 2 of partition 1")
         self.target.delete("orders")
         self.done(self.run_mirror("--finish"))
         self.assertEqual(Side(self.target.brokers).read("orders"), self.source.read("orders"))
@@ -274,7 +269,8 @@ class StopTest(TwoSides):
         self.source.write("orders", numbered(range(40, 50)))
         self.source.truncate("orders", 0, 41)
         mirror.process.send_signal(signal.SIGCONT)
-        self.assert_copy_stops(mirror, "starts at offset 41", "ends at 40")
+        mirror.wait_for(lambda: "behind that hole" in mirror.out.read_text(), "its word on the hole")
+        self.assertEqual(set(re.findall(r"offsets \d+ to \d+", mirror.out.read_text())), {"offsets 40 to 40"})
 
     def test_wrong_input_is_explained(self):
         self.source.create("orders", 1)
@@ -302,7 +298,7 @@ class RegistryTest(TwoSides):
     def test_the_page_moves_records_and_schemas(self):
         page = (ROOT / "docs/use/from-kafka.md").read_text()
         page = page.replace("broker:9092", self.source.brokers).replace("http://registry:8081", self.url)
-        follow, finish = re.findall(r"```sh\n(millrace mirror .*?)\n```", page, re.DOTALL)
+        preview, follow, finish = re.findall(r"```sh\n(millrace mirror .*?)\n```", page, re.DOTALL)
         variables = os.environ | {"MILLRACE_CONTROLLER": self.controller}
         variables["PATH"] = f"{Path(MILLRACE).resolve().parent}:{os.environ['PATH']}"
 
@@ -315,6 +311,8 @@ class RegistryTest(TwoSides):
         self.old("setRegistryMode", {"mode": "READWRITE"}, scope="kafka")
         self.old("setSubjectCompatibility", {"compatibility": "NONE"}, scope="kafka", subject="orders-value")
         self.source.write("orders", [{"value": header_of(2) + b"\x0a"}])
+        self.assertIn(b"to copy: 3 versions of schemas", output_of(["sh", "-c", preview], env=variables))
+        self.assertNotIn(b"shop", self.cli("scope", "list"))
         mirror = self.program("mirror", ["sh", "-c", f"exec {follow}"], env=variables)
         self.wait_for_copy(mirror, "orders")
         later = self.register(record(("id", "long")))
@@ -445,11 +443,17 @@ class LoginTest(TopicMirrorCase):
         registry += ("--registry-login", private("login", f"bob:{secrets.passwords['bob']}\n"))
 
         def finish(password):
-            settings = "".join(f"{name} = {value}\n" for name, value in login("bob", password).items())
-            arguments = self.arguments("--kafka-config", private("source.properties", settings), *registry, "--finish")
+            module = "org.apache.kafka.common.security.plain.PlainLoginModule"
+            settings = {
+                name: login("", "")[name] for name in ("security.protocol", "ssl.ca.location", "sasl.mechanism")
+            }
+            settings["sasl.jaas.config"] = f'{module} required username="bob" password="{password}";'
+            arguments = self.arguments(*self.kafka_config(settings), *registry, "--finish")
             return secrets.run(self.controller, *arguments, user="ann")
 
-        self.refused(finish("wrong"), 1, "authentication", "--kafka-config")
+        refused = finish("wrong")
+        self.refused(refused, 1, "authentication", "--kafka-config")
+        self.assertEqual(len(refused.err.splitlines()), 1, "advice on the target's login would mislead")
         self.done(finish(secrets.passwords["bob"]))
         self.assertEqual(target.read("orders"), self.source.read("orders"))
         self.assertEqual(target.committed("billing", "orders"), [(7, "at 7")])

@@ -193,6 +193,28 @@ class AgeTest(RetentionCase):
         self.assert_holds("t", values(range(5)))
 
     @tiers.night
+    def test_copied_records_keep_the_age_that_they_had_in_a_millrace(self) -> None:
+        """An age that counted from the copy would take the old and the new records together."""
+        limit_s, topics, target = 30, ("finished", "lost", "converted"), self.controller
+        self.kafka_server("--retention-period-seconds", "24h", "--kafka-scope", "shop", name="source")
+        self.source = Side(self.brokers)
+        self.cli("scope", "create", "shop")
+        for topic in topics[:2]:
+            self.source.create(topic, 1)
+            write(self.source, topic, values(range(5)))
+        self.make_prelude("converted", values(range(5)))
+        wait_for(lambda: not self.events("converted", "--since", "20s"), "the records to age", pause_s=1)
+        for topic in topics:
+            write(self.source, topic, [b"new"], timestamp=1000)
+            self.source.change(topic, "retention.ms", str(1000 * limit_s))
+        self.controller = target
+        self.refused(self.run_mirror("--finish", "--groups", "nobody"), 1, "nothing was finished")
+        self.done(self.run_mirror("--finish", "--source-lost", topics="lost"))
+        self.done(self.run_mirror("--finish", "--accept", "retention", topics="finished|converted"))
+        for topic in topics:
+            self.assertEqual(shrunk(self.side, topic, 1), [b"new"], topic)
+
+    @tiers.night
     def test_a_new_limit_reaches_the_older_records(self) -> None:
         """A limit that counted from its setting would take the old and the new records together."""
         limit_s, topics = 30, ("aborted", "cleaned", "converted")
@@ -366,10 +388,12 @@ class RealKafkaTest(RetentionCase):
         kafka.create("expiring", 1, {"retention.ms": str(HOUR_MS)})
         write(kafka, "expiring", [b"soon"], timestamp=now_ms - HOUR_MS + 20_000)
         kafka.change("moved", "retention.bytes", str(limit))
-        finish = self.done(self.run_mirror("--finish", topics="moved|expiring"))
-        self.assertIn(
-            f"once moved is finished, each partition keeps its retention.bytes of {limit}", finish.out.decode()
-        )
+        own_id = self.kafka_config({"client.id": "move"})
+        for how in ("--dry-run", "--finish"):
+            refused = self.run_mirror(how, *own_id, topics="moved|expiring")
+            self.refused(refused, 1, "retention would delete the offsets 0 to 0 of partition 0 of moved")
+        self.done(self.run_mirror("--finish", "--accept", "records,retention", topics="expiring"))
+        self.done(self.run_mirror("--finish", "--source-lost", topics="moved"))
         self.assertEqual(shrunk(self.side, "moved", 1), [b"young"])
         write(self.side, "expiring", [b"written here"], timestamp=1000)
         shrunk(kafka, "expiring", 0)

@@ -73,6 +73,9 @@ class MirrorTest(TwoSites):
         self.cli(None, *back)
         self.write(self.first, 100)
         self.assert_once_and_in_order(self.cli(self.first, "read", ORDERS))
+        self.cli(None, *self.type("Follow again")[0])
+        self.start_mirror(self.second, self.type("Follow")[0])
+        self.wait_for_copy(self.second)
 
     @tiers.second
     def test_one_stream_comes_back_from_a_backup(self):
