@@ -7,32 +7,65 @@
 
 namespace millrace::kafka::groups {
 
-Budget::Room Budget::room_for(const std::string& scope, std::size_t group_weight) const {
-    const MutexLock lock{mutex_};
-    const auto found = scopes_.find(scope);
-    const std::size_t of_scope = found == scopes_.end() ? 0 : found->second;
-    // A group that does not exist yet needs its own weight too.
-    const std::size_t own = group_weight == 0 ? kGroupWeight : 0;
-    const auto left_of = [&, of_all = used_](std::size_t quarters) {
-        const auto left = [&](std::size_t limit, std::size_t used) {
-            return std::max(limit / 4 * quarters, used + own) - used - own;
-        };
-        return std::min(
-            {left(bytes_max_, of_all), left(bytes_max_ / 2, of_scope), left(kGroupWeightMax, group_weight)});
+Budget::Room Budget::room_within(std::size_t bytes, Weight scope, Weight group) const {
+    const auto left = [](std::size_t limit, std::size_t used) { return std::max(limit, used) - used; };
+    const auto percent = [bytes](std::size_t share) { return bytes * share / 100; };
+    const std::size_t live = used_.all - used_.lasting;
+    // A node may have inherited more offsets than it would have admitted.
+    const std::size_t live_max = bytes - std::min(used_.lasting, percent(85));
+    const auto for_live = [&](std::size_t quarters) {
+        const std::size_t room =
+            std::min({left(live_max / 4 * quarters, live), left(bytes / 8 * quarters, scope.all - scope.lasting),
+                      left(kGroupWeightMax / 4 * quarters, group.all)});
+        // A group that does not exist yet needs its own weight too.
+        return left(room, group.all == 0 ? kGroupWeight : 0);
     };
-    return {left_of(3), left_of(4), left_of(2)};
+    // One scope leaves a tenth of the memory to the offsets of the others.
+    const auto for_offsets = [&, lasting = used_.lasting](std::size_t share, std::size_t kept_free,
+                                                          std::size_t group_max) {
+        const std::size_t room = std::min({left(percent(share), lasting), left(percent(share - 10), scope.lasting),
+                                           left(bytes, lasting + live + kept_free), left(group_max, group.all)});
+        return left(room, group.lasting == 0 ? kGroupWeight : 0);
+    };
+    // New groups are refused first, then new partitions of the others, and last longer metadata.
+    constexpr std::size_t kGroupRoom = kGroupWeightMax / 4 * 3;
+    return {for_live(3), for_live(4), for_live(2),
+            group.lasting == 0 ? for_offsets(80, live / 2, kGroupRoom) : for_offsets(83, live / 3, kGroupRoom),
+            for_offsets(85, 0, kGroupWeightMax)};
 }
 
-void Budget::change(const std::string& scope, std::size_t before, std::size_t after) {
+Budget::Room Budget::room_for(const std::string& scope, Weight group) const {
+    const MutexLock lock{mutex_};
+    const auto found = scopes_.find(scope);
+    return room_within(bytes_max_, found == scopes_.end() ? Weight{} : found->second, group);
+}
+
+void Budget::change(const std::string& scope, Weight before, Weight after) {
     if (before == after) return;
     const MutexLock lock{mutex_};
-    used_ += after - before;
-    if ((scopes_[scope] += after - before) == 0) scopes_.erase(scope);
+    Weight& of_scope = scopes_[scope];
+    for (Weight* const sum : {&used_, &of_scope}) {
+        sum->all += after.all - before.all;
+        sum->lasting += after.lasting - before.lasting;
+    }
+    if (of_scope.all == 0) scopes_.erase(scope);
 }
 
 std::size_t Budget::used() const {
     const MutexLock lock{mutex_};
-    return used_;
+    return used_.all;
+}
+
+// It names no scope, because anybody may read the health of a server.
+std::string Budget::warning() const {
+    const MutexLock lock{mutex_};
+    for (const auto& [scope, weight] : scopes_) {
+        const Room room = room_within(bytes_max_ / 5 * 4, weight, {});
+        if (room.offset_room > 0 && room.room > 0) continue;
+        return "they have used over 80 % of their memory, and new ones are refused once it is full. Delete unused "
+               "groups, or raise kafka-memory-bytes";
+    }
+    return "";
 }
 
 }  // namespace millrace::kafka::groups

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Bounds the memory of all Kafka groups in a process, and each scope's part of it. Only growth is refused: a node loads
-// the groups of every container that it gets. Any thread.
+// the groups of every container that it gets. Offsets outlast their clients by days, so they have an account of their
+// own, and always leave room for members and transactions. Any thread.
 #pragma once
 
 #include <cstddef>
@@ -19,21 +20,31 @@ public:
         std::size_t room = 0;
         std::size_t reserve = 0;
         std::size_t for_ids = 0;  // new transactional ids get less, so that a flood of them leaves room for groups
+        std::size_t offset_room = 0;
+        std::size_t offset_reserve = 0;
+    };
+    struct Weight {
+        std::size_t all = 0;
+        std::size_t lasting = 0;  // see Group::lasting_weight()
+        bool operator==(const Weight&) const = default;
     };
 
-    // One scope may use half.
     explicit Budget(std::size_t bytes_max) : bytes_max_{bytes_max} {}
 
     // How much a group of this weight may grow.
-    Room room_for(const std::string& scope, std::size_t group_weight) const;
-    void change(const std::string& scope, std::size_t before, std::size_t after);
+    Room room_for(const std::string& scope, Weight group) const;
+    void change(const std::string& scope, Weight before, Weight after);
     std::size_t used() const;
+    // Empty unless the node, or one of its scopes, has used 80 % of the room for new groups or members.
+    std::string warning() const;
 
 private:
+    Room room_within(std::size_t bytes, Weight scope, Weight group) const MR_REQUIRES(mutex_);
+
     const std::size_t bytes_max_;
     mutable Mutex mutex_;
-    std::size_t used_ MR_GUARDED_BY(mutex_) = 0;
-    std::map<std::string, std::size_t> scopes_ MR_GUARDED_BY(mutex_);
+    Weight used_ MR_GUARDED_BY(mutex_);
+    std::map<std::string, Weight> scopes_ MR_GUARDED_BY(mutex_);
 };
 
 }  // namespace millrace::kafka::groups

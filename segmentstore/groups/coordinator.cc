@@ -49,7 +49,7 @@ void Coordinator::stop() {
     if (std::exchange(is_stopped_, true)) return;
     if (timer_) runtime_.clock.cancel(*timer_);
     for (const auto& [key, entry] : std::exchange(entries_, {})) {
-        budget_.change(key.scope, entry.weight, 0);
+        budget_.change(key.scope, entry.weight, {});
         if (entry.news) entry.news->changed.notify_all();
     }
     due_.clear();
@@ -135,7 +135,10 @@ container::Dependency Coordinator::run(const GroupKey& key, bool sees_offsets, c
     // The group's deletion may be uncommitted.
     if (is_new) entry.members_lsn = last_lsn_;
     const Budget::Room room = budget_.room_for(key.scope, entry.weight);
-    step(group, context(room.room, room.reserve));
+    Context allowed = context(room.room, room.reserve);
+    allowed.offset_room = room.offset_room;
+    allowed.offset_reserve = room.offset_reserve;
+    step(group, allowed);
 
     container::Dependency depends_on;
     if (Change change = container_->refusal() ? Change{} : group.take_change(); !change.is_empty()) {
@@ -179,8 +182,9 @@ void Coordinator::account(Entries::iterator place) {
     const bool exists = std::visit([](const auto& one) { return one.exists(); }, entry.state);
     const std::size_t weight = std::visit([](const auto& one) { return one.weight(); }, entry.state) +
                                (exists && key.is_transactional ? 2 * key.id.size() : 0);
-    budget_.change(key.scope, entry.weight, weight);
-    weight_ += weight - std::exchange(entry.weight, weight);
+    const Budget::Weight parts{weight, key.is_transactional ? 0 : std::get<Group>(entry.state).lasting_weight()};
+    budget_.change(key.scope, entry.weight, parts);
+    weight_ += weight - std::exchange(entry.weight, parts).all;
     const Time due = exists ? std::visit([](const auto& one) { return one.due(); }, entry.state) : Time::max();
     if (due != entry.due) {
         due_.erase({entry.due, key});

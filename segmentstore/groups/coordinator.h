@@ -111,7 +111,7 @@ private:
     struct Entry {
         std::variant<Group, TransactionalId> state;
         std::shared_ptr<News> news;  // only for an id
-        std::size_t weight = 0;      // as the budget knows it
+        Budget::Weight weight;       // as the budget knows it
         Time due = Time::max();      // its place in due_
         container::Lsn members_lsn;  // for an id, of its last change
     };

@@ -67,7 +67,7 @@ void Coordinator::make_room(const GroupKey& key, const std::string& user) {
     // An unused id is due at the end of its retention, so the timers list the oldest first. Groups are due sooner.
     auto next = due_.lower_bound({now() + kExpiryCheckEvery, {}});
     const Time last = now() + kIdRetention - kSpareIdAge;
-    while (budget_.room_for(key.scope, 0).for_ids < kIdWeight && next != due_.end() && next->first <= last) {
+    while (budget_.room_for(key.scope, {}).for_ids < kIdWeight && next != due_.end() && next->first <= last) {
         const GroupKey& other = (next++)->second;
         if (!other.is_transactional || other.scope != key.scope) continue;
         const IdHead& head = std::get<TransactionalId>(entries_.at(other).state).head();

@@ -281,11 +281,44 @@ TEST_F(CoordinatorTest, OneScopeCannotTakeAllMemory) {
         if (groups % 100 == 0) ASSERT_TRUE(commits(on));
     }
     EXPECT_EQ(last_code, Code::kInvalidCommitOffsetSize);
-    EXPECT_NEAR(static_cast<double>(budget.used()), 24 << 20, 10'000);
+    EXPECT_NEAR(static_cast<double>(budget.used()), 0.7 * (64 << 20), 10'000);
     (void)begin_commit({"greedy", "0"}, 2, 4001);
     EXPECT_EQ(last_code, Code::kNone);
     commit("g", 1, 4000);
     EXPECT_EQ(offset_of("g"), 1);
+}
+
+TEST_F(CoordinatorTest, IdleOffsetsLeaveRoomForMembersAndIdsAndWarnFirst) {
+    commit("old", 1);
+    Budget::Weight idle;
+    const auto fill = [&](std::size_t percent) {
+        const std::size_t bytes = (std::size_t{64} << 20) * percent / 100;
+        budget.change("s", std::exchange(idle, {bytes, bytes}), {bytes, bytes});
+        (void)begin_commit({"s", std::to_string(percent)}, 1);
+        return last_code;
+    };
+    EXPECT_EQ(fill(55), Code::kNone);
+    EXPECT_EQ(budget.warning(), "");
+    EXPECT_EQ(fill(57), Code::kNone);
+    EXPECT_NE(budget.warning(), "");
+    EXPECT_EQ(fill(70), Code::kInvalidCommitOffsetSize);
+    // A failover may bring more than the node would have admitted.
+    EXPECT_EQ(fill(120), Code::kInvalidCommitOffsetSize);
+    EXPECT_GT(become_member().generation, 0);
+    EXPECT_EQ(init("id"), Code::kNone);
+    commit("old", 2);
+    EXPECT_EQ(offset_of("old"), 2);
+    budget.change("s", idle, {});
+}
+
+TEST(GroupBudget, AdmitsTwoMillionOffsetsOfOneScopeByDefault) {
+    EXPECT_GE(weight_of(Offset{}), sizeof(decltype(TopicOffsets::partitions)::value_type));
+    Budget budget{(std::size_t{512} << 20) / 3};
+    const std::size_t offsets = weight_of_topic("orders.of.the.last.year") + 100 * weight_of(Offset{});
+    for (int group = 0; group < 20'000; ++group) {
+        ASSERT_GE(budget.room_for("s", {}).offset_room, offsets) << group;
+        budget.change("s", {}, {kGroupWeight + offsets, kGroupWeight + offsets});
+    }
 }
 
 TEST_F(CoordinatorTest, RefusesToServeWithoutItsStateAndLoadsOnceItIsBack) {
@@ -362,7 +395,7 @@ TEST_F(CoordinatorTest, BriefOwnersAddUpToATransactionsTimeout) {
 TEST_F(CoordinatorTest, NewIdsReplaceTheLongestUnusedAndLeaveRoomForGroups) {
     // Other groups have taken most of the room for ids.
     const std::size_t taken = (16 << 20) - 20'000;
-    budget.change("s", 0, taken);
+    budget.change("s", {}, {taken});
     int ids = 0;
     for (; init(std::to_string(ids)) == Code::kNone; ++ids) world.run_for(1s);
     EXPECT_GT(ids, 10);
@@ -374,7 +407,7 @@ TEST_F(CoordinatorTest, NewIdsReplaceTheLongestUnusedAndLeaveRoomForGroups) {
     EXPECT_EQ(state_of("0"), "Empty");
     EXPECT_EQ(state_of("1"), "");
     EXPECT_EQ(state_of(std::to_string(ids - 1)), "Empty");
-    budget.change("s", taken, 0);
+    budget.change("s", {taken}, {});
 }
 
 TEST(GroupPlacement, NeverChanges) { EXPECT_EQ(container_of_group({"kafka", "orders"}, 1024).number(), 608u); }

@@ -69,7 +69,9 @@ rpc::Handler Broker::group_calls() {
 
 segmentstore::StepServer Broker::transaction_steps() { return std::bind_front(serve_errand, std::ref(*shared_)); }
 
-std::string Broker::trouble() const { return local_groups_->damage(); }
+std::string Broker::trouble() const {
+    return local_groups_->damage().empty() ? shared_->group_budget.warning() : local_groups_->damage();
+}
 
 Task<void> Broker::close() {
     co_await forgotten_->close();

@@ -30,7 +30,8 @@ public:
     rpc::Handler group_calls();
     // Give this to the store's data port, so that the coordinators of other nodes can begin and end transactions here.
     segmentstore::StepServer transaction_steps();
-    // Names groups whose stored state is lost or damaged, as of some seconds ago. Empty if there are none.
+    // Names groups whose stored state is lost or damaged, as of some seconds ago, or says that their memory runs out.
+    // Empty if all is well.
     std::string trouble() const;
     // REQUIRES: the store and the controller have closed.
     Task<void> close();

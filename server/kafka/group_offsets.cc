@@ -59,7 +59,7 @@ std::vector<TopicOutcomes> outcomes_of(const Request& request, const std::vector
 }
 
 OffsetFetchResponse::Partition fetched_offset(std::int32_t index, const groups::Offset& offset) {
-    return {index, offset.offset, std::max(offset.leader_epoch, -1), offset.metadata};
+    return {index, offset.offset, std::max(offset.leader_epoch, -1), offset.metadata.text()};
 }
 
 OffsetFetchResponse::Partition unstable_offset(std::int32_t index) {
@@ -95,7 +95,7 @@ Task<Failure> fetch_all_offsets(Exchange& exchange, const OffsetFetchRequest& re
         }
     };
     const auto size_of = [](const groups::Group& group) {
-        return group.weight() - std::min(group.weight(), group.members().weight());
+        return 2 * group.lasting_weight();  // the copy, and the reply
     };
     if (Failure failure = co_await copy_offsets_out(exchange, id, size_of, copy)) co_return failure;
     for (const auto& [topic_id, topic] : offsets) {

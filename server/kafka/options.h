@@ -52,7 +52,7 @@ struct Options {
     bool creates_topics = true;   // on first use
     std::int32_t partitions = 1;  // of a topic whose creator names no number
     // For fetched records, expanded batches and large requests. Frames count against the store's budgets.
-    std::size_t memory_bytes = std::size_t{256} << 20;
+    std::size_t memory_bytes = std::size_t{512} << 20;
     // See groups::Rules.
     std::chrono::milliseconds group_delay = std::chrono::seconds{3};
     std::chrono::milliseconds offset_retention = std::chrono::days{7};

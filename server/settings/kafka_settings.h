@@ -77,7 +77,7 @@ struct KafkaSettings {
     config::Setting<config::ByteSize> memory{
         owner,
         "kafka-memory-bytes",
-        {256 << 20},
+        {512 << 20},
         "Memory for fetched records, expanded batches, large requests and consumer groups",
         {.min = config::ByteSize{32 << 20}, .max = config::ByteSize{64ull << 30}}};
 

@@ -82,7 +82,7 @@ struct ChangeWriter : BigEndianWriter {
             i32(index);
             i64(offset.offset);
             i32(offset.leader_epoch);
-            text(offset.metadata);
+            text(offset.metadata.text());
             i64(offset.committed_at.count());
         }
     }

@@ -10,9 +10,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
+
+#include <boost/container/flat_map.hpp>
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
@@ -63,17 +66,40 @@ struct Member {
 // The leader epoch of an offset that a mirror has copied. Clients neither see it nor can commit it.
 inline constexpr std::int32_t kCopiedEpoch = -2;
 
+// A string that takes only a pointer while it is empty, as the metadata of most offsets is.
+class RareText {
+public:
+    RareText() = default;
+    RareText(std::string text) : text_{text.empty() ? nullptr : std::make_unique<std::string>(std::move(text))} {}
+    RareText(const char* text) : RareText{std::string{text}} {}
+    RareText(const RareText& other) : RareText{other.text()} {}
+    RareText(RareText&&) noexcept = default;
+    RareText& operator=(RareText other) noexcept {
+        text_ = std::move(other.text_);
+        return *this;
+    }
+
+    std::string text() const { return text_ ? *text_ : std::string{}; }
+    std::size_t size() const { return text_ ? text_->size() : 0; }
+    bool operator==(const RareText& other) const {
+        return text_ && other.text_ ? *text_ == *other.text_ : text_ == other.text_;
+    }
+
+private:
+    std::unique_ptr<std::string> text_;
+};
+
 struct Offset {
     std::int64_t offset = -1;
     std::int32_t leader_epoch = -1;
-    std::string metadata{};
+    RareText metadata{};
     Time committed_at{0};
     bool operator==(const Offset&) const = default;
 };
 
 struct TopicOffsets {
     std::string name;
-    std::map<std::int32_t, Offset> partitions{};
+    boost::container::flat_map<std::int32_t, Offset> partitions{};  // a node may hold millions
     bool operator==(const TopicOffsets&) const = default;
 };
 // The key is the topic's id, so that a later topic of the same name inherits nothing.
@@ -175,7 +201,9 @@ struct Change {
 // Each weight estimates the memory, and exceeds the encoded size.
 inline constexpr std::size_t kGroupWeight = 2048;
 std::size_t weight_of(const Member& member);
-inline std::size_t weight_of(const Offset& offset) { return 128 + offset.metadata.size(); }
+inline std::size_t weight_of(const Offset& offset) {
+    return 40 + (offset.metadata.size() > 0 ? 64 + offset.metadata.size() : 0);
+}
 inline std::size_t weight_of_topic(const std::string& name) { return 160 + name.size(); }
 std::size_t weight_of(const Pending& pending);
 inline std::size_t weight_of(const Part& part) { return 192 + part.topic.size() + part.name.size(); }

@@ -51,6 +51,14 @@ void Group::erase(PartitionKey partition) {
     offsets_.erase(partition.topic_id);
 }
 
+void Group::pack(const Change& change) {
+    const auto pack_topic = [this](std::uint64_t id) {
+        if (const auto topic = offsets_.find(id); topic != offsets_.end()) topic->second.partitions.shrink_to_fit();
+    };
+    for (const auto& [id, topic] : change.offsets) pack_topic(id);
+    for (const PartitionKey& partition : change.removed_offsets) pack_topic(partition.topic_id);
+}
+
 Code Group::commit(const Claim& claim, std::span<OffsetEdit> edits, const Context& context) {
     if (!exists() && claim.generation >= 0) return Code::kIllegalGeneration;
     if (const Code code = members_.allow_commit(claim, context.now); code != Code::kNone) return code;
@@ -68,7 +76,8 @@ Code Group::commit(const Claim& claim, std::span<OffsetEdit> edits, const Contex
         const std::size_t added =
             weight_of(edit.value) + (offsets_.contains(edit.partition.topic_id) ? 0 : weight_of_topic(edit.topic));
         const std::size_t after = offsets_weight_ + added - freed;
-        if (added > freed && after > before && after - before > (old != nullptr ? context.reserve : context.room)) {
+        if (added > freed && after > before &&
+            after - before > (old != nullptr ? context.offset_reserve : context.offset_room)) {
             edit.code = Code::kInvalidCommitOffsetSize;
             continue;
         }
@@ -103,7 +112,7 @@ Code Group::remove() {
 
 void Group::forget_topic(std::uint64_t topic_id) {
     if (!offsets_.contains(topic_id)) return;
-    while (offsets_.contains(topic_id)) erase({topic_id, offsets_.at(topic_id).partitions.begin()->first});
+    while (offsets_.contains(topic_id)) erase({topic_id, offsets_.at(topic_id).partitions.rbegin()->first});
     if (offsets_.empty() && pending_.empty() && members_.is_vacant()) (void)remove();
 }
 
@@ -132,6 +141,7 @@ void Group::expire_offsets(const Context& context) {
     }
     const auto read = old.empty() ? std::nullopt : members_.subscriptions();
     if (!read) return;
+    std::ranges::reverse(old);  // so that no erasure moves the next ones
     for (const PartitionKey& partition : old) {
         if (!read->contains(offsets_.at(partition.topic_id).name)) erase(partition);
     }
@@ -139,6 +149,7 @@ void Group::expire_offsets(const Context& context) {
 
 Change Group::take_change() {
     Change change = std::exchange(change_, {});
+    pack(change);
     members_.take_change(change);
     if (std::exchange(is_removed_, false)) return {.replaces = true};
     if (change.is_empty() || std::exchange(is_stored_, true)) return change;
@@ -162,6 +173,7 @@ void Group::apply(Change change) {
     }
     for (const std::int64_t producer : change.removed_pending) set_pending(producer, std::nullopt);
     for (auto& [producer, pending] : change.pending) set_pending(producer, std::move(pending));
+    pack(change);
     change_ = {};
 }
 

@@ -43,6 +43,8 @@ public:
     std::size_t weight() const {
         return exists() ? kGroupWeight + members_.weight() + offsets_weight_ + pending_weight_ : 0;
     }
+    // The part of weight() that stays when all clients have gone.
+    std::size_t lasting_weight() const { return exists() && !offsets_.empty() ? kGroupWeight + offsets_weight_ : 0; }
 
     // These return the error of the whole request, which then has changed nothing.
     Code commit(const Claim& claim, std::span<OffsetEdit> edits, const Context& context);
@@ -77,6 +79,8 @@ private:
     // Like put(), and adds the offset to the change.
     void store(std::uint64_t topic_id, const std::string& topic, std::int32_t index, const Offset& offset);
     void erase(PartitionKey partition);
+    // Frees the spare capacity that the change has left, which no weight counts.
+    void pack(const Change& change);
     void expire_offsets(const Context& context);
     void set_pending(std::int64_t producer, std::optional<Pending> pending);
     // A later commit or deletion wins over a pending offset, as in Kafka.

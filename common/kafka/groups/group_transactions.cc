@@ -75,6 +75,7 @@ Code Group::commit_later(Producer producer, std::int64_t connection, const Claim
 
     Pending next = found->second;
     std::size_t added = 0;
+    std::size_t grown = 0;  // what the commit will add to the group's own offsets
     for (OffsetEdit& edit : edits) {
         if (edit.code == Code::kNone && edit.value.metadata.size() > kMetadataBytesMax)
             edit.code = Code::kOffsetMetadataTooLarge;
@@ -82,11 +83,16 @@ Code Group::commit_later(Producer producer, std::int64_t connection, const Claim
         const std::uint64_t topic_id = edit.partition.topic_id;
         const std::size_t more =
             weight_of(edit.value) + (next.offsets.contains(topic_id) ? 0 : weight_of_topic(edit.topic));
-        if (added + more > (find(edit.partition) != nullptr ? context.reserve : context.room)) {
+        const Offset* const old = find(edit.partition);
+        const std::size_t growth =
+            old != nullptr ? std::max(weight_of(edit.value), weight_of(*old)) - weight_of(*old) : more;
+        if (added + more > (old != nullptr ? context.reserve : context.room) ||
+            grown + growth > (old != nullptr ? context.offset_reserve : context.offset_room)) {
             edit.code = Code::kInvalidCommitOffsetSize;
             continue;
         }
         added += more;
+        grown += growth;
         TopicOffsets& topic = next.offsets[topic_id];
         topic.name = edit.topic;
         topic.partitions[edit.partition.index] = edit.value;

@@ -41,10 +41,12 @@ struct Context {
     const Rules& rules;
     Random& random;
     Time now{0};
-    std::size_t room = SIZE_MAX;     // the weight that new members and offsets may add
+    std::size_t room = SIZE_MAX;     // the weight that new members and transactions may add
     std::size_t reserve = SIZE_MAX;  // the weight that known members may add, so that a full group can rebalance
     std::int64_t wall_ms = 0;
-    std::uint32_t recoveries = 0;  // rises whenever the cluster is recovered, and so may have lost state
+    std::uint32_t recoveries = 0;          // rises whenever the cluster is recovered, and so may have lost state
+    std::size_t offset_room = room;        // the weight that new offsets may add
+    std::size_t offset_reserve = reserve;  // and the metadata of known ones
 };
 
 // Names a request whose reply may come later. It is never 0.
