@@ -77,12 +77,13 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a KafkaGroupsRequest"};
     const bool lists = request.action() == Request::LIST || request.action() == Request::LIST_TRANSACTIONS ||
                        request.action() == Request::FIND_UNENDED;
-    if (!lists || !request.scope().empty()) MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
+    const bool finds_ends = request.action() == Request::FIND_ENDS;
+    if (!(lists || finds_ends) || !request.scope().empty()) MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
     if (request.group().size() > groups::kGroupIdBytesMax)
         co_return Error{ErrorCode::kInvalidArgument, "a Kafka group's id has at most 1,024 bytes"};
     caller.scope = request.scope();
-    const bool is_internal =
-        request.forwarded() || request.action() == Request::FIND_TIME || request.action() == Request::FIND_UNENDED;
+    const bool is_internal = request.forwarded() || finds_ends || request.action() == Request::FIND_TIME ||
+                             request.action() == Request::FIND_UNENDED;
     if (is_internal && caller.identity && !caller.identity->node)
         co_return refuse_group_call(caller, "", "only a node may forward a call");
     const auto serve = request.action() == Request::LIST_TRANSACTIONS   ? &GroupAdmin::list_transactions

@@ -6,11 +6,11 @@
 #include <utility>
 
 #include "common/base/transient.h"
-#include "common/model/offset_gap.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
 #include "proto/controller/topic_calls.h"
 #include "server/kafka/targets.h"
+#include "server/kafka/topic_ends.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -46,7 +46,7 @@ records::KafkaGroup::Partition& add_partition(records::KafkaGroup::Topic& topic,
     return partition;
 }
 
-records::KafkaGroup to_record(const groups::GroupKey& key, const groups::Group& group, bool with_members) {
+records::KafkaGroup to_summary(const groups::GroupKey& key, const groups::Group& group) {
     const groups::Head& head = group.members().head();
     records::KafkaGroup record;
     record.set_scope(key.scope);
@@ -55,9 +55,14 @@ records::KafkaGroup to_record(const groups::GroupKey& key, const groups::Group& 
     record.set_protocol_type(head.protocol_type);
     record.set_protocol(head.protocol);
     record.set_member_count(static_cast<std::int32_t>(group.members().size()));
+    return record;
+}
+
+records::KafkaGroup to_record(const groups::GroupKey& key, const groups::Group& group) {
+    const groups::Head& head = group.members().head();
+    records::KafkaGroup record = to_summary(key, group);
     std::map<std::string, std::map<std::int32_t, std::string>> readers;
-    const DescribeGroupsResponse::Group described =
-        with_members ? group.members().describe() : DescribeGroupsResponse::Group{};
+    const DescribeGroupsResponse::Group described = group.members().describe();
     for (const auto& member : described.members) {
         auto& one = *record.add_members();
         one.set_id(member.member_id);
@@ -90,20 +95,16 @@ records::KafkaGroup to_record(const groups::GroupKey& key, const groups::Group& 
     return record;
 }
 
-void add_lag(records::KafkaGroup& group, records::KafkaGroup::Topic& topic, const Result<records::Topic>& found) {
-    for (auto& one : *topic.mutable_partitions()) {
-        const auto* const stored =
-            found && one.index() < found->partitions_size() ? &found->partitions(one.index()) : nullptr;
-        if (stored != nullptr) one.set_end(stored->end_offset());
-        if (one.offset() < 0) continue;
-        if (one.end() < 0) {
-            group.set_lag_unknown(true);
-            continue;
-        }
-        const std::int64_t next = std::max(one.offset(), stored->start_offset());
-        one.set_lag(offsets_between(next, one.end(), stored->gaps()));
-        group.set_lag(group.lag() + one.lag());
-    }
+// Returns the partition's lag, or -1.
+std::int64_t add_lag(records::KafkaGroup& group, const TopicEnds::Found& topic, std::int32_t index,
+                     std::int64_t offset) {
+    if (offset < 0) return -1;
+    const std::int64_t lag = topic.lag(index, offset);
+    if (lag < 0)
+        group.set_lag_unknown(true);
+    else
+        group.set_lag(group.lag() + lag);
+    return lag;
 }
 
 Error unavailable_groups(const Failure& failure) {
@@ -192,51 +193,58 @@ Task<Result<records::Topic>> LocalGroups::describe_topic(std::string scope, std:
     co_return topic;
 }
 
-Task<void> LocalGroups::add_lags(records::KafkaGroups& all, std::chrono::seconds limit, std::set<Orphan>& orphans) {
-    using Name = std::pair<std::string, std::string>;
-    std::map<Name, Result<records::Topic>> topics;
-    std::vector<Name> names;
-    for (const records::KafkaGroup& group : all.groups()) {
-        for (const auto& topic : group.topics()) {
-            if (topics.try_emplace({group.scope(), topic.name()}).second)
-                names.emplace_back(group.scope(), topic.name());
+Task<void> LocalGroups::add_lags(records::KafkaGroup& group) {
+    TopicEnds ends{shared_, *this};
+    for (const auto& topic : group.topics()) ends.want({group.scope(), topic.name(), topic.id()});
+    co_await ends.load(Deadline::after(shared_.main.clock, kLagLimit));
+    for (auto& topic : std::exchange(*group.mutable_topics(), {})) {
+        const TopicEnds::Found& found = ends.find({group.scope(), topic.name(), topic.id()});
+        if (found.is_deleted) continue;
+        for (auto& one : *topic.mutable_partitions()) {
+            one.set_end(found.end(one.index()));
+            one.set_lag(add_lag(group, found, one.index(), one.offset()));
         }
-    }
-    const Deadline deadline = Deadline::after(shared_.main.clock, limit);
-    const auto describe = [&](std::size_t index) -> Task<Result<void>> {
-        topics[names[index]] = co_await describe_topic(names[index].first, names[index].second, deadline);
-        co_return ok();
-    };
-    (void)co_await for_each_at_once(shared_.main.executor, names.size(), describe);
-    for (records::KafkaGroup& group : *all.mutable_groups()) {
-        google::protobuf::RepeatedPtrField<records::KafkaGroup::Topic> kept;
-        for (auto& topic : *group.mutable_topics()) {
-            const Result<records::Topic>& found = topics.at({group.scope(), topic.name()});
-            if (found ? topic.id() == 0 || topic.id() == found->id() : !found.error().is(ErrorCode::kNotFound)) {
-                add_lag(group, topic, found);
-                kept.Add(std::move(topic));
-            } else {
-                orphans.emplace(group.scope(), group.id(), topic.id());
-            }
-        }
-        group.mutable_topics()->Swap(&kept);
+        group.add_topics()->Swap(&topic);
     }
 }
 
+// It visits the groups twice, because a copy of their offsets would take more memory than they do.
 Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans) {
     const Permits::Permit turn = co_await listings_.take();
     records::KafkaGroups all;
+    TopicEnds ends{shared_, *this};
+    const auto want = [&](const groups::GroupKey& key, const groups::Group& group) {
+        for (const auto& [id, offsets] : group.offsets()) ends.want({key.scope, offsets.name, id});
+    };
+    // Only the second visit waits for proofs, and reports failures.
+    const MonotonicTime loaded_by = shared_.main.clock.now() + std::chrono::seconds{1};
+    const auto look = [&](Visit& visit) -> Task<Failure> {
+        for (const auto coordinators = visit.loop().coordinators; const auto& [place, coordinator] : coordinators) {
+            co_await coordinator->wait_until_loaded(loaded_by);
+            if (coordinator->is_loaded() && !coordinator->is_stopped()) (void)coordinator->visit(scope, want);
+        }
+        co_return Failure{};
+    };
+    for (Loop* const loop : shared_.loops) (void)co_await on_loop(*loop, look);
+    co_await ends.load(Deadline::after(shared_.main.clock, limit));
     const auto add = [&](const groups::GroupKey& key, const groups::Group& group) {
-        *all.add_groups() = to_record(key, group, false);
+        records::KafkaGroup& record = *all.add_groups() = to_summary(key, group);
+        for (const auto& [id, offsets] : group.offsets()) {
+            const TopicEnds::Found& found = ends.find({key.scope, offsets.name, id});
+            if (found.is_deleted) {
+                orphans.emplace(key.scope, key.id, id);
+                continue;
+            }
+            auto& topic = *record.add_topics();
+            topic.set_name(offsets.name);
+            topic.set_id(id);
+            for (const auto& [index, offset] : offsets.partitions) add_lag(record, found, index, offset.offset);
+        }
     };
     for (Loop* const loop : shared_.loops) {
-        if (const Failure failure =
-                co_await on_loop(*loop, [&](Visit& visit) { return visit_loop_groups(visit, scope, add); }))
-            all.add_troubles(unavailable_groups(failure).detail());
-    }
-    co_await add_lags(all, limit, orphans);
-    for (records::KafkaGroup& group : *all.mutable_groups()) {
-        for (auto& topic : *group.mutable_topics()) topic.clear_partitions();
+        const Failure failure =
+            co_await on_loop(*loop, [&](Visit& visit) { return visit_loop_groups(visit, scope, add); });
+        if (failure) all.add_troubles(unavailable_groups(failure).detail());
     }
     co_return all;
 }
@@ -282,6 +290,8 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     if (shared_.loops.empty()) co_return unavailable_groups({});
     if (request.action() == GroupsRequest::FIND_TIME) co_return co_await find_time(std::move(request));
     if (request.action() == GroupsRequest::LIST_TRANSACTIONS) co_return co_await list_transactions(request.scope());
+    if (request.action() == GroupsRequest::FIND_ENDS)
+        co_return co_await TopicEnds{shared_, *this}.of_this_node(request);
     if (request.action() == GroupsRequest::FIND_UNENDED) co_return co_await find_unended();
     if (request.action() == GroupsRequest::ABORT_TRANSACTION)
         co_return co_await abort_transaction({request.scope(), request.group(), true});
@@ -317,11 +327,11 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
             }
             group = std::move(trial);
         }
-        *reply.add_groups() = to_record(key, group, true);
+        *reply.add_groups() = to_record(key, group);
         return group.exists() || (resets && !edits.empty()) ? Code::kNone : Code::kGroupIdNotFound;
     };
     MR_CO_TRY_VOID(co_await run(key, resets ? RequestKind::kAdds : RequestKind::kOther, step));
-    co_await add_lags(reply, kLagLimit, orphans);
+    co_await add_lags(*reply.mutable_groups(0));
     co_return reply;
 }
 

@@ -52,8 +52,8 @@ private:
                            std::function<Code(groups::Group&, const groups::Context&)> step);
     Task<records::KafkaGroups> list(std::string scope, std::chrono::seconds limit, std::set<Orphan>& orphans);
     Task<Result<records::KafkaGroups>> store_copied(records::KafkaGroupsRequest request);
-    // Leaves out deleted topics, and adds them to `orphans`.
-    Task<void> add_lags(records::KafkaGroups& all, std::chrono::seconds limit, std::set<Orphan>& orphans);
+    // Leaves out deleted topics.
+    Task<void> add_lags(records::KafkaGroup& group);
     Task<Result<records::KafkaGroups>> find_time(records::KafkaGroupsRequest request);
     Task<std::string> find_damage();
     Task<void> sweep();
@@ -65,7 +65,7 @@ private:
     static void publish_transactions(std::size_t open, groups::Time oldest);
 
     Shared& shared_;
-    Permits listings_{2};  // each copies all offsets
+    Permits listings_{2};  // each walks all offsets
     std::string damage_;
     Signal closing_;
     Gate gate_;

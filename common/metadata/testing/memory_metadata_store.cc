@@ -66,6 +66,7 @@ Result<void> MemoryMetadataStore::check_connected(Fate fate) const {
 // Every call yields once, so that callers see the interleavings of a real store.
 
 Task<Result<Node>> MemoryMetadataStore::do_get(std::string path, ReadOptions options) {
+    ++gets_;
     co_await yield();
     MR_CO_TRY_VOID(check_connected(Fate::kNotApplied));
     const Node* node = peek(path);

@@ -50,6 +50,7 @@ public:
     void expire();
 
     std::uint64_t multis() const { return multis_; }
+    std::uint64_t gets() const { return gets_; }
     std::size_t nodes() const { return ensemble_->tree.paths().size(); }
     // Returns all paths, sorted. For messages and invariant checks.
     std::vector<std::string> paths() const { return ensemble_->tree.paths(); }
@@ -79,6 +80,7 @@ private:
     WatchTable watches_;
     std::function<Outcome(std::uint64_t)> fate_;
     std::uint64_t multis_ = 0;
+    std::uint64_t gets_ = 0;
     std::uint64_t nonces_ = 0;
     std::map<Nonce, std::optional<ChangeId>> unsettled_;
 };
