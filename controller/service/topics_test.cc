@@ -76,6 +76,23 @@ TEST(TopicPlacement, GivesNoNodeTwoPartitionsMoreThanAnother) {
     }
 }
 
+TEST_F(Topics, NameTheirChangesAsFarAsTheListReaches) {
+    make(1, {});
+    const records::TopicsVersion first = cluster_.ask(&Service::topics_version, {});
+    EXPECT_FALSE(first.names_all());
+    records::TopicsVersion seen = first;
+    for (int count = 1; count <= 40; ++count) {
+        records::TopicRequest request = topic_request(std::string(240, 'x') + std::to_string(count));
+        request.set_partitions(1);
+        cluster_.ask(&Service::create_topic, request);
+        seen = cluster_.ask(&Service::topics_version, seen);
+        EXPECT_THAT(seen.streams(), testing::ElementsAre("s/" + request.topic()));
+        const records::TopicsVersion all = cluster_.ask(&Service::topics_version, first);
+        EXPECT_EQ(all.names_all(), count <= 33) << count;
+        EXPECT_EQ(all.streams_size(), all.names_all() ? count : 0);
+    }
+}
+
 TEST_F(Topics, TellTheStoresTheirPartitions) {
     const records::Topic topic = make(16, {{"cleanup.policy", " compact, delete"}, {"max.message.bytes", "2000"}});
     EXPECT_EQ(topic.name(), "a_b");
