@@ -21,7 +21,7 @@ constexpr std::size_t kFetchBytesMax = 8 << 20;
 constexpr std::chrono::milliseconds kFetchWaitMax{60'000};
 // A large request holds memory for which those of other scopes may wait. This is the default of Kafka's consumers.
 constexpr std::chrono::milliseconds kLargeFetchWaitMax{500};
-// A pass over the partitions waits this long for memory, and an empty reply at least this long for the storage.
+// A pass over the partitions waits this long for memory, and an empty reply about this long for the storage.
 constexpr std::chrono::seconds kPassLimit{1};
 // Of one Fetch, on all loops together.
 constexpr std::size_t kReadsAtOnce = 32;
@@ -209,7 +209,8 @@ Task<void> Fetching::read_preludes() {
 
 Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> places) {
     Clock& clock = visit.clock();
-    const MonotonicTime storage_until = std::max(began_ + wait_, clock.now() + kPassLimit);
+    // The other loops stop watching their partitions after wait_, so only a short one is prolonged.
+    const MonotonicTime storage_until = wait_ < kLargeFetchWaitMax ? clock.now() + kPassLimit : began_ + wait_;
     for (std::size_t counted = 0;;) {
         Pass pass{visit, Deadline::after(clock, kPassLimit)};
         pass.containers.resize(visit.loop().shard.containers().size());
