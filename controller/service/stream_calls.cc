@@ -122,6 +122,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         const bool has_room = stream->current_epoch() < stream->last_epoch &&
                               std::int64_t{record.next_number()} + config.min_segments() <= stream::kMaxSegmentNumber;
         if (!fits && !has_room) co_return answer(pb::UpdateStreamStatus::FAILURE);  // the required scale is impossible
+if (!fits) MR_CO_TRY_VOID(co_await engine_.hold_transactions(name, now));
         now.set_state(StreamRecord::UPDATING);
         now.mutable_update()->set_new_policy(!store::same_scaling(record.config(), config));
         now.mutable_update()->set_new_settings(store::stores_must_learn(record, now));

@@ -53,7 +53,7 @@ Result<void> apply_change(TopicSettings& settings, const TopicRequest::Change& c
     return ok();
 }
 
-Result<void> apply_changes(StreamRecord& record, const TopicRequest& request) {
+Result<void> apply_changes(StreamRecord& record, const TopicRequest& request, bool has_whole_topics = false) {
     TopicSettings settings = request.replace_settings() ? TopicSettings{} : store::settings_of(record.topic());
     records::TopicRecord& topic = *record.mutable_topic();
     const std::string before = topic.SerializeAsString();
@@ -75,7 +75,7 @@ Result<void> apply_changes(StreamRecord& record, const TopicRequest& request) {
         topic.set_settings_version(topic.settings_version() + 1);
     MR_TRY_VOID(check_together(settings));
     if (record.has_current() && to_partition_settings(settings, 0).compacts)
-        MR_TRY_VOID(store::check_compactable(record));
+        MR_TRY_VOID(store::check_compactable(record, has_whole_topics));
     store::change_settings(record, settings);
     return ok();
 }
@@ -334,7 +334,7 @@ Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
         MR_CO_TRY(store::StoredStream stream, co_await load_topic(name, request));
         if (stream.record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream.record);
         StreamRecord now = stream.record;
-        MR_CO_TRY_VOID(apply_changes(now, request));
+        MR_CO_TRY_VOID(apply_changes(now, request, store_.allows(feature::kWholeTopics)));
         for (const TopicRequest::Change& change : request.settings()) {
             if (store_.allows(feature::kOffsetCuts)) store::renew_limit(*now.mutable_topic(), change.name());
         }
@@ -364,6 +364,17 @@ Task<Result<records::Topic>> Service::delete_topic(TopicRequest request) {
         MR_CO_TRY(store::StoredStream stream, co_await load_topic(name, request));
         const records::Topic topic = to_topic(stream.record);
         request.set_id(topic.id());  // a later attempt must not delete a new topic of this name
+if ((stream.record.has_scale() || stream.record.has_seal()) && store_.allows(feature::kWholeTopics)) {
+// That change may wait for Kafka's transactions. It now gives up on them, and ends in the deletion.
+StreamRecord doomed = stream.record;
+doomed.mutable_topic()->set_deleting(true);
+const Result<void> stored = co_await store_.update(name, std::move(stream), std::move(doomed), Intent::kAsItIs);
+if (!stored && decide_again(stored.error())) continue;
+MR_CO_TRY_VOID(stored);
+MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
+MR_LOG_INFO("topic deleted", {"stream", name.to_string()});
+co_return topic;
+}
         if (busy(stream.record)) {
             MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
             continue;

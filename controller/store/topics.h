@@ -60,10 +60,10 @@ bool stores_must_learn(const records::StreamRecord& was, const records::StreamRe
 
 // The second bound of a topic that has both retention settings. Its policy holds only the time.
 std::optional<stream::RetentionPolicy> size_limit(const records::StreamRecord& record);
-// kInvalidArgument for a topic that must keep one segment for each partition, and its number of partitions.
+// kInvalidArgument for a topic that must keep one segment for each partition.
 Result<void> check_scalable(const records::StreamRecord& record);
-// kInvalidArgument unless each partition keeps only one segment, and will not get more.
-Result<void> check_compactable(const records::StreamRecord& record);
+// kInvalidArgument unless each partition has one current segment, and no older one that the cleaner cannot reach.
+Result<void> check_compactable(const records::StreamRecord& record, bool has_whole_topics);
 // kFailedPrecondition for a topic whose cleanup.policy lacks `delete`.
 Result<void> check_truncatable(const records::StreamRecord& record);
 

@@ -145,7 +145,8 @@ Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream)
         co_return moved_on(updated, Progress::more());
     }
     const std::vector<SegmentId> sealed = store::to_ids(stream.record.scale().sealed());
-    if (const Result<void> done = co_await seal_segments(name, sealed); !done) {
+    const bool goes = now.topic().deleting();
+if (const Result<void> done = co_await seal_segments(name, sealed); !done && !(goes && done.error().is(ErrorCode::kInUse))) {
         if (!done.error().is(ErrorCode::kInUse) || now.scale().waits()) co_return done.error();
         // The wait may last for hours, so descriptions of the topic show it.
         now.mutable_scale()->set_waits(true);
@@ -157,14 +158,24 @@ Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream)
     *now.mutable_current() = store::to_record(epoch, sealed);
     now.clear_intent();
     change_state(now, StreamRecord::ACTIVE);
-    if (now.has_partitioning()) {
+    if (goes && now.partitioning().has_scale()) now.clear_partitioning();
+if (now.partitioning().has_scale()) {
+// This was the merge that precedes new partitions.
+change_state(now, StreamRecord::UPDATING);
+now.mutable_update();
+} else if (now.has_partitioning()) {
         const Result<void> shown = co_await show_partitions(name, stream, now);
         if (!shown) co_return moved_on(shown, Progress::more());
     }
     if (participant_ != nullptr) {
         MR_CO_TRY(now, co_await participant_->end_scale(name, stream, std::move(now)));
     }
-    const Progress progress = now.state() == StreamRecord::ACTIVE ? Progress::all() : Progress::more();
+    if (goes) now.mutable_topic()->set_deleting(true);
+if (goes && now.state() == StreamRecord::ACTIVE) {
+change_state(now, StreamRecord::SEALING);
+now.mutable_seal();
+}
+const Progress progress = now.state() == StreamRecord::ACTIVE ? Progress::all() : Progress::more();
     const Result<void> updated = co_await store_.advance_epoch(name, std::move(stream), std::move(now));
     co_return moved_on(updated, progress);
 }
@@ -290,7 +301,8 @@ Task<Result<void>> Steps::create_segments(StreamName name, std::vector<stream::S
                                           const StreamRecord& record, segments::Tickets tickets) {
     std::map<std::string, std::optional<PartitionSpec>> partitions;  // by segment
     if (record.has_topic() || record.has_partitioning()) {
-        const store::PartitionIndex index{record.has_partitioning() ? record.partitioning().topic() : record.topic()};
+        const bool merges_first = record.has_scale() && record.partitioning().has_scale();
+const store::PartitionIndex index{record.has_partitioning() && !merges_first ? record.partitioning().topic() : record.topic()};
         for (const stream::Segment& one : segments) partitions[segment_name(name, one.id)] = index.spec_of(one);
     }
     SegmentCall call = [this, &record, &partitions, &tickets](std::string segment, Deadline deadline) {

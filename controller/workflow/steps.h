@@ -43,6 +43,9 @@ namespace millrace::controller::workflow {
 // New partitions wait this long for a stream's open transactions.
 inline constexpr std::chrono::seconds kTransactionsWait{30};
 
+// A scale waits this long for a moment without Kafka's transactions. Kafka's tools give up after 30 seconds.
+inline constexpr std::chrono::seconds kQuietMomentWait{20};
+
 // The work that remains after a step.
 struct Progress {
     bool done = false;                // the stream has no intent left, or is gone
@@ -67,6 +70,9 @@ public:
 
     // Executes one step. After an error, the caller retries later.
     Task<Result<Progress>> next(StreamName name);
+// See Engine.
+Task<Result<void>> hold_transactions(StreamName name, records::StreamRecord record, std::chrono::seconds wait);
+void stop() { stopped_ = true; }
 
 private:
     // A run that loses the race for the record must reread it.
@@ -109,6 +115,7 @@ private:
     segments::Segments& segments_;
     Shedding shedding_;
     Participant* participant_ = nullptr;
+bool stopped_ = false;
 };
 
 }  // namespace millrace::controller::workflow
