@@ -16,7 +16,6 @@ protected:
 
     void start_secure() {
         set_users({kAdmin, kReader});
-        options_.login_life = 30s;
         start();
     }
     Client& connect_as(const std::string& user) {
@@ -67,9 +66,9 @@ TEST_P(KafkaAccess, ServesNothingBeforeALogin) {
     Client& wrong = connect();
     EXPECT_EQ(log_in(wrong, "ann", "guess"), Code::kSaslAuthenticationFailed);
     EXPECT_TRUE(ends(wrong));
-    const auto scram = call<SaslHandshakeResponse>(connect(), SaslHandshakeRequest{"SCRAM-SHA-256"});
-    EXPECT_EQ(scram.error_code, Code::kUnsupportedSaslMechanism);
-    EXPECT_EQ(scram.mechanisms, (Values{"PLAIN", "OAUTHBEARER"}));
+    const auto other = call<SaslHandshakeResponse>(connect(), SaslHandshakeRequest{"GSSAPI"});
+    EXPECT_EQ(other.error_code, Code::kUnsupportedSaslMechanism);
+    EXPECT_EQ(other.mechanisms, (Values{"PLAIN", "OAUTHBEARER", "SCRAM-SHA-256", "SCRAM-SHA-512"}));
     EXPECT_EQ(call<SaslAuthenticateResponse>(connect(), SaslAuthenticateRequest{}).error_code, Code::kIllegalSaslState);
 
     const MonotonicTime began = world_.now();
@@ -143,13 +142,29 @@ TEST_P(KafkaAccess, ChecksALoginAgain) {
     ASSERT_EQ(create(connect_as("admin"), "a_b").error_code, Code::kNone);
     Client& ann = connect_as("ann");
     set_users({kAdmin, "ann:prn::/scope:kafka/*,READ_UPDATE"});
-    world_.run_for(31s);
+    world_.run_for(3s);
     EXPECT_EQ(produce(ann, "a_b", batch_of({"v"})).error_code, Code::kNone);
     set_users({kAdmin});
     const MonotonicTime removed = world_.now();
     ann.send(fetch_request("a_b", 0, 1, 60'000));
     EXPECT_TRUE(ends(ann) || ends(ann));  // the waiting Fetch may get an empty reply first
-    EXPECT_LT(world_.now() - removed, 31s);
+    EXPECT_LT(world_.now() - removed, 3s);
+}
+
+TEST_P(KafkaAccess, AWithdrawnPermissionEndsOnlyItsUsersConnections) {
+    start_secure();
+    Client& admin = connect_as("admin");
+    ASSERT_EQ(create(admin, "a_b").error_code, Code::kNone);
+    Client& ann = connect_as("ann");
+    ann.send(fetch_request("a_b", 0, 0, 60'000));
+    world_.run_for(1s);
+    set_users({kAdmin, "ann:prn::/scope:kafka/stream:a_b,APPEND"});
+    const MonotonicTime changed = world_.now();
+    EXPECT_TRUE(ends(ann) || ends(ann));
+    EXPECT_LT(world_.now() - changed, 3s);
+    world_.run_for(5s);
+    EXPECT_EQ(produce(admin, "a_b", batch_of({"v"})).error_code, Code::kNone);
+    EXPECT_EQ(fetch(connect_as("ann"), fetch_request("a_b", 0, 0)).error_code, Code::kTopicAuthorizationFailed);
 }
 
 TEST_P(KafkaAccess, DelaysAScopeThatExceedsItsRatesAndReportsTheDelay) {

@@ -4,9 +4,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/auth/crypto.h"
 #include "common/base/base64.h"
 #include "common/base/text.h"
 #include "common/telemetry/audit.h"
+#include "common/telemetry/log.h"
 #include "common/tls/network.h"
 #include "server/kafka/handlers.h"
 
@@ -15,15 +17,28 @@ namespace {
 
 Error bad_login(std::string why) { return {ErrorCode::kUnauthenticated, std::move(why)}; }
 
+// The message does not show the scope, which may be a password in the wrong field.
+Result<void> check_login_scope(std::string_view scope) {
+    if (scope.empty() || check_user_name("scope", scope)) return ok();
+    return bad_login("the scope in a login may have only letters, digits, '.' and '-'");
+}
+
+// Leaves the user in `name`.
+Result<std::string_view> take_scope(std::string_view& name) {
+    const auto colons = std::ranges::count(name, ':');
+    if (colons > 1 || name.starts_with(':')) return bad_login("a login name must be USER or SCOPE:USER");
+    const std::string_view scope = colons == 1 ? take_until(name, ':') : "";
+    MR_TRY_VOID(check_login_scope(scope));
+    return scope;
+}
+
 // RFC 4616: an identity to act for, the login name and the password, with a zero byte between them.
 Result<SaslToken> parse_plain(std::string_view token) {
     if (std::ranges::count(token, '\0') != 2) return bad_login("a PLAIN token must have three parts");
     const std::string_view acts_for = take_until(token, '\0');
     std::string_view user = take_until(token, '\0');
     if (!acts_for.empty() && acts_for != user) return bad_login("a user cannot log in for another user");
-    const auto colons = std::ranges::count(user, ':');
-    if (colons > 1 || user.starts_with(':')) return bad_login("a login name must be USER or SCOPE:USER");
-    const std::string_view scope = colons == 1 ? take_until(user, ':') : "";
+    MR_TRY(const std::string_view scope, take_scope(user));
     return SaslToken{"Basic " + to_base64(std::string{user} + ":" + std::string{token}), std::string{scope}};
 }
 
@@ -39,17 +54,18 @@ Result<SaslToken> parse_bearer(std::string_view token) {
     // The authenticator would also take a password or a node's token here.
     if (!lower_case(parsed.authorization).starts_with("bearer "))
         return bad_login("an OAUTHBEARER token must hold 'auth=Bearer TOKEN'");
+    MR_TRY_VOID(check_login_scope(parsed.scope));
     return parsed;
 }
 
 }  // namespace
 
 Result<SaslToken> parse_sasl_token(std::string_view mechanism, std::string_view token) {
-    MR_TRY(SaslToken parsed, mechanism == "PLAIN" ? parse_plain(token) : parse_bearer(token));
-    // The message does not show the scope, which may be a password in the wrong field.
-    if (!parsed.scope.empty() && !check_user_name("scope", parsed.scope))
-        return bad_login("the scope in a login may have only letters, digits, '.' and '-'");
-    return parsed;
+    return mechanism == "PLAIN" ? parse_plain(token) : parse_bearer(token);
+}
+
+bool Caller::may_create(std::string_view topic) const {
+    return !identity || identity->node || auth::may_create_stream(identity->user->rules, scope, stream_of_topic(topic));
 }
 
 Login::Login(Loop& loop, transport::Connection& connection) : loop_{loop}, connection_{connection} {
@@ -75,11 +91,17 @@ Task<Result<std::shared_ptr<const Caller>>> Login::caller() {
     co_return caller_;
 }
 
+std::vector<std::string> Login::mechanisms() const {
+    std::vector<std::string> all{kMechanisms.begin(), kMechanisms.end()};
+    if (options_.authenticator != nullptr) all.insert(all.end(), kScramMechanisms.begin(), kScramMechanisms.end());
+    return all;
+}
+
 Code Login::begin_sasl(const std::string& mechanism, Version version) {
     if (awaits_token()) return Code::kIllegalSaslState;
-    if (std::ranges::count(kMechanisms, mechanism) == 0) {
+    if (std::ranges::count(mechanisms(), mechanism) == 0) {
         audit::refused({.peer = connection_.peer(), .action = "SaslHandshake"},
-                       "the mechanism is neither PLAIN nor OAUTHBEARER");
+                       "the mechanism is none of " + join(mechanisms(), ", "));
         return Code::kUnsupportedSaslMechanism;
     }
     mechanism_ = mechanism;
@@ -87,27 +109,64 @@ Code Login::begin_sasl(const std::string& mechanism, Version version) {
     return Code::kNone;
 }
 
-Task<Result<void>> Login::finish_sasl(Bytes token) {
-    Result<SaslToken> parsed = parse_sasl_token(std::exchange(mechanism_, {}), as_text(token));
+Task<Result<std::string>> Login::take_token(Bytes token) {
+    std::string mechanism = std::exchange(mechanism_, {});
+    if (std::ranges::count(kScramMechanisms, mechanism) > 0)
+        co_return co_await take_scram_token(std::move(mechanism), std::move(token));
+    Result<SaslToken> parsed = parse_sasl_token(mechanism, as_text(token));
     if (!parsed) co_return refused(std::move(parsed).error());
-    co_return co_await log_in({parsed->scope.empty() ? options_.scope : parsed->scope,
-                               {std::move(parsed->authorization), "", connection_.peer()}});
+    MR_CO_TRY_VOID(co_await log_in({parsed->scope.empty() ? options_.scope : parsed->scope,
+                                    {std::move(parsed->authorization), "", connection_.peer()}}));
+    co_return std::string{};
+}
+
+Task<Result<std::string>> Login::take_scram_token(std::string mechanism, Bytes token) {
+    auth::Authenticator& authenticator = *options_.authenticator;
+    const bool is_first = !scram_;
+    const auto hash = mechanism == kScramMechanisms[0] ? auth::ScramHash::kSha256 : auth::ScramHash::kSha512;
+    Result<auth::ScramDialogue> dialogue =
+        is_first ? auth::ScramDialogue::begin(hash, as_text(token)) : *std::exchange(scram_, std::nullopt);
+    if (!dialogue) co_return refused(std::move(dialogue).error());
+    std::string_view user = dialogue->name();
+    const Result<std::string_view> scope = take_scope(user);
+    if (!scope) co_return refused(scope.error());
+    if (is_first) {
+        const auth::ScramSalt salt = co_await authenticator.scram_salt(std::string{user});
+        scram_ = std::move(dialogue).value();
+        mechanism_ = std::move(mechanism);
+        co_return scram_->challenge(salt, auth::encode_hex(auth::secure_random_bytes(16)));
+    }
+    Result<auth::ScramProof> proof = dialogue->finish(as_text(token));
+    if (!proof) co_return refused(std::move(proof).error());
+    const std::uint64_t version = authenticator.version();
+    MR_CO_TRY(auth::ScramLogin login,
+              co_await authenticator.check_scram(std::string{user}, std::move(proof).value(), connection_.peer()));
+    MR_CO_TRY_VOID(admit({scope->empty() ? options_.scope : std::string{*scope},
+                          {std::move(login.authorization), "", connection_.peer()},
+                          std::move(login.identity)},
+                         version));
+    co_return std::move(login.last_message);
 }
 
 Task<Result<void>> Login::log_in(Caller next) {
-    if (options_.authenticator != nullptr) {
-        MR_CO_TRY(next.identity, co_await options_.authenticator->authenticate(next.credentials));
-    }
-    // The connection counts against the limits of its first scope.
-    if (caller_ && (caller_->scope != next.scope || caller_->name() != next.name()))
-        co_return refused(bad_login("a connection cannot change its user or its scope"));
-    accept(std::move(next));
-    if (among_strangers_) loop_.strangers.erase(*std::exchange(among_strangers_, std::nullopt));
-    connection_.trust();
-    co_return ok();
+    if (options_.authenticator == nullptr) co_return admit(std::move(next), 0);
+    const std::uint64_t version = options_.authenticator->version();
+    MR_CO_TRY(next.identity, co_await options_.authenticator->authenticate(next.credentials));
+    co_return admit(std::move(next), version);
 }
 
-void Login::accept(Caller next) {
+Result<void> Login::admit(Caller next, std::uint64_t version) {
+    // The connection counts against the limits of its first scope.
+    if (caller_ && (caller_->scope != next.scope || caller_->name() != next.name()))
+        return refused(bad_login("a connection cannot change its user or its scope"));
+    accept(std::move(next), version);
+    if (among_strangers_) loop_.strangers.erase(*std::exchange(among_strangers_, std::nullopt));
+    connection_.trust();
+    return ok();
+}
+
+void Login::accept(Caller next, std::uint64_t version) {
+    checked_version_ = version;
     caller_ = std::make_shared<const Caller>(std::move(next));
     std::chrono::nanoseconds life = options_.login_life;
     if (const auto left = lifetime(); left.count() > 0 && left < std::chrono::ceil<std::chrono::milliseconds>(life))
@@ -126,17 +185,26 @@ std::chrono::milliseconds Login::lifetime() const {
 
 Task<Result<void>> Login::watch() {
     while (!is_stopped_) {
-        if (clock_.now() < check_at_) {
-            co_await changed_.wait_until(clock_, check_at_);
+        const std::uint64_t version = options_.authenticator->version();
+        if (clock_.now() < check_at_ && (!caller_ || version == checked_version_)) {
+            co_await changed_.wait_until(clock_, std::min<MonotonicTime>(check_at_, clock_.now() + kLookEvery));
             continue;
         }
         if (!caller_)
             co_return bad_login("the client has not logged in within " + counted(kStrangerLife.count(), "second"));
         const std::shared_ptr<const Caller> checked = caller_;
-        Result<auth::Identity> identity = co_await options_.authenticator->authenticate(checked->credentials);
+        // Java's client renews its token only before a request, so an idle connection ends here in normal use.
+        if (clock_.wall_now() >= checked->identity->expires.value_or(WallTime::max())) break;
+        Result<auth::Identity> identity = co_await options_.authenticator->check_again(checked->credentials);
         if (caller_ != checked) continue;  // the client has logged in again meanwhile
-        if (!identity) co_return std::move(identity).error();
-        accept({checked->scope, checked->credentials, std::move(identity).value()});
+        // A request that waits, such as a Fetch, has passed the old rules.
+        if (!identity || auth::withdraws(checked->identity->user->rules, identity->user->rules)) {
+            MR_LOG_INFO("closing a Kafka connection whose user has changed", {"user", checked->name()},
+                        {"peer", connection_.peer()},
+                        {"reason", identity ? "a permission was withdrawn" : identity.error().detail()});
+            break;
+        }
+        accept({checked->scope, checked->credentials, std::move(identity).value()}, version);
     }
     co_return ok();
 }
@@ -154,9 +222,10 @@ Error Login::refused(Error error) const {
 }
 
 Task<SaslHandshakeResponse> serve(Exchange& exchange, SaslHandshakeRequest request) {
-    SaslHandshakeResponse response{.mechanisms = {kMechanisms.begin(), kMechanisms.end()}};
+    SaslHandshakeResponse response{.mechanisms = exchange.login().mechanisms()};
     if (const Code code = exchange.login().begin_sasl(request.mechanism, exchange.version()); code != Code::kNone) {
-        response.error_code = exchange.note({code, "the server takes one SASL handshake, for PLAIN or OAUTHBEARER"});
+        response.error_code =
+            exchange.note({code, "the server takes one SASL handshake, for one of " + join(response.mechanisms, ", ")});
         exchange.close_afterwards();
     }
     co_return response;
@@ -166,8 +235,11 @@ Task<SaslAuthenticateResponse> serve(Exchange& exchange, SaslAuthenticateRequest
     Login& login = exchange.login();
     Failure failure{Code::kIllegalSaslState, "a SASL token must follow a handshake"};
     if (login.awaits_token()) {
-        const Result<void> done = co_await login.finish_sasl(std::move(request.auth_bytes));
-        if (done) co_return SaslAuthenticateResponse{.session_lifetime_ms = login.lifetime().count()};
+        const Result<std::string> done = co_await login.take_token(std::move(request.auth_bytes));
+        if (done)
+            co_return SaslAuthenticateResponse{
+                .auth_bytes = Bytes::copy_of(as_bytes(*done)),
+                .session_lifetime_ms = login.awaits_token() ? 0 : login.lifetime().count()};
         failure = {Code::kSaslAuthenticationFailed, done.error().detail()};
         // Clients give up after any error code here, but try again after a closed connection.
         if (!done.error().is(ErrorCode::kUnauthenticated)) exchange.omit_reply();

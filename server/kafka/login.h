@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "server/kafka/shared.h"
 
@@ -21,6 +22,7 @@ struct Caller {
     bool may(Permission permission, std::string_view resource) const {
         return !identity || identity->may(permission, resource);
     }
+    bool may_create(std::string_view topic) const;
     std::string_view name() const { return identity ? identity->name() : ""; }
 
     std::string scope;  // of all its topics and groups
@@ -34,12 +36,16 @@ struct SaslToken {
 };
 
 inline constexpr std::array<std::string_view, 2> kMechanisms{"PLAIN", "OAUTHBEARER"};
+// With these the server proves that it knows the user, so they need security.
+inline constexpr std::array<std::string_view, 2> kScramMechanisms{"SCRAM-SHA-256", "SCRAM-SHA-512"};
 // kUnauthenticated names the fault, and never shows the token. REQUIRES: one of kMechanisms. Pure.
 Result<SaslToken> parse_sasl_token(std::string_view mechanism, std::string_view token);
 
 class Login {
 public:
     static constexpr std::chrono::seconds kStrangerLife{20};
+    // For a change of the users or the keys.
+    static constexpr std::chrono::seconds kLookEvery{2};
 
     Login(Loop& loop, transport::Connection& connection);
     Login(const Login&) = delete;
@@ -50,22 +56,27 @@ public:
     // Errors: those of Authenticator::authenticate().
     Task<Result<std::shared_ptr<const Caller>>> caller();
 
+    std::vector<std::string> mechanisms() const;
     // After a handshake of version 0, the token comes in a frame without a header.
     Code begin_sasl(const std::string& mechanism, Version version);
     bool awaits_token() const { return !mechanism_.empty(); }
     bool awaits_bare_token() const { return awaits_token() && is_bare_; }
+    // Returns the answer for the client. SCRAM awaits a second token after its first.
     // Errors: as caller(). REQUIRES: awaits_token().
-    Task<Result<void>> finish_sasl(Bytes token);
+    Task<Result<std::string>> take_token(Bytes token);
     // The time by which the client must log in again; 0 means never.
     std::chrono::milliseconds lifetime() const;
 
-    // Completes with an error when the connection must end, and without one after stop().
+    // Completes when the connection must end, or after stop(). An error blames the client.
     Task<Result<void>> watch();
     void stop();
 
 private:
     Task<Result<void>> log_in(Caller next);
-    void accept(Caller next);
+    Task<Result<std::string>> take_scram_token(std::string mechanism, Bytes token);
+    // `version` is the authenticator's, from before it checked the caller.
+    Result<void> admit(Caller next, std::uint64_t version);
+    void accept(Caller next, std::uint64_t version);
     Error refused(Error error) const;
 
     Loop& loop_;
@@ -75,6 +86,8 @@ private:
     std::shared_ptr<const Caller> caller_;  // null before the login
     std::optional<std::list<transport::Connection*>::iterator> among_strangers_;
     std::string mechanism_;  // set between a handshake and its token
+    std::optional<auth::ScramDialogue> scram_;
+    std::uint64_t checked_version_ = 0;
     bool is_bare_ = false;
     MonotonicTime check_at_ = clock_.now() + kStrangerLife;
     bool is_stopped_ = false;

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "common/base/binary.h"
 #include "common/runtime/mutant.h"
 #include "segmentstore/store/outlet.h"
 
@@ -92,8 +93,11 @@ Task<Result<void>> Session::begin(Bytes frame) {
     if (!is_pipelined && frame.size() > wire::kMaxReceivedPayload)
         co_return Error{ErrorCode::kTooLarge, "only a Produce request may have 16 MiB or more"};
     if (login_.awaits_bare_token()) {
-        MR_CO_TRY_VOID(co_await login_.finish_sasl(std::move(frame)));
-        connection_.send(ByteBuffer(sizeof(std::int32_t), std::byte{0}));  // an empty frame
+        MR_CO_TRY(const std::string answer, co_await login_.take_token(std::move(frame)));
+        ByteBuffer reply;
+        BigEndianWriter{reply}.i32(static_cast<std::int32_t>(answer.size()));
+        reply.append(as_bytes(answer));
+        connection_.send(std::move(reply));
         co_return ok();
     }
     if (!request) co_return std::move(request).error();
