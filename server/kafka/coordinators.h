@@ -22,7 +22,7 @@ bool may_read_topic(const Caller& caller, const std::string& scope, const std::s
 bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::Offsets& offsets);
 std::string why_not_shared(const Caller& caller, const groups::GroupKey& key);
 // A transactional id shows itself to its owner, and to those who manage its scope.
-bool may_see_id(const Caller& caller, const std::string& scope, const std::string& owner);
+bool may_see_id(const Caller& caller, const std::string& scope, const std::string& id, const std::string& owner);
 
 // Calls `ask` once the container's coordinator has loaded and has room, and waits until a client may see the result.
 // Thread rule: the visit's loop, which runs the container.

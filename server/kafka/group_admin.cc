@@ -163,7 +163,7 @@ GroupAdmin::Answer GroupAdmin::list_transactions(const Caller& caller, Request r
     records::KafkaGroups all = co_await ask_all(std::move(request));
     std::map<std::pair<std::string, std::string>, records::KafkaTransaction> sorted;
     for (records::KafkaTransaction& one : *all.mutable_transactions()) {
-        if (!may_see_id(caller, one.scope(), one.user())) continue;
+        if (!may_see_id(caller, one.scope(), one.id(), one.user())) continue;
         hide_unreadable_parts(caller, one);
         sorted[{one.scope(), one.id()}].Swap(&one);
     }
@@ -177,8 +177,10 @@ GroupAdmin::Answer GroupAdmin::list_transactions(const Caller& caller, Request r
 GroupAdmin::Answer GroupAdmin::abort_transaction(const Caller& caller, Request request) {
     const std::string object = request.scope() + "/" + escaped_group_id(request.group());
     const audit::Entry entry{std::string{caller.name()}, caller.credentials.peer, "abortKafkaTransaction", object};
-    if (const std::string scope = auth::scope_resource(request.scope()); !caller.may(Permission::kReadUpdate, scope)) {
-        const std::string why = "user '" + entry.user + "' needs READ_UPDATE on " + scope;
+    const std::string scope = auth::scope_resource(request.scope());
+    const std::string id = auth::transactional_id_resource(request.scope(), escaped_group_id(request.group()));
+    if (!caller.may(Permission::kReadUpdate, scope) && !caller.may(Permission::kReadUpdate, id)) {
+        const std::string why = "user '" + entry.user + "' needs READ_UPDATE on " + scope + " or on " + id;
         audit::refused(entry, why);
         co_return Error{ErrorCode::kPermissionDenied, why};
     }

@@ -40,6 +40,16 @@ bool may_write_in(const auth::Identity& identity, const std::string& scope) {
     });
 }
 
+std::string id_resource(const std::string& scope, const std::string& id) {
+    return auth::transactional_id_resource(scope, escaped_group_id(id));
+}
+
+// Otherwise an id belongs to the first writer that uses it, because older users files have no rules for ids.
+bool only_rules_count(const Caller& caller, const std::string& scope, const std::string& id) {
+    return caller.identity && caller.identity->user &&
+           auth::has_rules_for_id(caller.identity->user->rules, scope, escaped_group_id(id));
+}
+
 Failure refuse_id(const Exchange& exchange, const std::string& id, std::string why) {
     const Caller& caller = exchange.caller();
     audit::refused({.user = std::string{caller.name()},
@@ -51,15 +61,17 @@ Failure refuse_id(const Exchange& exchange, const std::string& id, std::string w
 }
 
 Failure refuse_foreign_id(const Exchange& exchange, const std::string& id) {
-    return refuse_id(exchange, id,
-                     "the transactional id " + escaped_group_id(id) +
-                         " belongs to another user until it has been unused for seven days; choose another one");
+    return refuse_id(
+        exchange, id,
+        "the transactional id " + escaped_group_id(id) +
+            " belongs to another user; 'millrace user grant --transactional-id' lets this user take it over");
 }
 
-groups::Attempt attempt_of(const Exchange& exchange) {
+groups::Attempt attempt_of(const Exchange& exchange, const std::string& id) {
     const Caller& caller = exchange.caller();
     return {caller.identity ? std::optional{std::string{caller.name()}} : std::nullopt,
-            groups::connection_number(exchange.connected_at())};
+            groups::connection_number(exchange.connected_at()),
+            caller.may(Permission::kReadUpdate, id_resource(caller.scope, id))};
 }
 
 // Adds the cause and the remedy for the server's log, and chooses a code that the request's version knows.
@@ -145,8 +157,9 @@ std::vector<DescribeProducersResponse::Producer> producers_of(const container::P
 
 }  // namespace
 
-bool may_see_id(const Caller& caller, const std::string& scope, const std::string& owner) {
-    return !caller.identity || caller.name() == owner ||
+bool may_see_id(const Caller& caller, const std::string& scope, const std::string& id, const std::string& owner) {
+    if (only_rules_count(caller, scope, id)) return caller.may(Permission::kRead, id_resource(scope, id));
+    return caller.name() == owner || caller.may(Permission::kReadUpdate, id_resource(scope, id)) ||
            caller.may(Permission::kReadUpdate, auth::scope_resource(scope));
 }
 
@@ -154,11 +167,16 @@ Failure check_transactional_id(const Exchange& exchange, const std::string& id) 
     if (id.empty() || id.size() > groups::kTransactionalIdBytesMax)
         return {Code::kInvalidRequest, "a transactional id has 1 to 1,024 bytes"};
     const Caller& caller = exchange.caller();
-    if (!caller.identity || may_write_in(*caller.identity, caller.scope) || may_see_id(caller, caller.scope, ""))
+    const std::string resource = id_resource(caller.scope, id);
+    if (caller.may(Permission::kReadUpdate, resource)) return {};
+    const bool may_see = may_see_id(caller, caller.scope, id, "");
+    if (only_rules_count(caller, caller.scope, id)) {
+        const Call call = exchange.header().call;
+        if (may_see && (call == Call::kDescribeTransactions || call == Call::kFindCoordinator)) return {};
+    } else if (may_see || may_write_in(*caller.identity, caller.scope)) {
         return {};
-    return refuse_id(
-        exchange, id,
-        "user '" + std::string{caller.name()} + "' needs READ_UPDATE on a stream of the scope " + caller.scope);
+    }
+    return refuse_id(exchange, id, "user '" + std::string{caller.name()} + "' needs READ_UPDATE on " + resource);
 }
 
 Task<InitProducerIdResponse> init_transactions(Exchange& exchange, InitProducerIdRequest request) {
@@ -169,7 +187,7 @@ Task<InitProducerIdResponse> init_transactions(Exchange& exchange, InitProducerI
     if (!failure) failure = co_await check_scope_of_group(exchange);
     std::optional<groups::Producer> known;
     if (request.producer_id != -1) known = {request.producer_id, request.producer_epoch};
-    groups::Attempt attempt = attempt_of(exchange);
+    groups::Attempt attempt = attempt_of(exchange, id);
     std::optional<std::int64_t> fresh_id;
     groups::Producer producer;
     const auto step = [&](groups::TransactionalId& one, const groups::Context& context) {
@@ -202,8 +220,7 @@ Task<AddPartitionsToTxnResponse> serve(Exchange& exchange, AddPartitionsToTxnReq
     std::vector<groups::Part> parts;
     bool has_bad_partition = false;
     for (const NamedPartitions& topic : request.v3_and_below_topics) {
-        const FoundTopic found =
-            failure ? FoundTopic{} : co_await exchange.find_topic(topic.name, Permission::kReadUpdate);
+        const FoundTopic found = failure ? FoundTopic{} : co_await exchange.find_topic(topic.name, Permission::kAppend);
         auto& results =
             response.results_by_topic_v3_and_below.emplace_back(AddPartitionsToTxnResponse::Topic{topic.name})
                 .results_by_partition;
@@ -218,7 +235,7 @@ Task<AddPartitionsToTxnResponse> serve(Exchange& exchange, AddPartitionsToTxnReq
             if (!target.failure) parts.push_back({target.topic->name, index, target.partition().name});
         }
     }
-    groups::Attempt attempt = attempt_of(exchange);
+    groups::Attempt attempt = attempt_of(exchange, id);
     if (!failure && !has_bad_partition) {
         failure = co_await add_parts(
             exchange, id, {request.v3_and_below_producer_id, request.v3_and_below_producer_epoch}, parts, attempt);
@@ -242,7 +259,7 @@ Task<AddOffsetsToTxnResponse> serve(Exchange& exchange, AddOffsetsToTxnRequest r
     Failure failure = check_transactional_id(exchange, request.transactional_id);
     if (!failure) failure = check_group(exchange, request.group_id, false);
     const std::vector<groups::Part> parts{{.name = request.group_id}};
-    groups::Attempt attempt = attempt_of(exchange);
+    groups::Attempt attempt = attempt_of(exchange, request.transactional_id);
     if (!failure) {
         failure = co_await add_parts(exchange, request.transactional_id, {request.producer_id, request.producer_epoch},
                                      parts, attempt);
@@ -251,7 +268,7 @@ Task<AddOffsetsToTxnResponse> serve(Exchange& exchange, AddOffsetsToTxnRequest r
 }
 
 Task<EndTxnResponse> serve(Exchange& exchange, EndTxnRequest request) {
-    groups::Attempt attempt = attempt_of(exchange);
+    groups::Attempt attempt = attempt_of(exchange, request.transactional_id);
     const auto step = [&](groups::TransactionalId& id, const groups::Context& context) {
         return id.end({request.producer_id, request.producer_epoch}, request.committed, attempt, context);
     };
@@ -272,7 +289,8 @@ Task<DescribeTransactionsResponse> serve(Exchange& exchange, DescribeTransaction
         auto& answer = response.transaction_states[index];
         const auto look = [&](groups::TransactionalId& id, const groups::Context&) {
             if (!id.exists()) return Code::kTransactionalIdNotFound;
-            if (!may_see_id(caller, caller.scope, id.head().user)) return Code::kTransactionalIdAuthorizationFailed;
+            if (!may_see_id(caller, caller.scope, ids[index], id.head().user))
+                return Code::kTransactionalIdAuthorizationFailed;
             answer = described_id(caller, id);
             return Code::kNone;
         };
@@ -302,7 +320,8 @@ Task<ListTransactionsResponse> serve(Exchange& exchange, ListTransactionsRequest
         const groups::IdHead& head = id.head();
         if (request.duration_filter >= 0 && now_ms - head.began_ms <= request.duration_filter) return;
         if ((states.empty() || states.contains(id.state())) &&
-            (producers.empty() || producers.contains(head.producer.id)) && may_see_id(caller, key.scope, head.user))
+            (producers.empty() || producers.contains(head.producer.id)) &&
+            may_see_id(caller, key.scope, key.id, head.user))
             response.transaction_states.push_back({key.id, head.producer.id, std::string{id.state()}});
     };
     for (Loop* const loop : exchange.shared().loops) {

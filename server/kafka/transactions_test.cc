@@ -398,6 +398,33 @@ TEST_P(KafkaTransactions, AnIdItsTopicsAndItsGroupsNeedPermission) {
     expect_done(root, {"1"});
 }
 
+TEST_P(KafkaTransactions, ARuleLetsAUserTakeAnIdOverAndKeepsItFromOthers) {
+    const std::string writes = "prn::/scope:kafka/stream:out,READ_UPDATE;";
+    const std::string ids = "prn::/scope:kafka/transactional-id:";
+    set_users({"root:prn::*,READ_UPDATE", "old:" + writes, "red:" + writes + ids + "red:*,READ_UPDATE",
+               "new:prn::/scope:kafka/stream:out,APPEND;" + ids + "i*,READ_UPDATE",
+               "barred:" + ids + "id,NONE;prn::*,READ_UPDATE", "eve:" + ids + "*,READ"});
+    Client& root = begin_with_topics("root");
+    constexpr Code kRefused = Code::kTransactionalIdAuthorizationFailed;
+    Transactor claim{"id"};
+    for (const char* user : {"red", "barred", "eve"}) EXPECT_EQ(init(connect_as(user), claim), kRefused) << user;
+    started(connect_as("red"), "red:1");
+
+    Client& before = connect_as("old");
+    Transactor first = started(before);
+    ASSERT_EQ(add(before, first, "out", {0}), Code::kNone);
+    EXPECT_EQ(described(connect_as("eve")).transaction_state, "Ongoing");
+    Client& renamed = connect_as("new");
+    Transactor second = started(renamed);
+    EXPECT_EQ(end(before, first, true), kRefused);
+    EXPECT_EQ(init(before, claim), kRefused);
+    ASSERT_EQ(add(renamed, second, "out", {0}), Code::kNone);
+    ASSERT_EQ(write(renamed, second, "out", 0, "v"), Code::kNone);
+    EXPECT_THAT(listed(renamed), ElementsAre("id Ongoing"));
+    EXPECT_EQ(end(renamed, second, true), Code::kNone);
+    started(root);
+}
+
 TEST_P(KafkaTransactions, APartAbortsOnlyWhatEveryCoordinatorDenies) {
     asks_as_operator_ = true;
     Client& client = begin_with_topics();

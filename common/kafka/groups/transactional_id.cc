@@ -38,7 +38,7 @@ std::vector<Part> TransactionalId::parts() const {
 Code TransactionalId::init(std::optional<Producer> known, Time timeout, std::optional<std::int64_t> fresh_id,
                            Attempt& attempt, const Context& context) {
     if (timeout <= Time{0} || timeout > kTransactionTimeoutMax) return Code::kInvalidTransactionTimeout;
-    if (attempt.user && !head_.user.empty() && head_.user != *attempt.user)
+    if (attempt.user && !attempt.may_take_over && !head_.user.empty() && head_.user != *attempt.user)
         return Code::kTransactionalIdAuthorizationFailed;
     if (!exists() && context.room < kIdWeight) return Code::kThrottlingQuotaExceeded;
     const bool repeats = exists() && known == head_.previous;
@@ -69,7 +69,7 @@ Code TransactionalId::init(std::optional<Producer> known, Time timeout, std::opt
 }
 
 Code TransactionalId::check(Producer producer, Attempt& attempt) {
-    if (attempt.user && !head_.user.empty() && head_.user != *attempt.user)
+    if (attempt.user && !attempt.may_take_over && !head_.user.empty() && head_.user != *attempt.user)
         return Code::kTransactionalIdAuthorizationFailed;
     if (!exists() || producer.id != head_.producer.id) return Code::kInvalidProducerIdMapping;
     if (producer.epoch != head_.producer.epoch && !MR_MUTANT("transactions.ignore_epoch")) return Code::kProducerFenced;

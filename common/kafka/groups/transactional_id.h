@@ -45,6 +45,7 @@ enum class Verdict : std::uint8_t { kCommitted, kAborted, kFenced, kTimedOut, kB
 struct Attempt {
     std::optional<std::string> user{};  // empty if security is off
     std::int64_t connection = 0;        // a newer connection has a higher number
+    bool may_take_over = false;         // a rule gives the user this id, whoever has used it before
     // The steps set these two.
     std::int64_t number = 0;               // of the transaction that the request has joined
     std::optional<std::size_t> refused{};  // the place of the part that the answer concerns
