@@ -113,7 +113,7 @@ Task<DescribeConfigsResponse> serve(Exchange& exchange, DescribeConfigsRequest r
         if (name == kReadersResource && is_mirror(exchange)) {
             failure = co_await add_readers(exchange, configs);
         } else if (resource.resource_type == ResourceType::kTopic) {
-            const FoundTopic found = co_await exchange.find_topic(name, Permission::kRead);
+            const FoundTopic found = co_await exchange.find_topic(name, Permission::kDescribe);
             failure = found.failure;
             if (found.topic) configs = describe_topic(*found.topic, request.include_synonyms);
             if (found.topic && is_mirror(exchange)) add_identity(*found.topic, configs);

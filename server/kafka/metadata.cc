@@ -52,8 +52,10 @@ bool may_use(const Caller& caller, Permission permission, const Topic& topic) {
 
 std::int32_t topic_operations(const Caller& caller, const Topic& topic) {
     using enum Operation;
-    return bits_of({kRead, kDescribe, kDescribeConfigs}) | (cluster_operations(caller) & bits_of({kCreate})) |
-           (may_use(caller, Permission::kReadUpdate, topic) ? bits_of({kWrite, kDelete, kAlter, kAlterConfigs}) : 0);
+    return bits_of({kDescribe, kDescribeConfigs}) | (may_use(caller, Permission::kRead, topic) ? bits_of({kRead}) : 0) |
+           (may_use(caller, Permission::kAppend, topic) ? bits_of({kWrite}) : 0) |
+           (cluster_operations(caller) & bits_of({kCreate})) |
+           (may_use(caller, Permission::kReadUpdate, topic) ? bits_of({kDelete, kAlter, kAlterConfigs}) : 0);
 }
 
 NullableString rack_of(const ClusterMap::Node& node) { return node.zone.empty() ? NullableString{} : node.zone; }
@@ -132,7 +134,7 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
     }
     if (asks_for_all) request.topics.emplace();
     const auto is_readable = [&](const TopicHandle& one) {
-        return may_use(exchange.caller(), Permission::kRead, *one);
+        return may_use(exchange.caller(), Permission::kDescribe, *one);
     };
 
     const Deadline deadline = Deadline::after(exchange.clock(), kFirstUseLimit);
@@ -149,7 +151,7 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
         if (!seen.emplace(asked.name.value_or(""), has_name ? TopicId{} : asked.topic_id).second) continue;
         FoundTopic one{.failure = {Code::kUnknownTopicId}};
         if (has_name) {
-            one = co_await exchange.find_topic(*asked.name, Permission::kRead);
+            one = co_await exchange.find_topic(*asked.name, Permission::kDescribe);
             if (one.failure.code == Code::kUnknownTopicOrPartition && request.allow_auto_topic_creation &&
                 shared.options.creates_topics)
                 one = co_await create_on_first_use(exchange, *asked.name, deadline);

@@ -133,7 +133,7 @@ Task<ProduceResponse> Production::run(ProduceRequest request) {
 
     std::size_t bytes = 0;
     for (auto& topic : request.topic_data) {
-        const FoundTopic found = co_await exchange_.find_topic(topic.name, Permission::kReadUpdate);
+        const FoundTopic found = co_await exchange_.find_topic(topic.name, Permission::kAppend);
         response.responses.push_back({std::move(topic.name)});
         for (auto& partition : topic.partition_data) {
             response.responses.back().partition_responses.push_back({partition.index});
