@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "common/telemetry/audit.h"
 #include "server/kafka/coordinators.h"
 #include "server/kafka/handlers.h"
 
@@ -176,6 +177,22 @@ Task<OffsetFetchResponse> fetch_group_offsets(Exchange& exchange, OffsetFetchReq
     co_return response;
 }
 
+// Kafka's tools reset a group with a commit from outside its members.
+void audit_offsets(const Exchange& exchange, const std::string& group, const std::vector<groups::OffsetEdit>& edits) {
+    constexpr std::size_t kDetailBytesMax = 600;
+    std::string detail;
+    for (const groups::OffsetEdit& edit : edits) {
+        if (edit.code != Code::kNone || detail.size() > kDetailBytesMax) continue;
+        detail += (detail.empty() ? "" : " ") + edit.topic + "-" + std::to_string(edit.partition.index) + ":" +
+                  std::to_string(edit.value.offset);
+    }
+    if (detail.empty()) return;
+    const Caller& caller = exchange.caller();
+    audit::note(audit::Trail::kOffsets,
+                {std::string{caller.name()}, caller.credentials.peer, std::string{to_string(exchange.header().call)},
+                 caller.scope + "/" + escaped_group_id(group), detail});
+}
+
 using CommitStep = std::function<Code(groups::Group&, std::span<groups::OffsetEdit>, const groups::Context&)>;
 
 template <class Request>
@@ -204,6 +221,7 @@ Task<std::vector<TopicOutcomes>> commit_offsets(Exchange& exchange, const Reques
         if (code != Code::kNone && edit.code != Code::kTopicAuthorizationFailed) edit.code = code;
         is_full = is_full || edit.code == Code::kInvalidCommitOffsetSize;
     }
+    if (generation < 0 && audit::is_on()) audit_offsets(exchange, request.group_id, edits);
     if (is_full) exchange.note(group_failure(Code::kInvalidCommitOffsetSize, request.group_id));
     co_return outcomes_of(request, edits);
 }

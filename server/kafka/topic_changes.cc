@@ -213,6 +213,8 @@ Task<std::vector<ResourceOutcome>> alter_configs(Exchange& exchange, Alteration 
 }  // namespace
 
 Task<FoundTopic> create_on_first_use(Exchange& exchange, std::string name, Deadline deadline) {
+    // Clients ask for the creation by default, so the audit log must not count it as a refusal.
+    if (!exchange.caller().may_create(name)) co_return FoundTopic{.failure = {Code::kUnknownTopicOrPartition}};
     // A monitor would take an empty topic of such a name for a cluster without groups or transactions.
     for (const char* internal :
          {"__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"}) {
