@@ -18,6 +18,13 @@ Task<ApiVersionsResponse> serve(Exchange& exchange, ApiVersionsRequest request);
 Task<SaslHandshakeResponse> serve(Exchange& exchange, SaslHandshakeRequest request);
 Task<SaslAuthenticateResponse> serve(Exchange& exchange, SaslAuthenticateRequest request);
 
+// acls.cc
+Task<DescribeAclsResponse> serve(Exchange& exchange, DescribeAclsRequest request);
+Task<CreateAclsResponse> serve(Exchange& exchange, CreateAclsRequest request);
+Task<DeleteAclsResponse> serve(Exchange& exchange, DeleteAclsRequest request);
+Task<DescribeUserScramCredentialsResponse> serve(Exchange& exchange, DescribeUserScramCredentialsRequest request);
+Task<AlterUserScramCredentialsResponse> serve(Exchange& exchange, AlterUserScramCredentialsRequest request);
+
 // metadata.cc
 Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request);
 Task<DescribeClusterResponse> serve(Exchange& exchange, DescribeClusterRequest request);

@@ -64,6 +64,7 @@ namespace millrace::kafka {
     X(ConcurrentTransactions, 51)             \
     X(TransactionCoordinatorFenced, 52)       \
     X(TransactionalIdAuthorizationFailed, 53) \
+    X(SecurityDisabled, 54)                   \
     X(OperationNotAttempted, 55)              \
     X(KafkaStorageError, 56)                  \
     X(LogDirNotFound, 57)                     \
@@ -88,6 +89,7 @@ namespace millrace::kafka {
     X(UnstableOffsetCommit, 88)               \
     X(ThrottlingQuotaExceeded, 89)            \
     X(ProducerFenced, 90)                     \
+    X(ResourceNotFound, 91)                   \
     X(UnknownTopicId, 100)                    \
     X(TransactionalIdNotFound, 105)           \
     X(MismatchedEndpointType, 114)            \

@@ -3,6 +3,7 @@
 // All messages of Kafka's protocol. A file that needs few of them compiles faster with only their header.
 #pragma once
 
+#include "common/kafka/messages/access.h"
 #include "common/kafka/messages/cluster.h"
 #include "common/kafka/messages/groups.h"
 #include "common/kafka/messages/offsets.h"
