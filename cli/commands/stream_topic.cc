@@ -61,8 +61,13 @@ void add_topic_creation_options(CLI::App& command, TopicWords& words) {
             ->type_name("N")
             ->excludes("--segments");
     add_set_option(command, words)->needs(partitions);
-command.add_option("--hash", words.hash, "Choose each key's partition as Kafka's Java producer does (kafka), or by its position (millrace, the default)")
-->check(CLI::IsMember({"kafka", "millrace"}))->type_name("NAME")->needs(partitions);
+    command
+        .add_option("--hash", words.hash,
+                    "Choose each key's partition as Kafka's Java producer does (kafka), or by its position (millrace, "
+                    "the default)")
+        ->check(CLI::IsMember({"kafka", "millrace"}))
+        ->type_name("NAME")
+        ->needs(partitions);
 }
 
 void add_topic_update_options(CLI::App& command, TopicWords& words) {
@@ -137,9 +142,10 @@ Result<void> set_partitions(const CommandLine& line, const StreamName& name, Str
 
 std::string spelled(const TopicDescription& topic, const std::vector<SegmentDescription>& segments) {
     std::string text = "topic " + topic.name + ": " + counted(topic.partitions.size(), "partition");
-    for (const auto& [name, value] : topic.settings) text += ", " + name + "=" + value;
+    for (const auto& [name, value] : topic.settings)
+        text += ", " + name + "=" + value + (takes_effect(name) ? "" : " (no effect)");
     if (topic.kafka_hash) text += "\nwriters choose partitions with Kafka's hash";
-if (topic.scale_waits) text += "\na scale waits for the open transaction of a Kafka producer";
+    if (topic.scale_waits) text += "\na scale waits for the open transaction of a Kafka producer";
     const bool has_prelude = std::ranges::any_of(topic.partitions, [](auto& one) { return one.prelude_bytes > 0; });
     std::vector<std::vector<std::string>> rows{{"PARTITION", "SEGMENTS", "START_OFFSET", "END_OFFSET"}};
     if (has_prelude) rows.front().emplace_back("PRELUDE_BYTES");

@@ -5,6 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/model/topic_settings.h"
 #include "server/frontend/json_text.h"
 
 namespace millrace::server {
@@ -22,10 +23,16 @@ nlohmann::ordered_json topic_json(const TopicDescription& topic) {
                               {"end_offset", one.end_offset ? Json(*one.end_offset) : Json{}},
                               {"prelude_bytes", one.prelude_bytes}});
     }
+    std::vector<std::string> without_effect;
+    for (const auto& [name, value] : topic.settings) {
+        if (!takes_effect(name)) without_effect.push_back(name);
+    }
     return {{"name", topic.name},
             {"settings", topic.settings},
+            {"without_effect", without_effect},
             {"partitions", std::move(partitions)},
-            {"scale_waits", topic.scale_waits}, {"hash", topic.kafka_hash ? "kafka" : "millrace"}};
+            {"scale_waits", topic.scale_waits},
+            {"hash", topic.kafka_hash ? "kafka" : "millrace"}};
 }
 
 }  // namespace
