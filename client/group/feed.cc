@@ -51,9 +51,9 @@ Task<Result<void>> Feed::fetch_all(Job& job) {
         in_flight_.erase(entry);
         if (!fetched) co_return fetched.error();
         for (Bytes& events : fetched->runs) inbox_.push(job.lane, std::move(events));
-        if (fetched->truncated) {
+        if (fetched->truncated || fetched->passes_gap) {
             inbox_.push(job.lane,
-                        Inbox::Gap{*fetched->truncated, std::min(job.fetcher.position(), job.fetcher.until())});
+                        Inbox::Gap{fetched->truncated, std::min(job.fetcher.position(), job.fetcher.until())});
         }
         ended = fetched->ended;
     }

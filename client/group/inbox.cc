@@ -169,7 +169,12 @@ std::optional<Result<GroupReader::Next>> Inbox::poll(Millis uptime) {
         at_checkpoint_ = finished();
         post(executor_, progressed_);
     }
-    if (items_.empty()) return Next{at_end_ ? Outcome::kEndOfStream : Outcome::kTimedOut};
+    for (; !items_.empty(); items_.pop_front()) {
+const auto* const gap = std::get_if<Gap>(&items_.front().second);
+if (gap == nullptr || gap->error) break;
+advance(items_.front().first, gap->resume_at);
+}
+if (items_.empty()) return Next{at_end_ ? Outcome::kEndOfStream : Outcome::kTimedOut};
     return take_item();
 }
 
@@ -180,7 +185,7 @@ std::optional<Result<GroupReader::Next>> Inbox::take_item() {
     items_.pop_front();
     if (auto* gap = std::get_if<Gap>(&item)) {
         advance(lane, gap->resume_at);
-        return std::move(gap->error);
+        return std::move(gap->error).value();
     }
     // The successors wait until the application has finished this segment's events.
     lane->phase = Lane::Phase::kDrained;
@@ -204,7 +209,7 @@ std::optional<Result<GroupReader::Next>> Inbox::take_event() {
         GroupReader::Next{GroupReader::Outcome::kEvent, {{}, lane->segment.id, lane->returned}, lane->stream}};
     Event& event = (*next)->event;
     const std::size_t size = take_frame(run, 0, event);
-    advance(lane, lane->returned + positions_of(event));
+    advance(lane, event.offset + positions_of(event));
     lane->buffered_bytes -= size;
     run = run.slice(size);
     if (run.empty()) {

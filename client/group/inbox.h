@@ -49,8 +49,7 @@ struct Progress {
 
 class Inbox {
 public:
-    struct Gap {
-        Error error;
+    struct Gap { std::optional<Error> error; // empty if nothing is lost
         std::int64_t resume_at = 0;
     };
     struct End {};

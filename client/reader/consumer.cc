@@ -21,7 +21,7 @@ Result<EventReader::Next> Consumer::take_event() {
     Result<EventReader::Next> next{EventReader::Next{EventReader::Outcome::kEvent, {{}, run_->segment, *run_place_}}};
     Event& event = next->event;
     run_taken_ += take_frame(run_->data, run_taken_, event);
-    *run_place_ += positions_of(event);
+    *run_place_ = event.offset + positions_of(event);
     if (run_taken_ == run_->data.size()) {
         const EventRun done = *std::exchange(run_, std::nullopt);
         if (handover_.consumed(*done.read_ahead, done.data.size())) resume_();

@@ -113,7 +113,7 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::fetch(std::size_t bytes_ma
         return wire::ReadSegment{name_, offset_, length, "", id};
     };
     auto reply =
-        co_await pool.call(stream_, segment_, make, retry_, std::nullopt, Permission::kRead, wire::ReadForm::kRecords);
+        co_await pool.call(stream_, segment_, make, retry_, std::nullopt, Permission::kRead, form_);
     if (asked) waited_since(*asked);
     if (reply) co_return co_await take_reply(std::move(*reply));
     // The store answered the question above and then held the read, as it does for an idle segment. So the previous
@@ -159,7 +159,9 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
     if (auto* read = std::get_if<wire::SegmentRead>(&reply);
         read && read->segment == name_ && read->offset == offset_) {
         if (read->data.empty() && !read->end_of_segment) MR_CO_TRY_VOID(co_await context_.pause(kEmptyReplyPause));
-        co_return take_data(std::move(read->data), read->end_of_segment);
+        if (form_ == wire::ReadForm::kSparse && wire::is_gap(read->data.view())) co_return take_sparse(read->data);
+if (!read->data.empty()) form_ = wire::ReadForm::kRecords;
+co_return take_data(std::move(read->data), read->end_of_segment);
     }
     if (std::holds_alternative<wire::SegmentIsSealed>(reply)) co_return take_data({}, true);
     if (std::holds_alternative<wire::NoSuchSegment>(reply)) co_return co_await segment_missing();
@@ -167,8 +169,11 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
     const std::string where = "segment " + name_ + " at offset " + std::to_string(offset_);
     if (const auto* gap = std::get_if<wire::SegmentIsTruncated>(&reply); gap && gap->start_offset > offset_) {
         retry_.worked();
-        cutter_.reset();
-        offset_ = gap->start_offset;
+        // A cleaning may have taken the records, also the one of which the reader has a part.
+const bool asks_again = std::exchange(form_, wire::ReadForm::kSparse) != wire::ReadForm::kSparse && std::exchange(refused_at_, offset_) != offset_;
+offset_ = asks_again ? position() : gap->start_offset;
+cutter_.reset();
+if (asks_again) co_return Fetched{};
         co_return Fetched{.truncated = Error{ErrorCode::kTruncated,
                                              where + ": truncated away up to offset " + std::to_string(offset_)}};
     }
@@ -184,6 +189,16 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
         odd = Error{ErrorCode::kInternal, refused->message};
     }
     co_return co_await retry_after(std::move(odd), "reading " + where);
+}
+
+Result<SegmentFetcher::Fetched> SegmentFetcher::take_sparse(const Bytes& data) {
+MR_TRY(const wire::SparseRun run, wire::measure_sparse(data.view(), until_ - offset_));
+retry_.worked();
+damaged_reads_ = 0;
+offset_ += run.positions;
+Fetched fetched{.passes_gap = run.bytes < data.size()};
+if (run.bytes > 0) fetched.runs.push_back(Bytes::copy_of(data.view().first(run.bytes)));
+return fetched;
 }
 
 SegmentFetcher::Fetched SegmentFetcher::take_data(Bytes data, bool ended) {

@@ -121,9 +121,9 @@ void SegmentLink::send(const wire::Message& message) {
     connection_.send_encoded([&message](ByteBuffer& out) { wire::encode(message, out); });
 }
 
-void SegmentLink::send_read_records(const wire::ReadSegment& read) {
+void SegmentLink::send_read_records(const wire::ReadSegment& read, wire::ReadForm form) {
     look_for_silence_soon();
-    connection_.send_encoded([&read](ByteBuffer& out) { wire::encode_read_records(read, out); });
+    connection_.send_encoded([&](ByteBuffer& out) { wire::encode_read_records(read, out, form); });
 }
 
 void SegmentLink::send(Bytes frames) {

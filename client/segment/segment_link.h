@@ -16,6 +16,7 @@
 #include "common/transport/connection.h"
 #include "common/wire/messages.h"
 #include "common/wire/records.h"
+#include "common/wire/records.h"
 
 namespace millrace::client {
 
@@ -38,7 +39,7 @@ public:
     Task<Result<std::vector<wire::Message>>> receive();
 
     void send(const wire::Message& message);
-    void send_read_records(const wire::ReadSegment& read);
+    void send_read_records(const wire::ReadSegment& read, wire::ReadForm form);
     void send(Bytes frames);
     std::size_t unsent_bytes() const { return connection_.queued_bytes(); }
     // Waits until no more than `at_most` bytes are unsent. Fails if the connection has ended.

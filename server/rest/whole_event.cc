@@ -4,6 +4,7 @@
 #include "client/reader/run_cutter.h"
 #include "client/streams/segment_questions.h"
 #include "common/base/text.h"
+#include "server/events/cursor.h"
 #include "server/events/event_json.h"
 #include "server/rest/event_window.h"
 #include "server/rest/registry_routes.h"
@@ -28,11 +29,22 @@ Answer get_event(Call& call) {
     const auto info = co_await questions.info(stream, segment);
     if (!info) co_return explained(info.error());
     if (offset > info->write_offset - kFramingBytes) co_return none;
-    const Result<ByteBuffer> header = co_await questions.bytes(stream, segment, offset, offset + kFramingBytes);
+    std::size_t size = 0;
+std::string event;
+if (offset < info->start_offset) {
+const auto sparse = co_await questions.sparse(stream, segment, offset, info->start_offset, 1);
+if (!sparse) co_return explained(sparse.error());
+const auto found = events::events_in_window(sparse->frames, segment, offset, sparse->next, 1, true);
+if (found.empty() || found.front().offset != offset) co_return none;
+event = as_text(found.front().data.view());
+size = event.size();
+} else {
+const Result<ByteBuffer> header = co_await questions.bytes(stream, segment, offset, offset + kFramingBytes);
     if (!header) co_return explained(header.error());
     const auto framed = client::framed_event_bytes(header->view());
     if (!framed || *framed > static_cast<std::size_t>(info->write_offset - offset)) co_return none;
-    const std::size_t size = *framed - kFramingBytes;
+    size = *framed - kFramingBytes;
+}
     if (size > events::EventView::kBytesMax)
         co_return bad_input("the event has " + with_commas(size) + " bytes, over 8 MiB; use millrace read");
 
@@ -42,8 +54,7 @@ Answer get_event(Call& call) {
     // The bytes exist in the store's reply and in this one.
     if (const Result<void> held = transfer.ticket->hold_events(2 * size); !held)
         co_return error_reply(429, held.error().detail());
-    std::string event;
-    if (size > 0) {
+    if (size > event.size()) {
         const std::int64_t begin = offset + kFramingBytes;
         const auto bytes = co_await questions.bytes(stream, segment, begin, begin + static_cast<std::int64_t>(size));
         if (!bytes) co_return explained(bytes.error());
