@@ -17,6 +17,7 @@
 #include "client/control/controllers.h"
 #include "common/base/result.h"
 #include "common/model/key_range.h"
+#include "common/model/key_routing.h"
 #include "common/model/segment_name.h"
 #include "common/rpc/rpc.h"
 #include "common/runtime/runtime.h"
@@ -42,7 +43,11 @@ struct StreamKind {
     std::string topic;  // its exact name, or empty if the stream is no topic
 };
 
-enum class TopicState : std::uint8_t { kPlain, kConverting, kTopic };
+struct TopicState {
+TopicKeys keys{};
+bool converts = false; // the stream is about to become a topic
+bool is_changing = false; // its newest segments follow a routing that is not in force yet
+};
 
 // The protocol's StreamConfig, without the name of a stream.
 std::string serialized_config(const StreamConfig& config);

@@ -91,9 +91,9 @@ Task<Result<std::shared_ptr<TransactionCore>>> TransactionalWriterCore::start(
     if (parents.empty()) {
         co_return Error{ErrorCode::kInternal, "the controller names no segments for transaction " + id.to_string()};
     }
-    MR_CO_TRY(const bool is_topic, co_await topic_.is_topic(client_, stream_, parents.front().id));
+    MR_CO_TRY(TopicKeys keys, co_await topic_.keys(client_, stream_, parents.front().id));
     auto transaction = std::make_shared<TransactionCore>(shared_from_this(), id, parents);
-    if (is_topic) transaction->events_->set_topic();
+    transaction->events_->set_topic(std::move(keys));
     // Run the pings in the client's gate, so that a commit does not wait for a ping in flight.
     client_.gate.spawn(client_.runtime.executor,
                        [transaction]() -> Task<void> { co_await transaction->renew_lease(); });

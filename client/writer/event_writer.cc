@@ -21,7 +21,7 @@ public:
 
     Result<void> write(std::string_view routing_key, std::string_view payload, Acknowledged acknowledged) override {
         if (core_->is_topic()) return write_record({routing_key, payload}, std::move(acknowledged));
-        return core_->write(routing_position(routing_key), payload, std::move(acknowledged));
+        return core_->write(routing_position(routing_key), payload, std::move(acknowledged), routing_key);
     }
 
     Result<void> write_unkeyed(std::string_view payload, Acknowledged acknowledged) override {
@@ -30,7 +30,7 @@ public:
 
     Result<bool> try_write(std::string_view routing_key, std::string_view payload, Acknowledged acknowledged) override {
         if (core_->is_topic()) return core_->write_record({routing_key, payload}, std::move(acknowledged), false);
-        return core_->try_write(routing_position(routing_key), payload, std::move(acknowledged));
+        return core_->try_write(routing_position(routing_key), payload, std::move(acknowledged), routing_key);
     }
 
     Result<void> write_record(const EventRecord& record, Acknowledged acknowledged) override {

@@ -6,6 +6,7 @@
 
 #include <map>
 
+#include "common/model/key_routing.h"
 #include "common/model/segment_name.h"
 #include "common/runtime/clock.h"
 
@@ -13,7 +14,7 @@ namespace millrace::client {
 
 struct TopicAnswer {
     SegmentId segment;  // the answer holds only while the stream has this segment
-    bool is_topic = false;
+    TopicKeys keys;
     bool is_final = false;  // false while the stream becomes a topic
     MonotonicTime asked_at;
 };

@@ -55,9 +55,9 @@ Task<Result<std::shared_ptr<WriterCore>>> WriterCore::open(ClientCore& client, S
     MR_CO_TRY(auto segments, co_await client.controller.current_segments(stream, client.controller.normally()));
     if (segments.empty()) co_return sealed_stream_error(stream);
     TopicCheck topic;
-    MR_CO_TRY(const bool is_topic, co_await topic.is_topic(client, stream, segments.front().id));
+    MR_CO_TRY(TopicKeys keys, co_await topic.keys(client, stream, segments.front().id));
     auto writer = std::make_shared<WriterCore>(client, std::move(stream), options, segments);
-    if (is_topic) writer->set_topic();
+    writer->set_topic(std::move(keys));
     co_return writer;
 }
 
@@ -90,25 +90,23 @@ std::string WriterCore::name_of(SegmentId segment) const {
 }
 
 Result<void> WriterCore::write(std::optional<double> position, std::string_view payload,
-                               EventWriter::Acknowledged acknowledged) {
-    MR_TRY(const bool taken, stage(position, payload, std::move(acknowledged), waiting_rule()));
+                               EventWriter::Acknowledged acknowledged, std::optional<std::string_view> key) { MR_TRY(const bool taken, stage(position, payload, std::move(acknowledged), waiting_rule(), {}, key));
     MR_CHECK(taken);
     return ok();
 }
 
-Result<bool> WriterCore::try_write(double position, std::string_view payload, EventWriter::Acknowledged acknowledged) {
-    return stage(position, payload, std::move(acknowledged), Staging::WhenFull::kLeave);
+Result<bool> WriterCore::try_write(double position, std::string_view payload, EventWriter::Acknowledged acknowledged, std::optional<std::string_view> key) { return stage(position, payload, std::move(acknowledged), Staging::WhenFull::kLeave, {}, key);
 }
 
 Result<bool> WriterCore::stage(std::optional<double> position, std::string_view payload,
                                EventWriter::Acknowledged acknowledged, Staging::WhenFull when_full,
-                               ByteView record_head) {
+                               ByteView record_head, std::optional<std::string_view> key) {
     if (payload.size() > kMaxEventBytes) {
         return Error{ErrorCode::kTooLarge, "an event of " + std::to_string(payload.size()) + " bytes; the largest is " +
                                                std::to_string(kMaxEventBytes) + " (1 GiB)"};
     }
     MR_TRY(const Staging::Written written,
-           staging_.write(position, payload, std::move(acknowledged), when_full, record_head));
+           staging_.write(position, payload, std::move(acknowledged), when_full, record_head, key));
     if (!written.taken) return false;
     if (client_.home.is_here()) {
         if (written.wake) {
@@ -182,6 +180,9 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
     while (true) {
         retry.trying();
         auto answer = co_await successors_.find(segment, sealed.acknowledged_offset() == 0);
+if (answer) {
+if (const Result<void> learnt = co_await learn_routing(*answer); !learnt) answer = learnt.error();
+}
         if (stopping_) co_return Error{ErrorCode::kClosed, "the writer is closed"};
         if (answer) {
             successors = std::move(*answer);
@@ -223,7 +224,7 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
         ranges_.emplace(heir.id, heir);
         segment_writer(heir).work();
     }
-    check_topic_now_and_then(true);
+    if (is_topic()) drain();
     co_return ok();
 }
 

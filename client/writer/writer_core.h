@@ -42,16 +42,15 @@ public:
     bool connected_before() const { return connected_before_; }
 
     // Any thread. On the executor's own thread, it sends immediately and never waits.
-    Result<void> write(std::optional<double> position, std::string_view payload,
-                       EventWriter::Acknowledged acknowledged);
-    // Never waits. Returns false if the memory limit is reached.
-    Result<bool> try_write(double position, std::string_view payload, EventWriter::Acknowledged acknowledged);
-    // Like write() if `may_wait`, and otherwise like try_write(). `position` takes the place of the key's.
+    Result<void> write(std::optional<double> position, std::string_view payload, EventWriter::Acknowledged acknowledged, std::optional<std::string_view> key = {});
+// Never waits. Returns false if the memory limit is reached.
+Result<bool> try_write(double position, std::string_view payload, EventWriter::Acknowledged acknowledged, std::optional<std::string_view> key = {});
+    // Like write() if `may_wait`, and otherwise like try_write(). `position` spares the hashing of the key.
     Result<bool> write_record(const EventRecord& record, EventWriter::Acknowledged acknowledged, bool may_wait = true,
                               std::optional<double> position = {});
     // Whether the writer has learned that its stream is a topic. topic_check.h says when a caller may tell it so.
     bool is_topic() const { return is_topic_.load(std::memory_order_relaxed); }
-    void set_topic() { is_topic_.store(true, std::memory_order_relaxed); }
+    void set_topic(TopicKeys keys);
     Task<Result<void>> check_topic(CallTimeouts timeouts);
     Staging& staging() { return staging_; }
     EventWriter::Stats stats();
@@ -69,7 +68,9 @@ private:
     friend class SegmentWriter;
 
     Result<bool> stage(std::optional<double> position, std::string_view payload, EventWriter::Acknowledged acknowledged,
-                       Staging::WhenFull when_full, ByteView record_head = {});
+                       Staging::WhenFull when_full, ByteView record_head, std::optional<std::string_view> key);
+// Learns whether these segments take records, and which keys, before any event goes there.
+Task<Result<void>> learn_routing(const std::vector<SegmentRange>& successors);
     Staging::WhenFull waiting_rule() const {
         return client_.home.is_here() ? Staging::WhenFull::kTakeAnyway : Staging::WhenFull::kWait;
     }
@@ -115,6 +116,8 @@ private:
     std::atomic<std::uint64_t> reconnects_ = 0;
     std::atomic<bool> is_topic_ = false;
     bool checks_topic_ = false;
+StreamEpoch routed_until_{}; // the writer knows the routing of the segments up to this epoch
+Permits one_question_{1};
     MonotonicTime topic_checked_at_ = client_.runtime.clock.now();
     std::chrono::seconds topic_pause_{64};
     Signal stop_;

@@ -19,20 +19,40 @@ Result<bool> WriterCore::write_record(const EventRecord& record, EventWriter::Ac
         position = in_topic ? record_key_position(as_bytes(*record.key)) : routing_position(*record.key);
     const Staging::WhenFull when_full = may_wait ? waiting_rule() : Staging::WhenFull::kLeave;
     MR_TRY(const bool is_whole, in_topic ? is_stored_whole(record) : Result<bool>{false});
-    if (!is_whole) return stage(position, *record.value, std::move(acknowledged), when_full);
+    if (!is_whole) return stage(position, *record.value, std::move(acknowledged), when_full, {}, record.key);
     ByteBuffer head;
     head.reserve(record_head_bytes(record));
     put_record_head(record, client_.runtime.clock.wall_now(), head);
-    return stage(position, record.value.value_or(""), std::move(acknowledged), when_full, head.view());
+    return stage(position, record.value.value_or(""), std::move(acknowledged), when_full, head.view(), record.key);
 }
 
 Task<Result<void>> WriterCore::check_topic(CallTimeouts timeouts) {
-    MR_CO_TRY(const bool found, co_await ask_if_topic(client_.controller, stream_, timeouts));
-    if (found) set_topic();
-    co_return ok();
+    MR_CO_TRY(TopicState state, co_await ask_topic_state(client_.controller, stream_, timeouts));
+set_topic(std::move(state.keys));
+co_return ok(); }
+
+void WriterCore::set_topic(TopicKeys keys) {
+if (!keys) return;
+staging_.follow_topic(std::move(keys), client_.runtime.clock.wall_now());
+is_topic_.store(true, std::memory_order_relaxed);
 }
 
-// A stream becomes a topic shortly after a scale. So the pauses are short after each hand-over, and then grow.
+Task<Result<void>> WriterCore::learn_routing(const std::vector<SegmentRange>& successors) {
+StreamEpoch epoch{};
+for (const SegmentRange& one : successors) epoch = std::max(epoch, one.id.epoch());
+// One answer serves all segments of a scale.
+const Permits::Permit turn = co_await one_question_.take();
+while (epoch > routed_until_ && !stopping_ && staging_.may_change_routing()) {
+MR_CO_TRY(TopicState state, co_await ask_topic_state(client_.controller, stream_, client_.controller.briefly()));
+if (state.is_changing) { co_await pause(kChangingTopicPause); continue; }
+routed_until_ = epoch;
+set_topic(std::move(state.keys));
+if (state.converts) check_topic_now_and_then(true);
+}
+co_return ok();
+}
+
+// An older controller does not let a hand-over wait for the conversion. The pauses are then short at first, and grow.
 void WriterCore::check_topic_now_and_then(bool after_scale) {
     constexpr std::chrono::seconds kPauseMax{600};
     if (is_topic() || stopping_ || !transaction_.empty()) return;

@@ -2,8 +2,8 @@
 #include "segmentstore/state/layout.h"
 
 #include <algorithm>
-#include <cmath>
 
+#include "common/model/key_routing.h"
 #include "common/runtime/mutant.h"
 
 namespace millrace::container {
@@ -42,11 +42,7 @@ bool Layout::has(SegmentKey segment) const {
 }
 
 std::size_t Layout::segment_of(double position) const {
-    if (!keys_.contains(position) && !MR_MUTANT("topics.keys_are_not_folded")) {
-        const double width = keys_.high - keys_.low;
-        const double rest = std::fmod(position - keys_.low, width);
-        position = keys_.low + (rest < 0 ? rest + width : rest);
-    }
+    if (!MR_MUTANT("topics.keys_are_not_folded")) position = fold_position(position, keys_);
     const auto after = std::upper_bound(lows_.begin() + 1, lows_.end(), position);
     return owners_[static_cast<std::size_t>(after - lows_.begin()) - 1];
 }

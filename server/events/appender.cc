@@ -46,7 +46,7 @@ Task<Result<void>> Appender::append(const StreamName& stream, const Batch& batch
             auto core = std::make_shared<client::WriterCore>(client_, stream, options, layout->segments);
             writers_[stream] = writer = std::make_shared<Writer>(client_, std::move(core));
             writer->opened_at = layout->segments.front().id;
-            if (layout->is_topic) writer->core->set_topic();
+            writer->core->set_topic(layout->keys);
         }
         if (!writer->core->is_topic() && batch.needs_topic())
             MR_CO_TRY_VOID(co_await writer->core->check_topic(client_.controller.normally()));
@@ -128,8 +128,7 @@ Task<Result<std::shared_ptr<const Layout>>> Appender::layout_of(const StreamName
         for (const EpochSegment& one : epochs.back().segments) layout.segments.push_back({one.id, one.range});
     }
     for (const client::SegmentRange& one : layout.segments) layout.epoch = std::max(layout.epoch, one.id.epoch());
-    MR_CO_TRY(layout.is_topic,
-              co_await layout.topic_check.is_topic(client_, stream, layout.segments.front().id, doubts_plain));
+    MR_CO_TRY(layout.keys, co_await layout.topic_check.keys(client_, stream, layout.segments.front().id, doubts_plain));
     auto shared = std::make_shared<const Layout>(std::move(layout));
     layouts_.put(stream, shared, shared->segments.size());
     co_return shared;
@@ -137,9 +136,9 @@ Task<Result<std::shared_ptr<const Layout>>> Appender::layout_of(const StreamName
 
 Task<Result<bool>> Appender::is_topic(const StreamName& stream) {
     MR_CO_TRY(auto layout, co_await layout_of(stream, false));
-    if (layout->is_topic) co_return true;
+    if (layout->keys) co_return true;
     MR_CO_TRY(layout, co_await layout_of(stream, true, true));
-    co_return layout->is_topic;
+    co_return layout->keys != nullptr;
 }
 
 Task<Result<std::size_t>> Appender::bytes_beyond_one_block(const StreamName& stream, const Batch& batch,
@@ -149,7 +148,7 @@ Task<Result<std::size_t>> Appender::bytes_beyond_one_block(const StreamName& str
     std::size_t all = 0;
     for (const Batch::Event& event : batch.events) {
         const std::size_t size = client::Block::framed_bytes(event.size);
-        std::size_t& block = last_blocks[layout->segment_of(event.key)];
+        std::size_t& block = last_blocks[layout->segment_of(layout->position_of(batch, event))];
         block = is_numbered || block + size <= client::Block::kFullBytes ? block + size : size;
         all += size;
     }

@@ -169,7 +169,7 @@ private:
         bool stored = false;
         for (const Batch::Event* const event : parts_.at(segment)) {
             if (std::exchange(key, event->key) != event->key) {
-                MR_CO_TRY(stored, co_await was_stored(segment, event->key));
+                MR_CO_TRY(stored, co_await was_stored(segment, layout_.position_of(batch_, *event)));
             }
             if (!stored) missing.push_back(event);
         }
@@ -177,8 +177,28 @@ private:
         co_return ok();
     }
 
-    Task<Result<void>> store_other_parts() {
-        for (const Batch::Event& event : batch_.events) parts_[layout_.segment_of(event.key)].push_back(&event);
+    // With Kafka's hash, new partitions move the keys. A mark from before does not say which events it stands for.
+Task<Result<void>> check_older_partitions() {
+if (!layout_.keys) co_return ok();
+for (StreamEpoch epoch = since_; epoch < layout_.keys->epoch; epoch = next(epoch)) {
+const auto segments = co_await client_.controller.epoch_segments(request_.stream, epoch);
+if (!segments) co_return segments.error().is(ErrorCode::kNotFound) ? truncated() : segments.error();
+const auto check = [&](std::size_t i) -> Task<Result<void>> {
+const SegmentId segment = (*segments)[i].id;
+if (marks_.contains(segment)) co_return ok();
+MR_CO_TRY(const std::int64_t mark, co_await attribute(segment, kMark));
+marks_[segment] = mark;
+if (mark == kVoidEventNumber) co_return recovered();
+co_return has_part(mark) ? undecidable("the topic has gained partitions in the middle of it") : ok();
+};
+MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, segments->size(), check, kPartsAtOnce));
+}
+co_return ok();
+}
+
+Task<Result<void>> store_other_parts() {
+MR_CO_TRY_VOID(co_await check_older_partitions());
+        for (const Batch::Event& event : batch_.events) parts_[layout_.segment_of(layout_.position_of(batch_, event))].push_back(&event);
         std::vector<SegmentId> segments;
         for (const auto& [segment, part] : parts_) segments.push_back(segment);
         // Decide all parts first, so that a refused request stores nothing.
@@ -202,7 +222,7 @@ private:
         framed.reserve(bytes);
         const WallTime now = client_.runtime.clock.wall_now();
         for (const Batch::Event* const event : part) {
-            const EventRecord record = layout_.is_topic ? batch_.record(*event) : EventRecord{.value = ""};
+            const EventRecord record = layout_.keys ? batch_.record(*event) : EventRecord{.value = ""};
             MR_TRY(const bool is_whole, client::is_stored_whole(record));
             if (is_whole)
                 client::put_record_head(record, now, framed);
@@ -314,9 +334,14 @@ private:
 
 SegmentId Layout::segment_of(double key) const { return covering(segments, key); }
 
+double Layout::position_of(const Batch& batch, const Batch::Event& event) const {
+const auto key = keys && keys->has_kafka_hash() ? batch.key_of(event) : std::nullopt;
+return key ? keys->position_of(as_bytes(*key)) : event.key;
+}
+
 Task<Result<Verdict>> try_numbered(client::ClientCore& client, const NumberedRequest& request, const Batch& batch,
                                    const Layout& layout, bool again) {
-    if (!layout.is_topic && batch.needs_topic()) co_return client::no_topic_error(request.stream);
+    if (!layout.keys && batch.needs_topic()) co_return client::no_topic_error(request.stream);
     Attempt attempt{client, request, batch, layout, again};
     co_return co_await attempt.run();
 }

@@ -21,10 +21,11 @@ struct Layout {
     StreamEpoch epoch;
     bool sealed = false;  // the whole stream
     MonotonicTime asked_at;
-    bool is_topic = false;
+    TopicKeys keys;
     client::TopicCheck topic_check;  // goes on to the next layout
 
     SegmentId segment_of(double key) const;
+double position_of(const Batch& batch, const Batch::Event& event) const;
 };
 
 struct NumberedRequest {

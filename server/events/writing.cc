@@ -24,7 +24,7 @@ Task<Result<void>> write_batch(Clock& clock, client::WriterCore& writer, const B
         EventWriter::Acknowledged callback = reports ? acknowledged : EventWriter::Acknowledged{};
         const Result<bool> taken = as_records
                                        ? writer.write_record(batch.record(event), std::move(callback), false, event.key)
-                                       : writer.try_write(event.key, batch.payload(event), std::move(callback));
+                                       : writer.try_write(event.key, batch.payload(event), std::move(callback), batch.key_of(event));
         if (!taken || !*taken) {
             state.failed =
                 taken ? Error{ErrorCode::kUnavailable, "too many events wait for the stream"} : taken.error();

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "common/model/key_routing.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "common/base/binary.h"
+#include "common/model/routing_hash.h"
+
+namespace millrace {
+
+std::uint32_t kafka_key_hash(ByteView key) {
+    constexpr std::uint32_t kFactor = 0x5bd1e995;
+    std::uint32_t hash = 0x9747b28c ^ static_cast<std::uint32_t>(key.size());
+    for (; key.size() >= 4; key = key.subspan(4)) {
+        const std::uint32_t word = LittleEndianReader{key}.u32() * kFactor;
+        hash = (hash * kFactor) ^ ((word ^ word >> 24) * kFactor);
+    }
+    for (std::size_t i = 0; i < key.size(); ++i) hash ^= std::to_integer<std::uint32_t>(key[i]) << (8 * i);
+    if (!key.empty()) hash *= kFactor;
+    hash = (hash ^ hash >> 13) * kFactor;
+    return hash ^ hash >> 15;
+}
+
+double fold_position(double position, const KeyRange& keys) {
+    if (keys.contains(position)) return position;
+    const double width = keys.high - keys.low;
+    const double rest = std::fmod(position - keys.low, width);
+    return keys.low + (rest < 0 ? rest + width : rest);
+}
+
+double KeyRouting::position_of(ByteView key) const {
+    const double position = record_key_position(key);
+    if (!has_kafka_hash()) return position;
+    const KeyRange& keys = partitions[(kafka_key_hash(key) & INT32_MAX) % partitions.size()];
+    // A position on a bound could count for the neighbour.
+    return std::max(std::min(fold_position(position, keys), std::nextafter(keys.high, 0.0)), std::nextafter(keys.low, 1.0));
+}
+
+}  // namespace millrace

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Gives each key of a topic its position (docs/protocol/routing.md, "Topics with Kafka's hash"). Pure; any thread.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+#include "common/base/bytes.h"
+#include "common/model/key_range.h"
+#include "common/model/segment_name.h"
+
+namespace millrace {
+
+// MurmurHash2 of 32 bits, with the seed of Kafka's Java producer.
+std::uint32_t kafka_key_hash(ByteView key);
+// Moves a position into the range by a multiple of its width.
+double fold_position(double position, const KeyRange& keys);
+
+struct KeyRouting {
+    StreamEpoch epoch{};  // the segments of this epoch and all later ones follow this routing
+    std::vector<KeyRange> partitions{};  // by index; empty with Millrace's hash
+
+    bool has_kafka_hash() const { return !partitions.empty(); }
+    double position_of(ByteView key) const;
+};
+
+// Null for a stream that is no topic.
+using TopicKeys = std::shared_ptr<const KeyRouting>;
+
+}  // namespace millrace
