@@ -56,7 +56,7 @@ class ErasureTest(KafkaCase):
         self.running.start()
         self.check_kept()
         self.produce("keyed", b"eve:in the tail\n")
-        self.assertEqual(self.cli("read", "kafka/keyed"), b"in the tail\n")
+        self.assertEqual(self.cli("read", "kafka/keyed"), b"kept\nnew\n\nin the tail\n")
 
     def test_a_truncation_that_misses_cleaned_records_says_so(self):
         self.kafka_server(*SMALL)

@@ -204,7 +204,7 @@ class OurRecordsTest(KafkaCase):
         headers = [{"name": "a", "value": "b"}]
         for name in ("headers", "http"):
             self.assertEqual(send(name, headers=headers)["headers"], headers)
-        wait_for(lambda: send("keys").get("key") == "keys", "a writer that stores its keys")
+        self.assertEqual(send("keys").get("key"), "keys")
         self.assertEqual([from_ours(one)[1].decode() for one in self.backwards(stream, key="http")], [sent[4]])
         self.assertCountEqual(stream.texts(), sent)
         self.assertCountEqual([record[1].decode() for record in self.log("web")], sent)
