@@ -43,7 +43,7 @@
 #   upgrade     a rolling upgrade of a cluster from each release that had one, which it builds from git; old streams of 7,000 epochs
 #   compose     the Docker image from source, and the clusters of the Compose files (needs a Docker engine)
 #   kubernetes  the pods of the Kubernetes manifests as local processes (needs root, and micromamba or kubectl)
-#   machines    the README on a bare Debian 12 and 13, the Debian packages, and the cluster page on three machines (needs root)
+#   machines    the README and the tarball on a bare Debian 12 and 13, the packages, and the cluster page on three machines (needs root)
 #   million     as epochs, with a million of them; it takes hours, so it runs only if you name it
 #   sanitizers_full  as sanitizers, with all seeds and searches of the slow simulations; it too runs only if you name it
 # Without PART, all the others. A failed command stops no other. The last line names the parts that failed, those that this
@@ -401,6 +401,9 @@ night_machines() {
     prepare install_packages "packages that make machines" install-machines.log debootstrap systemd-container
     check tests/system/packaging/fresh_machine.sh bookworm
     check tests/system/packaging/fresh_machine.sh trixie
+    prepare scripts/build.sh release millrace millrace_client_shared
+    check tests/system/packaging/tarball.sh bookworm
+    check tests/system/packaging/tarball.sh trixie
     # This tests the packages too, and the page needs them fresh.
     prepare tests/system/packaging/debian_packages.sh
     check python3 -B tests/system/packaging/cluster_page.py build/release/packages

@@ -144,6 +144,8 @@ CALLS = [
             "tests/sim/",
             # The service manager names its sockets there.
             "common/runtime/asio/asio_network.cc",
+            # It passes OpenSSL's own variable on to libcurl.
+            "common/http/client/http_client.cc",
             "segmentstore/storage/s3/aws_settings.cc",
             "client/access/profile.cc",
         ),

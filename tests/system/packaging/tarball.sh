@@ -16,7 +16,7 @@ cat >"$machine/opt/use.sh" <<'END'
 set -euxo pipefail
 cd /tmp
 export HOME=/tmp PATH=/usr/local/bin:$PATH
-coproc { exec millrace standalone --data-dir data --security on --{controller,segmentstore,http,rest}-port=0; }
+coproc { exec millrace standalone --data-dir data --security on --{controller,segmentstore,http}-port=0; }
 trap 'kill "$COPROC_PID"; wait' EXIT
 read -r ready <&"${COPROC[0]}"
 [[ $ready =~ controller=[^\ ]*:([0-9]+) ]]
