@@ -81,7 +81,8 @@ final class Settings implements Serializable {
 
     StreamName stream() {
         if (!has(MillraceOptions.STREAM)) throw invalid(MillraceOptions.STREAM, "it is missing");
-        return parse(MillraceOptions.STREAM, StreamName::parse);
+        // A topic's stream has a dot for each underscore behind the slash.
+        return parse(MillraceOptions.STREAM, text -> StreamName.parse(text.replaceAll("_(?=[^/]*$)", ".")));
     }
 
     /** Returns the bookmark in which a source publishes its position, if any. */

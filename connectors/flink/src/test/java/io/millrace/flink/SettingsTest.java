@@ -18,6 +18,12 @@ import org.junit.Test;
 
 public class SettingsTest {
     @Test
+    public void takesTheNameOfATopic() {
+        Settings settings = Settings.ofStream(Configuration.fromMap(Map.of("stream", "kafka/_web_orders")));
+        assertEquals("kafka/.web.orders", settings.stream().toString());
+    }
+
+    @Test
     public void aBadOptionNamesItself() {
         String[][] cases = {
             {"stream", "orders"},
