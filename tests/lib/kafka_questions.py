@@ -483,6 +483,50 @@ def about_members(interview):
     ask("a heartbeat of a removed instance", *heartbeat("s", new, 1, **static))
 
 
+def about_newest_versions(interview):
+    ask = interview.ask
+    create(interview, "newest", settings={"cleanup.policy": "compact"})
+    ask(
+        "produce one record of three without a key",
+        *produce("newest", batch(record(0), record(1, key=None), record(2))),
+    )
+    ask("Produce 11", *produce("newest", batch(), version=11))
+    for version in (8, 9):
+        for timestamp in (-4, -5):
+            ask(
+                f"list the offset {timestamp} in version {version}", *list_offsets("newest", timestamp, version=version)
+            )
+    ask("find two coordinators", "FindCoordinator", 6, {"coordinatorKeys": ["g", "h"]})
+    ask("OffsetCommit 9", *commit("nine", name="newest", version=9))
+    groups = [{"groupId": "nine", "topics": None}, offsets("missing", "newest")[2]]
+    ask("the offsets of two groups", "OffsetFetch", 9, {"groups": groups})
+    ask("list the groups of another type", "ListGroups", 5, {"typesFilter": ["share"]})
+    request = join("pods", version=9, groupInstanceId="pod")
+    leader = ask("a static leader joins in version 9", *request)["memberId"]
+    interview.call(*sync("pods", leader, 1, leader, groupInstanceId="pod"))
+    ask("a static leader returns in version 9", *request)
+
+    asked = {"includeTopicAuthorizedOperations": True, "includeClusterAuthorizedOperations": True}
+    ask("the permitted operations", "Metadata", 10, metadata("newest")[2] | asked)
+    ask("describe the quotas", "DescribeClientQuotas", 1, {})
+    ask("list the reassignments", "ListPartitionReassignments", 0, {})
+    for replicas in (None, [], [1], [1, 1], [9]):
+        topics = [{"name": "newest", "partitions": [{"partitionIndex": 0, "replicas": replicas}]}]
+        ask(f"reassign to {replicas}", "AlterPartitionReassignments", 0, {"topics": topics})
+    ask("elect leaders", "ElectLeaders", 2, {"topicPartitions": [{"topic": "newest", "partitions": [0, 1]}]})
+    directories = [{"path": "/missing", "topics": [{"name": "newest", "partitions": [0]}]}]
+    ask("move to a missing directory", "AlterReplicaLogDirs", 2, {"dirs": directories})
+    topics = [{"name": "newest", "count": 2, "assignments": [{"brokerIds": [9]}]}]
+    ask("add a partition on a missing broker", "CreatePartitions", 3, {"topics": topics, "timeoutMs": 30_000})
+    known = interview.call(*metadata("newest"))["topics"][0]["topicId"]
+    for name, one in (
+        ("an unknown id", {"topicId": UNKNOWN_ID}),
+        ("an id and a name", {"topicId": known, "name": "newest"}),
+        ("an id", {"topicId": known}),
+    ):
+        ask(f"delete by {name}", "DeleteTopics", 6, {"topics": [one], "timeoutMs": 30_000})
+
+
 QUESTIONS = (
     about_topics,
     about_settings,
@@ -492,4 +536,5 @@ QUESTIONS = (
     about_logins,
     about_offsets,
     about_members,
+    about_newest_versions,
 )

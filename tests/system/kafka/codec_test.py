@@ -33,7 +33,9 @@ class CodecTest(unittest.TestCase):
         self.assertEqual(done.stdout.splitlines(), expected)
 
     def test_the_current_client_agrees(self):
-        self.compare("kafka-java", lacking=["DescribeLogDirs 0"])
+        lacking = ["OffsetCommit 1", "CreateTopics 0", "CreateTopics 1", "DeleteTopics 0"]
+        lacking += [f"{verb}Acls 0" for verb in ("Describe", "Create", "Delete")]
+        self.compare("kafka-java", [*lacking, "DescribeConfigs 0", "AlterReplicaLogDirs 0", "DescribeLogDirs 0"])
 
     @tiers.second
     def test_the_client_with_all_old_versions_agrees(self):

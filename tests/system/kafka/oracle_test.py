@@ -12,7 +12,7 @@ from lib.kafka_transaction_questions import about_transactions
 from lib.kafka_wire import CLOSED, Peer, Translator, outline_batches
 
 # The page names these fields as those that may differ in any answer.
-FREE = {"errorMessage", "recordErrors", "host", "port", "clusterId", "topicId", "producerId", "leaderEpoch"}
+FREE = {"errorMessage", "batchIndexErrorMessage", "host", "port", "clusterId", "topicId", "producerId", "leaderEpoch"}
 FREE |= {"transactionStartTimeMs", "lastTimestamp"}
 FREE_IN_ERRORS = {"logStartOffset", "abortedTransactions"}
 MEMBER_IDS = {"memberId", "leader"}
