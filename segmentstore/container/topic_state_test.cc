@@ -168,7 +168,7 @@ TEST(TopicFrames, LeaveUnknownTypesAndVersionsToANewerProgram) {
     ByteBuffer later_record = test_record(1, 0);
     later_record[8] = std::byte{2};
     for (const ByteBuffer& frame :
-         {from_hex("00000006 00000000"), later_record, TestBatch{.attributes = 0x20}.frame(0)})
+         {from_hex("00000007 00000000"), later_record, TestBatch{.attributes = 0x20}.frame(0)})
         EXPECT_TRUE(parse_frame(frame.view()).error().is(ErrorCode::kUnsupported));
 }
 

@@ -41,8 +41,8 @@ OffsetRange SegmentFrames::offsets(SegmentKey key) const {
 
 EventPosition SegmentFrames::first_position() const {
 if (has_cleaned_range()) return front_times.cleaned_from;
-// A reader must get an error for the records that a cleaning has left without positions.
-const bool lacks_positions = front != SegmentKey{} && start.event >= start.frame.event && start.offset < start.frame.offset;
+// A reader must get an error for the records that a cleaning has left without positions. Only a cut that hides records can leave another front in this state.
+const bool lacks_positions = front != SegmentKey{} && start.event >= start.frame.event && start.offset < start.frame.offset && front_times.hidden == HiddenRecords{};
 return lacks_positions ? EventPosition{0} : start.event;
 }
 

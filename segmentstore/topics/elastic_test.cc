@@ -122,7 +122,8 @@ TEST(ElasticPartition, LeavesTheKeysOfANewPartition) {
     rig.commit(rig.container->topics().begin_transaction(kPartition, {2, 0, 1}, 1000));
     EXPECT_EQ(rig.container->seal(kPartition).status, Stored::kConditionFailed);
     rig.commit(rig.container->topics().end_transaction(kPartition, {1, 0, 1}, true));
-    rig.commit(rig.container->seal(kPartition));
+    rig.commit(rig.container->topics().end_transaction(kPartition, {2, 0, 1}, true));
+rig.commit(rig.container->seal(kPartition));
     rig.commit(rig.offer(as_batch(keyed_records(9))));
     EXPECT_EQ(rig.find(ElasticRig::name_of(1, 1))->visible_length(), std::ssize(as_events(keyed_records(9))));
 }
@@ -263,11 +264,14 @@ TEST(GrownPartition, LosesAValueOnAShelfBeforeItsTombstoneExpires) {
 ElasticRig rig;
 rig.tiering.sealed_kept = 0;
 rig.tiering.shelf_rows_min = 1;
+rig.cleaning.key_map_bytes = 300;
 rig.start_with(1);
 rig.produce({{"gone", "value"}, {"stays", "value"}});
 rig.commit(rig.create(ElasticRig::name_of(1, 1), {}));
 rig.commit(rig.container->seal(kPartition));
 rig.produce({{"gone", std::nullopt}});
+// The tombstone's key is not in the cleaning's last map.
+for (int batch = 0; batch < 3; ++batch) rig.produce(keyed_records(20));
 for (int round = 0; round < 20 && rig.partition().shelved == 0; ++round) {
 rig.produce({{"last", "value"}});
 rig.world.run_for(20min);
@@ -277,7 +281,7 @@ rig.commit(rig.container->topics().configure_partition(ElasticRig::name_of(1, 1)
 for (int round = 0; round < 2; ++round) rig.erase();
 rig.crash();
 const TestRecords left = poll(rig.fetch(0)).value().records;
-ASSERT_EQ(left.size(), 2u);
+ASSERT_EQ(left.size(), 22u);
 EXPECT_EQ(left[0].key, "stays");
 }
 

@@ -28,8 +28,9 @@ bool read_positions(StoredFrames& front, const TopicPlace& place, const FrameHea
 bool lacks_positions(const container::Container& container, const container::Segment& segment) {
     const container::SegmentFrames& frames = frames_of(segment);
     if (frames.front_times.cleaned_until > EventPosition{0} || frames.start.event == EventPosition{0} || stores_cut_batch(container, segment)) return false;
-    if (frames.front != container::SegmentKey{}) return has_clean_front(container, segment);
-    return frames.start.event > frames.start.frame.event;
+    const SegmentHandle front = front_of(container, segment);
+if (front && !has_clean_front(container, segment)) return false;
+return frames.start.event > frames.start.frame.event || (front && frames_of(*front).end.offset > frames.start.offset);
 }
 
 FrontPositions::FrontPositions(FrontWriter& writer, const container::SegmentFrames& segment)
