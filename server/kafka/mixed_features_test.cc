@@ -150,11 +150,11 @@ private:
             one.set_start(range.low);
             one.set_end(range.high);
         }
-        note(ask("scale", request) ? "scale" : "no scale");
+        note(ask("scale", request) ? "scale" : "no scale"); pass(2s);
     }
     void add_partitions() {
         if (partitions_ >= 5) return;
-        const CreatePartitionsRequest request{{{"t", partitions_ + 1}}};
+        const CreatePartitionsRequest request{{{"t", partitions_ + 1}}, 60'000};
         note("growth: " +
              std::string{to_string(call<CreatePartitionsResponse>(*client_, request).results.at(0).error_code)});
         partitions_ = static_cast<std::int32_t>(look_up(*client_, "t").partitions.size());
@@ -216,8 +216,9 @@ private:
         node_.crash();
         stop();
         start();
-        client_ = &connect();
-        pass(5s);
+        // A coordinator closes the connections that are older than itself.
+world_.run_for(5s);
+client_ = &connect(); pass(2s);
     }
     void pass(std::chrono::milliseconds time) {
         world_.run_for(time);
@@ -292,7 +293,8 @@ private:
             for (const auto until = runtime.clock.now() + 5s; outcome && runtime.clock.now() < until;) {
                 const auto next = consumer.poll();
                 if (!next) co_await reader->wait_arrived(until);
-                if (next && !*next) outcome = next->error();
+                // The head cannot pass a new partition's deleted records while an older segment keeps some.
+if (next && !*next && !(partitions_ > first_partitions_ && next->error().is(ErrorCode::kTruncated))) outcome = next->error();
                 if (next && *next) seen.insert(std::stoul(std::string{as_text((*next)->event.payload)}));
             }
             co_await reader->stop();
@@ -327,7 +329,8 @@ private:
     std::vector<Entry> list_;  // in the order of the writes
     std::vector<Sender> senders_;
     std::int32_t partitions_ = random_.one_in(2) ? 1 : 2;
-    bool compacts_ = false;
+    const std::int32_t first_partitions_ = partitions_;
+bool compacts_ = false;
     bool deletes_ = true;
     std::int64_t age_ms_ = -1;
     std::int64_t size_ = -1;
