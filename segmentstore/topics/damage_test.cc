@@ -201,7 +201,7 @@ TEST(DamageSweepTest, ACutInsideATransactionWithALossStopsNoCleaning) {
         SCOPED_TRACE(run);
         const std::size_t lost = run % 4;
         const bool compacts = run < 12;
-        const auto cut = static_cast<std::int64_t>(run / 4 % 3 + 1);
+        const auto cut = static_cast<std::int64_t>(compacts ? run / 4 + 2 : 3);
         DamageRig rig;
         rig.start({.compacts = compacts});
         rig.commit(rig.container->topics().begin_transaction(rig.kName, {7, 0, 1}, 600'000));
@@ -211,24 +211,32 @@ TEST(DamageSweepTest, ACutInsideATransactionWithALossStopsNoCleaning) {
             rig.commit(rig.offer(
                 rig.batch_of({{value, value}},
                              {.transactional = true, .producer_id = 7, .producer_epoch = 0, .base_sequence = number})));
-            if (number >= cut && std::cmp_not_equal(number, lost)) kept.push_back(value);
+            rig.produce({{value + "+", value + "+"}});
+            if (number >= cut && std::cmp_not_equal(number, lost)) kept.insert(kept.end(), {value, value + "+"});
         }
         rig.commit(rig.container->topics().end_transaction(rig.kName, {7, 0, 1}, true));
         rig.produce_windows({"x", "x"});
         rig.remove(rig.extents().at(lost));
         rig.restart();
         rig.accept();
-        rig.truncate_at(cut * 14);
-        if (!compacts && !rig.try_clean()) {
+        const auto erases_before = [&rig](std::int64_t offset) {
+            const auto truncate = [&] { return Partitions::truncate(rig.container, rig.kName, offset); };
+            EXPECT_EQ(rig.world.run(truncate).start_offset, offset);
+            rig.cleaner->erase();
+            rig.world.run_for(1min);
+            return rig.cleaner->erasure_obstacle().empty();
+        };
+        const bool is_blocked = !compacts && std::cmp_less(lost, cut);
+        ASSERT_EQ(erases_before(2 * cut), !is_blocked) << rig.cleaner->erasure_obstacle();
+        if (is_blocked) {
             EXPECT_NE(rig.cleaner->erasure_obstacle().find("Truncate behind its end"), std::string::npos);
-            rig.truncate_at(5 * 14);
+            ASSERT_TRUE(erases_before(11));
             kept.clear();
         }
-        ASSERT_TRUE(rig.try_clean()) << rig.cleaner->erasure_obstacle();
         kept.insert(kept.end(), compacts ? 1 : 2, "x");
         EXPECT_EQ(rig.consumed(rig.partition().start.number()), kept);
         rig.erase_dead_bytes();
-        EXPECT_EQ(rig.files().find("value0"), std::string::npos);
+        EXPECT_EQ(rig.files().find("value0+"), std::string::npos);
     }
 }
 
@@ -394,24 +402,27 @@ TEST_F(DamageTest, ATruncationEndsTheLossOfAnIndexThatCannotBeRebuilt) {
     tiering.fan_in = 2;
     tiering.large_run_bytes = 1;
     start();
-    produce_windows({"a"});
-    const TieredExtent member = extents().front();
-    produce_windows({"b"});
+    std::map<std::int64_t, TieredExtent> members;
+    const auto page = [this] { return std::ranges::max(extents(), {}, &TieredExtent::is_page); };
+    for (int window = 0; window < 16; ++window) {
+        produce_windows({"a"});
+        members.emplace(extents().back().offset, extents().back());
+    }
     world.run_for(2h);
-    ASSERT_TRUE(extents().front().is_page());
-    produce_windows({"c"});
-    remove(extents().front());
-    remove(member);
+    ASSERT_TRUE(page().is_page());
+    produce({{"c", "c"}});
+    remove(page());
+    remove(members.at(page().offset));
     restart();
     const auto losses = [this] {
         world.run_for(2h);
         return world.run([this] { return container->check_storage(); }).value().losses;
     };
     EXPECT_NE(losses(), "");
-    EXPECT_EQ(consumed(2), Values{"c"});
-    EXPECT_EQ(world.run([&] { return Partitions::truncate(container, kName, 2); }).start_offset, 2);
+    EXPECT_EQ(consumed(16), Values{"c"});
+    EXPECT_EQ(world.run([&] { return Partitions::truncate(container, kName, 16); }).start_offset, 16);
     EXPECT_EQ(losses(), "");
-    EXPECT_EQ(consumed(2), Values{"c"});
+    EXPECT_EQ(consumed(16), Values{"c"});
 }
 
 TEST_F(DamageTest, AVerificationReadsSeveralObjectsAtOnce) {
