@@ -216,6 +216,13 @@ class RecordTest(JavaTest):
         self.java.do("record", "becomesATopic", fault=self.step)
 
     @tiers.second
+    def test_a_compacted_topic_with_kafkas_hash_grows_and_is_read_whole(self):
+        self.java.do("record", "compactedAndGrown", fault=self.step)
+        keys = "".join(f"key{n}:again\n" for n in range(300)).encode()
+        kcat(self.brokers, "-P", "-K:", "-X", "partitioner=murmur2", "-t", "compactedAndGrown", stdin=keys)
+        self.assertEqual(len(set(self.consume("compactedAndGrown", "%k %p"))), 301)
+
+    @tiers.second
     def test_bookmarks(self):
         for name in ("alone", "positionsOfAConnector", "groupLeavesAndFails", "groupRecovers"):
             self.java.do("bookmark", name)

@@ -56,6 +56,19 @@ class RecordTest(TableCase):
             with self.assertRaisesRegex(Refused, reason):
                 self.cluster.sql(f"INSERT INTO {name} VALUES (1, 'k', MAP['h', x'41'], TO_TIMESTAMP_LTZ(1000, 3))")
 
+    def test_a_table_has_all_live_records_of_a_compacted_topic(self):
+        lines = self.lines()
+        topic, stream = self.topic(lines)
+        lines.cli("stream", "update", stream, "--set", "cleanup.policy=compact")
+        records = b"".join(b"hot:1\nkey%d:1\n" % number for number in range(999))
+        kcat(shared["brokers"], "-P", "-K:", "-t", topic, stdin=records)
+        lines.cli("storage", "erase")
+        kcat(shared["brokers"], "-P", "-K:", "-t", topic, stdin=b"last:1\n")
+        self.cluster.session({"parallelism.default": 1, "execution.runtime-mode": "batch"})
+        for name, start in (("whole", "earliest"), ("since", "2020-01-01T00:00:00Z")):
+            self.table(name, stream, "n INT", **{"format": "csv", "scan.start": start, "scan.end": "latest"})
+            self.assertEqual(self.cluster.sql(f"SELECT SUM(n) FROM {name}", rows=1), [["1001"]])
+
     def test_a_job_copies_whole_records_with_their_event_time(self):
         lines = self.lines()
         (source, source_stream), (target, target_stream) = self.topic(lines), self.topic(lines, "-copy")

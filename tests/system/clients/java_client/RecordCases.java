@@ -170,6 +170,32 @@ final class RecordCases {
         }
     }
 
+    void compactedAndGrown() throws IOException {
+        Driver.fault("millrace stream create " + stream + " --partitions 2 --hash kafka --set cleanup.policy=compact");
+        try (EventWriter writer = client.writer(stream)) {
+            writer.write("early", bytes("early")).join();
+            Driver.fault("millrace stream update " + stream + " --partitions 3");
+            for (int number = 0; number < 300; ++number) {
+                writer.write("key" + number % 7, bytes("replaced"));
+                writer.write("key" + (299 - number), bytes("kept"));
+            }
+            for (int number = 0; number < 7; ++number) writer.write("key" + number, bytes("kept"));
+        }
+        Driver.fault("millrace storage erase");
+        var head = client.streams().head(stream);
+        check(client.segments().between(head, client.streams().tail(stream)).size() == 4, "a span is missing");
+        GroupName group = new GroupName("kafka", "compactedAndGrown");
+        client.groups().create(group, GroupConfig.of(stream));
+        try (EventReader reader = client.reader(stream);
+                GroupReader member = client.groups().join(group)) {
+            for (int count = 0; count < 301; ++count) {
+                for (Event event : List.of(next(reader::next), next(member::next))) {
+                    check(!new String(event.payload(), UTF_8).equals("replaced"), "a replaced record arrives");
+                }
+            }
+        }
+    }
+
     void becomesATopic() throws IOException {
         client.streams().create(stream, StreamConfig.of(2));
         GroupName group = new GroupName("kafka", "becomesATopic");
@@ -184,14 +210,12 @@ final class RecordCases {
             equal(null, next(member::next).key());
             Driver.fault("millrace stream update " + stream + " --partitions 1 --yes");
 
-            long end = System.nanoTime() + Driver.PATIENCE.toNanos();
-            for (int number = 1; ; ++number) {
+            for (int number = 1; number < 3; ++number) {
                 busy.write("key", bytes("" + number)).join();
                 Event event = next(reader::next);
                 equal("" + number, new String(event.payload(), UTF_8));
                 equal(event.toRecord(), next(member::next).toRecord());
-                if (event.key() != null) break;
-                check(System.nanoTime() < end, "the writer never stores its key");
+                check(event.key() != null, "the writer drops its key");
             }
             idle.write(FULL).join();
             try (Transaction transaction = client.beginTransaction(stream, LEASE)) {

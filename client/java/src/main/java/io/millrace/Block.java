@@ -21,6 +21,7 @@ final class Block {
 
     private static final Logger LOG = LoggerFactory.getLogger(Block.class);
     private static final int BLOCK_MEMORY = 256;
+    private static final int KEY_MEMORY = 44;
     private static final int PREFETCH_EVENTS = 64;
     private static final EventWriter.Callback MOVED = failure -> {};
     private static final VarHandle INTS = MethodHandles.byteArrayViewVarHandle(int[].class, ByteOrder.BIG_ENDIAN);
@@ -39,6 +40,10 @@ final class Block {
     private double[] keys;
 
     private EventWriter.Callback[] callbacks;
+    /** The key of each event whose frame lacks it, as a String or as bytes. The segment's successors may need it. */
+    private @Nullable Object[] keptKeys = {};
+
+    private long keptMemory;
 
     Block(Staging.Generation generation, int bytesLikely, int eventsLikely) {
         this.generation = generation;
@@ -60,7 +65,7 @@ final class Block {
     }
 
     long memory() {
-        return BLOCK_MEMORY + data.length + (long) keys.length * EVENT_MEMORY;
+        return BLOCK_MEMORY + keptMemory + data.length + (long) keys.length * EVENT_MEMORY;
     }
 
     /** Adds a frame of this type. The source has all of it but the type and the length. */
@@ -77,6 +82,19 @@ final class Block {
         System.arraycopy(source, offset, data, bytes + Event.HEADER_BYTES, length);
         bytes = end;
         keys[events++] = key;
+    }
+
+    /** Remembers the key of the last event. */
+    void keepKey(Object key) {
+        if (keptKeys.length < events) keptKeys = Arrays.copyOf(keptKeys, keys.length);
+        keptKeys[events - 1] = key;
+        if (events > 1 && keptKeys[events - 2] == key) return;
+        keptMemory += KEY_MEMORY + (key instanceof String text ? text.length() : ((byte[]) key).length);
+    }
+
+    @Nullable
+    Object keptKey(int event) {
+        return event < keptKeys.length ? keptKeys[event] : null;
     }
 
     double firstKey() {

@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
-import com.google.protobuf.CodedInputStream;
 import com.google.protobuf.MessageLite;
-import com.google.protobuf.WireFormat;
 import io.millrace.MillraceException.Code;
 import io.millrace.proto.Pb;
-import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -17,9 +14,6 @@ import java.util.concurrent.CompletableFuture;
 
 /** The questions about a stream's segments that several parts of the client ask. */
 final class ControllerCalls {
-    /** The protocol's own definition of a stream's configuration lacks this field. */
-    private static final int TOPIC_NAME_FIELD = 1001;
-
     private final Controllers controllers;
     private final Limiter limiter;
     /** Each of a merge's thousands of predecessors gets the list of them all, so they share one copy. */
@@ -47,25 +41,9 @@ final class ControllerCalls {
                 reply -> reply);
     }
 
-    CompletableFuture<Boolean> isTopic(StreamName stream, Controllers.Patience patience) {
+    CompletableFuture<TopicKeys> topic(StreamName stream, Controllers.Patience patience) {
         return controllers.call(
-                "getStreamConfiguration",
-                Messages.stream(stream),
-                Pb.StreamConfig.parser(),
-                patience,
-                ControllerCalls::namesTopic);
-    }
-
-    private static boolean namesTopic(Pb.StreamConfig config) {
-        CodedInputStream in = CodedInputStream.newInstance(config.toByteArray());
-        try {
-            for (int tag = in.readTag(); tag != 0 && in.skipField(tag); tag = in.readTag()) {
-                if (WireFormat.getTagFieldNumber(tag) == TOPIC_NAME_FIELD) return true;
-            }
-            return false;
-        } catch (IOException malformed) {
-            throw Wire.malformed("a malformed configuration");
-        }
+                "getStreamConfiguration", Messages.stream(stream), Pb.StreamConfig.parser(), patience, TopicKeys::of);
     }
 
     /** Sorted by keys; empty if the stream is sealed. */

@@ -51,7 +51,7 @@ final class Core {
     /** Only the client's thread uses this. */
     final Map<TransactionBatches.Key, TransactionBatches> transactions = cache(64);
     /** Whether these parents of transactions belong to a topic. Only the client's thread uses this. */
-    final Map<Locations.Key, CompletableFuture<Boolean>> topicParents = cache(256);
+    final Map<Locations.Key, CompletableFuture<TopicKeys>> topicParents = cache(256);
     /** The ways to end the open writers, readers and connections when the client closes. */
     private final Set<Runnable> open = new LinkedHashSet<>();
 

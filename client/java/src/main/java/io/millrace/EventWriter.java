@@ -73,9 +73,9 @@ public final class EventWriter implements AutoCloseable {
                 ? RecordFrames.encode(EventRecord.of(routingKey, payload), System.currentTimeMillis())
                 : null;
         if (frame == null) {
-            stage(key, 0, payload, callback);
+            stage(key, routingKey, 0, payload, callback);
         } else {
-            stage(key, RecordFrames.TYPE, frame, callback);
+            stage(key, null, RecordFrames.TYPE, frame, callback);
         }
     }
 
@@ -102,7 +102,7 @@ public final class EventWriter implements AutoCloseable {
         double key = record.key() == null ? ThreadLocalRandom.current().nextDouble() : RoutingHash.of(record.key());
         boolean hasTime = record.timestamp() != EventRecord.NO_TIMESTAMP;
         if (!isTopic() && !hasTime && record.value() != null && record.headers().isEmpty()) {
-            stage(key, 0, record.value(), callback);
+            stage(key, record.key() == null ? null : record.key().clone(), 0, record.value(), callback);
             return;
         }
         if (!writer.topic.isTopicNow()) {
@@ -113,7 +113,7 @@ public final class EventWriter implements AutoCloseable {
         }
         byte[] frame = RecordFrames.encode(record, hasTime ? record.timestamp() : System.currentTimeMillis());
         if (frame == null) throw MillraceException.invalid("a record with its key and headers has more than 8 MiB");
-        stage(key, RecordFrames.TYPE, frame, callback);
+        stage(key, null, RecordFrames.TYPE, frame, callback);
     }
 
     /** Returns whether the writer knows its stream as a topic. It notices a new topic moments after its next write. */
@@ -188,11 +188,11 @@ public final class EventWriter implements AutoCloseable {
         return new MillraceException(Code.CLOSED, "the writer is closed");
     }
 
-    private void stage(double key, int type, byte[] payload, Callback callback) {
+    private void stage(double key, @Nullable Object keptKey, int type, byte[] payload, Callback callback) {
         if (callback == null) throw MillraceException.invalid("an event's callback is null");
         if (payload.length > Event.MAX_BYTES) {
             throw MillraceException.invalid("an event has " + payload.length + " bytes; the limit is 1 GiB");
         }
-        writer.staging.write(key, type, payload, callback, !loop.thread.inEventLoop());
+        writer.staging.write(key, keptKey, type, payload, callback, !loop.thread.inEventLoop());
     }
 }

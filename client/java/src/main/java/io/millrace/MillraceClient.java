@@ -63,8 +63,8 @@ public final class MillraceClient implements AutoCloseable {
     public EventWriter writer(StreamName stream) {
         List<Segment> current = segments.current(stream);
         if (current.isEmpty()) throw WriterCore.sealedError(stream);
-        boolean isTopic = core.loop.await(() -> core.calls.isTopic(stream, core.controllers.normally));
-        return new EventWriter(new WriterCore(core, stream, current, isTopic, null, new AtomicBoolean()));
+        TopicKeys keys = core.loop.await(() -> TopicWatch.ask(core, stream));
+        return new EventWriter(new WriterCore(core, stream, current, keys, null, new AtomicBoolean()));
     }
 
     /** Opens a reader at the stream's head. It follows the stream until that is sealed. */

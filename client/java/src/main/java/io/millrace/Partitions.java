@@ -7,8 +7,14 @@ import java.util.List;
  * How a topic divides its keys. A Kafka producer that follows this gives a key the same partition as our writers do.
  *
  * @param keys the range of each partition, by its index
+ * @param kafkaHash whether our writers choose partitions as Kafka's Java producer does
  */
-public record Partitions(List<KeyRange> keys) {
+public record Partitions(List<KeyRange> keys, boolean kafkaHash) {
+    /** Describes a topic with Millrace's hash. */
+    public Partitions(List<KeyRange> keys) {
+        this(keys, false);
+    }
+
     /** Copies the list. */
     public Partitions {
         keys = List.copyOf(keys);
@@ -16,6 +22,7 @@ public record Partitions(List<KeyRange> keys) {
 
     /** Returns the index of the partition to which our writers send this key. */
     public int of(byte[] key) {
+        if (kafkaHash) return RoutingHash.kafkaPartition(key, keys.size());
         double position = RoutingHash.of(key);
         for (int index = 0; index < keys.size(); ++index) {
             KeyRange range = keys.get(index);

@@ -189,6 +189,7 @@ final class Positions {
                                     && (no.why() == Wire.Why.TRUNCATED
                                             || no.why() == Wire.Why.NO_SEGMENT
                                             || no.text().startsWith("corrupt data")
+                                            || no.text().startsWith("truncated")
                                             || no.text().startsWith("not found"))) {
                                 return new byte[0];
                             }

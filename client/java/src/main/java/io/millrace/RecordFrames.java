@@ -89,6 +89,12 @@ final class RecordFrames {
         return new EventRecord(key, take(in, valueLength), headers, timestamp);
     }
 
+    /** The frame begins at this offset, without its type and length. */
+    static byte @Nullable [] keyOf(byte[] bytes, int offset) {
+        int length = Block.intAt(bytes, offset + KEY_LENGTH_AT - Event.HEADER_BYTES);
+        return take(ByteBuffer.wrap(bytes).position(offset + FIXED_BYTES), length);
+    }
+
     private static long sizeOf(byte @Nullable [] bytes) {
         return Math.max(lengthOf(bytes), 0);
     }

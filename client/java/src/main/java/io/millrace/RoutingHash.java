@@ -28,6 +28,21 @@ final class RoutingHash {
         return hash(new String(pairs), key.length);
     }
 
+    /** The partition that Kafka's Java producer chooses, by MurmurHash2. */
+    static int kafkaPartition(byte[] key, int partitions) {
+        int factor = 0x5bd1e995;
+        int hash = 0x9747b28c ^ key.length;
+        int whole = key.length & ~3;
+        for (int at = 0; at < whole; at += 4) {
+            int word = Integer.reverseBytes(Block.intAt(key, at)) * factor;
+            hash = (hash * factor) ^ ((word ^ word >>> 24) * factor);
+        }
+        for (int at = whole; at < key.length; ++at) hash ^= (key[at] & 0xff) << 8 * (at - whole);
+        if (whole < key.length) hash *= factor;
+        hash = (hash ^ hash >>> 13) * factor;
+        return ((hash ^ hash >>> 15) & Integer.MAX_VALUE) % partitions;
+    }
+
     /** Each code unit has two of the bytes, the low one first. */
     private static double hash(String key, long bytes) {
         long h1 = SEED;

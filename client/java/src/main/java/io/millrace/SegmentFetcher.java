@@ -27,6 +27,10 @@ final class SegmentFetcher {
     /** The next byte to ask for. */
     private long offset;
 
+    /** The store has called this offset truncated, but may serve a sparse read. */
+    private long refusedAt = -1;
+
+    private boolean sparse;
     private boolean ended;
     private boolean gone;
     private long linksEnded;
@@ -88,7 +92,7 @@ final class SegmentFetcher {
                         () -> checkLength()
                                 .thenCompose(nothing -> stores.call(
                                         key,
-                                        Wire.readRecords(name, offset, length),
+                                        Wire.readRecords(name, offset, length, sparse),
                                         retry,
                                         StoreCalls.Wait.FOR_EVENTS,
                                         (reply, store) -> take(reply, store, length)))
@@ -119,15 +123,30 @@ final class SegmentFetcher {
             gone = true;
         } else if (refusal != null && refusal.why() == Wire.Why.TRUNCATED) {
             if (refusal.number() <= offset) throw Wire.malformed("a truncation that lies before the read");
+            // A cleaning may have taken the records, also the one of which the reader has a part.
+            boolean asksAgain = !sparse && refusedAt != offset;
+            refusedAt = offset;
+            offset = asksAgain ? offset - cutter.pendingPositions() : refusal.number();
             cutter = new EventCutter();
-            offset = refusal.number();
-            item = new SegmentReader.Gap(span.segment(), offset);
+            sparse = true;
+            if (!asksAgain) item = new SegmentReader.Gap(span.segment(), offset);
+        } else if (sparse
+                && reply instanceof Wire.Read read
+                && read.offset() == offset
+                && SparseRun.isGap(read.data(), 0)) {
+            SparseRun run = SparseRun.of(read.data(), span.end() - offset);
+            if (run.bytes() > 0) {
+                item = new SegmentReader.Events(
+                        key.stream(), span.segment(), offset, new EventCutter.Run(read.data(), run.bytes(), 0));
+            }
+            offset += run.positions();
         } else {
             Wire.Read read = StoreCalls.expect(Wire.Read.class, reply, store);
             if (read.offset() != offset) throw Wire.malformed("other bytes than were asked for");
             if (read.data().length == 0 && !read.ended()) {
                 return core.loop.pause(EMPTY_REPLY_PAUSE_NANOS).thenApply(over -> Optional.empty());
             }
+            sparse = false;
             long begin = offset - cutter.pendingPositions();
             EventCutter.Run run = cutter.feed(read.data());
             long next = begin + run.positions() + cutter.pendingPositions();

@@ -69,6 +69,7 @@ public final class SegmentReader implements AutoCloseable {
         @Override
         public Event next() {
             if (!hasNext()) throw new NoSuchElementException();
+            for (; SparseRun.isGap(bytes, at); at += SparseRun.GAP_BYTES) offset += SparseRun.gapAt(bytes, at);
             int end = at + EventCutter.frameSizeAt(bytes, at);
             Event event = Block.intAt(bytes, at) == RecordFrames.TYPE
                     ? new Event(RecordFrames.decode(bytes, at), stream, segment, offset)

@@ -12,12 +12,18 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /** Questions about a stream's segments, for connectors. Each call waits for its answer. */
 public final class Segments {
     /** The stored bytes of a segment. A sealed segment takes no more events. */
     public record State(SegmentSpan stored, boolean sealed) {}
+
+    /** The attribute "mr-first". */
+    private static final UUID FIRST_POSITION = new UUID(0x6d722d6669727374L, 0);
 
     private final Core core;
     private final Positions positions;
@@ -132,6 +138,26 @@ public final class Segments {
                 .sum();
     }
 
+    /** The cleaned records of a compacted topic lie before their segment's start. */
+    private CompletableFuture<SegmentSpan> withCleaned(StreamName stream, SegmentSpan span) {
+        Retry retry = core.callRetry();
+        String name = stream.nameOf(span.segment());
+        Supplier<CompletableFuture<Long>> ask = () -> core.stores.call(
+                new Locations.Key(stream, span.segment()),
+                Wire.attribute(name, FIRST_POSITION),
+                retry,
+                StoreCalls.Wait.BRIEFLY,
+                (reply, store) ->
+                        StoreCalls.expect(Wire.Attribute.class, reply, store).value());
+        return ControllerCalls.ifFound(retry.run("asking for segment " + name, () -> false, ask))
+                .thenApply(found -> {
+                    long first = found.orElse(-1L);
+                    return first < 0 || first >= span.begin()
+                            ? span
+                            : new SegmentSpan(span.segment(), first, span.end());
+                });
+    }
+
     /** An empty cut {@code to} stands for the newest segments. */
     private List<SegmentSpan> spans(StreamName stream, Map<Long, Long> from, Map<Long, Long> to, boolean needsAll) {
         MessageLite request = Pb.StreamCutRange.newBuilder()
@@ -148,7 +174,12 @@ public final class Segments {
                         .map(Messages::id)
                         .sorted()
                         .toList()));
-        List<SegmentSpan> stored = stored(stream, ids);
+        List<SegmentSpan> stored = core.loop.awaitEach(
+                stored(stream, ids),
+                all -> all.begin()
+                                <= Math.max(0, from.getOrDefault(all.segment().value(), 0L))
+                        ? CompletableFuture.completedFuture(all)
+                        : withCleaned(stream, all));
         boolean complete = stored.size() == ids.size();
         List<SegmentSpan> spans = new ArrayList<>();
         for (SegmentSpan all : stored) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.millrace;
 
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -49,6 +50,9 @@ final class Staging {
     private final Runnable wake;
     private final Map<SegmentId, Slot> slots = new HashMap<>();
     private final Deque<Generation> flushes = new ArrayDeque<>();
+    /** The oldest comes first. Empty unless the stream is a topic. */
+    private final List<TopicKeys> routings = new ArrayList<>(0);
+
     private List<Segment> firstSegments;
     /** The keys up to highs[i] go to routes[i]. */
     private double[] highs;
@@ -73,7 +77,24 @@ final class Staging {
         routes = new Slot[highs.length];
     }
 
-    void write(double key, int type, byte[] payload, EventWriter.Callback done, boolean mayWait) {
+    /** From now on, keyed events become records, and the segments of these partitions get their keys. */
+    synchronized void followTopic(TopicKeys keys) {
+        if (routings.isEmpty()
+                || keys.epoch() > routings.get(routings.size() - 1).epoch()) routings.add(keys);
+    }
+
+    synchronized boolean mayChangeRouting() {
+        return routings.isEmpty() || routings.get(0).hasKafkaHash();
+    }
+
+    /** {@code keptKey} is the key of a plain event, as a String or as bytes. */
+    void write(
+            double key,
+            @Nullable Object keptKey,
+            int type,
+            byte[] payload,
+            EventWriter.Callback done,
+            boolean mayWait) {
         boolean mustWake;
         synchronized (this) {
             try {
@@ -83,7 +104,7 @@ final class Staging {
             }
             if (refusal != null) throw refusal.withEffect(false);
             mustWake = woken.isEmpty();
-            add(current, key, type, payload, 0, payload.length, done);
+            add(current, key, keptKey, type, payload, 0, payload.length, done);
             ++current.events;
             mustWake &= !woken.isEmpty();
         }
@@ -253,14 +274,15 @@ final class Staging {
     private void move(Block block) {
         if (block.isLarge()) {
             // A copy would need the event's memory a second time, and keep the client's thread busy.
-            Slot slot = slotFor(block.firstKey());
+            Slot slot = slotFor(positionOf(bytesOf(block.keptKey(0)), block.firstKey()));
             slot.blocks.add(block);
             slot.open = null;
             grow(slot, block.bytes);
             return;
         }
+        int[] moved = {0};
         block.moveTo((key, type, source, offset, length, done) ->
-                add(block.generation, key, type, source, offset, length, done));
+                add(block.generation, key, block.keptKey(moved[0]++), type, source, offset, length, done));
         memory -= block.memory();
     }
 
@@ -282,14 +304,46 @@ final class Staging {
         return slot;
     }
 
+    private static byte @Nullable [] bytesOf(@Nullable Object key) {
+        return key instanceof String text ? text.getBytes(StandardCharsets.UTF_8) : (byte[]) key;
+    }
+
+    /** A key follows new partitions only once its old segment has handed its events over, so none overtakes those. */
+    private double positionOf(byte @Nullable [] key, double given) {
+        double position = given;
+        for (int i = 0; key != null && i < routings.size() && routings.get(i).hasKafkaHash(); ++i) {
+            if (i > 0
+                    && slotFor(position).segment.id().epoch() < routings.get(i).epoch()) break;
+            position = routings.get(i).positionOf(key);
+        }
+        return position;
+    }
+
     private void add(
             Generation generation,
-            double key,
+            double given,
+            @Nullable Object keptKey,
             int type,
             byte[] source,
             int offset,
             int length,
             EventWriter.Callback done) {
+        double key = given;
+        if (!routings.isEmpty()) {
+            if (keptKey != null && length < RecordFrames.REST_BYTES_MAX) {
+                long now = System.currentTimeMillis();
+                byte[] value = Arrays.copyOfRange(source, offset, offset + length);
+                byte[] frame = RecordFrames.encode(new EventRecord(bytesOf(keptKey), value, List.of(), now), now);
+                if (frame != null) {
+                    add(generation, given, null, RecordFrames.TYPE, frame, 0, frame.length, done);
+                    return;
+                }
+            }
+            if (routings.get(0).hasKafkaHash()) {
+                key = positionOf(
+                        type == RecordFrames.TYPE ? RecordFrames.keyOf(source, offset) : bytesOf(keptKey), given);
+            }
+        }
         Slot slot = slotFor(key);
         Block block = slot.open;
         boolean isNew = block == null || block.generation != generation || !block.hasRoom(length);
@@ -300,6 +354,7 @@ final class Staging {
             slot.blocks.add(block);
             slot.open = block;
         }
+        if (keptKey != null) block.keepKey(keptKey);
         memory += block.memory() - before;
         grow(slot, Event.HEADER_BYTES + length);
     }

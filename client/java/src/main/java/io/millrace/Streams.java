@@ -116,9 +116,11 @@ public final class Streams {
                         .setByStream(true)
                         .build(),
                 TopicCalls.Topic.parser(),
-                reply -> new Partitions(reply.getPartitionsList().stream()
-                        .map(one -> new KeyRange(one.getLow(), one.getHigh()))
-                        .toList()));
+                reply -> new Partitions(
+                        reply.getPartitionsList().stream()
+                                .map(one -> new KeyRange(one.getLow(), one.getHigh()))
+                                .toList(),
+                        reply.getKafkaHash()));
     }
 
     /** Replaces the stream's policies, which may scale it. Its tags and other settings stay. */

@@ -4,6 +4,8 @@ package io.millrace;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.BooleanSupplier;
 
 /**
  * Tells a writer whether its stream is a topic, because any other stream would store a record's frame unread. The
@@ -15,29 +17,79 @@ final class TopicWatch {
 
     private final Core core;
     private final StreamName stream;
+    private final Staging staging;
     /** A stream cannot become a topic while it has an open transaction. */
     private final boolean isFinal;
 
     private volatile boolean isTopic;
+    /** Completes when the writer knows the routing of the segments up to routedUntil. */
+    private CompletableFuture<Void> routed = CompletableFuture.completedFuture(null);
+
+    private int routedUntil;
     private boolean asking;
     private long pause = 10 * FIRST_PAUSE_NANOS;
     private long askedAt = System.nanoTime();
 
     /** Any thread. */
-    TopicWatch(Core core, StreamName stream, boolean isTopic, boolean isFinal) {
+    TopicWatch(Core core, StreamName stream, Staging staging, TopicKeys keys, boolean isFinal) {
         this.core = core;
         this.stream = stream;
-        this.isTopic = isTopic;
+        this.staging = staging;
         this.isFinal = isFinal;
+        follow(keys);
+    }
+
+    /** Asks for a new writer. */
+    static CompletableFuture<TopicKeys> ask(Core core, StreamName stream) {
+        long begin = System.nanoTime();
+        return settled(
+                core,
+                stream,
+                core.controllers.normally,
+                () -> System.nanoTime() - begin > core.controllers.normally.tries());
+    }
+
+    private static CompletableFuture<TopicKeys> settled(
+            Core core, StreamName stream, Controllers.Patience patience, BooleanSupplier givesUp) {
+        return core.calls.topic(stream, patience).thenCompose(keys -> {
+            if (!keys.changing()) return CompletableFuture.completedFuture(keys);
+            if (givesUp.getAsBoolean()) {
+                throw new MillraceException(
+                        MillraceException.Code.UNAVAILABLE,
+                        "stream " + stream + " is getting its partitions. Try again");
+            }
+            return core.loop.pause(FIRST_PAUSE_NANOS).thenCompose(over -> settled(core, stream, patience, givesUp));
+        });
+    }
+
+    /** Learns whether these segments take records, and which keys. One answer serves all segments of a scale. */
+    CompletableFuture<Void> learnRouting(List<Segment> successors, BooleanSupplier stopped) {
+        int epoch = successors.stream().mapToInt(one -> one.id().epoch()).max().orElse(0);
+        if (epoch > routedUntil && staging.mayChangeRouting()) {
+            routedUntil = epoch;
+            routed = core.segmentRetry(new AtomicBoolean(true))
+                    .run(
+                            "asking for the partitions of " + stream,
+                            stopped,
+                            () -> settled(core, stream, core.controllers.briefly, stopped))
+                    .thenAccept(this::follow);
+        }
+        return routed;
+    }
+
+    private void follow(TopicKeys keys) {
+        if (!keys.isTopic()) return;
+        staging.followTopic(keys);
+        isTopic = true;
     }
 
     /** Transactions share the answer for as long as they share a parent, because a new topic has only new segments. */
-    static CompletableFuture<Boolean> ofTransaction(Core core, StreamName stream, List<Segment> parents) {
-        Map<Locations.Key, CompletableFuture<Boolean>> known = core.topicParents;
+    static CompletableFuture<TopicKeys> ofTransaction(Core core, StreamName stream, List<Segment> parents) {
+        Map<Locations.Key, CompletableFuture<TopicKeys>> known = core.topicParents;
         Locations.Key key = new Locations.Key(stream, parents.get(0).id());
-        CompletableFuture<Boolean> answer = known.get(key);
+        CompletableFuture<TopicKeys> answer = known.get(key);
         if (answer == null || answer.isCompletedExceptionally()) {
-            answer = core.calls.isTopic(stream, core.controllers.normally);
+            answer = ask(core, stream);
             known.put(key, answer);
         }
         // The client's close may fail the future that a caller waits for.
@@ -53,17 +105,16 @@ final class TopicWatch {
     boolean isTopicNow() {
         if (isTopic || isFinal || core.loop.thread.inEventLoop()) return isTopic;
         try {
-            if (core.loop.await(() -> core.calls.isTopic(stream, core.controllers.normally))) isTopic = true;
+            follow(core.loop.await(() -> ask(core, stream)));
         } catch (MillraceException failure) {
             throw failure.withEffect(false);
         }
         return isTopic;
     }
 
-    /** A stream that becomes a topic first seals its segments. */
+    /** An older controller does not let a hand-over wait for the conversion. */
     void noteSeal() {
         pause = 0;
-        poll();
     }
 
     /** Asks in the background, after growing pauses. Only a writer that sends events calls this. */
@@ -71,10 +122,10 @@ final class TopicWatch {
         if (isTopic || isFinal || asking || System.nanoTime() - askedAt < pause) return;
         asking = true;
         pause = Math.min(Math.max(2 * pause, FIRST_PAUSE_NANOS), PAUSE_NANOS_MAX);
-        core.calls.isTopic(stream, core.controllers.briefly).whenComplete((answer, failure) -> {
+        core.calls.topic(stream, core.controllers.briefly).whenComplete((answer, failure) -> {
             asking = false;
             askedAt = System.nanoTime();
-            if (failure == null && answer) isTopic = true;
+            if (failure == null) follow(answer);
         });
     }
 }

@@ -45,12 +45,12 @@ public final class Transaction implements AutoCloseable {
     private volatile boolean commitInDoubt;
     private volatile @Nullable Future<?> nextPing;
 
-    private Transaction(Core core, StreamName stream, UUID id, Duration lease, List<Segment> parents, boolean isTopic) {
+    private Transaction(Core core, StreamName stream, UUID id, Duration lease, List<Segment> parents, TopicKeys keys) {
         this.id = id;
         this.lease = lease;
         loop = core.loop;
         calls = new TransactionCalls(core, stream);
-        writer = new WriterCore(core, stream, parents, isTopic, id, core.transactionsConnected);
+        writer = new WriterCore(core, stream, parents, keys, id, core.transactionsConnected);
         events = new EventWriter(writer);
     }
 
@@ -74,7 +74,13 @@ public final class Transaction implements AutoCloseable {
                 ? core.loop.await(() -> core.calls
                         .epoch(stream, (int) (id.getMostSignificantBits() >> 32))
                         .thenCompose(parents -> ofOpen(core, stream, id, lease, parents)))
-                : new Transaction(core, stream, id, lease, List.of(new Segment(new SegmentId(0), KeyRange.ALL)), true);
+                : new Transaction(
+                        core,
+                        stream,
+                        id,
+                        lease,
+                        List.of(new Segment(new SegmentId(0), KeyRange.ALL)),
+                        TopicKeys.ANY_TOPIC);
         resumed.commitInDoubt = true;
         if (status == Status.OPEN) {
             core.loop.execute(() -> resumed.pingAfter(lease.dividedBy(4)));
@@ -90,7 +96,7 @@ public final class Transaction implements AutoCloseable {
             throw new MillraceException(Code.PROTOCOL, "the controller names no segments for transaction " + id);
         }
         return TopicWatch.ofTransaction(core, stream, parents)
-                .thenApply(isTopic -> new Transaction(core, stream, id, lease, parents, isTopic));
+                .thenApply(keys -> new Transaction(core, stream, id, lease, parents, keys));
     }
 
     /** Returns the id for {@link MillraceClient#resumeTransaction}. Its text is the same in C++. */

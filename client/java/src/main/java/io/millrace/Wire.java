@@ -174,10 +174,16 @@ final class Wire {
 
     /** A topic answers with the frames of records. A server without topics ignores the suffix, "MRRE" and version 1. */
     static Request readRecords(String segment, long offset, int length) {
+        return readRecords(segment, offset, length, false);
+    }
+
+    /** With {@code sparse}, the reader is between two records, and takes a reply with gaps. */
+    static Request readRecords(String segment, long offset, int length, boolean sparse) {
         Request plain = read(segment, offset, length);
         return new Request(plain.type, 0, (out, id, token) -> {
             plain.fields.write(out, id, token);
             out.writeInt(0x4d525245).writeByte(1);
+            if (sparse) out.writeByte(1);
         });
     }
 

@@ -29,17 +29,17 @@ final class WriterCore implements Core.Drain {
             Core core,
             StreamName stream,
             List<Segment> segments,
-            boolean isTopic,
+            TopicKeys keys,
             @Nullable UUID transaction,
             AtomicBoolean connected) {
         this.core = core;
         this.stream = stream;
         this.transaction = transaction;
         this.connected = connected;
-        topic = new TopicWatch(core, stream, isTopic, transaction != null);
         successors = new SuccessorFinder(core, stream, this::isStopped);
         Runnable drain = () -> guarded(this::drain);
         staging = new Staging(core.options.writerMemory, segments, () -> core.loop.execute(drain));
+        topic = new TopicWatch(core, stream, staging, keys, transaction != null);
         core.addDrain(this);
         core.register(closeWithClient);
     }
@@ -97,6 +97,7 @@ final class WriterCore implements Core.Drain {
         topic.noteSeal();
         successors
                 .find(slot.segment, behind)
+                .thenCompose(found -> topic.learnRouting(found, this::isStopped).thenApply(learnt -> found))
                 .thenAccept(found -> {
                     if (!stopped) move(slot, found, inDoubt);
                 })

@@ -58,6 +58,18 @@ public class RecordsTest {
     }
 
     @Test
+    public void gapsMoveTheOffsetsAndTheEndCutsAReply() {
+        String gap = "4d52475000000008" + "0000000100000000";
+        byte[] reply = HexFormat.of().parseHex(gap + FRAME + FRAME + gap + FRAME + gap);
+        SparseRun all = SparseRun.of(reply, Long.MAX_VALUE);
+        assertEquals(new SparseRun(reply.length - 16, (3L << 32) + 30), all);
+        List<Long> offsets = new ArrayList<>();
+        eventsOf(new EventCutter.Run(reply, all.bytes(), 0), 0).forEachRemaining(event -> offsets.add(event.offset()));
+        assertEquals(List.of(1L << 32, (1L << 32) + 10, (2L << 32) + 20), offsets);
+        assertEquals(new SparseRun(16 + 41, (1L << 32) + 10), SparseRun.of(reply, (1L << 32) + 10));
+    }
+
+    @Test
     public void aBinaryKeyHashesAsRawBytes() {
         assertEquals(RoutingHash.of("日本\ufffd"), RoutingHash.of("日本\ufffd".getBytes(UTF_8)), 0);
         // These bytes are invalid as UTF-8, and are the same as those of the text in UTF-16.

@@ -131,7 +131,7 @@ public class ThreadsTest {
     public void aWaitOnTheClientsThreadThrowsInsteadOfHanging() {
         List<Segment> segments = List.of(new Segment(SegmentId.of(0, 0), KeyRange.ALL));
         EventWriter writer = new EventWriter(
-                new WriterCore(core, StreamName.parse("s/t"), segments, false, null, new AtomicBoolean()));
+                new WriterCore(core, StreamName.parse("s/t"), segments, TopicKeys.PLAIN, null, new AtomicBoolean()));
         core.loop.await(() -> {
             CompletableFuture<Void> written = writer.write(new byte[1]);
             assertThrows(IllegalStateException.class, written::join);

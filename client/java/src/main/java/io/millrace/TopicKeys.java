@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.millrace;
+
+import com.google.protobuf.CodedInputStream;
+import com.google.protobuf.WireFormat;
+import io.millrace.proto.Pb;
+import io.millrace.proto.TopicCalls;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * Tells a writer whether its stream is a topic, and where the keys go.
+ *
+ * @param changing the stream is getting partitions, so the writer must ask again
+ * @param epoch the segments of this epoch and all later ones follow these partitions
+ * @param partitions empty unless the topic has Kafka's hash
+ */
+record TopicKeys(boolean isTopic, boolean changing, int epoch, List<KeyRange> partitions) {
+    static final TopicKeys PLAIN = new TopicKeys(false, false, 0, List.of());
+    /** For a writer that refuses every event anyway. */
+    static final TopicKeys ANY_TOPIC = new TopicKeys(true, false, 0, List.of());
+
+    /** The protocol's own definition of a stream's configuration lacks these fields. */
+    private static final int NAME_FIELD = 1001;
+
+    private static final int ROUTING_FIELD = 1010;
+
+    static TopicKeys of(Pb.StreamConfig config) {
+        CodedInputStream in = CodedInputStream.newInstance(config.toByteArray());
+        boolean isTopic = false;
+        TopicCalls.TopicRouting routing = TopicCalls.TopicRouting.getDefaultInstance();
+        try {
+            for (int tag = in.readTag(); tag != 0; tag = in.readTag()) {
+                isTopic |= WireFormat.getTagFieldNumber(tag) == NAME_FIELD;
+                if (WireFormat.getTagFieldNumber(tag) == ROUTING_FIELD) {
+                    routing = TopicCalls.TopicRouting.parseFrom(in.readByteArray());
+                } else {
+                    in.skipField(tag);
+                }
+            }
+        } catch (IOException malformed) {
+            throw Wire.malformed("a malformed configuration");
+        }
+        List<KeyRange> partitions = new ArrayList<>();
+        for (int i = 1; i < routing.getBoundsCount(); i += 2) {
+            partitions.add(new KeyRange(routing.getBounds(i - 1), routing.getBounds(i)));
+        }
+        return new TopicKeys(isTopic, routing.getChanging(), routing.getEpoch(), partitions);
+    }
+
+    boolean hasKafkaHash() {
+        return !partitions.isEmpty();
+    }
+
+    /** Only with Kafka's hash: folds the key's position into its partition, as docs/protocol/routing.md defines. */
+    double positionOf(byte[] key) {
+        KeyRange keys = partitions.get(RoutingHash.kafkaPartition(key, partitions.size()));
+        double position = RoutingHash.of(key);
+        if (position < keys.low() || position >= keys.high()) {
+            double width = keys.high() - keys.low();
+            double rest = (position - keys.low()) % width;
+            position = keys.low() + (rest < 0 ? rest + width : rest);
+        }
+        return Math.max(Math.min(position, Math.nextDown(keys.high())), Math.nextUp(keys.low()));
+    }
+}
