@@ -122,9 +122,10 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         const bool has_room = stream->current_epoch() < stream->last_epoch &&
                               std::int64_t{record.next_number()} + config.min_segments() <= stream::kMaxSegmentNumber;
         if (!fits && !has_room) co_return answer(pb::UpdateStreamStatus::FAILURE);  // the required scale is impossible
-if (!fits) MR_CO_TRY_VOID(co_await engine_.hold_transactions(name, now));
+        if (!fits) MR_CO_TRY_VOID(co_await engine_.hold_transactions(name, now));
         now.set_state(StreamRecord::UPDATING);
-        now.mutable_update()->set_new_policy(!store::same_scaling(record.config(), config));
+        now.mutable_update()->set_new_policy(!store::same_scaling(record.config(), config) ||
+                                             (record.has_topic() && !fits));
         now.mutable_update()->set_new_settings(store::stores_must_learn(record, now));
         MR_CO_TRY(const bool done, co_await carry_out(name, std::move(*stream), std::move(now), deadline, last));
         if (!done) continue;
@@ -258,8 +259,8 @@ Task<Result<pb::StreamConfig>> Service::get_stream_configuration(pb::StreamInfo 
     if (stream.record.has_topic()) proto::set_topic_name(reply, stream.record.topic().name());
     if (!stream.record.has_topic() && stream.record.has_partitioning())
         proto::set_coming_topic_name(reply, stream.record.partitioning().topic().name());
-if (const std::string routing = serialized_routing(stream.record); !routing.empty())
-reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kTopicRoutingField, routing);
+    if (const std::string routing = serialized_routing(stream.record); !routing.empty())
+        reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kTopicRoutingField, routing);
     if (stream.record.has_copy()) {
         reply.GetReflection()->MutableUnknownFields(&reply)->AddLengthDelimited(proto::kCopyOfField,
                                                                                 stream.record.copied_from());

@@ -146,7 +146,8 @@ Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream)
     }
     const std::vector<SegmentId> sealed = store::to_ids(stream.record.scale().sealed());
     const bool goes = now.topic().deleting();
-if (const Result<void> done = co_await seal_segments(name, sealed); !done && !(goes && done.error().is(ErrorCode::kInUse))) {
+    if (const Result<void> done = co_await seal_segments(name, sealed);
+        !done && !(goes && done.error().is(ErrorCode::kInUse))) {
         if (!done.error().is(ErrorCode::kInUse) || now.scale().waits()) co_return done.error();
         // The wait may last for hours, so descriptions of the topic show it.
         now.mutable_scale()->set_waits(true);
@@ -159,11 +160,11 @@ if (const Result<void> done = co_await seal_segments(name, sealed); !done && !(g
     now.clear_intent();
     change_state(now, StreamRecord::ACTIVE);
     if (goes && now.partitioning().has_scale()) now.clear_partitioning();
-if (now.partitioning().has_scale()) {
-// This was the merge that precedes new partitions.
-change_state(now, StreamRecord::UPDATING);
-now.mutable_update();
-} else if (now.has_partitioning()) {
+    if (now.partitioning().has_scale()) {
+        // This was the merge that precedes new partitions.
+        change_state(now, StreamRecord::UPDATING);
+        now.mutable_update();
+    } else if (now.has_partitioning()) {
         const Result<void> shown = co_await show_partitions(name, stream, now);
         if (!shown) co_return moved_on(shown, Progress::more());
     }
@@ -171,11 +172,11 @@ now.mutable_update();
         MR_CO_TRY(now, co_await participant_->end_scale(name, stream, std::move(now)));
     }
     if (goes) now.mutable_topic()->set_deleting(true);
-if (goes && now.state() == StreamRecord::ACTIVE) {
-change_state(now, StreamRecord::SEALING);
-now.mutable_seal();
-}
-const Progress progress = now.state() == StreamRecord::ACTIVE ? Progress::all() : Progress::more();
+    if (goes && now.state() == StreamRecord::ACTIVE) {
+        change_state(now, StreamRecord::SEALING);
+        now.mutable_seal();
+    }
+    const Progress progress = now.state() == StreamRecord::ACTIVE ? Progress::all() : Progress::more();
     const Result<void> updated = co_await store_.advance_epoch(name, std::move(stream), std::move(now));
     co_return moved_on(updated, progress);
 }
@@ -186,8 +187,11 @@ Task<Result<Progress>> Steps::update(StreamName name, store::StoredStream stream
     change_state(now, StreamRecord::ACTIVE);
     if (stream.record.update().new_settings()) MR_CO_TRY_VOID(co_await update_partitions(name, now));
     if (now.copy().finishing()) now.clear_copy();
+    // A change of a topic's settings must not undo a manual scale, which could wait for Kafka's transactions.
+    const bool has_only_settings =
+        now.has_topic() && !stream.record.update().new_policy() && store_.allows(feature::kWholeTopics);
     // A copy keeps the segments of its source, whatever its policy asks for.
-    if (stream.record.has_copy() || store::fits_config(now)) {
+    if (stream.record.has_copy() || has_only_settings || store::fits_config(now)) {
         if (stream.record.update().new_policy() && !now.has_copy()) {
             MR_CO_TRY_VOID(co_await set_policies(name, ids_of(now.current().segments()), now.config()));
         }
@@ -302,7 +306,8 @@ Task<Result<void>> Steps::create_segments(StreamName name, std::vector<stream::S
     std::map<std::string, std::optional<PartitionSpec>> partitions;  // by segment
     if (record.has_topic() || record.has_partitioning()) {
         const bool merges_first = record.has_scale() && record.partitioning().has_scale();
-const store::PartitionIndex index{record.has_partitioning() && !merges_first ? record.partitioning().topic() : record.topic()};
+        const store::PartitionIndex index{record.has_partitioning() && !merges_first ? record.partitioning().topic()
+                                                                                     : record.topic()};
         for (const stream::Segment& one : segments) partitions[segment_name(name, one.id)] = index.spec_of(one);
     }
     SegmentCall call = [this, &record, &partitions, &tickets](std::string segment, Deadline deadline) {
