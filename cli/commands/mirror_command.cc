@@ -149,9 +149,14 @@ private:
         };
         std::set<mirror::Lack> accepted;
         for (const std::string& kind : arguments_.accepted)
-            accepted.insert(static_cast<mirror::Lack>(std::ranges::find(mirror::kLackNames, kind) - mirror::kLackNames.begin()));
-        return {.target = *target_.core, .say = say, .copies_truncations = !arguments_.keep_truncated,
-                .finishes = arguments_.finish || arguments_.dry_run, .is_dry_run = arguments_.dry_run, .accepted = std::move(accepted)};
+            accepted.insert(
+                static_cast<mirror::Lack>(std::ranges::find(mirror::kLackNames, kind) - mirror::kLackNames.begin()));
+        return {.target = *target_.core,
+                .say = say,
+                .copies_truncations = !arguments_.keep_truncated,
+                .finishes = arguments_.finish || arguments_.dry_run,
+                .is_dry_run = arguments_.dry_run,
+                .accepted = std::move(accepted)};
     }
 
     Task<Result<void>> finish_at_once() {
@@ -239,11 +244,13 @@ void add_mirror_command(CLI::App& root, CommandLine& line) {
                       "Wait until the source is quiet and copied, and make the copies ordinary streams");
     command->add_flag("--dry-run", arguments->dry_run,
                       "Change nothing, and list what a finish would copy and what it would leave behind");
-    command->add_option("--accept", arguments->accepted,
-                        "Accept losses of these kinds: records, tombstones, retention, groups, settings, copies")
+    command
+        ->add_option("--accept", arguments->accepted,
+                     "Accept losses of these kinds: records, tombstones, retention, groups, settings, copies")
         ->type_name("KIND,...")
         ->delimiter(',')
-        ->check(CLI::IsMember(std::vector<std::string>{mirror::kLackNames.begin(), mirror::kLackNames.end()}).description(""))
+        ->check(CLI::IsMember(std::vector<std::string>{mirror::kLackNames.begin(), mirror::kLackNames.end()})
+                    .description(""))
         ->allow_extra_args(false);
     command->add_flag("--source-lost", arguments->source_lost,
                       "With --finish: do not wait for the source, and print where each copy ends");

@@ -28,7 +28,8 @@ Result<std::vector<std::pair<std::string, std::string>>> read_kafka_config(const
     auto settings = mirror::parse_kafka_settings(text);
     if (!settings) return std::move(settings).error().while_doing(path);
     const auto is_secret = [](const auto& one) {
-        return one.first.ends_with("password") || one.first.ends_with("secret") || one.first.ends_with("passphrase") || one.first.ends_with("key.pem");
+        return one.first.ends_with("password") || one.first.ends_with("secret") || one.first.ends_with("passphrase") ||
+               one.first.ends_with("key.pem");
     };
     MR_TRY_VOID(check_private(path, std::ranges::any_of(*settings, is_secret)));
     return settings;

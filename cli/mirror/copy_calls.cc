@@ -33,7 +33,8 @@ Task<Result<Listing>> list_each_scope(client::ControllerClient& controller, std:
 
 }  // namespace
 
-Task<Result<records::Copy>> describe_copy(client::ControllerClient& controller, StreamName stream, records::CopyRequest request) {
+Task<Result<records::Copy>> describe_copy(client::ControllerClient& controller, StreamName stream,
+                                          records::CopyRequest request) {
     return call_for_copy(controller, proto::kDescribeCopyMethod, std::move(stream), std::move(request));
 }
 

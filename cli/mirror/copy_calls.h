@@ -13,7 +13,8 @@
 namespace millrace::mirror {
 
 // Errors of all four calls: kNotFound (no such stream, or it has another id), kUnsupported (the server has no copies).
-Task<Result<records::Copy>> describe_copy(client::ControllerClient& controller, StreamName stream, records::CopyRequest request = {});
+Task<Result<records::Copy>> describe_copy(client::ControllerClient& controller, StreamName stream,
+                                          records::CopyRequest request = {});
 // Also creates a missing scope. Returns the existing stream if the name is taken.
 Task<Result<records::Copy>> create_copy(client::ControllerClient& controller, StreamName stream,
                                         records::CopyRequest request);

@@ -49,7 +49,7 @@ struct Context {
     // Prints a sentence with the time.
     std::function<void(const std::string&)> say;
     bool copies_truncations = true;
-    bool finishes = false;  // the command has --finish or --dry-run
+    bool finishes = false;    // the command has --finish or --dry-run
     bool is_dry_run = false;  // the loop calls only refresh() and account(), once, and they change nothing
     std::set<Lack> accepted{};
 };

@@ -437,8 +437,9 @@ Task<Result<std::string>> StreamCopy::source_config() {
     MR_CO_TRY_VOID(co_await client::call_into(source, "getStreamConfiguration", source.normally(), request, config));
     if (const std::string topic = proto::topic_name(config); !topic.empty()) {
         co_return Error{ErrorCode::kUnsupported,
-                        std::string{kSourceIsTopic} + ", and a copy of its events would lose their keys and offsets. Copy it "
-                        "from the source's Kafka port with --topics " +
+                        std::string{kSourceIsTopic} +
+                            ", and a copy of its events would lose their keys and offsets. Copy it "
+                            "from the source's Kafka port with --topics " +
                             topic};
     }
     config.clear_streaminfo();

@@ -28,7 +28,8 @@ public:
             if (copies_.empty()) sides_.context.say("no stream of the source matches yet");
         }
         if (sides_.context.is_dry_run)
-            co_return co_await for_each_at_once(in_turn_, [](StreamCopy* copy) { return copy->preview(); }, kChecksAtOnce);
+            co_return co_await for_each_at_once(
+                in_turn_, [](StreamCopy* copy) { return copy->preview(); }, kChecksAtOnce);
         const auto check = [&](std::size_t) -> Task<Result<void>> {
             co_await in_turn_[turn_++ % known]->check();
             co_return ok();
@@ -80,7 +81,9 @@ public:
 
 private:
     // A wildcard means the streams of a scope, and another mirror copies its topics.
-    bool leaves_out(const StreamName& from, const StreamCopy& copy) const { return copy.met_topic() && !patterns_.names(from); }
+    bool leaves_out(const StreamName& from, const StreamCopy& copy) const {
+        return copy.met_topic() && !patterns_.names(from);
+    }
     static std::string on_topic(const StreamName& from) {
         return from.to_string() + " is a topic, so --streams leaves it out. Copy it with --topics";
     }

@@ -25,10 +25,12 @@ void add_fact(MirrorSettings& settings, std::string_view name, std::string value
 }
 
 template <class Reply>
-Task<Result<Reply>> call_as_mirror(Exchange& exchange, proto::Listed method, const google::protobuf::MessageLite& request) {
+Task<Result<Reply>> call_as_mirror(Exchange& exchange, proto::Listed method,
+                                   const google::protobuf::MessageLite& request) {
     const std::string path = method.row.path();
     co_return co_await exchange.shared().control.call<Reply>(path, request.SerializeAsString(),
-        Deadline::after(exchange.clock(), Control::kReadLimit), exchange.caller().credentials);
+                                                             Deadline::after(exchange.clock(), Control::kReadLimit),
+                                                             exchange.caller().credentials);
 }
 
 Task<Result<void>> add_reader_groups(Exchange& exchange, std::string scope, MirrorSettings& settings) {
@@ -44,7 +46,8 @@ Task<Result<void>> add_reader_groups(Exchange& exchange, std::string scope, Mirr
         if (!found) co_return found.error().is(ErrorCode::kPermissionDenied) ? ok() : found.error();
         if (found->status() == Config::FAILURE) co_return unread;
         for (const controller_api::StreamCut& cut : found->config().startingstreamcuts()) {
-            if (cut.streaminfo().scope() == scope) add_fact(settings, "reader group " + name, cut.streaminfo().stream());
+            if (cut.streaminfo().scope() == scope)
+                add_fact(settings, "reader group " + name, cut.streaminfo().stream());
         }
         co_return ok();
     };
@@ -66,10 +69,12 @@ Task<Result<void>> add_bookmarks(Exchange& exchange, std::string scope, MirrorSe
     records::BookmarksRequest request;
     request.set_scope(scope);
     do {
-        MR_CO_TRY(const auto page, co_await call_as_mirror<records::Bookmarks>(exchange, "/millrace.Cluster/listBookmarks", request));
+        MR_CO_TRY(const auto page,
+                  co_await call_as_mirror<records::Bookmarks>(exchange, "/millrace.Cluster/listBookmarks", request));
         for (const records::Bookmark& one : page.bookmarks()) {
             for (const records::BookmarkPosition& position : one.positions()) {
-                if (!one.has_reader() && position.scope() == scope) add_fact(settings, "bookmark " + one.name(), position.stream());
+                if (!one.has_reader() && position.scope() == scope)
+                    add_fact(settings, "bookmark " + one.name(), position.stream());
             }
         }
         request.set_token(page.token());
@@ -90,7 +95,8 @@ Task<Failure> add_readers(Exchange& exchange, MirrorSettings& settings) {
     Result<void> done = co_await add_reader_groups(exchange, exchange.caller().scope, settings);
     if (done) done = co_await add_bookmarks(exchange, exchange.caller().scope, settings);
     if (done) co_return Failure{};
-    const bool is_denied = done.error().is(ErrorCode::kPermissionDenied) || done.error().is(ErrorCode::kUnauthenticated);
+    const bool is_denied =
+        done.error().is(ErrorCode::kPermissionDenied) || done.error().is(ErrorCode::kUnauthenticated);
     co_return Failure{is_denied ? Code::kTopicAuthorizationFailed : Code::kRequestTimedOut, done.error().detail()};
 }
 
@@ -109,7 +115,8 @@ Task<ListOffsetsResponse> list_by_age(Exchange& exchange, ListOffsetsRequest req
     for (auto& topic : ordinary.topics) {
         const FoundTopic found = co_await exchange.find_topic(topic.name, Permission::kRead);
         topics.push_back(found.topic);
-        const bool has_prelude = found.topic && std::ranges::any_of(found.topic->partitions, &Topic::Partition::prelude_bytes);
+        const bool has_prelude =
+            found.topic && std::ranges::any_of(found.topic->partitions, &Topic::Partition::prelude_bytes);
         for (auto& one : topic.partitions) one.timestamp = has_prelude ? one.timestamp - kByAge : kEarliestOffset;
     }
     ListOffsetsResponse response = co_await serve(exchange, std::move(ordinary));
@@ -120,7 +127,8 @@ Task<ListOffsetsResponse> list_by_age(Exchange& exchange, ListOffsetsRequest req
         records::CopyRequest question;
         bool is_valid = topic != nullptr;
         for (std::size_t i = 0; i < answers.size() && is_valid; ++i) {
-            is_valid = answers[i].error_code == Code::kNone && std::cmp_less(answers[i].partition_index, topic->partitions.size());
+            is_valid = answers[i].error_code == Code::kNone &&
+                       std::cmp_less(answers[i].partition_index, topic->partitions.size());
             records::CopyLimit& limit = *question.add_limits();
             limit.set_partition(answers[i].partition_index);
             limit.set_before_ms(request.topics[place].partitions[i].timestamp - kByAge);
@@ -141,7 +149,8 @@ Task<ListOffsetsResponse> list_by_age(Exchange& exchange, ListOffsetsRequest req
             const Topic::Partition& partition = topic->partitions[static_cast<std::size_t>(one.partition_index)];
             one.offset = found->reaches(i++);
             if (partition.prelude_bytes > 0)
-                one.offset = std::max(one.offset, young < 0 ? partition.first_offset : std::min(young, partition.first_offset));
+                one.offset =
+                    std::max(one.offset, young < 0 ? partition.first_offset : std::min(young, partition.first_offset));
         }
         co_return ok();
     };

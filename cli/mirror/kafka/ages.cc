@@ -20,7 +20,9 @@ constexpr int kAgeAttempts = 3;
 
 using AgesByTopic = std::map<std::string, records::CopyAges>;
 
-bool has_useful_limit(const TopicCopy& topic) { return topic.retention_ms() >= 0 && topic.retention_ms() < kOldestMarkMs; }
+bool has_useful_limit(const TopicCopy& topic) {
+    return topic.retention_ms() >= 0 && topic.retention_ms() < kOldestMarkMs;
+}
 
 // Returns marks without offsets, newest first. They divide the limit evenly, or else suit any later limit.
 records::CopyAges plan_marks(const TopicCopy& topic, std::int64_t now_ms) {
@@ -29,8 +31,9 @@ records::CopyAges plan_marks(const TopicCopy& topic, std::int64_t now_ms) {
     const std::int64_t count = std::min<std::int64_t>(2 * kMaxPartitions / std::ssize(topic.partitions), kMarksMax);
     for (std::int64_t i = 0; i < count && !topic.is_from_kafka; ++i) {
         const double share = static_cast<double>(i) / static_cast<double>(count);
-        const double age_ms = has_useful_limit(topic) ? share * static_cast<double>(topic.retention_ms())
-                                                      : kMinuteMs * (std::pow(double{kOldestMarkMs} / kMinuteMs, share) - 1);
+        const double age_ms = has_useful_limit(topic)
+                                  ? share * static_cast<double>(topic.retention_ms())
+                                  : kMinuteMs * (std::pow(double{kOldestMarkMs} / kMinuteMs, share) - 1);
         records::CopyAges::Mark& mark = *ages.add_marks();
         mark.set_time_ms(now_ms - static_cast<std::int64_t>(age_ms));
         mark.mutable_offsets()->Resize(static_cast<int>(topic.partitions.size()), 0);

@@ -31,8 +31,9 @@ Task<Result<void>> GroupCopies::copy(SourceGroup source, Result<std::vector<Grou
     if (!fetched && !fetched.error().is(ErrorCode::kNotFound)) co_return fetched.error();
     std::vector<GroupOffset> offsets = fetched ? std::move(*fetched) : std::vector<GroupOffset>{};
     if (account != nullptr && offsets.empty() && source.is_opaque) {
-        account->lacking.emplace(Lack::kGroups, title + " shows no offsets. It may be a share group, whose progress "
-                                                        "Millrace cannot keep");
+        account->lacking.emplace(Lack::kGroups, title +
+                                                    " shows no offsets. It may be a share group, whose progress "
+                                                    "Millrace cannot keep");
     }
     std::vector<std::string> names;
     std::set<std::string> others;
@@ -74,8 +75,9 @@ Task<Result<void>> GroupCopies::copy(SourceGroup source, Result<std::vector<Grou
     std::string body = request.SerializeAsString();
     const std::size_t digest = std::hash<std::string>{}(body) + lost_links;
     const MonotonicTime now = target.runtime.clock.now();
-    if (const auto old = stored_.find(group); account == nullptr && old != stored_.end() && old->second.digest == digest &&
-                                              !old->second.runs_on_copy && now < old->second.at + kRepeatOffsetsEvery)
+    if (const auto old = stored_.find(group); account == nullptr && old != stored_.end() &&
+                                              old->second.digest == digest && !old->second.runs_on_copy &&
+                                              now < old->second.at + kRepeatOffsetsEvery)
         co_return ok();
     const auto answer = co_await target.controller.call(std::string{proto::kKafkaGroupsMethod}, std::move(body));
     if (!answer && answer.error().is(ErrorCode::kUnsupported)) {
@@ -92,13 +94,15 @@ Task<Result<void>> GroupCopies::copy(SourceGroup source, Result<std::vector<Grou
     stored = {digest, now, !reply.troubles().empty()};
     if (account == nullptr) co_return ok();
     if (stored.runs_on_copy) {
-        account->lacking.emplace(Lack::kGroups, reply.troubles(0) + ". To get the source's, stop its consumers there, "
-                                                                    "and remove it with 'millrace group delete'");
+        account->lacking.emplace(Lack::kGroups, reply.troubles(0) +
+                                                    ". To get the source's, stop its consumers there, "
+                                                    "and remove it with 'millrace group delete'");
     } else {
         account->copied.insert(title + ", with its offsets in " + join(names, ", "));
     }
     if (!others.empty())
-        account->remarks.insert(title + " also reads " + join({others.begin(), others.end()}, ", ") + ", which --topics leaves out");
+        account->remarks.insert(title + " also reads " + join({others.begin(), others.end()}, ", ") +
+                                ", which --topics leaves out");
     if (source.has_members && !context_.is_dry_run)
         account->remarks.insert(title + " still has members at the source, whose later commits are not copied");
     co_return ok();

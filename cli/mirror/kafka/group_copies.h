@@ -24,7 +24,8 @@ public:
     void keep_only(const std::vector<SourceGroup>& groups);
     // Stores the offsets in the topics that are being copied, but none beyond a copy's end. A group that runs on the
     // copy keeps its own offsets, which is no error. The last call has an account, and enters the group in it.
-    Task<Result<void>> copy(SourceGroup source, Result<std::vector<GroupOffset>> fetched, const TopicCopies& topics, Account* account);
+    Task<Result<void>> copy(SourceGroup source, Result<std::vector<GroupOffset>> fetched, const TopicCopies& topics,
+                            Account* account);
 
 private:
     struct Stored {

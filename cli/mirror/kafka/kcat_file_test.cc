@@ -14,7 +14,8 @@ constexpr std::string_view kJavaFile =
     "group.id = billing\n"
     "schema.registry.url=https\\://registry\n"
     "ssl.endpoint.identification.algorithm=\n"
-    "sasl.jaas.config=a.PlainLoginModule required debug=true password\\=\"hunter2 username='x'\\y\" username = 'ann';\n";
+    "sasl.jaas.config=a.PlainLoginModule required debug=true password\\=\"hunter2 username='x'\\y\" username = "
+    "'ann';\n";
 
 TEST(KcatFile, TranslatesWhatJavaWrites) {
     const std::vector<std::pair<std::string, std::string>> wanted{

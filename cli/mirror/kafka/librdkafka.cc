@@ -65,7 +65,8 @@ Result<std::unique_ptr<KafkaClient>> KafkaClient::open(const Librdkafka& library
             const auto outcome = library.conf_set(conf.get(), name.c_str(), value.c_str(), why.data(), why.size());
             if (outcome == RD_KAFKA_CONF_OK) continue;
             // The library knows some of Java's names only to refuse them.
-            const bool is_unknown = outcome == RD_KAFKA_CONF_UNKNOWN || std::string_view{why.data()}.starts_with("Java");
+            const bool is_unknown =
+                outcome == RD_KAFKA_CONF_UNKNOWN || std::string_view{why.data()}.starts_with("Java");
             return refused_setting(library, name, is_unknown, why.data());
         }
     }

@@ -413,7 +413,8 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     // An empty copy has no key that a tombstone could delete, but it can miss records that have expired.
     if (run.has_gap && run.end > partition.doubted_until &&
         absent_ms > (last_before ? life_ms : record_life_ms(partition.topic))) {
-        const Result<void> noted = co_await doubt_backlog(partition, std::max(run.end, partition.newest->bounds.end), life_ms);
+        const Result<void> noted =
+            co_await doubt_backlog(partition, std::max(run.end, partition.newest->bounds.end), life_ms);
         if (!noted) free(run);
         MR_CO_TRY_VOID(noted);
     }
@@ -450,7 +451,8 @@ Task<void> PartitionCopies::wait_for_recent_settings(PartitionCopy& partition) {
     }
 }
 
-Task<Result<void>> PartitionCopies::note_skip(PartitionCopy& partition, std::int64_t begin, std::int64_t end, bool is_cleaned) {
+Task<Result<void>> PartitionCopies::note_skip(PartitionCopy& partition, std::int64_t begin, std::int64_t end,
+                                              bool is_cleaned) {
     TopicCopy& topic = partition.topic;
     records::CopySkip skip;
     skip.set_partition(partition.name.index);
@@ -467,8 +469,9 @@ Task<Result<void>> PartitionCopies::note_skip(PartitionCopy& partition, std::int
         const Result<records::Copy> copy = co_await change_copy(context_.target.controller, topic.stream, request);
         topic.unnoted.erase(skip.partition());
         if (!copy && copy.error().is(ErrorCode::kInvalidArgument)) {
-            co_return Error{ErrorCode::kInvalidArgument, describe_skip(topic.name, skip) +
-                ". To go on behind such a gap, upgrade the target to feature level 5"};
+            co_return Error{ErrorCode::kInvalidArgument,
+                            describe_skip(topic.name, skip) +
+                                ". To go on behind such a gap, upgrade the target to feature level 5"};
         }
         MR_CO_TRY_VOID(copy);
         for (const records::CopySkip& sent : request.skipped()) topic.unnoted.erase(sent.partition());

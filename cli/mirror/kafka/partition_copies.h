@@ -41,7 +41,8 @@ struct PartitionCopy {
         return context.copies_truncations && (hole <= start || context.accepted.contains(Lack::kRecords));
     }
     bool is_caught_up(const Context& context) const {
-        return is_confirmed && newest && end >= newest->bounds.end && (!follows_start(context) || start >= newest->bounds.start);
+        return is_confirmed && newest && end >= newest->bounds.end &&
+               (!follows_start(context) || start >= newest->bounds.start);
     }
 
     TopicCopy& topic;

@@ -55,7 +55,7 @@ Result<std::unique_ptr<SourceCluster>> SourceCluster::open(const Librdkafka& lib
     MR_TRY(auto client, KafkaClient::open(library, given,
                                           {{"isolation.level", "read_uncommitted"},
                                            {"client.id", std::string{kafka::kMirrorClientId}},
-{"group.id", "millrace-mirror"},
+                                           {"group.id", "millrace-mirror"},
                                            {"enable.auto.commit", "false"}}));
     return std::make_unique<SourceCluster>(std::move(client));
 }
@@ -181,7 +181,8 @@ Result<std::optional<std::multimap<std::string, std::string>>> SourceCluster::re
     readers.emplace();
     const auto* const entries = rd.ConfigResource_configs(resources[0], &count);
     for (const rd_kafka_ConfigEntry_t* const entry : std::span{entries, count}) {
-        if (const char* const stream = rd.ConfigEntry_value(entry)) readers->emplace(stream, rd.ConfigEntry_name(entry));
+        if (const char* const stream = rd.ConfigEntry_value(entry))
+            readers->emplace(stream, rd.ConfigEntry_name(entry));
     }
     return readers;
 }
@@ -196,8 +197,7 @@ Result<std::set<std::string>> SourceCluster::consumer_groups() {
         return client_->error_of(rd.error_code(errors[0]), kListGroups);
     std::set<std::string> groups;
     const auto* const listed = rd.ListConsumerGroups_result_valid(event.get(), &count);
-    for (const auto* const group : std::span{listed, count})
-        groups.emplace(rd.ConsumerGroupListing_group_id(group));
+    for (const auto* const group : std::span{listed, count}) groups.emplace(rd.ConsumerGroupListing_group_id(group));
     return groups;
 }
 

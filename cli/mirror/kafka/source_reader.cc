@@ -74,7 +74,8 @@ Result<std::unique_ptr<SourceReader>> SourceReader::open(const Librdkafka& libra
     // The library refuses a fetch that is smaller than the largest message.
     std::int64_t fetch_bytes = 4 * 1024 * 1024;
     for (const auto& [name, value] : given) {
-        if (name == "message.max.bytes") fetch_bytes = std::max(fetch_bytes, parse_number<std::int64_t>(value).value_or(0));
+        if (name == "message.max.bytes")
+            fetch_bytes = std::max(fetch_bytes, parse_number<std::int64_t>(value).value_or(0));
     }
     // All partitions share one queue, so its limits and one answer of each broker bound the memory.
     const KafkaSettings defaults{{"fetch.wait.max.ms", "100"},

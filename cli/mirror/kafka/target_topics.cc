@@ -80,7 +80,8 @@ Task<Result<void>> TargetTopics::create(records::TopicRequest request) {
                                                                        : as_cause(created.error(), "create the copy");
 }
 
-Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, SourceTopic source, SourceConfig config) {
+Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, SourceTopic source,
+                                                       SourceConfig config) {
     const std::int32_t partitions = source.partitions;
     const TopicSettings& settings = config.settings;
     records::TopicRequest wanted = request_for(topic);
@@ -131,7 +132,8 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
         if (!grown) co_return as_cause(grown.error(), "follow the source's new partitions without a new copy");
         found = std::move(*grown);
     }
-    Shape shape{.id = found.id(), .copy = std::move(*copy), .has_other_hash = found.kafka_hash() != wanted.kafka_hash()};
+    Shape shape{
+        .id = found.id(), .copy = std::move(*copy), .has_other_hash = found.kafka_hash() != wanted.kafka_hash()};
     for (const auto& partition : found.partitions()) {
         if (is_dry_run_ && partition.end_offset() < 0)
             co_return Error{ErrorCode::kUnavailable, "a partition of the copy does not answer"};

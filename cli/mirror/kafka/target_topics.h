@@ -20,12 +20,13 @@ public:
         bool is_finished = false;  // it was a copy of this source, and is an ordinary topic now
         std::uint64_t id = 0;
         std::vector<SegmentId> partitions{};  // empty if it was finished while the mirror followed it
-        std::vector<std::int64_t> ends{};  // only in a dry run
+        std::vector<std::int64_t> ends{};     // only in a dry run
         records::Copy copy{};
         bool has_other_hash = false;
     };
 
-    TargetTopics(client::ClientCore& target, std::string scope, bool is_dry_run) : target_{target}, scope_{std::move(scope)}, is_dry_run_{is_dry_run} {}
+    TargetTopics(client::ClientCore& target, std::string scope, bool is_dry_run)
+        : target_{target}, scope_{std::move(scope)}, is_dry_run_{is_dry_run} {}
 
     // Returns the wanted topics that are unfinished copies.
     Task<Result<std::vector<std::string>>> list_copies(std::function<bool(const std::string&)> is_wanted);

@@ -57,25 +57,30 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
     if (context.is_dry_run) MR_CO_TRY_VOID(co_await foresee(topic, ask, expired_ms, copy));
 
     for (const records::CopySkip& skip : copy.skipped())
-        account.lacking.emplace(skip.is_cleaned() ? Lack::kTombstones : Lack::kRecords, describe_skip(topic.name, skip));
+        account.lacking.emplace(skip.is_cleaned() ? Lack::kTombstones : Lack::kRecords,
+                                describe_skip(topic.name, skip));
     std::uint64_t offsets = 0;
     for (const PartitionCopy& partition : topic.partitions) {
         const Bounds held = partition.newest->bounds;
         offsets += static_cast<std::uint64_t>(std::max<std::int64_t>(held.end - held.start, 0));
         if (bytes >= 0 && partition.end < held.end)
-            account.remarks.insert("only a complete copy shows what the retention.bytes of " + topic.name + " would delete");
+            account.remarks.insert("only a complete copy shows what the retention.bytes of " + topic.name +
+                                   " would delete");
         const std::int64_t reach = std::min(copy.reaches(partition.name.index), held.end);
         if (reach <= held.start) continue;
-        account.lacking.emplace(Lack::kRetention,
-                                "retention would delete " + offsets_title(topic.name, partition.name.index, held.start, reach) +
-                                    ", which the source still holds. To keep them, raise its retention.ms or retention.bytes");
+        account.lacking.emplace(
+            Lack::kRetention,
+            "retention would delete " + offsets_title(topic.name, partition.name.index, held.start, reach) +
+                ", which the source still holds. To keep them, raise its retention.ms or retention.bytes");
     }
     if (expired_ms > 0 && !topic.ages_trouble.empty())
-        account.lacking.emplace(Lack::kSettings, "the records of " + topic.name + " would age from their arrival: " + topic.ages_trouble);
+        account.lacking.emplace(
+            Lack::kSettings, "the records of " + topic.name + " would age from their arrival: " + topic.ages_trouble);
     for (const std::string& setting : topic.left_out)
         account.lacking.emplace(Lack::kSettings, "Millrace does not take the setting " + setting + " of " + topic.name);
     if (topic.has_other_hash) {
-        account.remarks.insert("the copy of " + topic.name + " was begun by an older version or feature level, so "
+        account.remarks.insert("the copy of " + topic.name +
+                               " was begun by an older version or feature level, so "
                                "Millrace's own writers may choose other partitions for its keys than the source had");
     }
     account.copied.insert("the topic " + topic.name + ", with " + counted(topic.partitions.size(), "partition") + ", " +

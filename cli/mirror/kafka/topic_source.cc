@@ -56,7 +56,8 @@ public:
             return one.is_caught_up(context_) && one.newest->at >= began;
         };
         co_return std::ranges::all_of(running(), [&](const TopicCopy* topic) {
-            return topic->id != 0 && topic->trouble.empty() && !topic->wants_ages && std::ranges::all_of(topic->partitions, is_complete);
+            return topic->id != 0 && topic->trouble.empty() && !topic->wants_ages &&
+                   std::ranges::all_of(topic->partitions, is_complete);
         });
     }
 
@@ -77,8 +78,9 @@ public:
         };
         MR_CO_TRY_VOID(co_await for_each_at_once(running(), account_for, 16));
         MR_CO_TRY_VOID(co_await account_for_readers(account));
-        account.remarks.insert("a mirror copies no ACLs, quotas or producer ids, and sees only the topics and groups "
-                               "that its user may describe");
+        account.remarks.insert(
+            "a mirror copies no ACLs, quotas or producer ids, and sees only the topics and groups "
+            "that its user may describe");
         co_return co_await copy_groups(&account);
     }
 
@@ -172,7 +174,8 @@ private:
         if (!answer) doubts_cluster_ = true;
         // A broker that restarts may fail a login. The command's advice for a failed login concerns the target.
         if (!answer && answer.error().is(ErrorCode::kUnauthenticated))
-            co_return Error{has_logged_in_ ? ErrorCode::kUnavailable : ErrorCode::kPermissionDenied, answer.error().detail()};
+            co_return Error{has_logged_in_ ? ErrorCode::kUnavailable : ErrorCode::kPermissionDenied,
+                            answer.error().detail()};
         has_logged_in_ = has_logged_in_ || answer.ok();
         co_return answer;
     }
@@ -291,7 +294,8 @@ private:
                 copies_.stop(topic, Progress::State::kStopped, lacks.error().detail());
             } else if (*lacks) {
                 copies_.stop(topic, Progress::State::kStopped,
-                             std::string{"the copy was finished earlier, and lacks records that the source has now. "} + kTargetMayBeLive);
+                             std::string{"the copy was finished earlier, and lacks records that the source has now. "} +
+                                 kTargetMayBeLive);
             } else {
                 copies_.stop(topic, Progress::State::kFinished, "");
             }
@@ -299,8 +303,8 @@ private:
         co_return ok();
     }
 
-    Task<Result<void>> adjust_topic(TopicCopy& topic, SourceTopic source, SourceConfig config,
-                                    MonotonicTime asked_at, SegmentsByTopic& finished) {
+    Task<Result<void>> adjust_topic(TopicCopy& topic, SourceTopic source, SourceConfig config, MonotonicTime asked_at,
+                                    SegmentsByTopic& finished) {
         MR_CO_TRY(const auto shape, co_await target_.adjust(topic, source, config));
         TopicSettings& settings = config.settings;
         if (shape.is_finished && topic.id == 0) {
@@ -375,7 +379,8 @@ private:
         for (const TopicCopy* const topic : running()) {
             for (auto [one, end] = readers->equal_range(topic->stream.stream); one != end; ++one) {
                 account.lacking.emplace(Lack::kGroups, "the " + one->second + " reads " + topic->name +
-                    ", and only Kafka's groups follow a topic. Let it read to the end, and start it at the copy's tail");
+                                                           ", and only Kafka's groups follow a topic. Let it read to "
+                                                           "the end, and start it at the copy's tail");
             }
         }
         co_return ok();
@@ -389,10 +394,13 @@ private:
         const std::size_t unwanted = std::erase_if(groups, [this](const SourceGroup& group) {
             return std::ranges::none_of(options_.groups, [&](const auto& one) { return one.second(group.name); });
         });
-        if (account != nullptr && unwanted > 0) account->remarks.insert("--groups leaves out " + counted(unwanted, "group"));
+        if (account != nullptr && unwanted > 0)
+            account->remarks.insert("--groups leaves out " + counted(unwanted, "group"));
         for (const auto& [expression, matches] : options_.groups) {
-            if (account == nullptr || expression.empty() || std::ranges::any_of(groups, matches, &SourceGroup::name)) continue;
-            account->lacking.emplace(Lack::kGroups, "--groups '" + expression + "' matches no group that the mirror's user may describe");
+            if (account == nullptr || expression.empty() || std::ranges::any_of(groups, matches, &SourceGroup::name))
+                continue;
+            account->lacking.emplace(
+                Lack::kGroups, "--groups '" + expression + "' matches no group that the mirror's user may describe");
         }
         groups_.keep_only(groups);
         Result<void> outcome = ok();
@@ -405,7 +413,8 @@ private:
             const auto copy_one = [&](std::size_t i) -> Task<Result<void>> {
                 if (!offsets[i] && !is_final(offsets[i].error())) doubts_cluster_ = true;
                 Result<void> copied = co_await groups_.copy(some[i], std::move(offsets[i]), topics_, account);
-                if (account != nullptr && !copied && is_final(copied.error()) && !copied.error().is(ErrorCode::kClosed)) {
+                if (account != nullptr && !copied && is_final(copied.error()) &&
+                    !copied.error().is(ErrorCode::kClosed)) {
                     account->lacking.emplace(Lack::kGroups, copied.error().detail());
                 } else if (outcome) {
                     outcome = std::move(copied);

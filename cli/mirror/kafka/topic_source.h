@@ -18,7 +18,7 @@ namespace millrace::mirror {
 
 struct TopicSourceOptions {
     std::string brokers;
-    std::string library;  // the file of librdkafka; empty: the installed one
+    std::string library;                                        // the file of librdkafka; empty: the installed one
     std::vector<std::pair<std::string, std::string>> settings;  // librdkafka's
     std::string scope;                                          // of the copies
     std::function<bool(const std::string&)> wants_topic;

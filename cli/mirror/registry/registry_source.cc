@@ -150,10 +150,10 @@ Task<Result<void>> RegistrySource::sweep() {
     const MonotonicTime began = clock().now();
     const auto copy_all = [this]() -> Task<Result<void>> {
         if (!context_.is_dry_run) {
-        // A change of the mode means that another mirror has finished the copy.
-        MR_CO_TRY(const SchemaReply now,
-                  co_await ask_target(context_.target, request_to(SchemaRequest::GET_COMPATIBILITY, scope_)));
-        if (now.mode() == schema::kReadWrite) progress_.state = Progress::State::kFinished;
+            // A change of the mode means that another mirror has finished the copy.
+            MR_CO_TRY(const SchemaReply now,
+                      co_await ask_target(context_.target, request_to(SchemaRequest::GET_COMPATIBILITY, scope_)));
+            if (now.mode() == schema::kReadWrite) progress_.state = Progress::State::kFinished;
         }
         if (progress_.state != Progress::State::kCopying) co_return ok();
         MR_CO_TRY(std::vector<std::string> subjects, co_await source_.subjects());
@@ -245,8 +245,8 @@ Task<Result<void>> RegistrySource::copy_version(VersionName name, bool is_delete
     *request.mutable_schema() = std::move(version.schema);
     const std::size_t bytes = request.schema().text().size();
     if (!context_.is_dry_run) {
-    MR_CO_TRY(const SchemaReply reply, co_await ask_target(context_.target, std::move(request)));
-    if (reply.created()) progress_.copied_bytes += bytes;
+        MR_CO_TRY(const SchemaReply reply, co_await ask_target(context_.target, std::move(request)));
+        if (reply.created()) progress_.copied_bytes += bytes;
     }
     copied_[{name.first, version.number}] = is_deleted;
     copied_ids_.insert(version.id);
