@@ -39,6 +39,25 @@ x-check: &check
 
 x-node: &node
   <<: *server
+  # Gives a new cluster a password for ZooKeeper. The nodes start together, so the first link wins. A copy in each
+  # node's volume keeps the cluster usable after the loss of the volume with the secrets.
+  entrypoint:
+    - sh
+    - -ec
+    - |
+      shared=/secrets/zookeeper.password copy=/data/zookeeper.password
+      offer() { new=$$(mktemp "$$shared.XXXXXX"); cat >"$$new"; sync "$$new"; ln "$$new" "$$shared" 2>/dev/null || [ -e "$$shared" ]; rm "$$new"; }
+      if [ -e "$$shared" ]; then :
+      elif [ -s "$$copy" ]; then offer <"$$copy"
+      elif [ "$$MILLRACE_SECURITY" != off ] && [ ! -e /secrets/token.key ] && [ -z "$$CLUSTER_REPLACE_NODE$$(ls -I lost+found /data)" ]; then
+        head -c 24 /dev/urandom | base64 | offer
+      fi
+      if [ -e "$$shared" ]; then
+        cmp -s "$$shared" "$$copy" || { cp "$$shared" "$$copy"; sync /secrets "$$copy"; }
+        export MILLRACE_ZOOKEEPER_PASSWORD_FILE="$${MILLRACE_ZOOKEEPER_PASSWORD_FILE:-$$shared}"
+      fi
+      exec "$$@"
+    - entrypoint
   command:
     - sh
     - -c

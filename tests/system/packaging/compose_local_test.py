@@ -10,9 +10,10 @@ import re
 import shutil
 import subprocess
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lib import ROOT, tiers
+from lib import ROOT, raw_zookeeper, tiers
 from lib.harness import MILLRACE, PATIENCE_S, Result, SystemTest, reserve_port, run, wait_for
 from lib.monitoring import HAS_PROMETHEUS, Prometheus
 from lib.nodes import ensemble_for, needs_apache_bookies, needs_zookeeper
@@ -88,7 +89,7 @@ class LocalComposeTest(SystemTest):
 
     def launch(self, name):
         with open(self.path(f"{name}.log"), "wb") as log_file:
-            arguments = self.process(name, self.services[name]["command"])
+            arguments = self.process(name, self.services[name]["entrypoint"] + self.services[name]["command"])
             self.processes[name] = subprocess.Popen(**arguments, stdout=log_file, stderr=log_file)
         self.addCleanup(self.processes[name].wait)
         self.addCleanup(self.processes[name].kill)
@@ -148,6 +149,25 @@ class LocalComposeTest(SystemTest):
         if prometheus:
             wait_for(lambda: prometheus.query("up == 0"), "Prometheus to miss the node", pause_s=0.3)
 
+    def test_only_a_new_cluster_gets_a_zookeeper_password_and_keeps_it(self):
+        self.services = self.load(["compose.yml"], {})
+        self.ensemble = ensemble_for("built-in", self.directory)
+
+        def password_of(name):
+            show = ("sh", "-c", 'cat "${MILLRACE_ZOOKEEPER_PASSWORD_FILE:-/dev/null}"')
+            return self.done(self.execute(name, *self.services[name]["entrypoint"], *show)).out
+
+        for older in (Path(self.path("node1/LOCK")), Path(self.path("secrets/token.key"))):
+            older.parent.mkdir(exist_ok=True)
+            older.touch()
+            self.assertEqual(password_of("node1"), b"")
+            older.unlink()
+        with ThreadPoolExecutor() as pool:
+            (password,) = set(pool.map(password_of, NODES))
+        self.assertEqual(len(password), 33)
+        shutil.rmtree(self.path("secrets"))
+        self.assertEqual(password_of("node2"), password)
+
     def test_monitoring_stays_on_loopback(self):
         services = self.load(["compose.yml"], {"CLUSTER_BIND": "0.0.0.0"})
         for name in ("prometheus", "grafana"):
@@ -192,6 +212,7 @@ class LocalComposeTest(SystemTest):
 
     def test_tls_and_users_are_on(self):
         self.up()
+        self.assertIsNone(raw_zookeeper.read(self.ensemble.zookeeper_at, "/millrace"))
         (inside,) = re.findall(r"docker compose exec (node1 .*)", (ROOT / "docs/operate/docker.md").read_text())
         self.done(self.execute(*inside.replace("9090", self.services["node1"]["ports"][0].split(":")[1]).split()))
         self.survive_a_kill()
@@ -213,7 +234,7 @@ class LocalComposeTest(SystemTest):
             node["environment"] |= dict(after["environment"].items() - before["environment"].items())
 
         name_lost_node("2")
-        self.refused(self.execute("node1", *node["command"]), 1, "has no journal")
+        self.refused(self.execute("node1", *node["entrypoint"], *node["command"]), 1, "has no journal")
         name_lost_node("1")
         self.launch("node1")
         self.wait_until_healthy("node1")
