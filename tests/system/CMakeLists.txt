@@ -245,6 +245,8 @@ millrace_system_test(remedy_recovery remedies/recovery_test.py)
 # Security. TEST_TIER=night adds what only scripts/nightly.sh runs.
 millrace_system_test(access security/access_test.py)
 millrace_system_test(handshakes security/handshakes_test.py)
+millrace_system_test(zookeeper_tls security/zookeeper_tls_test.py)
+set_property(TEST system.zookeeper_tls APPEND PROPERTY LABELS second)
 millrace_system_test(debian_scripts packaging/debian_scripts_test.py)
 millrace_system_test(nightly packaging/nightly_test.py)
 millrace_system_test(tiers packaging/tiers_test.py)
