@@ -2,6 +2,7 @@
 """Every call and every frame against every wrong kind of caller, on a real server. The rightful caller must pass."""
 
 import contextlib
+import json
 import socket
 import ssl
 import struct
@@ -14,7 +15,7 @@ from lib import raw_frames
 from lib.access_tables import RESOURCES, SCOPE, WRITER, calls, frames, routes, sample_frame
 from lib.harness import PATIENCE_S, connect, run, spawn, wait_for
 from lib.nodes import LEDGER_PORT, needs_zookeeper
-from lib.raw_calls import OK, PERMISSION_DENIED, UNAUTHENTICATED, UNAVAILABLE, Http2, field
+from lib.raw_calls import OK, PERMISSION_DENIED, UNAUTHENTICATED, UNAVAILABLE, Http2, field, fields
 from lib.raw_frames import AUTH_TOKEN_CHECK_FAILED, DATA_APPENDED, Connection, append_block, conditional_append, event
 from lib.rest_client import KAFKA_OPERATIONS, KAFKA_TRANSACTION_OPERATIONS, OPERATIONS, Rest
 from lib.secure import READ, Authority, SecureTest, basic, claims_of, hmac_jwt, jwt, openssl, owner_of
@@ -23,7 +24,13 @@ SEGMENT = f"{SCOPE}/orders/0.#epoch.0"
 TABLE_SEGMENT = f"{SCOPE}/prices_kvtable/0.#epoch.0"
 # The codes of AuthTokenCheckFailed.
 FAILED, EXPIRED = 0, 1
-PERMISSIONS = {"read": "READ", "update": "READ_UPDATE"}
+PERMISSIONS = {"describe": "APPEND", "append": "APPEND", "read": "READ", "update": "READ_UPDATE"}
+# What a user with APPEND on everything learns over HTTP, besides the routes that need no more.
+DESCRIBING_ROUTES = {"getStream"}
+
+
+def prefix_rules(stream, group):
+    return f"{RESOURCES['scope']}/stream:{stream}*,READ_UPDATE;{RESOURCES['scope']}/reader-group:{group}*,READ_UPDATE"
 
 
 def least_rules(call):
@@ -41,6 +48,9 @@ class AccessCase(SecureTest):
     def start(self, *options):
         self.secrets.add_user("owner", owner_of(SCOPE))
         self.secrets.add_user("leaver", "prn::*,READ_UPDATE")
+        self.secrets.add_user("appender", "prn::*,APPEND")
+        self.secrets.add_user("team", prefix_rules("ord", "print"))
+        self.secrets.add_user("neighbour", prefix_rules("orders-", "printers-"))
         # The name of this scope begins like the other's.
         self.secrets.add_user("stranger", owner_of(SCOPE + "2"))
         self.server = self.secure_server("--log-level", "debug", *options)
@@ -141,7 +151,17 @@ class CallsTest(AccessCase):
             for name, (_, header) in wrong_callers.items():
                 with self.subTest(call=call.method, caller=name):
                     self.assertEqual(self.status(connections[name], call, header), UNAUTHENTICATED, self.said[-1])
-            too_weak = ["stranger"] * (call.needs != "login") + ["watcher"] * call.needs.startswith("update")
+            too_weak = ["stranger", "neighbour"] * (call.needs != "login")
+            too_weak += ["watcher"] * call.needs.startswith(("update", "append"))
+            too_weak += ["appender"] * call.needs.startswith(("update", "read", "node"))
+            if call.method.endswith(("createStream", "createTopic")) or call.needs.startswith(
+                ("describe", "read group")
+            ):
+                self.assertNotEqual(self.status(plain, call, secrets.basic("team")), PERMISSION_DENIED, call.method)
+            elif call.needs.endswith(("scope", "root", "table")):
+                too_weak.append("team")
+            if call.needs.startswith("describe"):
+                self.assertNotEqual(self.status(plain, call, secrets.basic("watcher")), PERMISSION_DENIED, call.method)
             too_weak += ["owner"] * call.needs.endswith("root") + ["admin"] * (call.needs == "node")
             for user in too_weak:
                 with self.subTest(call=call.method, user=user):
@@ -166,6 +186,40 @@ class CallsTest(AccessCase):
                 self.assertNotIn(status, (UNAUTHENTICATED, PERMISSION_DENIED, UNAVAILABLE), self.said[-1])
         self.assertNotIn(SCOPE.encode(), self.admin("scope", "list"))
         self.assert_no_leak()
+
+    def test_an_appender_writes_in_every_way_and_a_team_creates_its_own(self):
+        self.start()
+        stream, large = f"{SCOPE}/orders", b"x" * (9 << 20) + b"\n"
+        self.admin("write", stream, stdin=b"plain\n" + large, user="appender")
+        self.admin("write", stream, "--atomic", stdin=b"atomic\n", user="appender")
+        rest = Rest(self.server.http, self.secrets.tls(), self.secrets.basic("appender"))
+        route = f"/api/v1/streams/{stream}"
+        writer = json.loads(rest.send("POST", f"{route}/writers").body)["writer"]
+        for query in ("", "&atomic=true", f"&atomic=true&writer={writer}&sequence=1"):
+            reply = rest.send("POST", f"{route}/events?format=lines{query}", b"a\nb\n", {"Content-Type": "text/plain"})
+            self.assertEqual(reply.status, 200, reply.body)
+        self.assertTrue(self.admin("read", stream) == b"private\nplain\n" + large + b"atomic\n" + b"a\nb\n" * 3)
+        self.refused(self.secrets.run(self.server.controller, "read", stream, user="appender"), 1, "needs READ")
+        for name in ("_MARKorders", "_RGprinters", "prices_kvtable"):
+            request = field(1, SCOPE) + field(2, name)
+            reply = self.secrets.call(self.server.controller, "getDelegationToken", request, "appender")
+            self.assertEqual(reply.status, PERMISSION_DENIED, name)
+        begun = self.secrets.call(
+            self.server.controller,
+            "createTransaction",
+            field(1, field(1, SCOPE) + field(2, "orders")) + field(2, 30_000),
+            "appender",
+        )
+        for token in (
+            fields(begun.message)[3][0].decode(),
+            self.secrets.ask_token(self.server.controller, "appender", SCOPE, "orders"),
+        ):
+            self.assertEqual(claims_of(token)[RESOURCES["stream"]], "APPEND")
+
+        self.admin("stream", "create", f"{SCOPE}/ordinary", user="team")
+        self.admin("stream", "create", f"{SCOPE}/ord_topic", "--partitions", "1", user="team")
+        self.admin("group", "create", f"{SCOPE}/printing", "orders", user="team")
+        self.assertEqual(self.admin("read", stream, "--group", "printing", "--count", "1", user="team"), b"private\n")
 
 
 class RoutesTest(AccessCase):
@@ -192,6 +246,7 @@ class RoutesTest(AccessCase):
         names |= {"table": "prices", "bookmark": "printers"}
         values = {key: value for key, value in names.items() if f"{{{key}}}" in OPERATIONS[name].path}
         query = {"from": 0, "to": 1} if "Scaling" in name else {"segment": 0, "offset": 0} if name == "getEvent" else {}
+        query |= {"at": "0:0"} if name == "getEventTimes" else {}
         # A follower that has seen the end gets a reply that ends.
         reply = rest.ask(name, bodies.get(name), {"Last-Event-ID": "end"}, **values, **query)
         if reply.status >= 400:
@@ -214,6 +269,9 @@ class RoutesTest(AccessCase):
             rules = [(RESOURCES[resource], PERMISSIONS[word]) for word, resource in map(str.split, needs)]
             least = ";".join(",".join(rule) for rule in rules) or "prn::*,NONE"
             rightful[name] = users.setdefault(least, f"user{len(users)}")
+            too_weak += [(name, "neighbour")] * bool(needs)
+            if needs and needs != ["append stream"] and name not in DESCRIBING_ROUTES:
+                too_weak.append((name, "appender"))
             for resource, permission in rules:
                 less = f"{resource},{'NONE' if permission == 'READ' else 'READ'};prn::*,READ"
                 too_weak.append((name, users.setdefault(less, f"user{len(users)}")))
@@ -232,7 +290,8 @@ class RoutesTest(AccessCase):
             for name in rows if caller == "no credentials" else ("getNewestEvents",):
                 self.assertEqual(self.ask(rest, name).status, 401, (caller, name))
         for name, user in too_weak:
-            self.assertEqual(self.ask(self.rest(secrets.basic(user)), name).status, 403, (name, user))
+            with self.subTest(route=name, user=user):
+                self.assertEqual(self.ask(self.rest(secrets.basic(user)), name).status, 403)
         self.assert_untouched()
 
         for headers, schemes in (({}, ["Basic", "Bearer"]), ({"X-Requested-With": "console"}, ["Bearer"])):
@@ -334,7 +393,11 @@ class FramesTest(AccessCase):
         for row in rows:
             stream = stream_of(row)
             wrong = dict(wrong_tokens[stream])
+            if row.permission in ("Read", "ReadUpdate"):
+                wrong["for appending"] = (signed(stream, "APPEND"), FAILED)
             if row.permission == "ReadUpdate":
+                wrong["for reading and appending"] = (signed(stream, "READ_APPEND"), FAILED)
+            if row.permission in ("Append", "ReadUpdate"):
                 wrong["for reading"] = (signed(stream, "READ"), FAILED)
             if row.name == "CreateSegment":
                 wrong["for one stream only"] = (signed(stream, "READ_UPDATE"), FAILED)
@@ -356,7 +419,7 @@ class FramesTest(AccessCase):
 
         for row in sorted(rows, key=lambda row: row.name.startswith(("Seal", "Delete"))):
             with self.subTest(frame=row.name, token="the rightful one"):
-                token = signed(stream_of(row), "READ" if row.permission == "Read" else "READ_UPDATE")
+                token = signed(stream_of(row), PERMISSIONS.get(row.permission.lower(), "READ_UPDATE"))
                 if row.name == "CreateSegment":
                     token = self.secrets.delegation("prn::*")
                 self.assertIsNone(self.answer(self.connect(), sample_frame(row, segments[stream_of(row)], token)))

@@ -60,7 +60,7 @@ class PermissionsTest(SecureTest):
             self.may_not(
                 "viewer",
                 command,
-                f"user 'viewer' needs READ_UPDATE on {ORDERS}",
+                f"user 'viewer' needs {'APPEND' if command.startswith('write') else 'READ_UPDATE'} on {ORDERS}",
                 stdin=b"no\n",
             )
         self.may_not("writer", "stream create shop/more", f"needs READ_UPDATE on {SCOPE}")

@@ -109,6 +109,39 @@ class ProviderTest(SecureTest):
         self.done(self.secrets.run(server.controller, "scope", "list"))
         self.assertEqual(server.terminate(), 0)
 
+    def test_a_second_provider_has_its_own_keys_and_names(self):
+        self.publish("first")
+        for role in ("staff", "pods/staff"):
+            self.done(
+                run("user", "add", role, "--login", "role", "--read", "shop", "--secrets-dir", self.path("secrets"))
+            )
+        settings = f"""jwt-keys-url = {self.provider.url}
+            jwt-keys-ca = {self.secrets.pem}
+            jwt-keys-token-file = {write_private(self.path("own"), "of-the-server")}
+            jwt-issuer = {JWT_ISSUER}
+            jwt-audience = app
+            jwt-audience-claim = client_id
+            jwt-roles-claim = groups
+        """
+        options = (*self.base, "--jwt-issuer", "people", "--jwt-keys-file", self.path("secrets/issuer.pem"))
+        options += ("--jwt-roles-claim", "realm_access.roles", "--jwt-providers", self.path("pods.conf"))
+        for more, cause in (("", "jwt-name-prefix"), ("tls = off", "not a provider's setting")):
+            write_private(self.path("pods.conf"), settings + more)
+            failed = run("standalone", "--data-dir", self.path("data"), *options)
+            self.assertNotEqual(failed.code, 0)
+            self.assertIn(cause, failed.err)
+        write_private(self.path("pods.conf"), settings + "jwt-name-prefix = pods/")
+        server = self.server(*options)
+        self.done(self.secrets.run(server.controller, "scope", "create", "shop"))
+        claims = {"client_id": "app", "groups": ["staff"]}
+        for token in (
+            self.token("first", **claims),
+            self.secrets.bearer("ann", iss="people", realm_access={"roles": ["staff"]}),
+        ):
+            self.assertEqual(self.done(self.log_in(server, token)).out, b"shop\n")
+        self.refused(self.log_in(server, self.token("first", client_id="app")), 1, "none of its roles")
+        self.refused(self.log_in(server, self.secrets.bearer("ann", **claims)), 1, "no key")
+
     def test_unsafe_settings(self):
         start = ("standalone", "--data-dir", self.path("data"), *self.base)
         self.refused(run(*start, "--jwt-keys-url", self.provider.url), 2, "needs --jwt-issuer")

@@ -31,7 +31,10 @@ class Tenants(SecureTest):
         """The rules are those of docs/operate/permissions.md. Returns the variables that hold the passwords."""
         prefix = f"prn::/scope:{scope}"
         rules = {
-            "writer": [f"{prefix}/stream:{name},READ_UPDATE" for name in STREAMS]
+            "writer": [
+                f"{prefix}/stream:{name},{'READ_UPDATE' if name in ('bytes', 'state') else 'APPEND'}"
+                for name in STREAMS
+            ]
             + [f"{prefix}/key-value-table:table,READ_UPDATE"],
             "reader": [prefix + rule for rule in reader_rules] + [f"{prefix}/stream:{name},READ" for name in STREAMS],
             "leaver": [f"{prefix}/stream:leaver,READ_UPDATE"],

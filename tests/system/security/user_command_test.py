@@ -148,7 +148,7 @@ class ServerTest(SecureTest):
         self.done(act("writer", "write", "s/x", stdin=b"one\n"))
         self.assertEqual(self.done(act("reader", "read", "s/x")).out, b"one\n")
         self.done(act("reader", "group", "create", "s/g", "x"))
-        self.refused(act("reader", "write", "s/x", stdin=b"two\n"), 1, "READ_UPDATE")
+        self.refused(act("reader", "write", "s/x", stdin=b"two\n"), 1, "needs APPEND")
         user("remove", "reader")
         self.secrets.wait_for_login(server.controller, "reader", works=False)
         self.refused(act("reader", "read", "s/x"), 1)
