@@ -118,6 +118,18 @@ class TeamsTest(KafkaCase):
     def changes(self, *fields):
         return [tuple(line[field] for field in fields) for line in self.lines("changes")[self.seen :]]
 
+    def test_a_token_that_ends_on_an_idle_connection_is_no_refusal(self):
+        peer = self.peer()
+        peer.call(HANDSHAKE, 1, text("OAUTHBEARER"))
+        token = f"n,,\1auth=Bearer {self.secrets.bearer('ann', life_s=6)}\1\1".encode()
+        self.assertEqual(peer.call(AUTHENTICATE, 0, struct.pack(">i", len(token)) + token)[:2], bytes(2))
+        self.assertEqual(peer.replies.read(), b"")
+        self.server.terminate()
+        self.assertEqual(self.lines("refusals"), [])
+        self.assertEqual(
+            [line["detail"] for line in self.lines("logins") if line["user"] == "ann"], ["password", "bearer"]
+        )
+
     def test_each_change_has_a_line_with_its_detail(self):
         ann, forged = self.ann, b'g"}\n{"user":"admin\xff'
         self.cli("write", "shop/pay.roll", stdin=b"private event\n" * 3)

@@ -1,15 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Kafka's clients log in over TLS with passwords, tokens and certificates, and get what their permissions allow."""
 
+import json
 import subprocess
 from pathlib import Path
 
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, TopicPartition
-from confluent_kafka.admin import NewTopic
+from confluent_kafka.admin import AclBinding, AclBindingFilter, NewTopic
 
 from lib import tiers
-from lib.harness import PATIENCE_S
-from lib.kafka import NO_DELAY, TOOLS, java
+from lib.harness import PATIENCE_S, run, wait_for
+from lib.kafka import NO_DELAY, TOOLS, installed, java, kcat, output_of
 from lib.kafka_clients import ClientCase, Feeder, feed, named, number_of, place_of
 from lib.nodes import needs_zookeeper
 from lib.secure import Secrets, owner_of
@@ -89,6 +90,97 @@ class SecurityTest(ClientCase):
     @tiers.night
     def test_java_3_logs_in_each_way(self):
         self.log_in_each_way("java3")
+
+    def user(self, *arguments):
+        return self.done(run("user", *arguments, "--secrets-dir", self.path("secrets"))).out.decode().strip()
+
+    def scram(self, client, bits, name, password):
+        settings = self.password(client, name, password) | {"sasl.mechanism": f"SCRAM-SHA-{bits}"}
+        return {key: value.replace("plain.Plain", "scram.Scram") for key, value in settings.items()}
+
+    def start_with_scram(self, *options):
+        """Returns the old and the new password of the user app."""
+        old = self.user("add", "app", "--generate", "--scram", "--prefix", "shop/app_", "--append", "shop/log")
+        new = self.user("passwd", "app", "--generate", "--keep-old")
+        self.server = self.kafka_server(*NO_DELAY, *options)
+        self.cli("scope", "create", "shop")
+        return old, new
+
+    def use_scram(self, client, old, new):
+        acked = self.produce(client, "app_t", range(10), self.scram(client, 256, "shop:app", old))
+        self.check_records(self.consume(client, "app_t", "app_g", 10, self.scram(client, 512, "shop:app", new)), acked)
+
+    def audited(self, name):
+        path = Path(self.path(f"audit/{name}.jsonl"))
+        return [json.loads(line) for line in path.read_text().split("\n")[:-1]] if path.exists() else []
+
+    def test_librdkafka_rotates_a_scram_password_and_the_audit_log_tells_the_truth(self):
+        old, new = self.start_with_scram("--audit-dir", self.path("audit"))
+        self.use_scram("confluent", old, new)
+        # Debian's older library repeats its nonce. The missing topic is one that app may not create.
+        with_old = self.properties("kcat.conf", self.scram("confluent", 512, "shop:app", old))
+        self.assertIn(b"Unknown topic", kcat(self.brokers, "-F", with_old, "-L", "-t", "log"))
+        admin = self.admin(self.scram("confluent", 256, "shop:app", new))
+        offsets = [ConsumerGroupTopicPartitions("app_g", [TopicPartition("app_t", 0, 3)])]
+        admin.alter_consumer_group_offsets(offsets)["app_g"].result(PATIENCE_S)
+        (reset,) = wait_for(lambda: self.audited("offsets"), "the line of the reset")
+        self.assertEqual((reset["user"], reset["object"], reset["detail"]), ("app", "shop/app_g", "app_t-0:3"))
+        logins = {(line["user"], line["detail"], line["result"]) for line in self.audited("logins")}
+        self.assertEqual(logins, {("admin", "password", "done"), ("app", "scram", "done")})
+        self.assertEqual(self.audited("refusals"), [])
+
+        stale = self.consumer("confluent", "app_t", "app_h", self.scram("confluent", 256, "shop:app", old))
+        stale.wait_for(lambda: named(stale, "record"), "a record")
+        self.user("passwd", "app", "--drop-old")
+        self.assertIn("password is wrong", wait_for(lambda: self.audited("refusals"), "a refused login")[0]["reason"])
+        stale.close()
+        admin.create_topics([NewTopic("app_u", 1)])["app_u"].result(PATIENCE_S)
+
+    @tiers.night
+    def test_java_logs_in_with_scram_and_lists_the_rules(self):
+        old, new = self.start_with_scram()
+        self.use_scram("java4", old, new)
+        settings = self.properties("app.properties", self.scram("java4", 256, "shop:app", new))
+        listed = self.tool("AclCommand", "--command-config", settings, "--list")
+        self.assertRegex(listed, r"name=log, patternType=LITERAL.*\s+.*User:app, host=\*, operation=WRITE")
+
+    @tiers.night
+    def test_franz_go_logs_in_with_scram(self):
+        _, new = self.start_with_scram()
+        command = [installed("kafka-clients/franz-scram"), self.brokers, self.secrets.pem, "shop:app", "app_t"]
+        self.assertEqual(output_of(command, new.encode()), b"SCRAM-SHA-256 0\nSCRAM-SHA-512 1\n")
+
+    def test_acls_show_the_rules_and_do_not_change(self):
+        self.user(
+            "grant", "eve", "--prefix", "kafka/a_", "--append", "kafka", "--rule", "prn::/scope:*/stream:pay,NONE"
+        )
+        self.kafka_server()
+        eve, root = (self.admin(self.password("confluent", name)) for name in ("eve", "admin"))
+
+        def listed(admin, kind="ANY", name=None):
+            found = admin.describe_acls(AclBindingFilter(kind, name, "MATCH", None, None, "ANY", "ANY")).result(
+                PATIENCE_S
+            )
+            return {
+                f"{a.principal} {a.permission_type.name} {a.operation.name} "
+                f"{a.restype.name} {a.resource_pattern_type.name} {a.name}"
+                for a in found
+            }
+
+        own = {"DENY ALL TOPIC LITERAL pay", "ALLOW ALL GROUP LITERAL audit", "ALLOW WRITE TOPIC LITERAL *"}
+        own |= {f"ALLOW {verb} TOPIC LITERAL orders" for verb in ("READ", "WRITE")}
+        own |= {f"ALLOW ALL {kind} PREFIXED a_" for kind in ("TOPIC", "GROUP", "TRANSACTIONAL_ID")}
+        self.assertEqual(listed(eve), {f"User:eve {row}" for row in own})
+        self.assertEqual(
+            {row.split()[0] for row in listed(root, "GROUP", "a_b")}, {"User:admin", "User:bob", "User:eve"}
+        )
+        rule = ("TOPIC", "t", "LITERAL", "User:eve", "*", "READ", "ALLOW")
+        for command, futures in (
+            ("grant", root.create_acls([AclBinding(*rule)])),
+            ("revoke", root.delete_acls([AclBindingFilter(*rule)])),
+        ):
+            (future,) = futures.values()
+            self.assertRaisesRegex(KafkaException, f"millrace user {command}", future.result, PATIENCE_S)
 
     def test_a_reader_may_only_read(self):
         self.kafka_server(*NO_DELAY)
