@@ -1,0 +1,65 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Quix Streams and Faust restore their state from a changelog that was cleaned, and from one that was mirrored."""
+
+import json
+import subprocess
+import sys
+
+from lib import tiers
+from lib.kafka import output_of
+from lib.kafka_clients import topics_of
+from lib.kafka_programs import INSTALLED, SOURCES
+from lib.topic_mirror import Side, TwoSides
+
+# Faust cannot load the newest aiokafka.
+PACKAGES = ("quixstreams==3.28.1", "faust-streaming==0.15.3", "aiokafka==0.12.0")
+PYTHON = INSTALLED / "python/bin/python"
+KEYS = [f"word-{number}" for number in range(20)]
+REPEATS = 5
+
+
+@tiers.night
+class RestoreTest(TwoSides):
+    @classmethod
+    def setUpClass(cls) -> None:
+        if not PYTHON.exists():
+            output_of([sys.executable, "-m", "venv", INSTALLED / "python"])
+        subprocess.run([PYTHON, "-m", "pip", "install", "--quiet", "--no-compile", *PACKAGES], check=True)
+
+    def count(self, script: str, side: Side, run: int) -> None:
+        """Writes more words, and lets the program count them, with an empty state directory."""
+        words = [{"key": key, "value": "1"} for key in KEYS * REPEATS] + [{"key": f"last-{run}", "value": "0"}]
+        side.write("words", words)
+        program = self.program(f"run-{run}", [PYTHON, SOURCES / script, side.brokers, self.path(f"state-{run}")])
+        program.wait_for(lambda: len(side.read("counts")[0]) >= run * len(words), "all counts")
+        program.wait_for(lambda: side.committed("counter", "words")[0][0] == run * len(words), "its commit")
+        program.process.terminate()
+        program.finish()
+        totals = {one.key.decode(): json.loads(one.value) for one in side.read("counts")[0]}
+        self.assertEqual([totals[key] for key in KEYS], [run * REPEATS] * len(KEYS))
+
+    def check_restores(self, script: str) -> None:
+        for topic in ("words", "counts"):
+            self.source.create(topic, 1)
+        self.count(script, self.source, 1)
+        self.done(self.run_mirror("--finish"))
+        self.count(script, self.target, 2)
+
+        (changelog,) = (name for name in topics_of(self.target.admin) if "changelog" in name)
+        self.target.change(changelog, "delete.retention.ms", "0")
+        for _ in range(2):
+            self.cli("storage", "erase")
+        (kept,) = self.target.read(changelog)
+        self.assertLess(len(kept), 2 * len(KEYS))
+        self.assertLess(kept[-1].offset + 1, self.target.bounds(changelog)[0][1], "the changelog must end in a gap")
+        self.count(script, self.target, 3)
+
+    def test_quix_streams(self) -> None:
+        self.check_restores("quix_counter.py")
+
+    def test_faust(self) -> None:
+        self.check_restores("faust_counter.py")
+
+
+if __name__ == "__main__":
+    tiers.main()
