@@ -16,7 +16,7 @@ struct TopicWords {
     std::vector<std::string> set;    // NAME=VALUE
     std::vector<std::string> unset;  // NAME
     bool confirmed = false;
-std::string hash{};
+    std::string hash{};
 };
 
 // Asks on the terminal. kFailedPrecondition: the user declines, or there is no terminal.

@@ -54,8 +54,9 @@ Task<Result<std::vector<BatchRange>>> find_batch_ranges(ClientCore& client, Stre
         const std::int64_t begin = from.contains(segment) ? std::max<std::int64_t>(0, from.at(segment)) : 0;
         const auto info = co_await questions.info(stream, segment);
         if (!info && !info.error().is(ErrorCode::kNotFound)) co_return info.error();
-        MR_CO_TRY(const std::int64_t first, co_await questions.first_position(stream, segment, info ? info->start_offset : 0, begin));
-// Retention may move the head meanwhile; that is only an error for a caller who chose the start.
+        MR_CO_TRY(const std::int64_t first,
+                  co_await questions.first_position(stream, segment, info ? info->start_offset : 0, begin));
+        // Retention may move the head meanwhile; that is only an error for a caller who chose the start.
         if (!from_head && (!info || first > begin)) {
             co_return Error{ErrorCode::kTruncated, "the position to begin at lies before the head: segment " +
                                                        segment_name(stream, segment) + " was truncated"};

@@ -311,14 +311,15 @@ Task<Result<TopicState>> ControllerClient::topic_state(StreamName stream, CallTi
     MR_CO_TRY(const auto reply,
               co_await ask_about<pb::StreamConfig>(stream, "getStreamConfiguration", info_of(stream), call_timeouts));
     records::TopicRouting given;
-bool is_sound = given.ParseFromString(proto::added_text(reply, proto::kTopicRoutingField));
-KeyRouting routing{StreamEpoch{given.epoch()}};
-for (int i = 1; i < given.bounds_size(); i += 2) {
-routing.partitions.push_back({given.bounds(i - 1), given.bounds(i)});
-is_sound = is_sound && given.bounds(i - 1) < given.bounds(i);
-}
-if (!is_sound) co_return Error{ErrorCode::kBadRequest, "the controller's routing of a topic is malformed"};
-co_return TopicState{proto::topic_name(reply).empty() ? nullptr : std::make_shared<KeyRouting>(std::move(routing)), !proto::coming_topic_name(reply).empty(), given.changing()};
+    bool is_sound = given.ParseFromString(proto::added_text(reply, proto::kTopicRoutingField));
+    KeyRouting routing{StreamEpoch{given.epoch()}};
+    for (int i = 1; i < given.bounds_size(); i += 2) {
+        routing.partitions.push_back({given.bounds(i - 1), given.bounds(i)});
+        is_sound = is_sound && given.bounds(i - 1) < given.bounds(i);
+    }
+    if (!is_sound) co_return Error{ErrorCode::kBadRequest, "the controller's routing of a topic is malformed"};
+    co_return TopicState{proto::topic_name(reply).empty() ? nullptr : std::make_shared<KeyRouting>(std::move(routing)),
+                         !proto::coming_topic_name(reply).empty(), given.changing()};
 }
 
 Task<Result<void>> ControllerClient::update_configuration(StreamName stream, StreamConfig config) {

@@ -44,9 +44,9 @@ struct StreamKind {
 };
 
 struct TopicState {
-TopicKeys keys{};
-bool converts = false; // the stream is about to become a topic
-bool is_changing = false; // its newest segments follow a routing that is not in force yet
+    TopicKeys keys{};
+    bool converts = false;     // the stream is about to become a topic
+    bool is_changing = false;  // its newest segments follow a routing that is not in force yet
 };
 
 // The protocol's StreamConfig, without the name of a stream.

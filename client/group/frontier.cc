@@ -192,7 +192,8 @@ Task<Result<std::vector<UnreadPart>>> parts_after(ClientCore& client, StreamName
         const auto info = co_await ask.info(stream, id);
         if (!info) co_return info.error().is(ErrorCode::kNotFound) ? ok() : info.error();
         const std::int64_t last = end.active.contains(id) ? end.active.at(id) : info->write_offset;
-        MR_CO_TRY(const std::int64_t first, co_await ask.first_position(stream, id, info->start_offset, from.active[id]));
+        MR_CO_TRY(const std::int64_t first,
+                  co_await ask.first_position(stream, id, info->start_offset, from.active[id]));
         parts.push_back({id, first, std::max<std::int64_t>(0, last - first), info->last_modified_ms});
         co_return ok();
     };

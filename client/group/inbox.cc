@@ -170,11 +170,11 @@ std::optional<Result<GroupReader::Next>> Inbox::poll(Millis uptime) {
         post(executor_, progressed_);
     }
     for (; !items_.empty(); items_.pop_front()) {
-const auto* const gap = std::get_if<Gap>(&items_.front().second);
-if (gap == nullptr || gap->error) break;
-advance(items_.front().first, gap->resume_at);
-}
-if (items_.empty()) return Next{at_end_ ? Outcome::kEndOfStream : Outcome::kTimedOut};
+        const auto* const gap = std::get_if<Gap>(&items_.front().second);
+        if (gap == nullptr || gap->error) break;
+        advance(items_.front().first, gap->resume_at);
+    }
+    if (items_.empty()) return Next{at_end_ ? Outcome::kEndOfStream : Outcome::kTimedOut};
     return take_item();
 }
 

@@ -49,7 +49,8 @@ struct Progress {
 
 class Inbox {
 public:
-    struct Gap { std::optional<Error> error; // empty if nothing is lost
+    struct Gap {
+        std::optional<Error> error;  // empty if nothing is lost
         std::int64_t resume_at = 0;
     };
     struct End {};

@@ -102,8 +102,9 @@ Task<void> ReaderCore::fetch(SegmentId segment, std::int64_t offset) {
         if (gate_.closed()) co_return;
         if (!fetched) co_return fail(std::move(fetched).error());
         for (Bytes& run : fetched->runs) handover_.push(EventRun{segment, std::move(run), read_ahead});
-        if (fetched->truncated || fetched->passes_gap) handover_.push(PositionChange{{}, {{segment, fetcher.position()}}});
-if (fetched->truncated) handover_.push(Failure{std::move(*fetched->truncated), false});
+        if (fetched->truncated || fetched->passes_gap)
+            handover_.push(PositionChange{{}, {{segment, fetcher.position()}}});
+        if (fetched->truncated) handover_.push(Failure{std::move(*fetched->truncated), false});
         ended = fetched->ended;
     }
     co_await segment_ended(segment, !ended);

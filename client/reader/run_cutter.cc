@@ -54,11 +54,13 @@ std::size_t fill_from_head(ByteView frame, Event& event, std::size_t headers_max
 
 std::size_t take_frame(const Bytes& run, std::size_t at, Event& event) {
     const std::size_t begin = at;
-for (; wire::is_gap(run.view().subspan(at)); at += wire::kGapFrameBytes) event.offset += wire::gap_positions(run.view().subspan(at));
-const ByteView frame = run.view().subspan(at);
+    for (; wire::is_gap(run.view().subspan(at)); at += wire::kGapFrameBytes)
+        event.offset += wire::gap_positions(run.view().subspan(at));
+    const ByteView frame = run.view().subspan(at);
     const std::size_t whole = declared_frame_bytes(frame);
     const std::size_t head = wire::is_record(frame) ? fill_from_head(frame, event) : wire::kEventHeaderBytes;
-    event.payload = run.slice(at + head, whole - head); return at + whole - begin;
+    event.payload = run.slice(at + head, whole - head);
+    return at + whole - begin;
 }
 
 Result<std::size_t> RunCutter::pending_frame_bytes() const {

@@ -21,7 +21,8 @@ Result<std::size_t> framed_event_bytes(ByteView header);
 // Sets the fields that a record's head holds. REQUIRES: wire::parse_record_head() accepts `frame`.
 // Returns the head's size.
 std::size_t fill_from_head(ByteView frame, Event& event, std::size_t headers_max = SIZE_MAX);
-// Fills `event`, except for its place, from the frame `at` bytes into a run. Adds the gaps before it to the event's offset. Returns the size of all these frames.
+// Fills `event`, except for its place, from the frame `at` bytes into a run. Adds the gaps before it to the event's
+// offset. Returns the size of all these frames.
 std::size_t take_frame(const Bytes& run, std::size_t at, Event& event);
 // The positions that an event takes in its segment. A record's head counts like the header of a plain event.
 inline std::int64_t positions_of(const Event& event) {

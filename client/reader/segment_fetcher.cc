@@ -112,8 +112,7 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::fetch(std::size_t bytes_ma
         asked = clock.now();  // the connection is up
         return wire::ReadSegment{name_, offset_, length, "", id};
     };
-    auto reply =
-        co_await pool.call(stream_, segment_, make, retry_, std::nullopt, Permission::kRead, form_);
+    auto reply = co_await pool.call(stream_, segment_, make, retry_, std::nullopt, Permission::kRead, form_);
     if (asked) waited_since(*asked);
     if (reply) co_return co_await take_reply(std::move(*reply));
     // The store answered the question above and then held the read, as it does for an idle segment. So the previous
@@ -160,8 +159,8 @@ Task<Result<SegmentFetcher::Fetched>> SegmentFetcher::take_reply(wire::Message r
         read && read->segment == name_ && read->offset == offset_) {
         if (read->data.empty() && !read->end_of_segment) MR_CO_TRY_VOID(co_await context_.pause(kEmptyReplyPause));
         if (form_ == wire::ReadForm::kSparse && wire::is_gap(read->data.view())) co_return take_sparse(read->data);
-if (!read->data.empty()) form_ = wire::ReadForm::kRecords;
-co_return take_data(std::move(read->data), read->end_of_segment);
+        if (!read->data.empty()) form_ = wire::ReadForm::kRecords;
+        co_return take_data(std::move(read->data), read->end_of_segment);
     }
     if (std::holds_alternative<wire::SegmentIsSealed>(reply)) co_return take_data({}, true);
     if (std::holds_alternative<wire::NoSuchSegment>(reply)) co_return co_await segment_missing();
@@ -170,10 +169,11 @@ co_return take_data(std::move(read->data), read->end_of_segment);
     if (const auto* gap = std::get_if<wire::SegmentIsTruncated>(&reply); gap && gap->start_offset > offset_) {
         retry_.worked();
         // A cleaning may have taken the records, also the one of which the reader has a part.
-const bool asks_again = std::exchange(form_, wire::ReadForm::kSparse) != wire::ReadForm::kSparse && std::exchange(refused_at_, offset_) != offset_;
-offset_ = asks_again ? position() : gap->start_offset;
-cutter_.reset();
-if (asks_again) co_return Fetched{};
+        const bool asks_again = std::exchange(form_, wire::ReadForm::kSparse) != wire::ReadForm::kSparse &&
+                                std::exchange(refused_at_, offset_) != offset_;
+        offset_ = asks_again ? position() : gap->start_offset;
+        cutter_.reset();
+        if (asks_again) co_return Fetched{};
         co_return Fetched{.truncated = Error{ErrorCode::kTruncated,
                                              where + ": truncated away up to offset " + std::to_string(offset_)}};
     }
@@ -192,13 +192,13 @@ if (asks_again) co_return Fetched{};
 }
 
 Result<SegmentFetcher::Fetched> SegmentFetcher::take_sparse(const Bytes& data) {
-MR_TRY(const wire::SparseRun run, wire::measure_sparse(data.view(), until_ - offset_));
-retry_.worked();
-damaged_reads_ = 0;
-offset_ += run.positions;
-Fetched fetched{.passes_gap = run.bytes < data.size()};
-if (run.bytes > 0) fetched.runs.push_back(Bytes::copy_of(data.view().first(run.bytes)));
-return fetched;
+    MR_TRY(const wire::SparseRun run, wire::measure_sparse(data.view(), until_ - offset_));
+    retry_.worked();
+    damaged_reads_ = 0;
+    offset_ += run.positions;
+    Fetched fetched{.passes_gap = run.bytes < data.size()};
+    if (run.bytes > 0) fetched.runs.push_back(Bytes::copy_of(data.view().first(run.bytes)));
+    return fetched;
 }
 
 SegmentFetcher::Fetched SegmentFetcher::take_data(Bytes data, bool ended) {

@@ -55,7 +55,7 @@ public:
         std::vector<Bytes> runs{};         // whole events, starting at the previous position()
         std::optional<Error> truncated{};  // events were lost, and position() has skipped them
         bool ended = false;                // the segment is sealed and fully read, or entirely truncated
-bool passes_gap = false; // position() lies behind the last event, and nothing is lost
+        bool passes_gap = false;           // position() lies behind the last event, and nothing is lost
     };
 
     SegmentFetcher(FetchContext& context, StreamName stream, SegmentId segment, std::int64_t offset,
@@ -77,7 +77,7 @@ private:
     void waited_since(MonotonicTime asked);
     Task<Result<Fetched>> take_reply(wire::Message reply);
     Fetched take_data(Bytes data, bool ended);
-Result<Fetched> take_sparse(const Bytes& data);
+    Result<Fetched> take_sparse(const Bytes& data);
     Task<Result<Fetched>> segment_missing();
 
     FetchContext& context_;
@@ -90,10 +90,10 @@ Result<Fetched> take_sparse(const Bytes& data);
     Retry retry_;
     std::optional<Error> damage_;  // a corruption error, reported after the events that precede it
     int damaged_reads_ = 0;
-wire::ReadForm form_ = wire::ReadForm::kRecords;
-std::int64_t refused_at_ = -1; // the store has called this offset truncated, but may serve a sparse read
-    bool store_was_away_ = false;  // the store was unreachable, so it may have been restored from a backup
-    std::uint64_t broken_;         // the number of broken connections at the last read
+    wire::ReadForm form_ = wire::ReadForm::kRecords;
+    std::int64_t refused_at_ = -1;  // the store has called this offset truncated, but may serve a sparse read
+    bool store_was_away_ = false;   // the store was unreachable, so it may have been restored from a backup
+    std::uint64_t broken_;          // the number of broken connections at the last read
 };
 
 }  // namespace millrace::client

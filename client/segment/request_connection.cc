@@ -62,7 +62,8 @@ Task<Result<wire::Message>> RequestConnection::call(wire::Message request, wire:
     if (over_) co_return *over_;
     Call call{{}, std::move(moved)};
     requests_.expect(id, call);
-    if (form != wire::ReadForm::kEvents) link_->send_read_records(std::get<wire::ReadSegment>(request), form);
+    if (form != wire::ReadForm::kEvents)
+        link_->send_read_records(std::get<wire::ReadSegment>(request), form);
     else
         link_->send(request);
     auto answer = co_await call.wait_until(runtime_.clock, deadline.when());

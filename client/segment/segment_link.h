@@ -16,7 +16,6 @@
 #include "common/transport/connection.h"
 #include "common/wire/messages.h"
 #include "common/wire/records.h"
-#include "common/wire/records.h"
 
 namespace millrace::client {
 

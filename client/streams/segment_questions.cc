@@ -29,7 +29,7 @@ Task<Result<wire::Message>> SegmentQuestions::ask(StreamName stream, SegmentId s
             co_return Error{ErrorCode::kNotFound, "segment " + segment_name(stream, segment) + " does not exist"};
         } else if (const auto* refused = std::get_if<wire::ErrorMessage>(&*reply)) {
             if (refused->message.starts_with(to_string(ErrorCode::kTruncated))) co_return std::move(*reply);
-if (auto lost = lost_bytes(refused->message)) co_return std::move(*lost).while_doing(doing);
+            if (auto lost = lost_bytes(refused->message)) co_return std::move(*lost).while_doing(doing);
             error = Error{ErrorCode::kInternal, refused->message};
         } else if (const auto* read = std::get_if<wire::SegmentRead>(&*reply);
                    read != nullptr && read->data.empty() && !read->end_of_segment) {
@@ -74,10 +74,10 @@ Task<Result<Bytes>> SegmentQuestions::read_once(StreamName stream, SegmentId seg
         return wire::ReadSegment{name, offset, length, "", id};
     };
     MR_CO_TRY(wire::Message reply, co_await ask(stream, segment, doing, make, form));
-if (std::holds_alternative<wire::ErrorMessage>(reply)) {
-// Only a read of records learns where the segment goes on behind deleted ones.
-MR_CO_TRY(reply, co_await ask(stream, segment, doing, make, wire::ReadForm::kRecords));
-}
+    if (std::holds_alternative<wire::ErrorMessage>(reply)) {
+        // Only a read of records learns where the segment goes on behind deleted ones.
+        MR_CO_TRY(reply, co_await ask(stream, segment, doing, make, wire::ReadForm::kRecords));
+    }
     if (const auto* truncated = std::get_if<wire::SegmentIsTruncated>(&reply)) {
         gap_ = {offset, truncated->start_offset};
         co_return Error{ErrorCode::kTruncated, doing + ": truncated away"};
@@ -89,18 +89,24 @@ MR_CO_TRY(reply, co_await ask(stream, segment, doing, make, wire::ReadForm::kRec
     co_return read->data;
 }
 
-Task<Result<std::int64_t>> SegmentQuestions::first_position(StreamName stream, SegmentId segment, std::int64_t start, std::int64_t wanted) {
-if (wanted >= start) co_return wanted;
-const Result<std::int64_t> first = co_await attribute(std::move(stream), segment, first_position_attribute());
-if (!first && !first.error().is(ErrorCode::kNotFound)) co_return first;
-co_return first && *first >= 0 ? std::max(wanted, *first) : start;
+Task<Result<std::int64_t>> SegmentQuestions::first_position(StreamName stream, SegmentId segment, std::int64_t start,
+                                                            std::int64_t wanted) {
+    if (wanted >= start) co_return wanted;
+    const Result<std::int64_t> first = co_await attribute(std::move(stream), segment, first_position_attribute());
+    if (!first && !first.error().is(ErrorCode::kNotFound)) co_return first;
+    co_return first && *first >= 0 ? std::max(wanted, *first) : start;
 }
 
-Task<Result<SegmentQuestions::Sparse>> SegmentQuestions::sparse(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end, std::size_t bytes_max) {
-MR_CO_TRY(const Bytes reply, co_await read_once(std::move(stream), segment, offset, offset + static_cast<std::int64_t>(bytes_max), wire::ReadForm::kSparse));
-if (!wire::is_gap(reply.view())) co_return Error{ErrorCode::kUnavailable, "a segment has changed between two reads; try again"};
-MR_CO_TRY(const wire::SparseRun run, wire::measure_sparse(reply.view(), end - offset));
-co_return Sparse{reply.slice(0, run.bytes), offset + run.positions};
+Task<Result<SegmentQuestions::Sparse>> SegmentQuestions::sparse(StreamName stream, SegmentId segment,
+                                                                std::int64_t offset, std::int64_t end,
+                                                                std::size_t bytes_max) {
+    MR_CO_TRY(const Bytes reply,
+              co_await read_once(std::move(stream), segment, offset, offset + static_cast<std::int64_t>(bytes_max),
+                                 wire::ReadForm::kSparse));
+    if (!wire::is_gap(reply.view()))
+        co_return Error{ErrorCode::kUnavailable, "a segment has changed between two reads; try again"};
+    MR_CO_TRY(const wire::SparseRun run, wire::measure_sparse(reply.view(), end - offset));
+    co_return Sparse{reply.slice(0, run.bytes), offset + run.positions};
 }
 
 Task<Result<ByteBuffer>> SegmentQuestions::bytes(StreamName stream, SegmentId segment, std::int64_t offset,

@@ -34,14 +34,20 @@ public:
     Task<Result<ByteBuffer>> records(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end,
                                      std::size_t bytes_max);
 
-    // Returns `wanted`, or the later position at which the segment's records begin. Cleaned ones lie before its `start`.
-Task<Result<std::int64_t>> first_position(StreamName stream, SegmentId segment, std::int64_t start, std::int64_t wanted);
-// Reads where records() has met kTruncated. `frames` are gaps and whole records before `end`.
-// kTruncated: the records are really gone.
-struct Sparse { Bytes frames; std::int64_t next = 0; };
-Task<Result<Sparse>> sparse(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end, std::size_t bytes_max);
+    // Returns `wanted`, or the later position at which the segment's records begin. Cleaned ones lie before its
+    // `start`.
+    Task<Result<std::int64_t>> first_position(StreamName stream, SegmentId segment, std::int64_t start,
+                                              std::int64_t wanted);
+    // Reads where records() has met kTruncated. `frames` are gaps and whole records before `end`.
+    // kTruncated: the records are really gone.
+    struct Sparse {
+        Bytes frames;
+        std::int64_t next = 0;
+    };
+    Task<Result<Sparse>> sparse(StreamName stream, SegmentId segment, std::int64_t offset, std::int64_t end,
+                                std::size_t bytes_max);
 
-// After kTruncated: the offset that the store has refused, and the one at which the segment goes on.
+    // After kTruncated: the offset that the store has refused, and the one at which the segment goes on.
     struct Gap {
         std::int64_t from = 0;
         std::int64_t to = 0;

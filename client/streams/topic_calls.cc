@@ -79,17 +79,20 @@ Task<Result<bool>> create_topic(ClientCore& client, std::string scope, std::stri
     request.set_partitions(config.partitions);
     request.set_config(serialized_config(config.stream));
     request.set_request(client.runtime.random.next());
-request.set_kafka_hash(config.kafka_hash);
-if (config.kafka_hash) {
-    // An older controller would ignore the hash.
-    records::TopicRequest trial = request;
-    trial.set_validate_only(true);
-    const auto planned = co_await call_for_topic(client.controller, proto::kCreateTopicMethod, std::move(trial), client.controller.for_workflow());
-    if (!planned && !planned.error().is(ErrorCode::kAlreadyExists)) co_return planned.error();
-    if (planned && !planned->kafka_hash()) {
-        co_return Error{ErrorCode::kFailedPrecondition, "Kafka's hash needs feature level 5. Upgrade all nodes, and then run 'millrace cluster finish-upgrade'"};
+    request.set_kafka_hash(config.kafka_hash);
+    if (config.kafka_hash) {
+        // An older controller would ignore the hash.
+        records::TopicRequest trial = request;
+        trial.set_validate_only(true);
+        const auto planned = co_await call_for_topic(client.controller, proto::kCreateTopicMethod, std::move(trial),
+                                                     client.controller.for_workflow());
+        if (!planned && !planned.error().is(ErrorCode::kAlreadyExists)) co_return planned.error();
+        if (planned && !planned->kafka_hash()) {
+            co_return Error{ErrorCode::kFailedPrecondition,
+                            "Kafka's hash needs feature level 5. Upgrade all nodes, and then run 'millrace cluster "
+                            "finish-upgrade'"};
+        }
     }
-}
     const auto created = co_await call_for_topic(client.controller, proto::kCreateTopicMethod, std::move(request),
                                                  client.controller.for_workflow());
     if (created || created.error().is(ErrorCode::kAlreadyExists)) co_return created.ok();
@@ -104,7 +107,8 @@ Task<Result<TopicDescription>> describe_topic(ClientCore& client, StreamName str
     timeouts.reply = std::chrono::seconds{11};
     MR_CO_TRY(const records::Topic topic,
               co_await call_for_topic(client.controller, proto::kDescribeTopicMethod, std::move(request), timeouts));
-    TopicDescription description{.name = topic.name(), .scale_waits = topic.scale_waits(), .kafka_hash = topic.kafka_hash()};
+    TopicDescription description{
+        .name = topic.name(), .scale_waits = topic.scale_waits(), .kafka_hash = topic.kafka_hash()};
     const auto known = [](std::int64_t offset) { return offset < 0 ? std::nullopt : std::optional{offset}; };
     for (const records::Topic::Partition& one : topic.partitions()) {
         description.partitions.push_back({SegmentId{one.first_segment()}, KeyRange{one.low(), one.high()},

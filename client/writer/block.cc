@@ -27,7 +27,9 @@ void Block::clear() {
     frame_.resize(kHeadBytes);
     event_bytes_ = 0;
     memory_bytes_ = 0;
-    positions_.clear(); kept_keys_.clear(); keys_.clear();
+    positions_.clear();
+    kept_keys_.clear();
+    keys_.clear();
     callbacks_.clear();
     last_event_number_ = 0;
 }
@@ -81,14 +83,15 @@ void Block::add_framed(double position, ByteView framed, Acknowledged acknowledg
 }
 
 void Block::keep_key(std::string_view key) {
-const auto end = static_cast<std::uint32_t>(positions_.size());
-if (!kept_keys_.empty() && kept_keys_.back().end_event == end - 1 && positions_[end - 2] == positions_.back() && as_text(keys_.view().last(kept_keys_.back().size)) == key) {
-kept_keys_.back().end_event = end;
-return;
-}
-kept_keys_.push_back({end - 1, end, key.size()});
-keys_.append(as_bytes(key));
-memory_bytes_ += sizeof(KeptKey) + key.size();
+    const auto end = static_cast<std::uint32_t>(positions_.size());
+    if (!kept_keys_.empty() && kept_keys_.back().end_event == end - 1 && positions_[end - 2] == positions_.back() &&
+        as_text(keys_.view().last(kept_keys_.back().size)) == key) {
+        kept_keys_.back().end_event = end;
+        return;
+    }
+    kept_keys_.push_back({end - 1, end, key.size()});
+    keys_.append(as_bytes(key));
+    memory_bytes_ += sizeof(KeptKey) + key.size();
 }
 
 void Block::number(const WriterId& writer, std::int64_t last_event_number, std::int64_t request_id) {
@@ -144,11 +147,11 @@ std::vector<Block::Event> Block::dissolve() {
         at += framed;
     }
     std::string_view keys = as_text(keys_.view());
-for (const KeptKey& kept : kept_keys_) {
-for (std::uint32_t i = kept.first_event; i < kept.end_event; ++i) events[i].key = keys.substr(0, kept.size);
-keys.remove_prefix(kept.size);
-}
-return events;
+    for (const KeptKey& kept : kept_keys_) {
+        for (std::uint32_t i = kept.first_event; i < kept.end_event; ++i) events[i].key = keys.substr(0, kept.size);
+        keys.remove_prefix(kept.size);
+    }
+    return events;
 }
 
 }  // namespace millrace::client

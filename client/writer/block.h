@@ -54,15 +54,15 @@ public:
     void add_framed(double position, ByteView framed, Acknowledged acknowledged);
 
     // Remembers the key of the last event, whose frame lacks it. The segment's successors may need it.
-void keep_key(std::string_view key);
+    void keep_key(std::string_view key);
 
-std::size_t events() const { return positions_.size(); }
+    std::size_t events() const { return positions_.size(); }
     std::size_t event_bytes() const { return event_bytes_; }
     // The memory charged for all events, including callbacks that were already called or moved out.
     std::size_t memory_bytes() const { return memory_bytes_; }
     // The parts of a block are together charged as the whole was, even if both keep one key.
-void set_memory_bytes(std::size_t bytes) { memory_bytes_ = bytes; }
-std::size_t capacity() const { return frame_.capacity() + keys_.capacity(); }
+    void set_memory_bytes(std::size_t bytes) { memory_bytes_ = bytes; }
+    std::size_t capacity() const { return frame_.capacity() + keys_.capacity(); }
 
     // Completes the frame. No event may be added afterwards.
     void number(const WriterId& writer, std::int64_t last_event_number, std::int64_t request_id);
@@ -77,8 +77,9 @@ std::size_t capacity() const { return frame_.capacity() + keys_.capacity(); }
     struct Event {
         double position;
         ByteView framed;
-        Acknowledged acknowledged; std::optional<std::string_view> key{}; // see keep_key()
-};
+        Acknowledged acknowledged;
+        std::optional<std::string_view> key{};  // see keep_key()
+    };
     // Returns the events in order and moves their callbacks out of the block. The events share this block's memory.
     std::vector<Event> dissolve();
 
@@ -97,10 +98,14 @@ private:
     // (event index, callback) pairs for the events that have a callback.
     std::vector<std::pair<std::uint32_t, Acknowledged>> callbacks_;
     std::int64_t last_event_number_ = 0;
-// Neighbouring events with the same key share its bytes.
-struct KeptKey { std::uint32_t first_event; std::uint32_t end_event; std::size_t size; };
-std::vector<KeptKey> kept_keys_;
-ByteBuffer keys_;
+    // Neighbouring events with the same key share its bytes.
+    struct KeptKey {
+        std::uint32_t first_event;
+        std::uint32_t end_event;
+        std::size_t size;
+    };
+    std::vector<KeptKey> kept_keys_;
+    ByteBuffer keys_;
 };
 
 }  // namespace millrace::client

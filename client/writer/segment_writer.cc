@@ -360,10 +360,10 @@ Blocks::iterator SegmentWriter::split(Blocks::iterator block, std::int64_t last_
     for (Block::Event& event : whole->dissolve()) {
         Block& into = ++number <= last_stored ? *stored : *rest;
         into.add_framed(event.position, event.framed, std::move(event.acknowledged));
-if (event.key) into.keep_key(*event.key);
+        if (event.key) into.keep_key(*event.key);
     }
     rest->set_memory_bytes(whole->memory_bytes() - stored->memory_bytes());
-stored->number(id_, last_stored, flow_);
+    stored->number(id_, last_stored, flow_);
     rest->number(id_, whole->last_event_number(), flow_);
     *block = std::move(rest);
     ++owner_.blocks_in_flight_;

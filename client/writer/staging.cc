@@ -76,51 +76,55 @@ Block& Staging::room_for(Slot& slot, std::size_t framed, std::uint64_t generatio
 }
 
 void Staging::follow_topic(TopicKeys keys, WallTime now) {
-const MutexLock lock{mutex_};
-converted_at_ = now;
-if (routings_.empty() || keys->epoch > routings_.back()->epoch) routings_.push_back(std::move(keys));
+    const MutexLock lock{mutex_};
+    converted_at_ = now;
+    if (routings_.empty() || keys->epoch > routings_.back()->epoch) routings_.push_back(std::move(keys));
 }
 
 bool Staging::may_change_routing() {
-const MutexLock lock{mutex_};
-return routings_.empty() || routings_.back()->has_kafka_hash();
+    const MutexLock lock{mutex_};
+    return routings_.empty() || routings_.back()->has_kafka_hash();
 }
 
 // A key follows new partitions only once its old segment has handed its events over, so none overtakes those.
 double Staging::position_of(std::string_view key, double given) {
-for (const TopicKeys& routing : routings_) {
-if (!routing->has_kafka_hash() || (routing != routings_.front() && route(given).segment.epoch() < routing->epoch)) break;
-given = routing->position_of(as_bytes(key));
-}
-return given;
+    for (const TopicKeys& routing : routings_) {
+        if (!routing->has_kafka_hash() ||
+            (routing != routings_.front() && route(given).segment.epoch() < routing->epoch))
+            break;
+        given = routing->position_of(as_bytes(key));
+    }
+    return given;
 }
 
-Staging::Entry& Staging::add(double position, std::optional<std::string_view> key, ByteView head, std::string_view payload, Block::Acknowledged&& acknowledged, std::uint64_t generation) {
-if (key && !routings_.empty()) {
-position = position_of(*key, position);
-if (const EventRecord record{key, payload}; head.empty() && is_stored_whole(record).value()) {
-made_head_.clear();
-put_record_head(record, converted_at_, made_head_);
-head = made_head_.view();
-}
-}
-const std::size_t framed = head.empty() ? Block::framed_bytes(payload.size()) : head.size() + payload.size();
-Entry& entry = route(position);
-Block& block = room_for(*entry.slot, framed, generation);
-const std::size_t before = block.memory_bytes();
-if (head.empty()) {
-block.add(position, payload, std::move(acknowledged));
-if (key) block.keep_key(*key);
-} else {
-block.add_record(position, head, payload, std::move(acknowledged));
-}
-outstanding_bytes_ += block.memory_bytes() - before;
-entry.slot->staged_bytes += framed;
-return entry;
+Staging::Entry& Staging::add(double position, std::optional<std::string_view> key, ByteView head,
+                             std::string_view payload, Block::Acknowledged&& acknowledged, std::uint64_t generation) {
+    if (key && !routings_.empty()) {
+        position = position_of(*key, position);
+        if (const EventRecord record{key, payload}; head.empty() && is_stored_whole(record).value()) {
+            made_head_.clear();
+            put_record_head(record, converted_at_, made_head_);
+            head = made_head_.view();
+        }
+    }
+    const std::size_t framed = head.empty() ? Block::framed_bytes(payload.size()) : head.size() + payload.size();
+    Entry& entry = route(position);
+    Block& block = room_for(*entry.slot, framed, generation);
+    const std::size_t before = block.memory_bytes();
+    if (head.empty()) {
+        block.add(position, payload, std::move(acknowledged));
+        if (key) block.keep_key(*key);
+    } else {
+        block.add_record(position, head, payload, std::move(acknowledged));
+    }
+    outstanding_bytes_ += block.memory_bytes() - before;
+    entry.slot->staged_bytes += framed;
+    return entry;
 }
 
 Result<Staging::Written> Staging::write(std::optional<double> position, std::string_view payload,
-                                        Block::Acknowledged acknowledged, WhenFull when_full, ByteView record_head, std::optional<std::string_view> key) {
+                                        Block::Acknowledged acknowledged, WhenFull when_full, ByteView record_head,
+                                        std::optional<std::string_view> key) {
     const MutexLock lock{mutex_};
     while (!failure_ && !refusal_ && when_full == WhenFull::kWait && outstanding_bytes_ >= memory_bytes_) {
         ++waiting_for_space_;
@@ -131,8 +135,9 @@ Result<Staging::Written> Staging::write(std::optional<double> position, std::str
     if (refusal_) return *refusal_;
     if (when_full == WhenFull::kLeave && outstanding_bytes_ >= memory_bytes_) return Written{{}, false, false};
 
-    const Entry& entry = add(position ? *position : random_.unit(), key, record_head, payload, std::move(acknowledged), generation_);
-Slot& slot = *entry.slot;
+    const Entry& entry =
+        add(position ? *position : random_.unit(), key, record_head, payload, std::move(acknowledged), generation_);
+    Slot& slot = *entry.slot;
     ++*current_;
 
     Written written{entry.segment, false};
@@ -289,17 +294,18 @@ std::vector<SegmentRange> Staging::replace(SegmentId sealed, Blocks unacknowledg
     for (BlockPtr& block : unacknowledged) {
         for (Block::Event& event : block->dissolve()) {
             ByteView head;
-if (wire::is_record(event.framed)) {
-const wire::RecordHead parsed = wire::parse_record_head(event.framed).value();
-head = event.framed.first(parsed.size);
-event.key = parsed.key;
-}
-const ByteView payload = event.framed.subspan(std::max(head.size(), Block::kEventHeaderBytes));
-const Entry& entry = this->add(event.position, event.key, head, as_text(payload), std::move(event.acknowledged), block->generation);
-// New partitions may give the key to a segment that is no successor.
-if (routings_.size() > 1 && !std::exchange(entry.slot->woken, true)) woken_.push_back(entry.segment);
-}
-outstanding_bytes_ -= block->memory_bytes();
+            if (wire::is_record(event.framed)) {
+                const wire::RecordHead parsed = wire::parse_record_head(event.framed).value();
+                head = event.framed.first(parsed.size);
+                event.key = parsed.key;
+            }
+            const ByteView payload = event.framed.subspan(std::max(head.size(), Block::kEventHeaderBytes));
+            const Entry& entry = this->add(event.position, event.key, head, as_text(payload),
+                                           std::move(event.acknowledged), block->generation);
+            // New partitions may give the key to a segment that is no successor.
+            if (routings_.size() > 1 && !std::exchange(entry.slot->woken, true)) woken_.push_back(entry.segment);
+        }
+        outstanding_bytes_ -= block->memory_bytes();
     }
     slots_.erase(sealed);
     return heirs;

@@ -84,12 +84,13 @@ public:
     // Marks the blocks' events as stored or failed. Their callbacks have already been called.
     void settle(Blocks blocks, bool acknowledged);
 
-    // From now on, keyed events become records with this time, and the routing's segments get the keys that it gives them.
-void follow_topic(TopicKeys keys, WallTime now);
-// Whether new segments may need a call of follow_topic().
-bool may_change_routing();
+    // From now on, keyed events become records with this time, and the routing's segments get the keys that it gives
+    // them.
+    void follow_topic(TopicKeys keys, WallTime now);
+    // Whether new segments may need a call of follow_topic().
+    bool may_change_routing();
 
-// Atomically replaces a sealed segment with its successors. Reroutes `unacknowledged` and then the staged events,
+    // Atomically replaces a sealed segment with its successors. Reroutes `unacknowledged` and then the staged events,
     // in order and ahead of any new event. Returns the successors that took any of its keys.
     // REQUIRES: the successors cover its keys.
     std::vector<SegmentRange> replace(SegmentId sealed, Blocks unacknowledged,
@@ -128,8 +129,9 @@ private:
     Waiters settle_locking(Blocks& blocks, bool acknowledged);
     Slot& slot_of(SegmentId segment) MR_REQUIRES(mutex_);
     Entry& route(double position) MR_REQUIRES(mutex_);
-double position_of(std::string_view key, double given) MR_REQUIRES(mutex_);
-Entry& add(double position, std::optional<std::string_view> key, ByteView head, std::string_view payload, Block::Acknowledged&& acknowledged, std::uint64_t generation) MR_REQUIRES(mutex_);
+    double position_of(std::string_view key, double given) MR_REQUIRES(mutex_);
+    Entry& add(double position, std::optional<std::string_view> key, ByteView head, std::string_view payload,
+               Block::Acknowledged&& acknowledged, std::uint64_t generation) MR_REQUIRES(mutex_);
     Block& room_for(Slot& slot, std::size_t framed, std::uint64_t generation) MR_REQUIRES(mutex_);
     bool flushed_locked(std::uint64_t flush) MR_REQUIRES(mutex_);
 
@@ -143,9 +145,9 @@ Entry& add(double position, std::optional<std::string_view> key, ByteView head, 
     // The routing table, sorted by the upper bound of each key range. A key belongs to the first entry whose bound is
     // not below it.
     std::vector<Entry> table_ MR_GUARDED_BY(mutex_);
-std::vector<TopicKeys> routings_ MR_GUARDED_BY(mutex_); // oldest first; empty unless the stream is a topic
-WallTime converted_at_ MR_GUARDED_BY(mutex_);
-ByteBuffer made_head_ MR_GUARDED_BY(mutex_);
+    std::vector<TopicKeys> routings_ MR_GUARDED_BY(mutex_);  // oldest first; empty unless the stream is a topic
+    WallTime converted_at_ MR_GUARDED_BY(mutex_);
+    ByteBuffer made_head_ MR_GUARDED_BY(mutex_);
     std::unordered_map<SegmentId, Slot> slots_ MR_GUARDED_BY(mutex_);
     std::vector<SegmentId> woken_ MR_GUARDED_BY(mutex_);
     bool wake_posted_ MR_GUARDED_BY(mutex_) = false;

@@ -18,7 +18,9 @@ constexpr std::size_t kSharedAnswersMax = 1024;
 
 Task<Result<TopicState>> ask_topic_state(ControllerClient& controller, StreamName stream, CallTimeouts timeouts) {
     Result<TopicState> state = co_await controller.topic_state(std::move(stream), timeouts);
-    if (!state && state.error().is(ErrorCode::kUnsupported)) co_return TopicState{}; co_return state; }
+    if (!state && state.error().is(ErrorCode::kUnsupported)) co_return TopicState{};
+    co_return state;
+}
 
 Task<Result<bool>> ask_if_topic(ControllerClient& controller, StreamName stream, CallTimeouts timeouts) {
     MR_CO_TRY(const TopicState state, co_await ask_topic_state(controller, std::move(stream), timeouts));
@@ -35,15 +37,17 @@ Task<Result<TopicKeys>> TopicCheck::keys(ClientCore& client, StreamName stream, 
     const auto found = shared.find(stream);
     if (found != shared.end() && fits(found->second) && now - found->second.asked_at < kSharedAnswerLasts) {
         kept_ = found->second;
-        co_return found->second.keys; }
-const CallTimeouts timeouts = client.controller.normally();
-MR_CO_TRY(TopicState state, co_await ask_topic_state(client.controller, stream, timeouts));
-while (state.is_changing) {
-if (client.runtime.clock.now() - now >= timeouts.tries)
-co_return Error{ErrorCode::kUnavailable, "stream " + stream.to_string() + " is getting its partitions. Try again"};
-co_await sleep_for(client.runtime.clock, kChangingTopicPause);
-MR_CO_TRY(state, co_await ask_topic_state(client.controller, stream, timeouts));
-}
+        co_return found->second.keys;
+    }
+    const CallTimeouts timeouts = client.controller.normally();
+    MR_CO_TRY(TopicState state, co_await ask_topic_state(client.controller, stream, timeouts));
+    while (state.is_changing) {
+        if (client.runtime.clock.now() - now >= timeouts.tries)
+            co_return Error{ErrorCode::kUnavailable,
+                            "stream " + stream.to_string() + " is getting its partitions. Try again"};
+        co_await sleep_for(client.runtime.clock, kChangingTopicPause);
+        MR_CO_TRY(state, co_await ask_topic_state(client.controller, stream, timeouts));
+    }
     // A stream gets the segments of its partitions a moment before it becomes a topic, so a "no" may not be final.
     const TopicAnswer answer{segment, state.keys, !state.converts, now};
     if (shared.size() >= kSharedAnswersMax) shared.clear();

@@ -90,12 +90,15 @@ std::string WriterCore::name_of(SegmentId segment) const {
 }
 
 Result<void> WriterCore::write(std::optional<double> position, std::string_view payload,
-                               EventWriter::Acknowledged acknowledged, std::optional<std::string_view> key) { MR_TRY(const bool taken, stage(position, payload, std::move(acknowledged), waiting_rule(), {}, key));
+                               EventWriter::Acknowledged acknowledged, std::optional<std::string_view> key) {
+    MR_TRY(const bool taken, stage(position, payload, std::move(acknowledged), waiting_rule(), {}, key));
     MR_CHECK(taken);
     return ok();
 }
 
-Result<bool> WriterCore::try_write(double position, std::string_view payload, EventWriter::Acknowledged acknowledged, std::optional<std::string_view> key) { return stage(position, payload, std::move(acknowledged), Staging::WhenFull::kLeave, {}, key);
+Result<bool> WriterCore::try_write(double position, std::string_view payload, EventWriter::Acknowledged acknowledged,
+                                   std::optional<std::string_view> key) {
+    return stage(position, payload, std::move(acknowledged), Staging::WhenFull::kLeave, {}, key);
 }
 
 Result<bool> WriterCore::stage(std::optional<double> position, std::string_view payload,
@@ -180,9 +183,9 @@ Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {
     while (true) {
         retry.trying();
         auto answer = co_await successors_.find(segment, sealed.acknowledged_offset() == 0);
-if (answer) {
-if (const Result<void> learnt = co_await learn_routing(*answer); !learnt) answer = learnt.error();
-}
+        if (answer) {
+            if (const Result<void> learnt = co_await learn_routing(*answer); !learnt) answer = learnt.error();
+        }
         if (stopping_) co_return Error{ErrorCode::kClosed, "the writer is closed"};
         if (answer) {
             successors = std::move(*answer);

@@ -42,9 +42,11 @@ public:
     bool connected_before() const { return connected_before_; }
 
     // Any thread. On the executor's own thread, it sends immediately and never waits.
-    Result<void> write(std::optional<double> position, std::string_view payload, EventWriter::Acknowledged acknowledged, std::optional<std::string_view> key = {});
-// Never waits. Returns false if the memory limit is reached.
-Result<bool> try_write(double position, std::string_view payload, EventWriter::Acknowledged acknowledged, std::optional<std::string_view> key = {});
+    Result<void> write(std::optional<double> position, std::string_view payload, EventWriter::Acknowledged acknowledged,
+                       std::optional<std::string_view> key = {});
+    // Never waits. Returns false if the memory limit is reached.
+    Result<bool> try_write(double position, std::string_view payload, EventWriter::Acknowledged acknowledged,
+                           std::optional<std::string_view> key = {});
     // Like write() if `may_wait`, and otherwise like try_write(). `position` spares the hashing of the key.
     Result<bool> write_record(const EventRecord& record, EventWriter::Acknowledged acknowledged, bool may_wait = true,
                               std::optional<double> position = {});
@@ -69,8 +71,8 @@ private:
 
     Result<bool> stage(std::optional<double> position, std::string_view payload, EventWriter::Acknowledged acknowledged,
                        Staging::WhenFull when_full, ByteView record_head, std::optional<std::string_view> key);
-// Learns whether these segments take records, and which keys, before any event goes there.
-Task<Result<void>> learn_routing(const std::vector<SegmentRange>& successors);
+    // Learns whether these segments take records, and which keys, before any event goes there.
+    Task<Result<void>> learn_routing(const std::vector<SegmentRange>& successors);
     Staging::WhenFull waiting_rule() const {
         return client_.home.is_here() ? Staging::WhenFull::kTakeAnyway : Staging::WhenFull::kWait;
     }
@@ -116,8 +118,8 @@ Task<Result<void>> learn_routing(const std::vector<SegmentRange>& successors);
     std::atomic<std::uint64_t> reconnects_ = 0;
     std::atomic<bool> is_topic_ = false;
     bool checks_topic_ = false;
-StreamEpoch routed_until_{}; // the writer knows the routing of the segments up to this epoch
-Permits one_question_{1};
+    StreamEpoch routed_until_{};  // the writer knows the routing of the segments up to this epoch
+    Permits one_question_{1};
     MonotonicTime topic_checked_at_ = client_.runtime.clock.now();
     std::chrono::seconds topic_pause_{64};
     Signal stop_;

@@ -28,28 +28,33 @@ Result<bool> WriterCore::write_record(const EventRecord& record, EventWriter::Ac
 
 Task<Result<void>> WriterCore::check_topic(CallTimeouts timeouts) {
     MR_CO_TRY(TopicState state, co_await ask_topic_state(client_.controller, stream_, timeouts));
-set_topic(std::move(state.keys));
-co_return ok(); }
+    set_topic(std::move(state.keys));
+    co_return ok();
+}
 
 void WriterCore::set_topic(TopicKeys keys) {
-if (!keys) return;
-staging_.follow_topic(std::move(keys), client_.runtime.clock.wall_now());
-is_topic_.store(true, std::memory_order_relaxed);
+    if (!keys) return;
+    staging_.follow_topic(std::move(keys), client_.runtime.clock.wall_now());
+    is_topic_.store(true, std::memory_order_relaxed);
 }
 
 Task<Result<void>> WriterCore::learn_routing(const std::vector<SegmentRange>& successors) {
-StreamEpoch epoch{};
-for (const SegmentRange& one : successors) epoch = std::max(epoch, one.id.epoch());
-// One answer serves all segments of a scale.
-const Permits::Permit turn = co_await one_question_.take();
-while (epoch > routed_until_ && !stopping_ && staging_.may_change_routing()) {
-MR_CO_TRY(TopicState state, co_await ask_topic_state(client_.controller, stream_, client_.controller.briefly()));
-if (state.is_changing) { co_await pause(kChangingTopicPause); continue; }
-routed_until_ = epoch;
-set_topic(std::move(state.keys));
-if (state.converts) check_topic_now_and_then(true);
-}
-co_return ok();
+    StreamEpoch epoch{};
+    for (const SegmentRange& one : successors) epoch = std::max(epoch, one.id.epoch());
+    // One answer serves all segments of a scale.
+    const Permits::Permit turn = co_await one_question_.take();
+    while (epoch > routed_until_ && !stopping_ && staging_.may_change_routing()) {
+        MR_CO_TRY(TopicState state,
+                  co_await ask_topic_state(client_.controller, stream_, client_.controller.briefly()));
+        if (state.is_changing) {
+            co_await pause(kChangingTopicPause);
+            continue;
+        }
+        routed_until_ = epoch;
+        set_topic(std::move(state.keys));
+        if (state.converts) check_topic_now_and_then(true);
+    }
+    co_return ok();
 }
 
 // An older controller does not let a hand-over wait for the conversion. The pauses are then short at first, and grow.

@@ -34,7 +34,8 @@ double KeyRouting::position_of(ByteView key) const {
     if (!has_kafka_hash()) return position;
     const KeyRange& keys = partitions[(kafka_key_hash(key) & INT32_MAX) % partitions.size()];
     // A position on a bound could count for the neighbour.
-    return std::max(std::min(fold_position(position, keys), std::nextafter(keys.high, 0.0)), std::nextafter(keys.low, 1.0));
+    return std::max(std::min(fold_position(position, keys), std::nextafter(keys.high, 0.0)),
+                    std::nextafter(keys.low, 1.0));
 }
 
 }  // namespace millrace

@@ -19,7 +19,7 @@ std::uint32_t kafka_key_hash(ByteView key);
 double fold_position(double position, const KeyRange& keys);
 
 struct KeyRouting {
-    StreamEpoch epoch{};  // the segments of this epoch and all later ones follow this routing
+    StreamEpoch epoch{};                 // the segments of this epoch and all later ones follow this routing
     std::vector<KeyRange> partitions{};  // by index; empty with Millrace's hash
 
     bool has_kafka_hash() const { return !partitions.empty(); }

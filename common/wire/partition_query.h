@@ -29,11 +29,12 @@ struct PartitionQuery {
         kPositionOf = 9,   // its first event position after kCut at `number`, or kAll
         kFirstKept = 10,   // the lowest offset of its events from the position `number` on, or kAll, or kCleaned
         kStartAfter = 11,  // the start that a truncation at the position `number` forces on the partition
-// Like kCut, for a user: even the readers that cannot skip a record no longer get the deleted ones.
-kDelete = 12,
-// Holds the partition's new transactions back, except the one with the ticket `number`. Returns the ticket of an open one, or 0, or kBusy.
-kHold = 13,
-kRelease = 14, // ends the hold; `number` is 1 if some partition was busy
+        // Like kCut, for a user: even the readers that cannot skip a record no longer get the deleted ones.
+        kDelete = 12,
+        // Holds the partition's new transactions back, except the one with the ticket `number`. Returns the ticket of
+        // an open one, or 0, or kBusy.
+        kHold = 13,
+        kRelease = 14,  // ends the hold; `number` is 1 if some partition was busy
     };
     // As a position: the whole segment. As an offset: beyond all records.
     static constexpr std::int64_t kAll = INT64_MAX;
@@ -41,8 +42,8 @@ kRelease = 14, // ends the hold; `number` is 1 if some partition was busy
     static constexpr std::int64_t kYounger = -1;
     // The position does not pass all cleaned records.
     static constexpr std::int64_t kCleaned = -2;
-// The open transactions last longer than new ones may wait.
-static constexpr std::int64_t kBusy = -1;
+    // The open transactions last longer than new ones may wait.
+    static constexpr std::int64_t kBusy = -1;
 
     Kind kind = Kind::kStart;
     std::int64_t number = 0;

@@ -12,7 +12,13 @@ namespace millrace::wire {
 namespace {
 
 constexpr std::uint8_t kPartitionLayout = 1;
-enum PartitionFlag : std::uint8_t { kCompactsFlag = 1, kDeletesFlag = 2, kLogAppendTimeFlag = 4, kKafkaHashFlag = 8, kAllFlags = 15 };
+enum PartitionFlag : std::uint8_t {
+    kCompactsFlag = 1,
+    kDeletesFlag = 2,
+    kLogAppendTimeFlag = 4,
+    kKafkaHashFlag = 8,
+    kAllFlags = 15
+};
 
 void put_text(const std::string& text, ByteBuffer& out) {
     const std::size_t begin = out.size();
@@ -50,7 +56,8 @@ void put_partition_frame(const auto& message, ByteBuffer& buffer, const auto& pu
 void put_partition_settings(const PartitionSettings& settings, BigEndianWriter& out) {
     out.i64(settings.version);
     out.u8(static_cast<std::uint8_t>((settings.compacts ? kCompactsFlag : 0) | (settings.deletes ? kDeletesFlag : 0) |
-                                     (settings.log_append_time ? kLogAppendTimeFlag : 0) | (settings.kafka_hash ? kKafkaHashFlag : 0)));
+                                     (settings.log_append_time ? kLogAppendTimeFlag : 0) |
+                                     (settings.kafka_hash ? kKafkaHashFlag : 0)));
     out.i32(settings.max_batch_bytes);
     out.i64(settings.retention_ms);
     out.i64(settings.delete_retention_ms);
@@ -77,7 +84,7 @@ Result<UpdatePartition> take_partition_request(BigEndianReader& in) {
     settings.deletes = (flags & kDeletesFlag) != 0;
     settings.log_append_time = (flags & kLogAppendTimeFlag) != 0;
     settings.kafka_hash = (flags & kKafkaHashFlag) != 0;
-settings.max_batch_bytes = in.i32();
+    settings.max_batch_bytes = in.i32();
     settings.retention_ms = in.i64();
     settings.delete_retention_ms = in.i64();
     settings.min_compaction_lag_ms = in.i64();

@@ -70,7 +70,8 @@ struct SparseRun {
     std::size_t bytes = 0;       // of the reply up to the end of its last wanted record, or 0
     std::int64_t positions = 0;  // that the reader passes, also behind that record; above 0
 };
-// Checks a sparse reply, and finds its records within `positions_max`, which is above 0. Errors: kCorrupt, kUnsupported.
+// Checks a sparse reply, and finds its records within `positions_max`, which is above 0. Errors: kCorrupt,
+// kUnsupported.
 Result<SparseRun> measure_sparse(ByteView reply, std::int64_t positions_max);
 
 // Appends a head to `out`. It is complete after finish(), and the caller then appends the value.

@@ -34,8 +34,8 @@ std::vector<stream::Segment> first_topic_segments(const std::map<SegmentId, Part
 
 void StreamHistory::read_prelude(const Tree& copy, const StreamName& name) {
     // The merge that precedes new partitions is an ordinary scale.
-if (record_.has_scale() && record_.partitioning().has_scale()) record_.clear_partitioning();
-if (record_.has_partitioning() && record_.has_scale()) {
+    if (record_.has_scale() && record_.partitioning().has_scale()) record_.clear_partitioning();
+    if (record_.has_partitioning() && record_.has_scale()) {
         lacks_prelude_ = !record_.has_topic();
         store::adopt_partitions(record_);
     } else if (record_.has_partitioning()) {

@@ -220,30 +220,34 @@ Task<Result<void>> Scaler::start_scale(StreamName name) {
     if (const auto* refused = std::get_if<stream::ScaleRefused>(&outcome))
         co_return Error{ErrorCode::kFailedPrecondition, refused->why};
     store::begin_scale(now, std::get<stream::ScalePlan>(outcome));
-if (!now.has_topic()) co_return co_await store_scale(name, std::move(stream), std::move(now), *watched.plan);
-if (gate_.closed() || !holding_.insert(name).second) co_return ok();
-// The other streams must not wait for this one's transactions.
-gate_.spawn(runtime_.executor, [this, name, stream = std::move(stream), now = std::move(now), plan = *watched.plan]() -> Task<void> {
-Result<void> done = co_await engine_.hold_transactions(name, now);
-if (done) done = co_await store_scale(name, stream, now, plan);
-holding_.erase(name);
-if (const auto found = streams_.find(name); found != streams_.end()) found->second.load.mark_stale();
-if (done || gate_.closed()) co_return;
-metrics_.failures.add();
-if (warnings_.line(runtime_.clock.now())) MR_LOG_WARN("automatic scaling is held up", {"reason", done.error().to_string()});
-});
-co_return ok();
+    if (!now.has_topic()) co_return co_await store_scale(name, std::move(stream), std::move(now), *watched.plan);
+    if (gate_.closed() || !holding_.insert(name).second) co_return ok();
+    // The other streams must not wait for this one's transactions.
+    gate_.spawn(runtime_.executor,
+                [this, name, stream = std::move(stream), now = std::move(now), plan = *watched.plan]() -> Task<void> {
+                    Result<void> done = co_await engine_.hold_transactions(name, now);
+                    if (done) done = co_await store_scale(name, stream, now, plan);
+                    holding_.erase(name);
+                    if (const auto found = streams_.find(name); found != streams_.end())
+                        found->second.load.mark_stale();
+                    if (done || gate_.closed()) co_return;
+                    metrics_.failures.add();
+                    if (warnings_.line(runtime_.clock.now()))
+                        MR_LOG_WARN("automatic scaling is held up", {"reason", done.error().to_string()});
+                });
+    co_return ok();
 }
 
 Task<Result<void>> Scaler::store_scale(StreamName name, store::StoredStream was, records::StreamRecord now, Plan plan) {
-const int segments = now.current().segments_size() + now.scale().created_size() - now.scale().sealed_size();
-const Result<void> stored = co_await store_.update(name, std::move(was), std::move(now), service::Intent::kBegins);
+    const int segments = now.current().segments_size() + now.scale().created_size() - now.scale().sealed_size();
+    const Result<void> stored = co_await store_.update(name, std::move(was), std::move(now), service::Intent::kBegins);
     // Kick even after a failure, because the write may have taken effect.
     engine_.kick(name);
     if (!stored) co_return service::decide_again(stored.error()) ? ok() : stored;
     metrics_.splits.add(plan.splits);
-metrics_.merges.add(plan.merges);
-MR_LOG_INFO("stream scales to follow its load", {"stream", name.to_string()}, {"splits", plan.splits}, {"merges", plan.merges}, {"segments", segments});
+    metrics_.merges.add(plan.merges);
+    MR_LOG_INFO("stream scales to follow its load", {"stream", name.to_string()}, {"splits", plan.splits},
+                {"merges", plan.merges}, {"segments", segments});
     co_return ok();
 }
 

@@ -8,8 +8,8 @@
 
 #include <chrono>
 #include <map>
-#include <set>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "common/load/rates.h"
@@ -71,7 +71,7 @@ private:
     Task<void> for_streams(std::vector<std::string> names, Step step);
     Task<Result<void>> read_record(StreamName name);
     Task<Result<void>> start_scale(StreamName name);
-Task<Result<void>> store_scale(StreamName name, store::StoredStream was, records::StreamRecord now, Plan plan);
+    Task<Result<void>> store_scale(StreamName name, store::StoredStream was, records::StreamRecord now, Plan plan);
     std::int64_t now_ms() const;
 
     const Runtime runtime_;
@@ -81,8 +81,8 @@ Task<Result<void>> store_scale(StreamName name, store::StoredStream was, records
     const std::uint32_t containers_;
     ScalingMetrics metrics_;
     std::map<StreamName, Watched> streams_;  // only run() removes entries
-    std::set<StreamName> holding_; // the topics whose scale waits for a moment without transactions
-std::vector<Measured> measured_;
+    std::set<StreamName> holding_;           // the topics whose scale waits for a moment without transactions
+    std::vector<Measured> measured_;
     std::uint32_t idle_rounds_ = 0;  // in a row, with `groups_` unchanged
     cluster::NameGroups groups_;     // of the last report
     std::uint32_t pace_ = 1;         // of the last report

@@ -88,7 +88,8 @@ Task<Result<StreamRecord>> Service::plan_partitions(StreamName name, store::Stor
                                                              " partitions, and their number never falls"};
         }
         if (record.state() == StreamRecord::SEALED) co_return topic_is_sealed(record);
-        co_return store::plan_more_partitions(name, stream, count, topology_.owners(), store_.allows(feature::kWholeTopics));
+        co_return store::plan_more_partitions(name, stream, count, topology_.owners(),
+                                              store_.allows(feature::kWholeTopics));
     }
     if (record.has_copy()) co_return Error{ErrorCode::kFailedPrecondition, kIsACopy};
     // The stream's schemas are filed under its name.
@@ -135,7 +136,7 @@ Task<Result<records::Topic>> Service::partition_topic(records::TopicRequest requ
         MR_CO_TRY(StreamRecord now, co_await plan_partitions(name, stream, request, deadline));
         if (request.validate_only()) co_return partitioned(name, record, std::move(now), topology_.containers());
         MR_CO_TRY_VOID(co_await engine_.hold_transactions(name, now));
-if (!transactions_by) transactions_by = Deadline::after(runtime_.clock, workflow::kTransactionsWait);
+        if (!transactions_by) transactions_by = Deadline::after(runtime_.clock, workflow::kTransactionsWait);
         const auto wait = std::chrono::ceil<std::chrono::milliseconds>(transactions_by->when() - runtime_.clock.now());
         now.mutable_partitioning()->set_until_ms(now_ms() + wait.count() + 1);
         if (!before) before = record;

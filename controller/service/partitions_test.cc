@@ -137,27 +137,27 @@ TEST_F(Partitions, CompactOnlyIfEachHasOneCurrentSegment) {
     EXPECT_FALSE(compacts());
     rescale(cluster_, kElastic, 0, 2, 1);
     EXPECT_TRUE(compacts());
-EXPECT_EQ(partition(2).value().partitions_size(), 2);
-EXPECT_TRUE(compacts());
-EXPECT_EQ(wrong_partitions(cluster_, kElastic), 0);
+    EXPECT_EQ(partition(2).value().partitions_size(), 2);
+    EXPECT_TRUE(compacts());
+    EXPECT_EQ(wrong_partitions(cluster_, kElastic), 0);
 }
 
 TEST_F(Partitions, MergeBeforeTheyLoseKeys) {
-make(1);
-rescale(cluster_, kElastic, 0, 1, 4);
-partition(2).value();
-EXPECT_EQ(now().size(), 4u);
-EXPECT_EQ(cluster_.record(kElastic)->current().sealed_size(), 1) << "each new segment follows all old ones";
+    make(1);
+    rescale(cluster_, kElastic, 0, 1, 4);
+    partition(2).value();
+    EXPECT_EQ(now().size(), 4u);
+    EXPECT_EQ(cluster_.record(kElastic)->current().sealed_size(), 1) << "each new segment follows all old ones";
 }
 
 TEST_F(Partitions, ADeletionOvertakesAScaleThatWaits) {
-make(1);
-cluster_.segments.unsealable.insert(segment_name(kElastic, now()[0].id));
-ASSERT_TRUE(cluster_.scale(kElastic, {now()[0].id.value}, {{0, 0.5}, {0.5, 1}}).ok());
-cluster_.world().run_for(std::chrono::minutes{2});
-cluster_.ask(&Service::delete_topic, topic_request("t"));
-EXPECT_FALSE(cluster_.record(kElastic));
-EXPECT_TRUE(cluster_.segments.segments.empty());
+    make(1);
+    cluster_.segments.unsealable.insert(segment_name(kElastic, now()[0].id));
+    ASSERT_TRUE(cluster_.scale(kElastic, {now()[0].id.value}, {{0, 0.5}, {0.5, 1}}).ok());
+    cluster_.world().run_for(std::chrono::minutes{2});
+    cluster_.ask(&Service::delete_topic, topic_request("t"));
+    EXPECT_FALSE(cluster_.record(kElastic));
+    EXPECT_TRUE(cluster_.segments.segments.empty());
 }
 
 TEST_F(Partitions, ShowAScaleThatWaitsForKafkasTransactions) {

@@ -101,10 +101,10 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
         }
         StreamRecord now = record;
         store::begin_scale(now, plan);
-if (const Result<void> held = co_await engine_.hold_transactions(name, now); !held) {
-if (!held.error().is(ErrorCode::kFailedPrecondition)) co_return held.error();
-co_return refused(pb::ScaleResponse::FAILURE, epoch, held.error().detail());
-}
+        if (const Result<void> held = co_await engine_.hold_transactions(name, now); !held) {
+            if (!held.error().is(ErrorCode::kFailedPrecondition)) co_return held.error();
+            co_return refused(pb::ScaleResponse::FAILURE, epoch, held.error().detail());
+        }
         const Result<void> stored = co_await store_.update(name, std::move(stream), std::move(now), Intent::kBegins);
         if (stored) {
             MR_LOG_INFO("scale started", {"stream", name.to_string()}, {"epoch", epoch}, {"sealed", plan.sealed.size()},

@@ -364,17 +364,18 @@ Task<Result<records::Topic>> Service::delete_topic(TopicRequest request) {
         MR_CO_TRY(store::StoredStream stream, co_await load_topic(name, request));
         const records::Topic topic = to_topic(stream.record);
         request.set_id(topic.id());  // a later attempt must not delete a new topic of this name
-if ((stream.record.has_scale() || stream.record.has_seal()) && store_.allows(feature::kWholeTopics)) {
-// That change may wait for Kafka's transactions. It now gives up on them, and ends in the deletion.
-StreamRecord doomed = stream.record;
-doomed.mutable_topic()->set_deleting(true);
-const Result<void> stored = co_await store_.update(name, std::move(stream), std::move(doomed), Intent::kAsItIs);
-if (!stored && decide_again(stored.error())) continue;
-MR_CO_TRY_VOID(stored);
-MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-MR_LOG_INFO("topic deleted", {"stream", name.to_string()});
-co_return topic;
-}
+        if ((stream.record.has_scale() || stream.record.has_seal()) && store_.allows(feature::kWholeTopics)) {
+            // That change may wait for Kafka's transactions. It now gives up on them, and ends in the deletion.
+            StreamRecord doomed = stream.record;
+            doomed.mutable_topic()->set_deleting(true);
+            const Result<void> stored =
+                co_await store_.update(name, std::move(stream), std::move(doomed), Intent::kAsItIs);
+            if (!stored && decide_again(stored.error())) continue;
+            MR_CO_TRY_VOID(stored);
+            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
+            MR_LOG_INFO("topic deleted", {"stream", name.to_string()});
+            co_return topic;
+        }
         if (busy(stream.record)) {
             MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
             continue;

@@ -47,18 +47,19 @@ stream::Placement place_partitions(const StreamName& name, const records::TopicR
     return placement;
 }
 
-// A key that stays in a narrower partition gets another position there. Its new segment follows its old one only if the partition has had a single segment in between.
+// A key that stays in a narrower partition gets another position there. Its new segment follows its old one only if the
+// partition has had a single segment in between.
 stream::ScaleRequest merges_before(const records::StreamRecord& record, const std::vector<KeyRange>& keys) {
-const std::vector<KeyRange> before = partition_keys(record.topic());
-const PartitionIndex index{record.topic()};
-stream::ScaleRequest request;
-for (const stream::Segment& segment : to_segments(record.current().segments())) {
-const auto at = static_cast<std::size_t>(index.of(segment));
-if (before[at] == keys[at] || before[at] == segment.range) continue;
-request.sealed.push_back(segment.id);
-if (segment.range.low == before[at].low) request.ranges.push_back(before[at]);
-}
-return request;
+    const std::vector<KeyRange> before = partition_keys(record.topic());
+    const PartitionIndex index{record.topic()};
+    stream::ScaleRequest request;
+    for (const stream::Segment& segment : to_segments(record.current().segments())) {
+        const auto at = static_cast<std::size_t>(index.of(segment));
+        if (before[at] == keys[at] || before[at] == segment.range) continue;
+        request.sealed.push_back(segment.id);
+        if (segment.range.low == before[at].low) request.ranges.push_back(before[at]);
+    }
+    return request;
 }
 
 // Gives `topic` partitions with these keys, and plans the scale of the segments in those that change.
@@ -73,7 +74,7 @@ Result<records::StreamRecord> plan_partitioning(const StreamName& name, const St
         records::PartitionRecord& partition =
             index < known ? *topic.mutable_partitions(index) : *topic.add_partitions();
         // With Kafka's hash all keys may move, and a running writer learns of that from a seal.
-if (partition.high() != range.high || topic.kafka_hash()) changed.push_back(range);
+        if (partition.high() != range.high || topic.kafka_hash()) changed.push_back(range);
         partition.set_low(range.low);
         partition.set_high(range.high);
         if (known == 0) partition.set_first_offset(kOffsetAfterPrelude);
@@ -81,28 +82,29 @@ if (partition.high() != range.high || topic.kafka_hash()) changed.push_back(rang
     std::ranges::sort(changed);
 
     const auto changes = [&changed](const stream::Segment& segment) {
-const auto above = std::ranges::upper_bound(changed, segment.range.low, {}, &KeyRange::low);
-return above != changed.begin() && std::prev(above)->high > segment.range.low;
-};
-stream::Epoch current = to_epoch(was.current());
-stream::ScaleRequest request;
-for (const stream::Segment& segment : current.segments) {
-if (changes(segment)) request.ranges.push_back(segment.range);
-}
-records::StreamRecord now = was;
-if (!merges.sealed.empty()) {
-auto merged = stream::plan_scale(current, merges, 1, was.next_number(), 0, stream.last_epoch);
-if (const auto* refused = std::get_if<stream::ScaleRefused>(&merged)) return cannot_partition(refused->why);
-auto& merge = std::get<stream::ScalePlan>(merged);
-if (const auto refused = placement_of(name, was.topic()).apply(current, merge)) return cannot_partition(refused->why);
-begin_scale(now, merge);
-*now.mutable_partitioning()->mutable_merge() = now.scale();
-now.clear_intent();
-current = merge.next;
-}
-for (const stream::Segment& segment : current.segments) {
-if (changes(segment)) request.sealed.push_back(segment.id);
-}
+        const auto above = std::ranges::upper_bound(changed, segment.range.low, {}, &KeyRange::low);
+        return above != changed.begin() && std::prev(above)->high > segment.range.low;
+    };
+    stream::Epoch current = to_epoch(was.current());
+    stream::ScaleRequest request;
+    for (const stream::Segment& segment : current.segments) {
+        if (changes(segment)) request.ranges.push_back(segment.range);
+    }
+    records::StreamRecord now = was;
+    if (!merges.sealed.empty()) {
+        auto merged = stream::plan_scale(current, merges, 1, was.next_number(), 0, stream.last_epoch);
+        if (const auto* refused = std::get_if<stream::ScaleRefused>(&merged)) return cannot_partition(refused->why);
+        auto& merge = std::get<stream::ScalePlan>(merged);
+        if (const auto refused = placement_of(name, was.topic()).apply(current, merge))
+            return cannot_partition(refused->why);
+        begin_scale(now, merge);
+        *now.mutable_partitioning()->mutable_merge() = now.scale();
+        now.clear_intent();
+        current = merge.next;
+    }
+    for (const stream::Segment& segment : current.segments) {
+        if (changes(segment)) request.sealed.push_back(segment.id);
+    }
     const bool is_sealed = was.state() == records::StreamRecord::SEALED;
     request.ranges = is_sealed ? changed : stream::fit_ranges(request.ranges, changed);
     auto outcome = stream::plan_scale(current, request, 1, now.next_number(), 0, stream.last_epoch);
@@ -211,11 +213,14 @@ Result<std::vector<KeyRange>> even_layout(const records::StreamRecord& record) {
 
 Result<records::StreamRecord> plan_more_partitions(const StreamName& name, const StoredStream& stream,
                                                    std::size_t count, const Owners& owners, bool has_whole_topics) {
-if (!has_whole_topics && !check_scalable(stream.record))
-return cannot_partition("a compacted topic gains partitions from feature level 5 on. Upgrade all nodes, and then run 'millrace cluster finish-upgrade'");
+    if (!has_whole_topics && !check_scalable(stream.record))
+        return cannot_partition(
+            "a compacted topic gains partitions from feature level 5 on. Upgrade all nodes, and then run 'millrace "
+            "cluster finish-upgrade'");
     std::vector<KeyRange> keys = partition_keys(stream.record.topic());
     stream::halve_widest(keys, count);
-    return plan_partitioning(name, stream, stream.record.topic(), keys, owners, has_whole_topics ? merges_before(stream.record, keys) : stream::ScaleRequest{});
+    return plan_partitioning(name, stream, stream.record.topic(), keys, owners,
+                             has_whole_topics ? merges_before(stream.record, keys) : stream::ScaleRequest{});
 }
 
 Result<records::StreamRecord> plan_conversion(const StreamName& name, const StoredStream& stream,

@@ -261,9 +261,9 @@ std::optional<RetentionPolicy> size_limit(const StreamRecord& record) {
 
 Result<void> check_scalable(const StreamRecord& record) {
     if (!record.has_topic() || !partition_settings(record.topic()).compacts) return ok();
-    return Error{ErrorCode::kInvalidArgument,
-                 "topic '" + record.topic().name() +
-                     "' is compacted, so it does not scale. Give it more partitions instead"};
+    return Error{
+        ErrorCode::kInvalidArgument,
+        "topic '" + record.topic().name() + "' is compacted, so it does not scale. Give it more partitions instead"};
 }
 
 Result<void> check_compactable(const StreamRecord& record, bool has_whole_topics) {
@@ -274,15 +274,20 @@ Result<void> check_compactable(const StreamRecord& record, bool has_whole_topics
     std::ranges::sort(head);
     const int partitions = record.topic().partitions_size();
     const auto refusal = [&record](const std::string& why) {
-return Error{ErrorCode::kInvalidArgument, "topic '" + record.topic().name() + "' cannot be compacted, because " + why};
-};
-if (record.config().scale_type() != 0 || record.config().min_segments() != partitions || std::ssize(current) != partitions)
-return refusal("it scales. Give each partition one segment first, with 'millrace stream update --scaling fixed --segments " + std::to_string(partitions) + "'");
-if (record.current().epoch() == 0 || head == current) return ok();
-if (!has_whole_topics) return refusal("it keeps older segments. Run 'millrace cluster finish-upgrade' first");
-if (std::ranges::any_of(record.topic().partitions(), [](auto& one) { return one.prelude_bytes() > 0; }))
-return refusal("it keeps events from before it became a topic, which have no keys. Truncate those first");
-return ok();
+        return Error{ErrorCode::kInvalidArgument,
+                     "topic '" + record.topic().name() + "' cannot be compacted, because " + why};
+    };
+    if (record.config().scale_type() != 0 || record.config().min_segments() != partitions ||
+        std::ssize(current) != partitions)
+        return refusal(
+            "it scales. Give each partition one segment first, with 'millrace stream update --scaling fixed "
+            "--segments " +
+            std::to_string(partitions) + "'");
+    if (record.current().epoch() == 0 || head == current) return ok();
+    if (!has_whole_topics) return refusal("it keeps older segments. Run 'millrace cluster finish-upgrade' first");
+    if (std::ranges::any_of(record.topic().partitions(), [](auto& one) { return one.prelude_bytes() > 0; }))
+        return refusal("it keeps events from before it became a topic, which have no keys. Truncate those first");
+    return ok();
 }
 
 Result<void> check_truncatable(const StreamRecord& record) {

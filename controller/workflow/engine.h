@@ -30,15 +30,23 @@ public:
     // continues), kClosed.
     Task<Result<void>> settled(StreamName name, Deadline deadline);
 
-    // Call this before storing a record whose intent scales a topic, because a scale that waits blocks all other changes. It returns once the affected partitions have none of Kafka's transactions, and hold new ones back until the seal.
-// kFailedPrecondition: some stay open.
-Task<Result<void>> hold_transactions(StreamName name, const records::StreamRecord& planned) {
-return steps_.hold_transactions(std::move(name), planned, kQuietMomentWait);
-}
+    // Call this before storing a record whose intent scales a topic, because a scale that waits blocks all other
+    // changes. It returns once the affected partitions have none of Kafka's transactions, and hold new ones back until
+    // the seal.
+    // kFailedPrecondition: some stay open.
+    Task<Result<void>> hold_transactions(StreamName name, const records::StreamRecord& planned) {
+        return steps_.hold_transactions(std::move(name), planned, kQuietMomentWait);
+    }
 
-// Asks all runs and waiters to stop after their current step. Does not wait for them.
-void stop() { steps_.stop(); jobs_.stop(); }
-Task<void> close() { steps_.stop(); return jobs_.close(); }
+    // Asks all runs and waiters to stop after their current step. Does not wait for them.
+    void stop() {
+        steps_.stop();
+        jobs_.stop();
+    }
+    Task<void> close() {
+        steps_.stop();
+        return jobs_.close();
+    }
 
 private:
     Task<Result<Jobs::Next>> step(std::string text);

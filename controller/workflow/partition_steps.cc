@@ -31,55 +31,61 @@ constexpr std::chrono::seconds kPauseAfterBusy{1};
 
 // One segment of each partition that the record's intent scales. An update scales all.
 std::vector<std::string> scaled_partitions(const StreamName& name, const records::StreamRecord& record) {
-const records::ScaleIntent& scale = record.has_partitioning() ? record.partitioning().scale() : record.scale();
-const store::PartitionIndex index{record.topic()};
-std::set<int> scaled;
-for (const stream::Segment& one : store::to_segments(scale.created().empty() ? record.current().segments() : scale.created()))
-scaled.insert(index.of(one));
-const std::vector<SegmentId> current = store::segment_for_each_partition(record);
-std::vector<std::string> segments;
-for (const int one : scaled) segments.push_back(segment_name(name, current[static_cast<std::size_t>(one)]));
-return segments;
+    const records::ScaleIntent& scale = record.has_partitioning() ? record.partitioning().scale() : record.scale();
+    const store::PartitionIndex index{record.topic()};
+    std::set<int> scaled;
+    for (const stream::Segment& one :
+         store::to_segments(scale.created().empty() ? record.current().segments() : scale.created()))
+        scaled.insert(index.of(one));
+    const std::vector<SegmentId> current = store::segment_for_each_partition(record);
+    std::vector<std::string> segments;
+    for (const int one : scaled) segments.push_back(segment_name(name, current[static_cast<std::size_t>(one)]));
+    return segments;
 }
 
 }  // namespace
 
 Task<Result<void>> Steps::hold_transactions(StreamName name, records::StreamRecord record, std::chrono::seconds wait) {
-using Query = wire::PartitionQuery;
-if (!record.has_topic() || !store_.allows(feature::kWholeTopics)) co_return ok();
-const std::vector<std::string> partitions = scaled_partitions(name, record);
-Query query;
-std::set<std::int64_t> open;
-const auto ask = [&](std::string segment) -> Task<Result<void>> {
-const auto answer = co_await segments_.query_partition(std::move(segment), query, Deadline::after(runtime_.clock, kHoldCallTimeout));
-if (query.kind == Query::Kind::kRelease) co_return ok();
-if (!answer) co_return answer.error().is(ErrorCode::kNotFound) ? ok() : answer.error();
-if (*answer != 0) open.insert(*answer);
-co_return ok();
-};
-const Deadline deadline = Deadline::after(runtime_.clock, wait);
-std::set<std::int64_t> passing;
-for (Backoff backoff{std::chrono::milliseconds{5}, std::chrono::milliseconds{100}};;) {
-// A transaction that is open in one partition may need another before it can end.
-const auto next = std::ranges::find_if(open, [&](std::int64_t one) { return !passing.contains(one); });
-query = {Query::Kind::kHold, next == open.end() ? 0 : *passing.insert(*next).first};
-if (next == open.end() && !open.empty()) co_await sleep_for(runtime_.clock, backoff.next());
-open.clear();
-const Result<void> asked = co_await for_each_at_once(partitions, ask);
-if (asked && open.empty()) co_return ok();
-const bool is_busy = open.contains(Query::kBusy);
-const bool gives_up = stopped_ || deadline.passed(runtime_.clock);
-if (asked && !is_busy && !gives_up) continue;
-query = {Query::Kind::kRelease, is_busy ? 1 : 0};
-(void)co_await for_each_at_once(partitions, ask);
-if (stopped_) co_return Error{ErrorCode::kUnavailable, "the controller is shutting down"};
-if (gives_up && !asked) co_return Error{ErrorCode::kUnavailable, asked.error().detail()};
-if (gives_up) break;
-open.clear();
-passing.clear();
-co_await sleep_for(runtime_.clock, kPauseAfterBusy);
-}
-co_return Error{ErrorCode::kFailedPrecondition, "topic '" + record.topic().name() + "' still has an open Kafka transaction after " + std::to_string(wait.count()) + " s, so nothing has changed. Try again when it has ended; 'millrace transaction list --kafka " + name.scope + "' shows it"};
+    using Query = wire::PartitionQuery;
+    if (!record.has_topic() || !store_.allows(feature::kWholeTopics)) co_return ok();
+    const std::vector<std::string> partitions = scaled_partitions(name, record);
+    Query query;
+    std::set<std::int64_t> open;
+    const auto ask = [&](std::string segment) -> Task<Result<void>> {
+        const auto answer = co_await segments_.query_partition(std::move(segment), query,
+                                                               Deadline::after(runtime_.clock, kHoldCallTimeout));
+        if (query.kind == Query::Kind::kRelease) co_return ok();
+        if (!answer) co_return answer.error().is(ErrorCode::kNotFound) ? ok() : answer.error();
+        if (*answer != 0) open.insert(*answer);
+        co_return ok();
+    };
+    const Deadline deadline = Deadline::after(runtime_.clock, wait);
+    std::set<std::int64_t> passing;
+    for (Backoff backoff{std::chrono::milliseconds{5}, std::chrono::milliseconds{100}};;) {
+        // A transaction that is open in one partition may need another before it can end.
+        const auto next = std::ranges::find_if(open, [&](std::int64_t one) { return !passing.contains(one); });
+        query = {Query::Kind::kHold, next == open.end() ? 0 : *passing.insert(*next).first};
+        if (next == open.end() && !open.empty()) co_await sleep_for(runtime_.clock, backoff.next());
+        open.clear();
+        const Result<void> asked = co_await for_each_at_once(partitions, ask);
+        if (asked && open.empty()) co_return ok();
+        const bool is_busy = open.contains(Query::kBusy);
+        const bool gives_up = stopped_ || deadline.passed(runtime_.clock);
+        if (asked && !is_busy && !gives_up) continue;
+        query = {Query::Kind::kRelease, is_busy ? 1 : 0};
+        (void)co_await for_each_at_once(partitions, ask);
+        if (stopped_) co_return Error{ErrorCode::kUnavailable, "the controller is shutting down"};
+        if (gives_up && !asked) co_return Error{ErrorCode::kUnavailable, asked.error().detail()};
+        if (gives_up) break;
+        open.clear();
+        passing.clear();
+        co_await sleep_for(runtime_.clock, kPauseAfterBusy);
+    }
+    co_return Error{ErrorCode::kFailedPrecondition,
+                    "topic '" + record.topic().name() + "' still has an open Kafka transaction after " +
+                        std::to_string(wait.count()) +
+                        " s, so nothing has changed. Try again when it has ended; 'millrace transaction list --kafka " +
+                        name.scope + "' shows it"};
 }
 
 Task<Result<Progress>> Steps::partition(StreamName name, store::StoredStream stream) {
@@ -108,15 +114,15 @@ Task<Result<Progress>> Steps::partition(StreamName name, store::StoredStream str
         MR_CO_TRY(drain, co_await participant_->drain(name, stream));
     }
     if (drain == Participant::Drain::kDone) {
-const Result<void> held = co_await hold_transactions(name, now, kSecondHoldWait);
-if (!held && !held.error().is(ErrorCode::kFailedPrecondition)) co_return held.error();
-if (!held) drain = Participant::Drain::kBlocked;
-}
-const std::int64_t now_ms = runtime_.clock.wall_now().time_since_epoch().count();
+        const Result<void> held = co_await hold_transactions(name, now, kSecondHoldWait);
+        if (!held && !held.error().is(ErrorCode::kFailedPrecondition)) co_return held.error();
+        if (!held) drain = Participant::Drain::kBlocked;
+    }
+    const std::int64_t now_ms = runtime_.clock.wall_now().time_since_epoch().count();
     if (drain == Participant::Drain::kDone) {
         records::PartitioningRecord& steps = *now.mutable_partitioning();
-*now.mutable_scale() = steps.has_merge() ? steps.merge() : planned;
-steps.has_merge() ? steps.clear_merge() : steps.clear_scale();
+        *now.mutable_scale() = steps.has_merge() ? steps.merge() : planned;
+        steps.has_merge() ? steps.clear_merge() : steps.clear_scale();
         now.mutable_scale()->set_created_ms(std::max(now_ms, now.current().created_ms() + 1));
         now.set_state(StreamRecord::SCALING);
         co_return moved_on(co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs),
@@ -163,7 +169,7 @@ Task<Result<void>> Steps::cut_partitions(StreamName name, const records::StreamR
     }
     const SegmentCall cut = [&](std::string segment, Deadline deadline) -> Task<Result<void>> {
         using enum wire::PartitionQuery::Kind;
-const wire::PartitionQuery query{intent.by_policy() ? kCut : kDelete, offsets.at(segment)};
+        const wire::PartitionQuery query{intent.by_policy() ? kCut : kDelete, offsets.at(segment)};
         MR_CO_TRY_VOID(co_await segments_.query_partition(segment, query, deadline));
         co_return ok();
     };

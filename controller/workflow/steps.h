@@ -70,9 +70,9 @@ public:
 
     // Executes one step. After an error, the caller retries later.
     Task<Result<Progress>> next(StreamName name);
-// See Engine.
-Task<Result<void>> hold_transactions(StreamName name, records::StreamRecord record, std::chrono::seconds wait);
-void stop() { stopped_ = true; }
+    // See Engine.
+    Task<Result<void>> hold_transactions(StreamName name, records::StreamRecord record, std::chrono::seconds wait);
+    void stop() { stopped_ = true; }
 
 private:
     // A run that loses the race for the record must reread it.
@@ -115,7 +115,7 @@ private:
     segments::Segments& segments_;
     Shedding shedding_;
     Participant* participant_ = nullptr;
-bool stopped_ = false;
+    bool stopped_ = false;
 };
 
 }  // namespace millrace::controller::workflow

@@ -27,7 +27,9 @@ bool legal_segment_name(std::string_view name) {
            std::all_of(name.begin(), name.end(), [](char c) { return c > ' ' && c < 0x7f; });
 }
 
-bool is_offset_attribute(const AttributeId& id) { return offset_attribute_number({id.bytes}) >= 0 || id.bytes == first_position_attribute().bytes; }
+bool is_offset_attribute(const AttributeId& id) {
+    return offset_attribute_number({id.bytes}) >= 0 || id.bytes == first_position_attribute().bytes;
+}
 
 }  // namespace
 
@@ -428,9 +430,9 @@ AttributeOutcome Container::offset_at(std::string_view name, std::int64_t time_m
     const InfoOutcome found = info(name);
     if (found.status != Status::kOk) return {found.status, found.depends_on};
     const auto segment = table_.find(name);
-const bool is_cleaned = segment->first_position() < segment->visible_start();
-const std::int64_t first = is_cleaned ? segment->first_position() : found.start_offset;
-return {Status::kOk, found.depends_on, std::max(recall_.offset_at(*segment, time_ms), first)};
+    const bool is_cleaned = segment->first_position() < segment->visible_start();
+    const std::int64_t first = is_cleaned ? segment->first_position() : found.start_offset;
+    return {Status::kOk, found.depends_on, std::max(recall_.offset_at(*segment, time_ms), first)};
 }
 
 void Container::release(WriterHandle& handle) {

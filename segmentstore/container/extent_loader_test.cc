@@ -43,9 +43,8 @@ protected:
     // Starts loading the extent and returns the slot for its result.
     std::shared_ptr<std::optional<Result<Bytes>>> begin(std::size_t number) {
         auto result = std::make_shared<std::optional<Result<Bytes>>>();
-        gate.spawn(node.runtime().executor, [this, number, result]() -> Task<void> {
-            result->emplace(co_await loader.load(extent(number)));
-        });
+        gate.spawn(node.runtime().executor,
+                   [this, number, result]() -> Task<void> { result->emplace(co_await loader.load(extent(number))); });
         settle();
         return result;
     }

@@ -69,7 +69,7 @@ private:
         SegmentKey key;
         std::size_t stream = 0;            // the hash of its name
         std::int64_t position = 0;         // where the reader goes on
-        std::int64_t kept_from = 0;  // a reader may go back to the beginning of its last event
+        std::int64_t kept_from = 0;        // a reader may go back to the beginning of its last event
         std::vector<SlotHandle> slots;     // consecutive, from kept_from on
         std::vector<TieredExtent> listed;  // some of the extents behind the slots; the next one comes last
         SlotHandle page;                   // set while the next one is a page that is being loaded

@@ -200,7 +200,8 @@ void ReadAhead::plan() {
     }
     // Readers that wait come first, in their order. Then come those with the least in hand.
     std::ranges::sort(due, {}, [](const Track* track) {
-        return std::tuple{track->is_starved() ? track->lacks_since : MonotonicTime::max(), track->ahead(), track->key, track->position};
+        return std::tuple{track->is_starved() ? track->lacks_since : MonotonicTime::max(), track->ahead(), track->key,
+                          track->position};
     });
     while (!due.empty()) {
         for (Track* const track : std::exchange(due, {})) {

@@ -111,7 +111,7 @@ AttributeOutcome TopicAdmission::partition_offset(const Segment& segment, Attrib
         (is_committed ? topics.committed : topics.admitted).find(segment.topic->admitted.partition);
     const Dependency since = fact(is_committed ? Lsn{} : topics.newest);
     if (partition == nullptr) return {Status::kOk, since};
-if (id.bytes == first_position_attribute().bytes) return {Status::kOk, since, segment.first_position()};
+    if (id.bytes == first_position_attribute().bytes) return {Status::kOk, since, segment.first_position()};
     const auto number = static_cast<std::size_t>(offset_attribute_number({id.bytes}));
     if (number < 2) return {Status::kOk, since, (number == 0 ? partition->start : partition->end).number()};
     return {Status::kOk, since, number - 2 < partition->gaps.size() ? partition->gaps[number - 2] : kNoAttributeValue};
@@ -175,11 +175,12 @@ void TopicAdmission::on_admitted(const TableChange& change, Lsn lsn) {
             topics.memos.erase(name);
         else if (const auto memo = topics.memos.find(name); memo != topics.memos.end())
             memo->second.layouts.clear();
-if (change.type == kSealSegment && partition != nullptr && !partition->open.empty()) {
-// The last seal of a scale leaves no successor that waits.
-const std::shared_ptr<const Layout> oldest = layout_of(name, *partition, {});
-if (!oldest  || *oldest == *layout_of(name, *partition, partition->open.back().key)) topics.memos[name].hold = {};
-}
+        if (change.type == kSealSegment && partition != nullptr && !partition->open.empty()) {
+            // The last seal of a scale leaves no successor that waits.
+            const std::shared_ptr<const Layout> oldest = layout_of(name, *partition, {});
+            if (!oldest || *oldest == *layout_of(name, *partition, partition->open.back().key))
+                topics.memos[name].hold = {};
+        }
     }
 }
 

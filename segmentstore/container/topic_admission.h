@@ -74,9 +74,9 @@ public:
                                          std::int32_t timeout_ms);
     TransactionOutcome end_transaction(std::string_view partition, const TransactionName& name, bool commit);
     // These two answer PartitionQuery's kHold and kRelease. A hold lies only in memory, and ends by itself soon.
-std::int64_t hold_begins(std::string_view partition, std::int64_t passing);
-void release_begins(std::string_view partition, bool was_busy);
-// Appends the batches, raises the end and stores the note in one step. Only a mirror's copy takes this.
+    std::int64_t hold_begins(std::string_view partition, std::int64_t passing);
+    void release_begins(std::string_view partition, bool was_busy);
+    // Appends the batches, raises the end and stores the note in one step. Only a mirror's copy takes this.
     CopyOutcome copy_batches(std::string_view partition, const CopiedBatches& copied);
     // Raises the partition's start, but cuts no segment. kTruncated: the offset lies beyond the end.
     Outcome raise_start(std::string_view partition, RecordOffset start);

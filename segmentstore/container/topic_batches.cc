@@ -122,13 +122,14 @@ ProduceOutcome TopicAdmission::produce(std::string_view name, const CheckedBatch
         return {Status::kOk, fact(original), sequence, first, partition->start};
     }
     // No reader reaches a successor before the seal, so transactions take the oldest segments too.
-std::shared_ptr<const Layout> layout = layout_of(name, *partition, {});
-if (const auto open = partition->transactions.find(head.producer.id); layout && open != partition->transactions.end()) {
-// An older version may have begun the transaction in the successors.
-const auto is_ahead = [&layout](const OpenTransaction::Part& part) { return !layout->has(part.segment); };
-if (std::ranges::any_of(open->second.parts, is_ahead) || MR_MUTANT("topics.transaction_takes_newest"))
-layout = layout_of(name, *partition, open->second.horizon);
-}
+    std::shared_ptr<const Layout> layout = layout_of(name, *partition, {});
+    if (const auto open = partition->transactions.find(head.producer.id);
+        layout && open != partition->transactions.end()) {
+        // An older version may have begun the transaction in the successors.
+        const auto is_ahead = [&layout](const OpenTransaction::Part& part) { return !layout->has(part.segment); };
+        if (std::ranges::any_of(open->second.parts, is_ahead) || MR_MUTANT("topics.transaction_takes_newest"))
+            layout = layout_of(name, *partition, open->second.horizon);
+    }
     if (!layout) return {Status::kSealed, fact(topics.newest)};
     const std::shared_ptr<Segment> oldest = table_.find(layout->segments().front().name);
     if (is_copy(oldest->policy)) return invalid(kIsACopy);

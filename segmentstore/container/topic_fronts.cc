@@ -41,7 +41,8 @@ TruncateOutcome TopicAdmission::truncate_events(const Segment& segment, EventPos
     return {Status::kNotLocated, Lsn{}, start};
 }
 
-TruncateOutcome TopicAdmission::truncate_topic(const Segment& wanted, const TopicCut& cut, const HiddenRecords& hidden) {
+TruncateOutcome TopicAdmission::truncate_topic(const Segment& wanted, const TopicCut& cut,
+                                               const HiddenRecords& hidden) {
     if (host_.stopped()) return {};
     const Lsn newest = wanted.admitted.newest;
     const std::shared_ptr<Segment> segment = admitted_segment(wanted);
@@ -54,8 +55,9 @@ TruncateOutcome TopicAdmission::truncate_topic(const Segment& wanted, const Topi
                          std::max(cut.event, start.event), std::max(cut.offset, start.offset)};
     if (!state.may_cut(later) || later.offset > table_.topics().admitted.find(state.partition)->end)
         return {Status::kTruncated, fact(newest), start.event.number()};
-    const bool hides_more = hidden.expired_before > state.front_times.hidden.expired_before || hidden.deleted_before > state.front_times.hidden.deleted_before;
-if (later == start && !hides_more) return {Status::kOk, fact(newest), start.event.number()};
+    const bool hides_more = hidden.expired_before > state.front_times.hidden.expired_before ||
+                            hidden.deleted_before > state.front_times.hidden.deleted_before;
+    if (later == start && !hides_more) return {Status::kOk, fact(newest), start.event.number()};
     if (const auto refused = host_.refusal()) return {*refused, Lsn{}, start.event.number()};
     const std::shared_ptr<Segment> front = table_.find(state.front);
     const bool has_pending =
@@ -63,12 +65,13 @@ if (later == start && !hides_more) return {Status::kOk, fact(newest), start.even
     const bool needs_front = later.frame == start.frame &&
                              (later.event < later.frame.event || later.offset < later.frame.offset || has_pending);
     // The front also lists the positions of the segment's own records before its start.
-const bool needs_positions = state.has_cleaned_range() && later.event == start.event && later.event > later.frame.event;
-TopicTruncation truncation{0, later, {}, {.skipped_until = state.front_times.skipped_until}};
-if (needs_front || needs_positions) truncation = {0, later, state.front, state.front_times};
-truncation.front_times.is_uncut = false;
-truncation.front_times.hidden = hidden;
-const Lsn lsn = admit_cut(segment, truncation);
+    const bool needs_positions =
+        state.has_cleaned_range() && later.event == start.event && later.event > later.frame.event;
+    TopicTruncation truncation{0, later, {}, {.skipped_until = state.front_times.skipped_until}};
+    if (needs_front || needs_positions) truncation = {0, later, state.front, state.front_times};
+    truncation.front_times.is_uncut = false;
+    truncation.front_times.hidden = hidden;
+    const Lsn lsn = admit_cut(segment, truncation);
     return {Status::kOk, done(lsn), later.event.number()};
 }
 

@@ -25,8 +25,9 @@ constexpr std::int64_t kHoldIsBusy = -1;
 
 // A number above 0 that names a transaction in all its partitions. A collision only delays a scale.
 std::int64_t ticket_of(const TransactionName& name) {
-const std::uint64_t mixed = static_cast<std::uint64_t>(name.producer) * 0x9E3779B97F4A7C15 + static_cast<std::uint64_t>(name.number);
-return static_cast<std::int64_t>(mixed % INT64_MAX) + 1;
+    const std::uint64_t mixed =
+        static_cast<std::uint64_t>(name.producer) * 0x9E3779B97F4A7C15 + static_cast<std::uint64_t>(name.number);
+    return static_cast<std::int64_t>(mixed % INT64_MAX) + 1;
 }
 
 bool is_closing(const TopicTable& topics, std::string_view partition, MonotonicTime now) {
@@ -58,12 +59,12 @@ TransactionOutcome TopicAdmission::begin_transaction(std::string_view partition_
     if (!is_open && partition->transactions.size() >= Partitions::kTransactionsMax)
         return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
     TopicTable::Memo::Hold& hold = table_.topics().memos.find(partition_name)->second.hold;
-if (!is_open && clock_.now() < hold.until && !hold.passing.contains(ticket_of(name))) {
-const MonotonicTime limit = clock_.now() + std::min(kBeginWaitMax, std::chrono::milliseconds{timeout_ms / 4});
-hold.patient_until = std::min(hold.patient_until, limit);
-return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
-}
-if (const auto refused = host_.refusal()) return {*refused};
+    if (!is_open && clock_.now() < hold.until && !hold.passing.contains(ticket_of(name))) {
+        const MonotonicTime limit = clock_.now() + std::min(kBeginWaitMax, std::chrono::milliseconds{timeout_ms / 4});
+        hold.patient_until = std::min(hold.patient_until, limit);
+        return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
+    }
+    if (const auto refused = host_.refusal()) return {*refused};
     if (is_open) admit_end(*partition, open->second, false);
     admit_partition_change(*partition,
                            {.kind = PartitionChange::Kind::kBegin, .transaction = name, .timeout_ms = timeout_ms});
@@ -132,33 +133,33 @@ Lsn TopicAdmission::admit_end(const Partition& partition, OpenTransaction transa
 }
 
 std::int64_t TopicAdmission::hold_begins(std::string_view name, std::int64_t passing) {
-const Partition* const partition = table_.topics().admitted.find(name);
-if (partition == nullptr || partition->open.empty()) return 0;
-TopicTable::Memo::Hold& hold = table_.topics().memos[std::string{name}].hold;
-for (const auto& [producer, open] : partition->transactions) {
-if (hold.lasting.contains(ticket_of(open.name))) return kHoldIsBusy;
-}
-const MonotonicTime now = clock_.now();
-if (now >= hold.until) hold = {};
-if (now >= hold.patient_until) return kHoldIsBusy;
-hold.until = now + kHoldLife;
-if (hold.passing.size() < Partitions::kTransactionsMax) hold.passing.insert(passing);
-// The caller lets one after the other pass in all partitions.
-std::int64_t ticket = 0;
-for (const auto& [producer, open] : partition->transactions) {
-if (ticket == 0 || hold.passing.contains(ticket)) ticket = ticket_of(open.name);
-}
-return ticket;
+    const Partition* const partition = table_.topics().admitted.find(name);
+    if (partition == nullptr || partition->open.empty()) return 0;
+    TopicTable::Memo::Hold& hold = table_.topics().memos[std::string{name}].hold;
+    for (const auto& [producer, open] : partition->transactions) {
+        if (hold.lasting.contains(ticket_of(open.name))) return kHoldIsBusy;
+    }
+    const MonotonicTime now = clock_.now();
+    if (now >= hold.until) hold = {};
+    if (now >= hold.patient_until) return kHoldIsBusy;
+    hold.until = now + kHoldLife;
+    if (hold.passing.size() < Partitions::kTransactionsMax) hold.passing.insert(passing);
+    // The caller lets one after the other pass in all partitions.
+    std::int64_t ticket = 0;
+    for (const auto& [producer, open] : partition->transactions) {
+        if (ticket == 0 || hold.passing.contains(ticket)) ticket = ticket_of(open.name);
+    }
+    return ticket;
 }
 
 void TopicAdmission::release_begins(std::string_view name, bool was_busy) {
-const auto memo = table_.topics().memos.find(name);
-if (memo == table_.topics().memos.end() || clock_.now() >= memo->second.hold.until) return;
-memo->second.hold = {};
-if (!was_busy) return;
-// An abandoned transaction thus costs the other producers one pause, however often a scale is tried.
-for (const auto& [producer, open] : table_.topics().admitted.find(name)->transactions)
-memo->second.hold.lasting.insert(ticket_of(open.name));
+    const auto memo = table_.topics().memos.find(name);
+    if (memo == table_.topics().memos.end() || clock_.now() >= memo->second.hold.until) return;
+    memo->second.hold = {};
+    if (!was_busy) return;
+    // An abandoned transaction thus costs the other producers one pause, however often a scale is tried.
+    for (const auto& [producer, open] : table_.topics().admitted.find(name)->transactions)
+        memo->second.hold.lasting.insert(ticket_of(open.name));
 }
 
 bool TopicAdmission::end_transactions_in(const Segment& segment) {
@@ -167,10 +168,12 @@ bool TopicAdmission::end_transactions_in(const Segment& segment) {
     const Partition* const partition = topics.admitted.find(name);
     if (partition == nullptr || partition->transactions.empty()) return true;
     // Only the coordinator may abort, because it may commit the other parts. New transactions wait for a moment
-// during a scale, and a stream that is being sealed refuses them.
+    // during a scale, and a stream that is being sealed refuses them.
     const std::shared_ptr<const Layout> newest = layout_of(name, *partition, partition->open.back().key);
-    if (!newest || newest->has(segment.key)) topics.memos[name].closing_since = clock_.now();
-else if (hold_begins(name, 0) == kHoldIsBusy) release_begins(name, true);
+    if (!newest || newest->has(segment.key))
+        topics.memos[name].closing_since = clock_.now();
+    else if (hold_begins(name, 0) == kHoldIsBusy)
+        release_begins(name, true);
     if (MR_MUTANT("topics.scale_aborts")) {
         for (const auto& [id, open] : std::map{partition->transactions}) admit_end(*partition, open, false);
     }

@@ -111,9 +111,9 @@ private:
     Outlet& outlet_;
     Replies& replies_;
     Gate& gate_;
-    std::list<Read> waiting_;            // reads that wait at the end of a segment, or for a load
-    std::list<Read> readable_;           // ready to be answered; oldest first
-    std::list<Read> uncached_;           // cache misses; oldest first
+    std::list<Read> waiting_;   // reads that wait at the end of a segment, or for a load
+    std::list<Read> readable_;  // ready to be answered; oldest first
+    std::list<Read> uncached_;  // cache misses; oldest first
     std::list<Read> loading_;
     std::atomic<std::size_t> count_{0};  // of the reads in all lists
     std::size_t loading_bytes_ = 0;

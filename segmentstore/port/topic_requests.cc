@@ -98,7 +98,8 @@ Task<void> TopicRequests::query(ContainerHandle container, wire::QueryPartition 
         co_return answer(container::Status::kNoSuchSegment);
     if (!segment->topic || segment->topic->committed.role != container::TopicRole::kPartition)
         co_return refuse_argument(container, container->fact({}), asked, "the segment belongs to no partition");
-    if ((message.query.kind == Kind::kCut || message.query.kind == Kind::kDelete) && !shared_.throttle.may_free()) co_return answer(container::Status::kFull);
+    if ((message.query.kind == Kind::kCut || message.query.kind == Kind::kDelete) && !shared_.throttle.may_free())
+        co_return answer(container::Status::kFull);
     const Result<std::int64_t> value = co_await topics::answer_query(container, segment, message.query);
     if (replies_.stopped()) co_return;
     if (container->stopped()) co_return replies_.send(wrong_host(asked));

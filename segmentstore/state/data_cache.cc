@@ -29,7 +29,9 @@ std::size_t bytes_for_tiering(std::size_t budget, std::size_t waste) {
 }  // namespace
 
 DataCache::DataCache(std::size_t budget_bytes)
- : loads_{std::clamp<std::size_t>(budget_bytes / kBudgetPerLoad, 16, 64)} { set_budget(budget_bytes); }
+    : loads_{std::clamp<std::size_t>(budget_bytes / kBudgetPerLoad, 16, 64)} {
+    set_budget(budget_bytes);
+}
 
 DataCache::~DataCache() { MR_CHECK(blocks_.empty() && moved_.empty()); }
 

@@ -72,8 +72,8 @@ Piece piece_of(unsigned number, BigEndianReader& in) {
 Result<void> parse_batch_head(BigEndianReader& in, FrameHead& head) {
     const std::uint16_t piece = in.u16();
     const std::uint16_t version = in.u16();
-const bool is_cleaned = version == kCleanedBatchVersion;
-if (!is_cleaned) MR_TRY_VOID(check_frame_version("a batch", version, kBatchFrameVersion));
+    const bool is_cleaned = version == kCleanedBatchVersion;
+    if (!is_cleaned) MR_TRY_VOID(check_frame_version("a batch", version, kBatchFrameVersion));
     head.piece = piece_of(piece, in);
     head.event_bytes = in.i32();
     head.offset = RecordOffset{in.i64()};
@@ -251,11 +251,12 @@ Result<FrameHead> parse_frame(ByteView bytes) {
             MR_TRY_VOID(parse_index_head(in, head));
             break;
         case TopicFrame::kPositions:
-MR_TRY_VOID(check_frame_version("a list of positions", in.u8(), kPositionsVersion));
-head.event_bytes = in.i64();
-if (in.failed() || head.event_bytes < 0 || head.event_bytes > kTopicNumberMax) return bad_frame("a list of positions");
-break;
-default:
+            MR_TRY_VOID(check_frame_version("a list of positions", in.u8(), kPositionsVersion));
+            head.event_bytes = in.i64();
+            if (in.failed() || head.event_bytes < 0 || head.event_bytes > kTopicNumberMax)
+                return bad_frame("a list of positions");
+            break;
+        default:
             return newer_frame("a frame of type " + std::to_string(type));
     }
     if (head.offset && (head.offset->number() < 0 || head.offset->number() > kTopicNumberMax))
@@ -390,7 +391,8 @@ void encode_cleaned_prefix(std::size_t batch_bytes, ByteBuffer& out) {
     BigEndianWriter{out}.patch_u32(out.size() - 8, kCleanedBatchVersion);
 }
 
-void encode_positions_frame(EventPosition from, EventPosition until, std::span<const PlacedRecord> records, ByteBuffer& bytes) {
+void encode_positions_frame(EventPosition from, EventPosition until, std::span<const PlacedRecord> records,
+                            ByteBuffer& bytes) {
     BigEndianWriter out{bytes};
     out.i32(static_cast<std::int32_t>(TopicFrame::kPositions));
     out.i32(0);
@@ -419,10 +421,13 @@ Result<std::vector<PlacedRecord>> decode_positions_frame(ByteView frame, EventPo
         std::uint64_t gap = 0;
         std::uint64_t step = 0;
         std::uint32_t value_bytes = 0;
-        if (!kafka::take_varint(rest, gap) || !kafka::take_varint(rest, step) || !kafka::take_varint(rest, value_bytes) ||
-            std::cmp_greater(std::max(gap, step / 2), kTopicNumberMax)) return malformed;
-        last = {last.end() + static_cast<std::int64_t>(gap), last.offset + kafka::unfold_sign(step), kPrefixLength + value_bytes};
-        if (last.end() - from > head.event_bytes || last.offset.number() < 0 || last.offset.number() > kTopicNumberMax) return malformed;
+        if (!kafka::take_varint(rest, gap) || !kafka::take_varint(rest, step) ||
+            !kafka::take_varint(rest, value_bytes) || std::cmp_greater(std::max(gap, step / 2), kTopicNumberMax))
+            return malformed;
+        last = {last.end() + static_cast<std::int64_t>(gap), last.offset + kafka::unfold_sign(step),
+                kPrefixLength + value_bytes};
+        if (last.end() - from > head.event_bytes || last.offset.number() < 0 || last.offset.number() > kTopicNumberMax)
+            return malformed;
     }
     return records;
 }

@@ -17,7 +17,15 @@
 
 namespace millrace::container {
 
-enum class TopicFrame : std::uint8_t { kEvent = 0, kRecord = 1, kBatch = 2, kStamp = 3, kEnd = 4, kIndex = 5, kPositions = 6 };
+enum class TopicFrame : std::uint8_t {
+    kEvent = 0,
+    kRecord = 1,
+    kBatch = 2,
+    kStamp = 3,
+    kEnd = 4,
+    kIndex = 5,
+    kPositions = 6
+};
 
 // A batch or the end of a transaction may be divided among a partition's segments. The first piece takes the offsets,
 // and the later ones repeat some of them.
@@ -160,7 +168,8 @@ struct PlacedRecord {
     bool operator==(const PlacedRecord&) const = default;
 };
 // REQUIRES: the records lie between the two positions, one behind the other.
-void encode_positions_frame(EventPosition from, EventPosition until, std::span<const PlacedRecord> records, ByteBuffer& out);
+void encode_positions_frame(EventPosition from, EventPosition until, std::span<const PlacedRecord> records,
+                            ByteBuffer& out);
 // `frame` is exactly one frame, and begins at `from`. Errors: those of parse_frame().
 Result<std::vector<PlacedRecord>> decode_positions_frame(ByteView frame, EventPosition from);
 

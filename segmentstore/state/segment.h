@@ -84,8 +84,8 @@ struct Segment {
 
     // The committed start and length as stream clients see them.
     std::int64_t visible_start() const { return topic ? event_start() : committed.start_offset; }
-// Lies below that start if the segment has cleaned records.
-std::int64_t first_position() const;
+    // Lies below that start if the segment has cleaned records.
+    std::int64_t first_position() const;
     std::int64_t visible_length() const { return topic ? event_length() : committed.length; }
 
     std::int64_t live_bytes() const { return committed.length - committed.start_offset; }

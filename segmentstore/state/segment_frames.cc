@@ -40,10 +40,12 @@ OffsetRange SegmentFrames::offsets(SegmentKey key) const {
 }
 
 EventPosition SegmentFrames::first_position() const {
-if (has_cleaned_range()) return front_times.cleaned_from;
-// A reader must get an error for the records that a cleaning has left without positions. Only a cut that hides records can leave another front in this state.
-const bool lacks_positions = front != SegmentKey{} && start.event >= start.frame.event && start.offset < start.frame.offset && front_times.hidden == HiddenRecords{};
-return lacks_positions ? EventPosition{0} : start.event;
+    if (has_cleaned_range()) return front_times.cleaned_from;
+    // A reader must get an error for the records that a cleaning has left without positions. Only a cut that hides
+    // records can leave another front in this state.
+    const bool lacks_positions = front != SegmentKey{} && start.event >= start.frame.event &&
+                                 start.offset < start.frame.offset && front_times.hidden == HiddenRecords{};
+    return lacks_positions ? EventPosition{0} : start.event;
 }
 
 SegmentFrames SegmentFrames::created(std::string_view name, const TopicCreation& creation) {
@@ -130,8 +132,9 @@ void SegmentFrames::truncate(const TopicTruncation& truncation) {
     start = truncation.cut;
     front = truncation.front;
     const HiddenRecords before = std::exchange(front_times, truncation.front_times).hidden;
-HiddenRecords& hidden = front_times.hidden;
-hidden = {std::max(hidden.expired_before, before.expired_before), std::max(hidden.deleted_before, before.deleted_before)};
+    HiddenRecords& hidden = front_times.hidden;
+    hidden = {std::max(hidden.expired_before, before.expired_before),
+              std::max(hidden.deleted_before, before.deleted_before)};
     truncations = truncation.number;
     if (MR_MUTANT("topics.truncated_marks_stay")) return;
     std::erase_if(marks, [this](const IndexMark& mark) { return mark.end <= start.frame.stored; });

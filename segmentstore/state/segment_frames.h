@@ -78,12 +78,14 @@ struct SegmentFrames {
     MarkSearch search_time(std::int64_t time_ms) const { return MarkSearch::by_time(marks, start.frame, time_ms); }
 
     OffsetRange offsets(SegmentKey key) const;
-// Whether the segment's first offset binds its partition.
-bool was_cut() const { return truncations > 0 && !front_times.is_uncut; }
-// Whether sparse reads get the records before `start`.
-bool has_cleaned_range() const { return front_times.cleaned_until == start.event && front_times.cleaned_from < start.event; }
-// See first_position_attribute().
-EventPosition first_position() const;
+    // Whether the segment's first offset binds its partition.
+    bool was_cut() const { return truncations > 0 && !front_times.is_uncut; }
+    // Whether sparse reads get the records before `start`.
+    bool has_cleaned_range() const {
+        return front_times.cleaned_until == start.event && front_times.cleaned_from < start.event;
+    }
+    // See first_position_attribute().
+    EventPosition first_position() const;
 
     bool operator==(const SegmentFrames&) const = default;
 

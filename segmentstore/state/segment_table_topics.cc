@@ -9,7 +9,9 @@ namespace millrace::container {
 
 std::int64_t Segment::event_start() const { return topic->committed.start.event.number(); }
 
-std::int64_t Segment::first_position() const { return topic ? topic->committed.first_position().number() : committed.start_offset; }
+std::int64_t Segment::first_position() const {
+    return topic ? topic->committed.first_position().number() : committed.start_offset;
+}
 
 std::int64_t Segment::event_length() const { return topic->committed.end.event.number(); }
 

@@ -75,14 +75,14 @@ struct TopicTable {
     struct Memo {
         std::map<std::optional<SegmentKey>, std::shared_ptr<const Layout>> layouts;  // by horizon
         std::optional<MonotonicTime> closing_since;  // the seal of its stream waits for transactions
-// New transactions wait while a scale needs the partition without any.
-struct Hold {
-MonotonicTime until = MonotonicTime::min();
-MonotonicTime patient_until = MonotonicTime::max(); // then a begin has waited too long
-std::set<std::int64_t> passing{}; // the tickets of the transactions that are open in another partition
-std::set<std::int64_t> lasting{}; // the tickets of those that have outlasted the previous hold
-};
-Hold hold;
+        // New transactions wait while a scale needs the partition without any.
+        struct Hold {
+            MonotonicTime until = MonotonicTime::min();
+            MonotonicTime patient_until = MonotonicTime::max();  // then a begin has waited too long
+            std::set<std::int64_t> passing{};  // the tickets of the transactions that are open in another partition
+            std::set<std::int64_t> lasting{};  // the tickets of those that have outlasted the previous hold
+        };
+        Hold hold;
     };
     std::map<std::string, Memo, std::less<>> memos{};
 };

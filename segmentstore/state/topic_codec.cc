@@ -65,9 +65,9 @@ TopicPlace take_topic_place(LittleEndianReader& in) {
 
 void put_partition_settings(const PartitionSettings& settings, LittleEndianWriter& out) {
     out.i64(settings.version);
-    out.u8(static_cast<std::uint8_t>((settings.compacts ? kSettingCompacts : 0) |
-                                     (settings.deletes ? kSettingDeletes : 0) |
-                                     (settings.log_append_time ? kSettingLogAppendTime : 0) | (settings.kafka_hash ? kSettingKafkaHash : 0)));
+    out.u8(static_cast<std::uint8_t>(
+        (settings.compacts ? kSettingCompacts : 0) | (settings.deletes ? kSettingDeletes : 0) |
+        (settings.log_append_time ? kSettingLogAppendTime : 0) | (settings.kafka_hash ? kSettingKafkaHash : 0)));
     out.i32(settings.max_batch_bytes);
     for (const std::int64_t ms : {settings.retention_ms, settings.delete_retention_ms, settings.min_compaction_lag_ms,
                                   settings.max_compaction_lag_ms}) {
@@ -87,7 +87,8 @@ PartitionSettings take_partition_settings(LittleEndianReader& in) {
             .retention_ms = in.i64(),
             .delete_retention_ms = in.i64(),
             .min_compaction_lag_ms = in.i64(),
-            .max_compaction_lag_ms = in.i64(), .kafka_hash = (flags & kSettingKafkaHash) != 0};
+            .max_compaction_lag_ms = in.i64(),
+            .kafka_hash = (flags & kSettingKafkaHash) != 0};
 }
 
 void put_partition_spec(const PartitionSpec& spec, LittleEndianWriter& out) {
@@ -128,8 +129,8 @@ TopicCreation take_topic_creation(LittleEndianReader& in) {
 
 void put_topic_truncation(const TopicTruncation& truncation, LittleEndianWriter& out) {
     const FrontTimes& times = truncation.front_times;
-const bool is_long = times != FrontTimes{times.cleaned_ms, times.due_ms, times.skipped_until};
-out.u64(truncation.number | (is_long ? kLongTruncation : 0));
+    const bool is_long = times != FrontTimes{times.cleaned_ms, times.due_ms, times.skipped_until};
+    out.u64(truncation.number | (is_long ? kLongTruncation : 0));
     put_topic_place(truncation.cut.frame, out);
     out.i64(truncation.cut.event.number());
     out.i64(truncation.cut.offset.number());
@@ -137,29 +138,31 @@ out.u64(truncation.number | (is_long ? kLongTruncation : 0));
     out.i64(truncation.front_times.cleaned_ms);
     out.i64(truncation.front_times.due_ms);
     out.i64(truncation.front_times.skipped_until.number());
-if (!is_long) return;
-out.i64(times.cleaned_from.number());
-out.i64(times.cleaned_until.number());
-out.u8(times.is_uncut ? 1 : 0);
-out.i64(times.hidden.expired_before.number());
-out.i64(times.hidden.deleted_before.number());
+    if (!is_long) return;
+    out.i64(times.cleaned_from.number());
+    out.i64(times.cleaned_until.number());
+    out.u8(times.is_uncut ? 1 : 0);
+    out.i64(times.hidden.expired_before.number());
+    out.i64(times.hidden.deleted_before.number());
 }
 
-TopicTruncation take_topic_truncation(LittleEndianReader& in) { TopicTruncation truncation{in.u64(),
-            {take_topic_place(in), EventPosition{take_topic_number(in)}, RecordOffset{take_topic_number(in)}},
-            SegmentKey{in.u64()},
-            {in.i64(), in.i64(), EventPosition{take_topic_number(in)}}};
-if ((truncation.number & kLongTruncation) == 0) return truncation;
-truncation.number &= ~kLongTruncation;
-FrontTimes& times = truncation.front_times;
-const FrontTimes shorter = times;
-times.cleaned_from = EventPosition{take_topic_number(in)};
-times.cleaned_until = EventPosition{take_topic_number(in)};
-const std::uint8_t uncut = in.u8();
-times.is_uncut = uncut == 1;
-times.hidden = {RecordOffset{take_topic_number(in)}, RecordOffset{take_topic_number(in)}};
-if (uncut > 1 || times.cleaned_from > times.cleaned_until || times == shorter) in.fail();
-return truncation;
+TopicTruncation take_topic_truncation(LittleEndianReader& in) {
+    TopicTruncation truncation{
+        in.u64(),
+        {take_topic_place(in), EventPosition{take_topic_number(in)}, RecordOffset{take_topic_number(in)}},
+        SegmentKey{in.u64()},
+        {in.i64(), in.i64(), EventPosition{take_topic_number(in)}}};
+    if ((truncation.number & kLongTruncation) == 0) return truncation;
+    truncation.number &= ~kLongTruncation;
+    FrontTimes& times = truncation.front_times;
+    const FrontTimes shorter = times;
+    times.cleaned_from = EventPosition{take_topic_number(in)};
+    times.cleaned_until = EventPosition{take_topic_number(in)};
+    const std::uint8_t uncut = in.u8();
+    times.is_uncut = uncut == 1;
+    times.hidden = {RecordOffset{take_topic_number(in)}, RecordOffset{take_topic_number(in)}};
+    if (uncut > 1 || times.cleaned_from > times.cleaned_until || times == shorter) in.fail();
+    return truncation;
 }
 
 void put_transaction_name(const TransactionName& name, LittleEndianWriter& out) {

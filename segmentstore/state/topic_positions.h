@@ -87,13 +87,13 @@ struct FrontTimes {
     std::int64_t cleaned_ms = 0;  // when its oldest record was first cleaned
     std::int64_t due_ms = 0;      // the same for its oldest tombstone; 0: it has none
     // The segment alone cannot serve the events before this position, because a commit among them has lost its first
-// batches. Their records are not truncated.
-EventPosition skipped_until{};
-// The rest needs feature::kWholeTopics. The front lists the positions of all records in this range.
-EventPosition cleaned_from{};
-EventPosition cleaned_until{};
-bool is_uncut = false; // only cleanings have moved the start, so it says nothing about the partition's
-HiddenRecords hidden{}; // never falls
+    // batches. Their records are not truncated.
+    EventPosition skipped_until{};
+    // The rest needs feature::kWholeTopics. The front lists the positions of all records in this range.
+    EventPosition cleaned_from{};
+    EventPosition cleaned_until{};
+    bool is_uncut = false;   // only cleanings have moved the start, so it says nothing about the partition's
+    HiddenRecords hidden{};  // never falls
     bool operator==(const FrontTimes&) const = default;
 };
 

@@ -18,8 +18,12 @@ constexpr std::size_t kCleanedAhead = 512 * 1024;
 // One reply in the making. It takes its records from one list of positions, and loads them in the order of offsets.
 class CleanedRead {
 public:
-    CleanedRead(container::Container& container, SegmentHandle segment, EventPosition position, std::size_t bytes_max, kafka::Decompressor& decompressor)
-        : tail_{container, std::move(segment), kCleanedAhead}, position_{position}, bytes_max_{bytes_max}, records_{decompressor} {}
+    CleanedRead(container::Container& container, SegmentHandle segment, EventPosition position, std::size_t bytes_max,
+                kafka::Decompressor& decompressor)
+        : tail_{container, std::move(segment), kCleanedAhead},
+          position_{position},
+          bytes_max_{bytes_max},
+          records_{decompressor} {}
 
     Task<Result<void>> run() {
         const SegmentHandle holder = front_of(tail_.container(), *tail_.segment());
@@ -71,7 +75,8 @@ private:
             co_return listed;
         }
         while (!read_positions(front, place, head, listed)) MR_CO_TRY_VOID(co_await front.load());
-        std::erase_if(listed, [this](const PlacedRecord& one) { return one.position < position_ || one.offset < start_.offset; });
+        std::erase_if(
+            listed, [this](const PlacedRecord& one) { return one.position < position_ || one.offset < start_.offset; });
         std::size_t bytes = 0;
         for (std::size_t count = 0; count < listed.size(); ++count) {
             bytes += static_cast<std::size_t>(listed[count].event_bytes) + wire::kRecordFixedBytes;
@@ -108,7 +113,8 @@ private:
             walks_until = after.stored + container::SegmentFrames::kSpanBytes;
         }
         if (fits_) co_return ok();
-        co_return Error{ErrorCode::kCorrupt, "a record of segment '" + tail_.segment()->name + "' does not have the size that its front lists"};
+        co_return Error{ErrorCode::kCorrupt, "a record of segment '" + tail_.segment()->name +
+                                                 "' does not have the size that its front lists"};
     }
 
     void render(const PlacedRecord& placed, const kafka::Record& record) {
@@ -145,7 +151,9 @@ private:
 
 }  // namespace
 
-Task<container::ReadOutcome> read_cleaned(container::Container& container, SegmentHandle segment, EventPosition position, std::size_t bytes_max, kafka::Decompressor& decompressor) {
+Task<container::ReadOutcome> read_cleaned(container::Container& container, SegmentHandle segment,
+                                          EventPosition position, std::size_t bytes_max,
+                                          kafka::Decompressor& decompressor) {
     using enum container::ReadStatus;
     const container::SegmentFrames& frames = frames_of(*segment);
     container::ReadOutcome outcome;

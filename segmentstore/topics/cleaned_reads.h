@@ -10,6 +10,8 @@ namespace millrace::topics {
 
 // Returns a sparse reply of at most `bytes_max` or one record, or an empty one if the segment has changed meanwhile.
 // REQUIRES: the segment has a cleaned range that ends behind the position.
-Task<container::ReadOutcome> read_cleaned(container::Container& container, SegmentHandle segment, EventPosition position, std::size_t bytes_max, kafka::Decompressor& decompressor);
+Task<container::ReadOutcome> read_cleaned(container::Container& container, SegmentHandle segment,
+                                          EventPosition position, std::size_t bytes_max,
+                                          kafka::Decompressor& decompressor);
 
 }  // namespace millrace::topics

@@ -49,8 +49,9 @@ Task<Result<std::int64_t>> position_after_cut(container::Container& container, S
     MR_CO_TRY(const TopicCut cut, co_await find_cut_for_all(container, segment, std::min(offset, frames.end.offset)));
     // The head stays before cleaned records, so that a truncation at their end still counts as one.
     const bool stays = offset < frames.start.frame.offset && has_cleaned_records(container, *segment, offset);
-    const bool lists_more = frames.has_cleaned_range() && cut.event == frames.start.event && cut.event > cut.frame.event;
-co_return stays || lists_more ? 0 : cut.event.number();
+    const bool lists_more =
+        frames.has_cleaned_range() && cut.event == frames.start.event && cut.event > cut.frame.event;
+    co_return stays || lists_more ? 0 : cut.event.number();
 }
 
 // Lost frames give both of the next two their most cautious answer, because a truncation is the way past them.
@@ -104,15 +105,16 @@ Task<Result<std::int64_t>> answer_once(ContainerHandle container, SegmentHandle 
         case kStampedBefore:
             co_return co_await stamped_before(container, partition, query.number);
         case kHold:
-co_return container->topics().hold_begins(partition, query.number);
-case kRelease:
-container->topics().release_begins(partition, query.number == 1);
-break;
-case kDelete:
-case kCut: {
+            co_return container->topics().hold_begins(partition, query.number);
+        case kRelease:
+            container->topics().release_begins(partition, query.number == 1);
+            break;
+        case kDelete:
+        case kCut: {
             // Only a restored store can lack the offset, and a refusal would block the stream's workflows.
             if (query.number > view.end.number()) break;
-            const Answer cut = co_await Partitions::truncate(container, partition, query.number, true, query.kind == kDelete);
+            const Answer cut =
+                co_await Partitions::truncate(container, partition, query.number, true, query.kind == kDelete);
             MR_CO_TRY_VOID(check_answer(cut));
             co_return cut.start_offset;
         }

@@ -30,8 +30,10 @@ public:
         : rig_{seed},
           kind_{seed % 8 == 0   ? kCopy
                 : seed % 4 == 3 ? kCompacted
-                                : kScaling}, scales_{kind_ == kScaling || seed % 8 == 7}, upgrades_{seed % 16 == 3} {
-rig_.tiering.level = [this] { return level_; };
+                                : kScaling},
+          scales_{kind_ == kScaling || seed % 8 == 7},
+          upgrades_{seed % 16 == 3} {
+        rig_.tiering.level = [this] { return level_; };
         if (std::getenv("MILLRACE_SEED") == nullptr) log_line::set_level(log_line::Level::kError);
         rig_.cache_bytes = one_in(2) ? 64 * 1024 : 16 << 20;
         rig_.tiering.sealed_kept = 0;
@@ -78,7 +80,7 @@ rig_.tiering.level = [this] { return level_; };
     std::string run() {
         for (int steps = 0; steps < 90 && violation_.empty(); ++steps) {
             level_ = upgrades_ && !cuts_at_offsets_ && steps < 60 ? kFourthLevel : kNewestLevel;
-if (cuts_at_offsets_ && one_in(8)) one_in(2) ? retain() : cut_at_offset(between(start_, end_));
+            if (cuts_at_offsets_ && one_in(8)) one_in(2) ? retain() : cut_at_offset(between(start_, end_));
             ends_at_.emplace_back(rig_.now_ms(), end_);
             mix_.empty() ? step() : any_of(mix_)();
             rig_.world.run_for(one_in(12) ? 20min : 3ms);
@@ -372,7 +374,7 @@ private:
         if (must_wait) {
             rig_.world.run_for(std::chrono::seconds{10});
             expect(store().seal(part.name).status == container::Status::kConditionFailed, "a scale aborts", end_);
-store().topics().release_begins(ElasticRig::kName, false);
+            store().topics().release_begins(ElasticRig::kName, false);
             return end(*std::ranges::find_if(senders_, is_user));
         }
         part.sealed = true;
@@ -407,8 +409,8 @@ store().topics().release_begins(ElasticRig::kName, false);
     void learn_cleanings() {
         if (kind_ != kCompacted || !clean()) return;
         for (Part& part : parts_) {
-if (!part.deleted) part.start = rig_.find(part.name)->visible_start();
-}
+            if (!part.deleted) part.start = rig_.find(part.name)->visible_start();
+        }
     }
     void truncate() {
         learn_cleanings();
@@ -493,9 +495,9 @@ if (!part.deleted) part.start = rig_.find(part.name)->visible_start();
                 expect(event.end <= from || event.offset >= first, "an event lies before the first kept offset", first);
         }
         const bool is_users = one_in(2);
-query(parts_.back(), is_users ? kDelete : kCut, offset);
-expired_ = offset;
-if (is_users) deleted_ = offset;
+        query(parts_.back(), is_users ? kDelete : kCut, offset);
+        expired_ = offset;
+        if (is_users) deleted_ = offset;
         const bool keeps_enough = offset == start_ || query(parts_.back(), kBytes, 0) >= least_bytes;
         start_ = offset;
         for (const auto& [part, position] : positions) {
@@ -542,12 +544,12 @@ if (is_users) deleted_ = offset;
     }
     // The cleaner waits for new events before it takes aborted records.
     bool is_idle() {
-return std::ranges::any_of(parts_, [this](const Part& part) {
-if (part.deleted) return false;
-const container::SegmentFrames& frames = frames_of(*rig_.find(part.name));
-return frames.start.frame.event == frames.end.event && frames.start.frame != frames.end;
-});
-}
+        return std::ranges::any_of(parts_, [this](const Part& part) {
+            if (part.deleted) return false;
+            const container::SegmentFrames& frames = frames_of(*rig_.find(part.name));
+            return frames.start.frame.event == frames.end.event && frames.start.frame != frames.end;
+        });
+    }
     std::int64_t stable() const {
         std::int64_t offset = end_;
         for (const Sender& sender : senders_) {
@@ -579,17 +581,17 @@ return frames.start.frame.event == frames.end.event && frames.start.frame != fra
             request.offset = check_fetch(request);
         if (kind_ != kCompacted) check_time({});
         std::set<std::int64_t> consumed;
-for (std::int64_t offset = start_; offset < end_ && violation_.empty();) {
-const Polled polled = poll(rig_.fetch(offset)).value();
-for (const TestRecord& record : polled.records) consumed.insert(record.offset);
-offset = polled.next_offset;
-}
-std::int64_t event_bytes = 0;
+        for (std::int64_t offset = start_; offset < end_ && violation_.empty();) {
+            const Polled polled = poll(rig_.fetch(offset)).value();
+            for (const TestRecord& record : polled.records) consumed.insert(record.offset);
+            offset = polled.next_offset;
+        }
+        std::int64_t event_bytes = 0;
         for (const Part& part : parts_) {
             if (part.deleted) continue;
             event_bytes += std::ssize(part.bytes) - part.start;
             check_events(part, everywhere);
-if (level_ == kNewestLevel && violation_.empty()) check_records(part, consumed);
+            if (level_ == kNewestLevel && violation_.empty()) check_records(part, consumed);
         }
         expect(described.event_bytes == event_bytes, "the partition has another size", event_bytes);
     }
@@ -637,41 +639,46 @@ if (level_ == kNewestLevel && violation_.empty()) check_records(part, consumed);
     }
 
     // A reader that takes gaps gets the committed records that a consumer gets, each at its old position.
-void check_records(const Part& part, const std::set<std::int64_t>& consumed) {
-const SegmentHandle segment = rig_.find(part.name);
-std::multiset<std::pair<std::int64_t, std::string>> seen;
-for (std::int64_t at = segment->first_position(); at < std::ssize(part.bytes);) {
-const container::ReadOutcome outcome = rig_.world.run([&] { return rig_.events.read_back(rig_.container, segment, EventPosition{at}, 1 << 20, ReadForm::kSparse); });
-const std::string reply = TopicRig::bytes_of(outcome);
-if (!expect(!reply.empty(), outcome.error ? outcome.error->detail() : "a sparse read fails", at)) return;
-// The reader may stop behind any record, and begin again there.
-for (ByteView rest = as_bytes(reply); !rest.empty() && !one_in(8);) {
-if (wire::is_gap(rest)) {
-at += wire::gap_positions(rest);
-rest = rest.subspan(wire::kGapFrameBytes);
-continue;
-}
-const wire::RecordHead head = wire::parse_record_head(rest).value();
-const std::size_t size = head.value_bytes.value_or(0);
-if (head.size + size > rest.size()) break;
-at += 8 + static_cast<std::int64_t>(size);
-seen.emplace(upgrades_ ? 0 : at, std::string{head.key.value_or("")}.append(as_text(rest.subspan(head.size, size))));
-rest = rest.subspan(head.size + size);
-}
-}
-for (const Event& event : part.events) {
-const TestRecord& record = list_.at(event.offset).record;
-const bool must_come = consumed.contains(event.offset) || (event.end > part.start && event.offset >= expired_);
-// A cut by position in another segment takes more from consumers.
-const bool may_come = scales_ && event.offset >= expired_ && event.offset < start_;
-if (!must_come && !may_come) continue;
-const bool has_come = !seen.extract({upgrades_ ? 0 : event.end, record.key.value_or("") + record.value.value_or("")}).empty();
-expect(has_come || !must_come, "a stream reader lacks a record", event.offset);
-}
-if (!seen.empty()) expect(false, "only a stream reader gets " + seen.begin()->second, seen.begin()->first);
-}
+    void check_records(const Part& part, const std::set<std::int64_t>& consumed) {
+        const SegmentHandle segment = rig_.find(part.name);
+        std::multiset<std::pair<std::int64_t, std::string>> seen;
+        for (std::int64_t at = segment->first_position(); at < std::ssize(part.bytes);) {
+            const container::ReadOutcome outcome = rig_.world.run([&] {
+                return rig_.events.read_back(rig_.container, segment, EventPosition{at}, 1 << 20, ReadForm::kSparse);
+            });
+            const std::string reply = TopicRig::bytes_of(outcome);
+            if (!expect(!reply.empty(), outcome.error ? outcome.error->detail() : "a sparse read fails", at)) return;
+            // The reader may stop behind any record, and begin again there.
+            for (ByteView rest = as_bytes(reply); !rest.empty() && !one_in(8);) {
+                if (wire::is_gap(rest)) {
+                    at += wire::gap_positions(rest);
+                    rest = rest.subspan(wire::kGapFrameBytes);
+                    continue;
+                }
+                const wire::RecordHead head = wire::parse_record_head(rest).value();
+                const std::size_t size = head.value_bytes.value_or(0);
+                if (head.size + size > rest.size()) break;
+                at += 8 + static_cast<std::int64_t>(size);
+                seen.emplace(upgrades_ ? 0 : at,
+                             std::string{head.key.value_or("")}.append(as_text(rest.subspan(head.size, size))));
+                rest = rest.subspan(head.size + size);
+            }
+        }
+        for (const Event& event : part.events) {
+            const TestRecord& record = list_.at(event.offset).record;
+            const bool must_come =
+                consumed.contains(event.offset) || (event.end > part.start && event.offset >= expired_);
+            // A cut by position in another segment takes more from consumers.
+            const bool may_come = scales_ && event.offset >= expired_ && event.offset < start_;
+            if (!must_come && !may_come) continue;
+            const bool has_come =
+                !seen.extract({upgrades_ ? 0 : event.end, record.key.value_or("") + record.value.value_or("")}).empty();
+            expect(has_come || !must_come, "a stream reader lacks a record", event.offset);
+        }
+        if (!seen.empty()) expect(false, "only a stream reader gets " + seen.begin()->second, seen.begin()->first);
+    }
 
-void check_events(const Part& part, bool everywhere) {
+    void check_events(const Part& part, bool everywhere) {
         const SegmentHandle segment = rig_.find(part.name);
         if (!expect(segment->visible_start() == part.start && segment->visible_length() == std::ssize(part.bytes),
                     part.name + " has another start or length", segment->visible_start()))
@@ -679,10 +686,10 @@ void check_events(const Part& part, bool everywhere) {
         const auto read = [&](std::int64_t position, std::int64_t length) {
             const container::ReadOutcome outcome = rig_.read_in(part.name, position, static_cast<std::size_t>(length));
             if (std::ranges::upper_bound(part.events, position, {}, &Event::end)->offset < deleted_) {
-expect(outcome.resumes_at > position, "a reader of events gets a deleted record", position);
-return outcome.resumes_at - position;
-}
-if (outcome.error) expect(false, outcome.error->detail(), position);
+                expect(outcome.resumes_at > position, "a reader of events gets a deleted record", position);
+                return outcome.resumes_at - position;
+            }
+            if (outcome.error) expect(false, outcome.error->detail(), position);
             expect(outcome.status == container::ReadStatus::kData, "a read fails", static_cast<int>(outcome.status));
             const std::string bytes = TopicRig::bytes_of(outcome);
             expect(!bytes.empty() && part.bytes.compare(static_cast<std::size_t>(position), bytes.size(), bytes) == 0,
@@ -706,12 +713,12 @@ if (outcome.error) expect(false, outcome.error->detail(), position);
     }
 
     std::uint32_t level_ = kNewestLevel;
-ElasticRig rig_;
+    ElasticRig rig_;
     const Kind kind_;
-const bool scales_;
-const bool upgrades_; // the first cleanings list no positions
-std::int64_t expired_ = 0; // the offset of the last cut, and that of the last one by a user
-std::int64_t deleted_ = 0;
+    const bool scales_;
+    const bool upgrades_;       // the first cleanings list no positions
+    std::int64_t expired_ = 0;  // the offset of the last cut, and that of the last one by a user
+    std::int64_t deleted_ = 0;
     Random& random_ = rig_.world.random();
     std::map<std::int64_t, Entry> list_;                           // by offset
     std::vector<Part> parts_;                                      // oldest first

@@ -123,7 +123,7 @@ TEST(ElasticPartition, LeavesTheKeysOfANewPartition) {
     EXPECT_EQ(rig.container->seal(kPartition).status, Stored::kConditionFailed);
     rig.commit(rig.container->topics().end_transaction(kPartition, {1, 0, 1}, true));
     rig.commit(rig.container->topics().end_transaction(kPartition, {2, 0, 1}, true));
-rig.commit(rig.container->seal(kPartition));
+    rig.commit(rig.container->seal(kPartition));
     rig.commit(rig.offer(as_batch(keyed_records(9))));
     EXPECT_EQ(rig.find(ElasticRig::name_of(1, 1))->visible_length(), std::ssize(as_events(keyed_records(9))));
 }
@@ -220,91 +220,92 @@ TEST_F(KafkaTransactions, AnEndWithoutABeginFencesItsNumberAndEpoch) {
 }
 
 TEST_F(KafkaTransactions, AHoldKeepsNewOnesOutUntilItsEnd) {
-commit(begin({1, 0, 1}));
-EXPECT_GT(container->topics().hold_begins(kName, 0), 0);
-EXPECT_EQ(begin({2, 0, 1}).check, TransactionCheck::kTooMany);
-end({1, 0, 1}, true);
-EXPECT_EQ(container->topics().hold_begins(kName, 0), 0);
-commit(create(name_of(1, 1), {}));
-EXPECT_EQ(begin({2, 0, 1}).check, TransactionCheck::kTooMany);
-commit(container->seal(kName));
-commit(begin({2, 0, 1}));
-container->topics().hold_begins(kName, 0);
-world.run_for(10s);
-EXPECT_EQ(begin({3, 0, 1}).status, Stored::kOk) << "the controller is gone";
+    commit(begin({1, 0, 1}));
+    EXPECT_GT(container->topics().hold_begins(kName, 0), 0);
+    EXPECT_EQ(begin({2, 0, 1}).check, TransactionCheck::kTooMany);
+    end({1, 0, 1}, true);
+    EXPECT_EQ(container->topics().hold_begins(kName, 0), 0);
+    commit(create(name_of(1, 1), {}));
+    EXPECT_EQ(begin({2, 0, 1}).check, TransactionCheck::kTooMany);
+    commit(container->seal(kName));
+    commit(begin({2, 0, 1}));
+    container->topics().hold_begins(kName, 0);
+    world.run_for(10s);
+    EXPECT_EQ(begin({3, 0, 1}).status, Stored::kOk) << "the controller is gone";
 }
 
 TEST_F(KafkaTransactions, AnAbandonedOneCostsTheOthersOnePause) {
-commit(begin({1, 0, 1}));
-container->topics().hold_begins(kName, 0);
-EXPECT_EQ(begin({2, 0, 1}).check, TransactionCheck::kTooMany);
-world.run_for(5s);
-EXPECT_LT(container->topics().hold_begins(kName, 0), 0);
-container->topics().release_begins(kName, true);
-EXPECT_LT(container->topics().hold_begins(kName, 0), 0);
-commit(begin({2, 0, 1}));
-end({1, 0, 1}, false);
-EXPECT_GT(container->topics().hold_begins(kName, 0), 0);
+    commit(begin({1, 0, 1}));
+    container->topics().hold_begins(kName, 0);
+    EXPECT_EQ(begin({2, 0, 1}).check, TransactionCheck::kTooMany);
+    world.run_for(5s);
+    EXPECT_LT(container->topics().hold_begins(kName, 0), 0);
+    container->topics().release_begins(kName, true);
+    EXPECT_LT(container->topics().hold_begins(kName, 0), 0);
+    commit(begin({2, 0, 1}));
+    end({1, 0, 1}, false);
+    EXPECT_GT(container->topics().hold_begins(kName, 0), 0);
 }
 
 TEST_F(KafkaTransactions, TheDeletedBatchesOfAnOpenOneLeaveTheFiles) {
-commit(begin({1, 0, 1}));
-commit(offer(pending_batch(1, 0, "secret")));
-commit(offer(pending_batch(1, 1, "kept")));
-world.run([this] { return Partitions::truncate(container, kName, 1, true, true); });
-erase();
-EXPECT_EQ(files().find("secret"), std::string::npos);
-end({1, 0, 1}, true);
-make_cold();
-EXPECT_EQ(read(0, 100).resumes_at, 14);
-EXPECT_EQ(bytes_of(read(14, 100)).substr(8), "kept");
+    commit(begin({1, 0, 1}));
+    commit(offer(pending_batch(1, 0, "secret")));
+    commit(offer(pending_batch(1, 1, "kept")));
+    world.run([this] { return Partitions::truncate(container, kName, 1, true, true); });
+    erase();
+    EXPECT_EQ(files().find("secret"), std::string::npos);
+    end({1, 0, 1}, true);
+    make_cold();
+    EXPECT_EQ(read(0, 100).resumes_at, 14);
+    EXPECT_EQ(bytes_of(read(14, 100)).substr(8), "kept");
 }
 
 TEST(GrownPartition, LosesAValueOnAShelfBeforeItsTombstoneExpires) {
-ElasticRig rig;
-rig.tiering.sealed_kept = 0;
-rig.tiering.shelf_rows_min = 1;
-rig.cleaning.key_map_bytes = 300;
-rig.start_with(1);
-rig.produce({{"gone", "value"}, {"stays", "value"}});
-rig.commit(rig.create(ElasticRig::name_of(1, 1), {}));
-rig.commit(rig.container->seal(kPartition));
-rig.produce({{"gone", std::nullopt}});
-// The tombstone's key is not in the cleaning's last map.
-for (int batch = 0; batch < 3; ++batch) rig.produce(keyed_records(20));
-for (int round = 0; round < 20 && rig.partition().shelved == 0; ++round) {
-rig.produce({{"last", "value"}});
-rig.world.run_for(20min);
-}
-ASSERT_EQ(rig.partition().shelved, 1u);
-rig.commit(rig.container->topics().configure_partition(ElasticRig::name_of(1, 1), {.version = 1, .compacts = true, .delete_retention_ms = 0}));
-for (int round = 0; round < 2; ++round) rig.erase();
-rig.crash();
-const TestRecords left = poll(rig.fetch(0)).value().records;
-ASSERT_EQ(left.size(), 22u);
-EXPECT_EQ(left[0].key, "stays");
+    ElasticRig rig;
+    rig.tiering.sealed_kept = 0;
+    rig.tiering.shelf_rows_min = 1;
+    rig.cleaning.key_map_bytes = 300;
+    rig.start_with(1);
+    rig.produce({{"gone", "value"}, {"stays", "value"}});
+    rig.commit(rig.create(ElasticRig::name_of(1, 1), {}));
+    rig.commit(rig.container->seal(kPartition));
+    rig.produce({{"gone", std::nullopt}});
+    // The tombstone's key is not in the cleaning's last map.
+    for (int batch = 0; batch < 3; ++batch) rig.produce(keyed_records(20));
+    for (int round = 0; round < 20 && rig.partition().shelved == 0; ++round) {
+        rig.produce({{"last", "value"}});
+        rig.world.run_for(20min);
+    }
+    ASSERT_EQ(rig.partition().shelved, 1u);
+    rig.commit(rig.container->topics().configure_partition(ElasticRig::name_of(1, 1),
+                                                           {.version = 1, .compacts = true, .delete_retention_ms = 0}));
+    for (int round = 0; round < 2; ++round) rig.erase();
+    rig.crash();
+    const TestRecords left = poll(rig.fetch(0)).value().records;
+    ASSERT_EQ(left.size(), 22u);
+    EXPECT_EQ(left[0].key, "stays");
 }
 
 TEST(CleanedRecords, ComeInBoundedRepliesAndInTheOrderOfTheirCommits) {
-ElasticRig rig;
-rig.settings.compacts = true;
-rig.start_with(1);
-rig.commit(rig.container->topics().begin_transaction(kPartition, {1, 0, 1}, 60'000));
-rig.commit(rig.offer(pending_batch(1, 0, "late")));
-const TestRecords records = keyed_records(5000, 100);
-for (auto one = records.begin(); one != records.end(); one += 500) rig.produce({one, one + 500});
-rig.commit(rig.container->topics().end_transaction(kPartition, {1, 0, 1}, true));
-rig.clean();
-rig.make_cold();
-EXPECT_EQ(rig.read(0, 100, ReadForm::kRecords).status, container::ReadStatus::kTruncated);
-std::string all;
-for (std::int64_t at = 0; at < 5000 * 108 + 12;) {
-const std::string reply = TopicRig::bytes_of(rig.read(at, 100'000, ReadForm::kSparse));
-ASSERT_LE(reply.size(), 100'000u);
-at += wire::measure_sparse(as_bytes(reply), INT64_MAX).value().positions;
-all += reply.substr(wire::kGapFrameBytes);
-}
-EXPECT_TRUE(all.starts_with(as_record_frames(records)) && all.ends_with("late"));
+    ElasticRig rig;
+    rig.settings.compacts = true;
+    rig.start_with(1);
+    rig.commit(rig.container->topics().begin_transaction(kPartition, {1, 0, 1}, 60'000));
+    rig.commit(rig.offer(pending_batch(1, 0, "late")));
+    const TestRecords records = keyed_records(5000, 100);
+    for (auto one = records.begin(); one != records.end(); one += 500) rig.produce({one, one + 500});
+    rig.commit(rig.container->topics().end_transaction(kPartition, {1, 0, 1}, true));
+    rig.clean();
+    rig.make_cold();
+    EXPECT_EQ(rig.read(0, 100, ReadForm::kRecords).status, container::ReadStatus::kTruncated);
+    std::string all;
+    for (std::int64_t at = 0; at < 5000 * 108 + 12;) {
+        const std::string reply = TopicRig::bytes_of(rig.read(at, 100'000, ReadForm::kSparse));
+        ASSERT_LE(reply.size(), 100'000u);
+        at += wire::measure_sparse(as_bytes(reply), INT64_MAX).value().positions;
+        all += reply.substr(wire::kGapFrameBytes);
+    }
+    EXPECT_TRUE(all.starts_with(as_record_frames(records)) && all.ends_with("late"));
 }
 
 TEST_F(KafkaTransactions, AHigherNumberAbortsTheOpenOne) {

@@ -9,9 +9,9 @@
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
 #include "segmentstore/topics/cleaned_reads.h"
+#include "segmentstore/topics/records.h"
 #include "segmentstore/topics/reply_pieces.h"
 #include "segmentstore/topics/transactions.h"
-#include "segmentstore/topics/records.h"
 
 namespace millrace::topics {
 
@@ -43,9 +43,11 @@ void put_event_prefix(std::size_t value_bytes, ByteBuffer& out) {
     BigEndianWriter{out}.u64(value_bytes);  // type 0, and the length
 }
 
-bool reads_cleaned(const container::Container& container, const container::Segment& segment, EventPosition position, ReadForm form) {
-const container::SegmentFrames& frames = frames_of(segment);
-return form == ReadForm::kSparse && !container.stopped() && !segment.committed.deleted && frames.has_cleaned_range() && position >= EventPosition{0} && position < frames.start.event;
+bool reads_cleaned(const container::Container& container, const container::Segment& segment, EventPosition position,
+                   ReadForm form) {
+    const container::SegmentFrames& frames = frames_of(segment);
+    return form == ReadForm::kSparse && !container.stopped() && !segment.committed.deleted &&
+           frames.has_cleaned_range() && position >= EventPosition{0} && position < frames.start.event;
 }
 
 // The segment that stores the event position: the segment itself, or its front.
@@ -62,14 +64,16 @@ SegmentHandle holder_of(const container::Container& container, const SegmentHand
 class EventReads::Conversion {
 public:
     Conversion(EventReads& reads, ContainerId container, StoredFrames& frames, const Spot& spot, EventPosition position,
-               std::size_t length, ReadForm form, const container::HiddenRecords& hidden) : reads_{reads},
+               std::size_t length, ReadForm form, const container::HiddenRecords& hidden)
+        : reads_{reads},
           container_{container},
           frames_{frames},
           spot_{spot},
           position_{position},
           length_{length},
-          form_{form == ReadForm::kEvents ? form : ReadForm::kRecords}, takes_gaps_{form == ReadForm::kSparse},
-hidden_before_{form == ReadForm::kEvents ? hidden.deleted_before : hidden.expired_before} {
+          form_{form == ReadForm::kEvents ? form : ReadForm::kRecords},
+          takes_gaps_{form == ReadForm::kSparse},
+          hidden_before_{form == ReadForm::kEvents ? hidden.deleted_before : hidden.expired_before} {
         frames_.start_at(needed());
     }
 
@@ -113,10 +117,10 @@ hidden_before_{form == ReadForm::kEvents ? hidden.deleted_before : hidden.expire
                     return true;
                 }
                 if (part.type == TopicFrame::kBatch && *part.offset < hidden_before_) {
-if (!find_hidden(part)) return false;
-if (resumes_at_) return true;
-}
-// The next reply may have room for the whole batch.
+                    if (!find_hidden(part)) return false;
+                    if (resumes_at_) return true;
+                }
+                // The next reply may have room for the whole batch.
                 if (part.type == TopicFrame::kBatch && size() > 0 && !fits(part.event_bytes)) return true;
                 const std::size_t before = size();
                 const bool taken = take(part, static_cast<std::size_t>(commit_ ? skip - spot_.commit.skipped : skip));
@@ -133,7 +137,7 @@ if (resumes_at_) return true;
 
     ReadOutcome finish(const container::Segment& segment) {
         if (size() == 0 && is_hidden_) return pass_hidden();
-if (size() == 0 && resumes_at_) return container::Reader::lost(resumes_at_->number());
+        if (size() == 0 && resumes_at_) return container::Reader::lost(resumes_at_->number());
         reads_.places_.remember({container_, frames_.segment()->key, position_.number()}, spot_);
         reads_.decompressor_.trim();
         ReadOutcome outcome = outcome_with(ReadStatus::kData);
@@ -165,35 +169,38 @@ private:
     TopicPlace source_place() const { return commit_ ? commit_->place() : spot_.place; }
 
     // Ends the reply if its position lies among the batch's deleted records.
-bool find_hidden(const FrameHead& batch) {
-std::int64_t bytes = batch.event_bytes;
-if (*batch.offset + batch.offsets > hidden_before_) {
-std::optional<kafka::RecordWalk> walk;
-if (!source().records(source_place(), batch, reads_.decompressor_, walk)) return false;
-bytes = 0;
-for (kafka::Record record; walk->next(record) && *batch.offset + record.offset_delta < hidden_before_;) bytes += event_bytes_of(record);
-}
-const EventPosition end = spot_.place.event + (commit_ ? spot_.commit.skipped : 0) + bytes;
-is_hidden_ = position_ < end;
-if (is_hidden_) resumes_at_ = end;
-return true;
-}
+    bool find_hidden(const FrameHead& batch) {
+        std::int64_t bytes = batch.event_bytes;
+        if (*batch.offset + batch.offsets > hidden_before_) {
+            std::optional<kafka::RecordWalk> walk;
+            if (!source().records(source_place(), batch, reads_.decompressor_, walk)) return false;
+            bytes = 0;
+            for (kafka::Record record; walk->next(record) && *batch.offset + record.offset_delta < hidden_before_;)
+                bytes += event_bytes_of(record);
+        }
+        const EventPosition end = spot_.place.event + (commit_ ? spot_.commit.skipped : 0) + bytes;
+        is_hidden_ = position_ < end;
+        if (is_hidden_) resumes_at_ = end;
+        return true;
+    }
 
-ReadOutcome pass_hidden() {
-reads_.places_.remember({container_, frames_.segment()->key, resumes_at_->number()}, spot_);
-ReadOutcome outcome = outcome_with(takes_gaps_ ? ReadStatus::kData : ReadStatus::kFailed);
-if (takes_gaps_) {
-ByteBuffer gap;
-wire::put_gap(*resumes_at_ - position_, gap);
-outcome.data = Bytes{std::move(gap)};
-return outcome;
-}
-outcome.resumes_at = resumes_at_->number();
-outcome.error = Error{ErrorCode::kTruncated, "the records up to offset " + to_string(*resumes_at_) + " of the segment are deleted, and this client cannot skip them. Begin behind them, or read with a Millrace client"};
-return outcome;
-}
+    ReadOutcome pass_hidden() {
+        reads_.places_.remember({container_, frames_.segment()->key, resumes_at_->number()}, spot_);
+        ReadOutcome outcome = outcome_with(takes_gaps_ ? ReadStatus::kData : ReadStatus::kFailed);
+        if (takes_gaps_) {
+            ByteBuffer gap;
+            wire::put_gap(*resumes_at_ - position_, gap);
+            outcome.data = Bytes{std::move(gap)};
+            return outcome;
+        }
+        outcome.resumes_at = resumes_at_->number();
+        outcome.error = Error{ErrorCode::kTruncated, "the records up to offset " + to_string(*resumes_at_) +
+                                                         " of the segment are deleted, and this client cannot skip "
+                                                         "them. Begin behind them, or read with a Millrace client"};
+        return outcome;
+    }
 
-bool seek_in_commit(const FrameHead& commit, std::int64_t skip) {
+    bool seek_in_commit(const FrameHead& commit, std::int64_t skip) {
         if (!commit_) commit_.emplace(frames_, spot_.place, commit, spot_.commit);
         const bool found = commit_->seek(skip);
         spot_.commit = commit_->spot();
@@ -302,9 +309,9 @@ bool seek_in_commit(const FrameHead& commit, std::int64_t skip) {
     EventPosition position_;            // of the next byte of the reply
     const std::size_t length_;
     const ReadForm form_;
-const bool takes_gaps_;
-const RecordOffset hidden_before_;
-bool is_hidden_ = false;
+    const bool takes_gaps_;
+    const RecordOffset hidden_before_;
+    bool is_hidden_ = false;
     std::optional<EventPosition> resumes_at_;  // set if the reply ends at an accepted loss, or at hidden records
     ReplyPieces out_;
     std::size_t heads_extra_ = 0;  // the bytes of records' heads beyond eight each
@@ -355,11 +362,12 @@ std::optional<Spot> EventReads::known_spot(ContainerId container, const containe
 ReadOutcome EventReads::read_now(container::Container& container, const SegmentHandle& segment, EventPosition position,
                                  std::size_t length, ReadForm form, container::WaitingReader* waker) {
     if (reads_cleaned(container, *segment, position, form)) return outcome_with(ReadStatus::kNotCached);
-if (auto outcome = without_frames(container, segment, position)) return std::move(*outcome);
+    if (auto outcome = without_frames(container, segment, position)) return std::move(*outcome);
     StoredFrames frames{container, holder_of(container, segment, position), std::max(length, kEventsAheadMin)};
     const std::optional<Spot> spot = known_spot(container.id(), *frames.segment(), position);
     if (!spot) return outcome_with(ReadStatus::kNotCached);
-    Conversion conversion{*this, container.id(), frames, *spot, position, length, form, frames_of(*segment).front_times.hidden};
+    Conversion conversion{*this,    container.id(), frames, *spot,
+                          position, length,         form,   frames_of(*segment).front_times.hidden};
     const bool lacks = !conversion.run();
     if (conversion.has_outcome()) return conversion.finish(*segment);
     const bool waits = lacks && waker != nullptr && conversion.wait_loaded(*waker);
@@ -369,9 +377,10 @@ if (auto outcome = without_frames(container, segment, position)) return std::mov
 Task<ReadOutcome> EventReads::read_back(ContainerHandle container, SegmentHandle segment, EventPosition position,
                                         std::size_t length, ReadForm form) {
     for (int attempt = 0; attempt < kEventReadAttempts; ++attempt) {
-if (reads_cleaned(*container, *segment, position, form))
-co_return co_await read_cleaned(*container, segment, position, std::max(length, kRecordReplyBytesMin), decompressor_);
-const container::HiddenRecords hidden = frames_of(*segment).front_times.hidden;
+        if (reads_cleaned(*container, *segment, position, form))
+            co_return co_await read_cleaned(*container, segment, position, std::max(length, kRecordReplyBytesMin),
+                                            decompressor_);
+        const container::HiddenRecords hidden = frames_of(*segment).front_times.hidden;
         if (auto outcome = without_frames(*container, segment, position)) co_return std::move(*outcome);
         StoredFrames frames{*container, holder_of(*container, segment, position), std::max(length, kEventsAheadMin)};
         std::optional<Spot> spot = known_spot(container->id(), *frames.segment(), position);
@@ -382,7 +391,8 @@ const container::HiddenRecords hidden = frames_of(*segment).front_times.hidden;
             if (!found) loaded = found.error();
             spot = Spot{found ? *found : TopicPlace{}};
         }
-        Conversion conversion{*this, container->id(), frames, *spot, position, length, form, hidden}; std::optional<Permits::Permit> large_load;
+        Conversion conversion{*this, container->id(), frames, *spot, position, length, form, hidden};
+        std::optional<Permits::Permit> large_load;
         while (loaded && !conversion.run() && conversion.size() < kEventsEnough) {
             if (!large_load && conversion.source().lacking_bytes() > std::max(length, kLargeLoadBytes))
                 large_load.emplace(co_await large_loads_->take());
@@ -390,7 +400,8 @@ const container::HiddenRecords hidden = frames_of(*segment).front_times.hidden;
             loaded = co_await conversion.source().load();
         }
         // A truncation may have committed during a load.
-if (reads_cleaned(*container, *segment, position, form) || hidden != frames_of(*segment).front_times.hidden) continue;
+        if (reads_cleaned(*container, *segment, position, form) || hidden != frames_of(*segment).front_times.hidden)
+            continue;
         if (auto outcome = without_frames(*container, segment, position)) co_return std::move(*outcome);
         // If there is an error, the next read reports it.
         if (conversion.has_outcome()) co_return conversion.finish(*segment);

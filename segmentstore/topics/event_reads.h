@@ -19,10 +19,11 @@ namespace millrace::topics {
 class EventReads {
 public:
     // REQUIRES for all calls: the segment belongs to a topic.
-    // Answers kNotCached also if it must look the position up, or if the records are cleaned. With a `waker`, kNotYet may also mean that the waker
-    // already waits for a load from long-term storage.
+    // Answers kNotCached also if it must look the position up, or if the records are cleaned. With a `waker`, kNotYet
+    // may also mean that the waker already waits for a load from long-term storage.
     container::ReadOutcome read_now(container::Container& container, const SegmentHandle& segment,
-                                    EventPosition position, std::size_t length, ReadForm form = ReadForm::kEvents, container::WaitingReader* waker = nullptr);
+                                    EventPosition position, std::size_t length, ReadForm form = ReadForm::kEvents,
+                                    container::WaitingReader* waker = nullptr);
     Task<container::ReadOutcome> read_back(ContainerHandle container, SegmentHandle segment, EventPosition position,
                                            std::size_t length, ReadForm form = ReadForm::kEvents);
     // A wake-up does not promise an event, because the segment also grows by stamps and indexes.

@@ -16,7 +16,8 @@ constexpr std::int64_t kListedBytesMax = 512 * 1024;
 
 }  // namespace
 
-bool read_positions(StoredFrames& front, const TopicPlace& place, const FrameHead& head, std::vector<PlacedRecord>& records) {
+bool read_positions(StoredFrames& front, const TopicPlace& place, const FrameHead& head,
+                    std::vector<PlacedRecord>& records) {
     ByteView frame;
     if (!front.view(place.stored, static_cast<std::size_t>(head.stored_bytes), frame)) return false;
     Result<std::vector<PlacedRecord>> decoded = container::decode_positions_frame(frame, place.event);
@@ -27,10 +28,13 @@ bool read_positions(StoredFrames& front, const TopicPlace& place, const FrameHea
 
 bool lacks_positions(const container::Container& container, const container::Segment& segment) {
     const container::SegmentFrames& frames = frames_of(segment);
-    if (frames.front_times.cleaned_until > EventPosition{0} || frames.start.event == EventPosition{0} || stores_cut_batch(container, segment)) return false;
+    if (frames.front_times.cleaned_until > EventPosition{0} || frames.start.event == EventPosition{0} ||
+        stores_cut_batch(container, segment))
+        return false;
     const SegmentHandle front = front_of(container, segment);
-if (front && !has_clean_front(container, segment)) return false;
-return frames.start.event > frames.start.frame.event || (front && frames_of(*front).end.offset > frames.start.offset);
+    if (front && !has_clean_front(container, segment)) return false;
+    return frames.start.event > frames.start.frame.event ||
+           (front && frames_of(*front).end.offset > frames.start.offset);
 }
 
 FrontPositions::FrontPositions(FrontWriter& writer, const container::SegmentFrames& segment)
@@ -55,7 +59,8 @@ Task<Result<void>> FrontPositions::make_up_positions(StoredFrames& tail, Segment
     co_return ok();
 }
 
-bool FrontPositions::pass_cleaned(StoredFrames& front, const TopicPlace& place, const FrameHead& head, std::span<const PlacedRecord> kept) {
+bool FrontPositions::pass_cleaned(StoredFrames& front, const TopicPlace& place, const FrameHead& head,
+                                  std::span<const PlacedRecord> kept) {
     if (made_up_) {
         place_all({}, head, head.event_bytes, kept);
     } else if (head.type == TopicFrame::kPositions) {
@@ -76,14 +81,16 @@ bool FrontPositions::pass_cleaned(StoredFrames& front, const TopicPlace& place, 
 // The records whose list is lost take the last positions that it covered.
 void FrontPositions::place_orphans(EventPosition until) {
     auto last = unlisted_.begin();
-    for (; last != unlisted_.end() && last->second <= until - std::max(end_, from_); ++last) until = until + -last->second;
+    for (; last != unlisted_.end() && last->second <= until - std::max(end_, from_); ++last)
+        until = until + -last->second;
     for (auto one = unlisted_.begin(); one != last; one = unlisted_.erase(one)) add({until, one->first, one->second});
 }
 
 void FrontPositions::pass(const TopicPlace& place, const FrameHead& head, std::span<const PlacedRecord> kept) {
     if (head.is_transactional()) {
         Pending& own = pending_[head.producer.id];
-        for (const PlacedRecord& one : kept) own.kept.push_back({one.position + own.event_bytes, one.offset, one.event_bytes});
+        for (const PlacedRecord& one : kept)
+            own.kept.push_back({one.position + own.event_bytes, one.offset, one.event_bytes});
         own.event_bytes += head.pending_bytes;
     } else if (head.type != TopicFrame::kEnd) {
         place_all(place, head, head.event_bytes, kept);
@@ -93,7 +100,8 @@ void FrontPositions::pass(const TopicPlace& place, const FrameHead& head, std::s
 }
 
 // A commit counts from its end, because an earlier cleaning may have taken its first batches.
-void FrontPositions::place_all(const TopicPlace& place, const FrameHead& head, std::int64_t bytes, std::span<const PlacedRecord> kept) {
+void FrontPositions::place_all(const TopicPlace& place, const FrameHead& head, std::int64_t bytes,
+                               std::span<const PlacedRecord> kept) {
     EventPosition begin = place.event;
     EventPosition end = begin + head.event_bytes;
     if (made_up_ && begin < start_.event) {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Lists the event positions of the records that a cleaning keeps (docs/formats/topic-fronts.md). A front has its batches in the order of offsets, while positions follow the commits. So the lists are frames of their own.
-// Thread rule: the container's executor. Lifetime: the writer outlives the object.
+// Lists the event positions of the records that a cleaning keeps (docs/formats/topic-fronts.md). A front has its
+// batches in the order of offsets, while positions follow the commits. So the lists are frames of their own. Thread
+// rule: the container's executor. Lifetime: the writer outlives the object.
 #pragma once
 
 #include <map>
@@ -14,7 +15,8 @@ namespace millrace::topics {
 using container::PlacedRecord;
 
 // Behaves like the calls of StoredFrames.
-bool read_positions(StoredFrames& front, const TopicPlace& place, const FrameHead& head, std::vector<PlacedRecord>& records);
+bool read_positions(StoredFrames& front, const TopicPlace& place, const FrameHead& head,
+                    std::vector<PlacedRecord>& records);
 // Whether a cleaning below feature::kWholeTopics has left records without positions.
 bool lacks_positions(const container::Container& container, const container::Segment& segment);
 
@@ -23,10 +25,12 @@ class FrontPositions {
 public:
     FrontPositions(FrontWriter& writer, const container::SegmentFrames& segment);
 
-    // Call this first if lacks_positions(). These records get the positions just below the segment's start, so none lies before a reader that has yet to get it.
+    // Call this first if lacks_positions(). These records get the positions just below the segment's start, so none
+    // lies before a reader that has yet to get it.
     Task<Result<void>> make_up_positions(StoredFrames& tail, SegmentHandle front);
     // The positions of `kept` count from the frame's first record. Returns false as the calls of StoredFrames do.
-    bool pass_cleaned(StoredFrames& front, const TopicPlace& place, const FrameHead& head, std::span<const PlacedRecord> kept);
+    bool pass_cleaned(StoredFrames& front, const TopicPlace& place, const FrameHead& head,
+                      std::span<const PlacedRecord> kept);
     void end_cleaned() { place_orphans(floor_); }
     void pass(const TopicPlace& place, const FrameHead& head, std::span<const PlacedRecord> kept);
     // Sets the cleaned range of `times`. Errors: kCorrupt.
@@ -39,7 +43,8 @@ private:
     };
 
     // The frame's last event bytes are `bytes`, and the positions of `kept` count from their beginning.
-    void place_all(const TopicPlace& place, const FrameHead& head, std::int64_t bytes, std::span<const PlacedRecord> kept);
+    void place_all(const TopicPlace& place, const FrameHead& head, std::int64_t bytes,
+                   std::span<const PlacedRecord> kept);
     void place_orphans(EventPosition until);
     void add(PlacedRecord record);
     void write(EventPosition until);
@@ -47,10 +52,10 @@ private:
     FrontWriter& writer_;
     const TopicCut start_;
     EventPosition from_;
-    EventPosition floor_;  // the segment's events before it are listed already, or truncated
-    std::optional<EventPosition> made_up_;  // the next position for a record that has lost its own
+    EventPosition floor_;                            // the segment's events before it are listed already, or truncated
+    std::optional<EventPosition> made_up_;           // the next position for a record that has lost its own
     std::map<RecordOffset, std::int64_t> unlisted_;  // the sizes of the old front's records whose list is still to come
-    std::map<std::int64_t, Pending> pending_;  // by producer
+    std::map<std::int64_t, Pending> pending_;        // by producer
     std::vector<PlacedRecord> list_;
     std::int64_t listed_bytes_ = 0;
     EventPosition written_{};

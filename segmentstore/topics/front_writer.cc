@@ -46,7 +46,10 @@ void FrontWriter::add(ByteView batch, std::int64_t event_bytes, RecordOffset fir
                       bool has_tombstone) {
     ByteBuffer& out = buffer_for(batch.size());
     if (std::exchange(stamp_ms_, cleaned_ms) != cleaned_ms) container::encode_stamp_frame(first, cleaned_ms, out);
-    if (lists_positions_) container::encode_cleaned_prefix(batch.size(), out); else container::encode_batch_prefix(batch.size(), event_bytes, out);
+    if (lists_positions_)
+        container::encode_cleaned_prefix(batch.size(), out);
+    else
+        container::encode_batch_prefix(batch.size(), event_bytes, out);
     out.append(batch);
     if (kafka::BatchHeader header = kafka::read_batch_header(batch).value(); std::exchange(header.transactional, false))
         kafka::write_batch_header(header, batch.subspan(kafka::kBatchHeaderBytes),
@@ -138,7 +141,7 @@ Task<Result<void>> FrontWriter::finish(TopicCut expected, TopicCut cut, EventPos
     if (!segment_->committed.deleted && partition_of(container_, *segment_).spec.settings != settings_)
         co_return Error{ErrorCode::kNotFound, "the topic's settings have changed during the cleaning"};
     times_.is_uncut = container_.may_use(feature::kWholeTopics) && !segment_->topic->admitted.was_cut();
-const container::Outcome switched =
+    const container::Outcome switched =
         container_.topics().switch_front(*segment_, front_.get(), expected, cut, times_, !is_stored);
     if (switched.status == container::Status::kOk) front_ = nullptr;
     co_return co_await settle(switched.status, switched.depends_on);

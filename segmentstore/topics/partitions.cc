@@ -181,9 +181,11 @@ Task<Result<void>> cut_segments(container::Container& container, std::string_vie
             const RecordOffset offset = std::min(goal, frames_of(*segment).end.offset);
             const RecordOffset start = frames_of(*segment).start.offset;
             // A cut by position may have passed the offsets of records that commit behind it.
-const bool hides = for_all && frames_of(*segment).has_transactions && (offset > start || frames_of(*segment).was_cut());
-if (!hides && (offset < start || (offset == start && !for_all))) continue;
-const container::HiddenRecords hidden{hides ? offset : RecordOffset{}, hides && by_user ? offset : RecordOffset{}};
+            const bool hides =
+                for_all && frames_of(*segment).has_transactions && (offset > start || frames_of(*segment).was_cut());
+            if (!hides && (offset < start || (offset == start && !for_all))) continue;
+            const container::HiddenRecords hidden{hides ? offset : RecordOffset{},
+                                                  hides && by_user ? offset : RecordOffset{}};
             auto lookup = for_all ? find_cut_for_all(container, segment, offset) : find_cut(container, segment, offset);
             MR_CO_TRY(const TopicCut cut, co_await std::move(lookup));
             const container::TruncateOutcome outcome = container.topics().truncate_topic(*segment, cut, hidden);
@@ -243,7 +245,8 @@ Task<Position> Partitions::position_of(ContainerHandle container, std::string pa
     co_return position;
 }
 
-Task<Answer> Partitions::truncate(ContainerHandle container, std::string partition, std::int64_t offset, bool for_all, bool by_user) {
+Task<Answer> Partitions::truncate(ContainerHandle container, std::string partition, std::int64_t offset, bool for_all,
+                                  bool by_user) {
     const PartitionView view{*container, partition};
     const RecordOffset goal{offset};
     Answer answer;

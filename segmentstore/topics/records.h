@@ -12,7 +12,7 @@
 namespace millrace::topics {
 
 inline std::int64_t event_bytes_of(const kafka::Record& record) {
-return static_cast<std::int64_t>(container::kFramePrefixBytes + record.value.value_or(ByteView{}).size());
+    return static_cast<std::int64_t>(container::kFramePrefixBytes + record.value.value_or(ByteView{}).size());
 }
 
 class RecordReader {

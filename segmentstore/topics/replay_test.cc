@@ -83,8 +83,10 @@ protected:
         container::ReadCursor cursor = container->open_read(segment, offset);
         Signal woken;
         for (Wakes waker{woken};; co_await woken.wait()) {
-            ReadOutcome outcome = cursor.is_in_topic() ? events.read_now(*container, cursor.state(), EventPosition{offset}, length, ReadForm::kEvents, &waker)
-                                                       : container->reader().replay_now(cursor, length, waker);
+            ReadOutcome outcome = cursor.is_in_topic()
+                                      ? events.read_now(*container, cursor.state(), EventPosition{offset}, length,
+                                                        ReadForm::kEvents, &waker)
+                                      : container->reader().replay_now(cursor, length, waker);
             if (waker.is_linked()) continue;
             if (outcome.status != ReadStatus::kNotCached) co_return outcome;
             if (!cursor.is_in_topic()) co_return co_await container->read_back(cursor, length);
@@ -113,7 +115,8 @@ protected:
                 co_await woken.wait();
                 continue;
             }
-            if (fetched.status == Status::kNotCached) fetched = co_await partitions.fetch(container, name(number), request);
+            if (fetched.status == Status::kNotCached)
+                fetched = co_await partitions.fetch(container, name(number), request);
             const Polled polled = poll(fetched).value();
             MR_CHECK(!polled.records.empty());
             for (const TestRecord& record : polled.records) EXPECT_EQ(record.offset, offset++);
@@ -140,14 +143,17 @@ protected:
         took = world.clock().now() - began;
         const double mb = static_cast<double>(std::exchange(delivered_, 0)) / 1e6;
         const Costs costs{static_cast<double>(storage.bytes_read() - fetched) / 1e6 / mb,
-                static_cast<double>(storage.reads() - requests) / mb, mb / std::chrono::duration<double>{took}.count()};
-        std::printf("%.2f bytes fetched for each, %.1f requests for a MB, %.1f MB/s\n", costs.fetched_per_delivered, costs.requests_per_mb, costs.mb_per_s);
+                          static_cast<double>(storage.reads() - requests) / mb,
+                          mb / std::chrono::duration<double>{took}.count()};
+        std::printf("%.2f bytes fetched for each, %.1f requests for a MB, %.1f MB/s\n", costs.fetched_per_delivered,
+                    costs.requests_per_mb, costs.mb_per_s);
         std::fflush(stdout);
         return costs;
     }
     // Our readers divide 8 MiB among their segments.
     Costs replay_all(std::size_t segments) {
-        return measure(segments, [&](std::size_t number) { return replay(number, std::min(kMiB, 8 * kMiB / segments)); });
+        return measure(segments,
+                       [&](std::size_t number) { return replay(number, std::min(kMiB, 8 * kMiB / segments)); });
     }
     Costs consume_partitions(std::size_t count) {
         return measure(count, [this](std::size_t number) { return consume_all(number); });
@@ -175,11 +181,13 @@ TEST_F(Replays, OfOneSegment) {
 
     // The readers lie 10 MiB apart, and each stops where the next one began.
     restart_with(32 * kMiB);
-    expect_rate(measure(10, [this](std::size_t i) { return replay(0, 80 * kKiB, i * 10 * kMiB, (i + 1) * 10 * kMiB); }), 50);
+    expect_rate(measure(10, [this](std::size_t i) { return replay(0, 80 * kKiB, i * 10 * kMiB, (i + 1) * 10 * kMiB); }),
+                50);
 
     restart_with(256 * kMiB);
     const std::size_t before = storage.bytes_read();
-    for (const std::int64_t mebibytes : {20, 5, 30, 11}) world.run([&] { return ask(kName, mebibytes << 20, 4 * kKiB); });
+    for (const std::int64_t mebibytes : {20, 5, 30, 11})
+        world.run([&] { return ask(kName, mebibytes << 20, 4 * kKiB); });
     world.run_for(1s);
     EXPECT_LT(storage.bytes_read() - before, 5 * kMiB) << "single reads get no read-ahead";
 }

@@ -48,7 +48,7 @@ struct Batch {
     // The first entry serves the lines that need no topic. Only that entry has a key, for all events without their own.
     std::vector<RecordFields> fields{1};
 
-std::optional<std::string_view> key_of(const Event& event) const;
+    std::optional<std::string_view> key_of(const Event& event) const;
 };
 
 enum class BodyFormat : std::uint8_t { kRaw, kLines, kJsonLines };

@@ -45,15 +45,16 @@ void unpin(std::vector<StoredEvent>& events, std::size_t bytes_max) {
 }  // namespace
 
 std::vector<StoredEvent> events_in_window(const Bytes& window, SegmentId segment, std::int64_t begin, std::int64_t end,
-                                          std::size_t events_max, bool is_sparse) { std::vector<StoredEvent> events;
+                                          std::size_t events_max, bool is_sparse) {
+    std::vector<StoredEvent> events;
     for (std::size_t at = 0; events.size() < events_max && at + wire::kEventHeaderBytes <= window.size();) {
         const ByteView frame = window.view().subspan(at);
         if (is_sparse && wire::is_gap(frame)) {
-begin += wire::gap_positions(frame);
-at += wire::kGapFrameBytes;
-continue;
-}
-StoredEvent event{segment, begin, 0, {}};
+            begin += wire::gap_positions(frame);
+            at += wire::kGapFrameBytes;
+            continue;
+        }
+        StoredEvent event{segment, begin, 0, {}};
         if (wire::is_record(frame)) {
             const auto head = wire::parse_record_head(frame);
             if (!head) break;
@@ -149,13 +150,15 @@ Task<Result<void>> Cursor::open(std::string from) {
 Task<Result<void>> Cursor::look(SegmentId segment) {
     client::SegmentQuestions questions{client_};
     const Result<wire::StreamSegmentInfo> info = co_await questions.info(position_.stream, segment);
-if (info) {
-MR_CO_TRY(const std::int64_t first, co_await questions.first_position(position_.stream, segment, info->start_offset, position_.offsets.at(segment)));
-// The segment may have been truncated again since the first answer.
-const std::int64_t offset = std::max(position_.offsets.at(segment), std::min(first, info->start_offset));
-if (std::exchange(position_.offsets.at(segment), offset) < offset) truncated_ = true;
-}
-co_return learn(segment, info);
+    if (info) {
+        MR_CO_TRY(const std::int64_t first,
+                  co_await questions.first_position(position_.stream, segment, info->start_offset,
+                                                    position_.offsets.at(segment)));
+        // The segment may have been truncated again since the first answer.
+        const std::int64_t offset = std::max(position_.offsets.at(segment), std::min(first, info->start_offset));
+        if (std::exchange(position_.offsets.at(segment), offset) < offset) truncated_ = true;
+    }
+    co_return learn(segment, info);
 }
 
 Result<void> Cursor::learn(SegmentId segment, const Result<wire::StreamSegmentInfo>& info) {
@@ -168,7 +171,7 @@ Result<void> Cursor::learn(SegmentId segment, const Result<wire::StreamSegmentIn
         return ok();
     }
     MR_TRY_VOID(client::check_end("the position", *info, offset));
-    
+
     if (only && segment != *only) offset = info->write_offset;
     reading.end = info->write_offset;
     reading.sealed = info->is_sealed;
@@ -198,15 +201,15 @@ Task<Result<std::vector<StoredEvent>>> Cursor::read(SegmentId segment, std::size
     // An accepted loss is a gap in the middle of a segment, and the events before it remain.
     if (!bytes && questions.gap().from > begin)
         bytes = co_await questions.records(position_.stream, segment, begin, questions.gap().from, size);
-if (!bytes && bytes.error().is(ErrorCode::kTruncated) && questions.gap().from == begin) {
-const auto sparse = co_await questions.sparse(position_.stream, segment, begin, *reading.end, size);
-if (sparse) {
-bytes_read_ += sparse->frames.size();
-if (sparse->frames.empty()) position_.offsets.at(segment) = sparse->next;
-co_return events_in_window(sparse->frames, segment, begin, *reading.end, events_max, true);
-}
-bytes = sparse.error();
-}
+    if (!bytes && bytes.error().is(ErrorCode::kTruncated) && questions.gap().from == begin) {
+        const auto sparse = co_await questions.sparse(position_.stream, segment, begin, *reading.end, size);
+        if (sparse) {
+            bytes_read_ += sparse->frames.size();
+            if (sparse->frames.empty()) position_.offsets.at(segment) = sparse->next;
+            co_return events_in_window(sparse->frames, segment, begin, *reading.end, events_max, true);
+        }
+        bytes = sparse.error();
+    }
     if (!bytes) {
         if (!was_removed(bytes.error())) co_return bytes.error();
         if (questions.gap().from == begin && questions.gap().to > begin) {
@@ -333,7 +336,8 @@ Task<Result<bool>> Cursor::fill(StoredEvent& event, std::size_t bytes) {
 }
 
 void Cursor::take(const StoredEvent& event) {
-    position_.offsets.at(event.segment) = event.offset + static_cast<std::int64_t>(wire::kEventHeaderBytes + event.size);
+    position_.offsets.at(event.segment) =
+        event.offset + static_cast<std::int64_t>(wire::kEventHeaderBytes + event.size);
 }
 
 void Cursor::watch() {

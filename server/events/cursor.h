@@ -17,8 +17,8 @@
 
 namespace millrace::server::events {
 
-// Splits the result of SegmentQuestions::records() or sparse() from `begin` on. Only the first event may lack a part of its data.
-// It stops before bytes that are no event, and before an event that passes the position `end`.
+// Splits the result of SegmentQuestions::records() or sparse() from `begin` on. Only the first event may lack a part of
+// its data. It stops before bytes that are no event, and before an event that passes the position `end`.
 std::vector<StoredEvent> events_in_window(const Bytes& window, SegmentId segment, std::int64_t begin, std::int64_t end,
                                           std::size_t events_max, bool is_sparse = false);
 

@@ -178,27 +178,28 @@ private:
     }
 
     // With Kafka's hash, new partitions move the keys. A mark from before does not say which events it stands for.
-Task<Result<void>> check_older_partitions() {
-if (!layout_.keys) co_return ok();
-for (StreamEpoch epoch = since_; epoch < layout_.keys->epoch; epoch = next(epoch)) {
-const auto segments = co_await client_.controller.epoch_segments(request_.stream, epoch);
-if (!segments) co_return segments.error().is(ErrorCode::kNotFound) ? truncated() : segments.error();
-const auto check = [&](std::size_t i) -> Task<Result<void>> {
-const SegmentId segment = (*segments)[i].id;
-if (marks_.contains(segment)) co_return ok();
-MR_CO_TRY(const std::int64_t mark, co_await attribute(segment, kMark));
-marks_[segment] = mark;
-if (mark == kVoidEventNumber) co_return recovered();
-co_return has_part(mark) ? undecidable("the topic has gained partitions in the middle of it") : ok();
-};
-MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, segments->size(), check, kPartsAtOnce));
-}
-co_return ok();
-}
+    Task<Result<void>> check_older_partitions() {
+        if (!layout_.keys) co_return ok();
+        for (StreamEpoch epoch = since_; epoch < layout_.keys->epoch; epoch = next(epoch)) {
+            const auto segments = co_await client_.controller.epoch_segments(request_.stream, epoch);
+            if (!segments) co_return segments.error().is(ErrorCode::kNotFound) ? truncated() : segments.error();
+            const auto check = [&](std::size_t i) -> Task<Result<void>> {
+                const SegmentId segment = (*segments)[i].id;
+                if (marks_.contains(segment)) co_return ok();
+                MR_CO_TRY(const std::int64_t mark, co_await attribute(segment, kMark));
+                marks_[segment] = mark;
+                if (mark == kVoidEventNumber) co_return recovered();
+                co_return has_part(mark) ? undecidable("the topic has gained partitions in the middle of it") : ok();
+            };
+            MR_CO_TRY_VOID(co_await for_each_at_once(client_.runtime.executor, segments->size(), check, kPartsAtOnce));
+        }
+        co_return ok();
+    }
 
-Task<Result<void>> store_other_parts() {
-MR_CO_TRY_VOID(co_await check_older_partitions());
-        for (const Batch::Event& event : batch_.events) parts_[layout_.segment_of(layout_.position_of(batch_, event))].push_back(&event);
+    Task<Result<void>> store_other_parts() {
+        MR_CO_TRY_VOID(co_await check_older_partitions());
+        for (const Batch::Event& event : batch_.events)
+            parts_[layout_.segment_of(layout_.position_of(batch_, event))].push_back(&event);
         std::vector<SegmentId> segments;
         for (const auto& [segment, part] : parts_) segments.push_back(segment);
         // Decide all parts first, so that a refused request stores nothing.
@@ -335,8 +336,8 @@ MR_CO_TRY_VOID(co_await check_older_partitions());
 SegmentId Layout::segment_of(double key) const { return covering(segments, key); }
 
 double Layout::position_of(const Batch& batch, const Batch::Event& event) const {
-const auto key = keys && keys->has_kafka_hash() ? batch.key_of(event) : std::nullopt;
-return key ? keys->position_of(as_bytes(*key)) : event.key;
+    const auto key = keys && keys->has_kafka_hash() ? batch.key_of(event) : std::nullopt;
+    return key ? keys->position_of(as_bytes(*key)) : event.key;
 }
 
 Task<Result<Verdict>> try_numbered(client::ClientCore& client, const NumberedRequest& request, const Batch& batch,

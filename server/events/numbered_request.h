@@ -25,7 +25,7 @@ struct Layout {
     client::TopicCheck topic_check;  // goes on to the next layout
 
     SegmentId segment_of(double key) const;
-double position_of(const Batch& batch, const Batch::Event& event) const;
+    double position_of(const Batch& batch, const Batch::Event& event) const;
 };
 
 struct NumberedRequest {

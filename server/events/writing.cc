@@ -22,9 +22,9 @@ Task<Result<void>> write_batch(Clock& clock, client::WriterCore& writer, const B
         // The events of a key are stored in order, so the last of a run speaks for the others.
         const bool reports = written + 1 == batch.events.size() || batch.events[written + 1].key != event.key;
         EventWriter::Acknowledged callback = reports ? acknowledged : EventWriter::Acknowledged{};
-        const Result<bool> taken = as_records
-                                       ? writer.write_record(batch.record(event), std::move(callback), false, event.key)
-                                       : writer.try_write(event.key, batch.payload(event), std::move(callback), batch.key_of(event));
+        const Result<bool> taken =
+            as_records ? writer.write_record(batch.record(event), std::move(callback), false, event.key)
+                       : writer.try_write(event.key, batch.payload(event), std::move(callback), batch.key_of(event));
         if (!taken || !*taken) {
             state.failed =
                 taken ? Error{ErrorCode::kUnavailable, "too many events wait for the stream"} : taken.error();

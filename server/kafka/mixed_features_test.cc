@@ -150,7 +150,8 @@ private:
             one.set_start(range.low);
             one.set_end(range.high);
         }
-        note(ask("scale", request) ? "scale" : "no scale"); pass(2s);
+        note(ask("scale", request) ? "scale" : "no scale");
+        pass(2s);
     }
     void add_partitions() {
         if (partitions_ >= 5) return;
@@ -217,8 +218,9 @@ private:
         stop();
         start();
         // A coordinator closes the connections that are older than itself.
-world_.run_for(5s);
-client_ = &connect(); pass(2s);
+        world_.run_for(5s);
+        client_ = &connect();
+        pass(2s);
     }
     void pass(std::chrono::milliseconds time) {
         world_.run_for(time);
@@ -294,7 +296,8 @@ client_ = &connect(); pass(2s);
                 const auto next = consumer.poll();
                 if (!next) co_await reader->wait_arrived(until);
                 // The head cannot pass a new partition's deleted records while an older segment keeps some.
-if (next && !*next && !(partitions_ > first_partitions_ && next->error().is(ErrorCode::kTruncated))) outcome = next->error();
+                if (next && !*next && !(partitions_ > first_partitions_ && next->error().is(ErrorCode::kTruncated)))
+                    outcome = next->error();
                 if (next && *next) seen.insert(std::stoul(std::string{as_text((*next)->event.payload)}));
             }
             co_await reader->stop();
@@ -330,7 +333,7 @@ if (next && !*next && !(partitions_ > first_partitions_ && next->error().is(Erro
     std::vector<Sender> senders_;
     std::int32_t partitions_ = random_.one_in(2) ? 1 : 2;
     const std::int32_t first_partitions_ = partitions_;
-bool compacts_ = false;
+    bool compacts_ = false;
     bool deletes_ = true;
     std::int64_t age_ms_ = -1;
     std::int64_t size_ = -1;

@@ -45,10 +45,11 @@ std::vector<Group> group_by_loop(const Exchange& exchange, std::span<const Targe
 using GroupWork = std::function<Task<void>(Visit&, std::span<const std::size_t> places)>;
 Task<void> visit_groups(Exchange& exchange, const std::vector<Group>& groups, GroupWork work);
 
-// Calls `search` for each number below `count`. Up to kSearchesAtOnce / `parts` calls wait for long-term storage side by
-// side, as far as the memory for reading back allows. Thread rule: any loop.
+// Calls `search` for each number below `count`. Up to kSearchesAtOnce / `parts` calls wait for long-term storage side
+// by side, as far as the memory for reading back allows. Thread rule: any loop.
 inline constexpr std::size_t kSearchesAtOnce = 64;
-Task<void> search_at_once(Shared& shared, std::size_t count, std::size_t parts, std::function<Task<void>(std::size_t)> search);
+Task<void> search_at_once(Shared& shared, std::size_t count, std::size_t parts,
+                          std::function<Task<void>(std::size_t)> search);
 
 // Puts a question to each target that has not failed, on its container's loop, and waits until clients may see the
 // answers. The answers' errors become the targets' failures. Questions run side by side.

@@ -42,7 +42,7 @@ void raise_start(SegmentKey key, container::TopicPlace frame, EventPosition posi
     const RecordOffset passed = std::min(frame.offset, kept_end(key, image).offset);
     const TopicCut cut{frame, position, keeps_front ? frames.start.offset : std::max(frames.start.offset, passed)};
     frames.front_times.is_uncut = false;
-frames.truncate({frames.truncations + 1, cut, keeps_front ? frames.front : SegmentKey{}, frames.front_times});
+    frames.truncate({frames.truncations + 1, cut, keeps_front ? frames.front : SegmentKey{}, frames.front_times});
     image.topics.partitions.follow(key, frames, {}, image.wall_ms);
 }
 

@@ -46,12 +46,14 @@ public:
         const auto add = [&](std::size_t i) -> Task<Result<void>> {
             const auto info = co_await questions_.info(stream_, ids[i]);
             if (!info) co_return is_truncated_away(info.error()) ? ok() : info.error();
-            MR_CO_TRY(const std::int64_t first, co_await questions_.first_position(stream_, ids[i], info->start_offset, is_topic_ ? 0 : info->start_offset));
-Cursor& cursor =
+            MR_CO_TRY(const std::int64_t first, co_await questions_.first_position(stream_, ids[i], info->start_offset,
+                                                                                   is_topic_ ? 0 : info->start_offset));
+            Cursor& cursor =
                 cursors_.emplace_back(Cursor{.id = ids[i],
                                              .times = {call_.client, stream_, ids[i], info->last_modified_ms},
                                              .generation = info->is_sealed ? ids[i].epoch().number() : INT32_MAX,
-                                             .first = first, .start = info->start_offset,
+                                             .first = first,
+                                             .start = info->start_offset,
                                              .length = info->write_offset,
                                              .second = std::min(second, info->last_modified_ms / 1000),
                                              .is_named = ends.contains(ids[i])});
@@ -117,8 +119,8 @@ private:
         SegmentId id;
         SegmentTimes times;
         std::int32_t generation = 0;  // lower than that of each successor
-        std::int64_t first = 0; // the records from here to the start are cleaned
-std::int64_t start = 0;
+        std::int64_t first = 0;       // the records from here to the start are cleaned
+        std::int64_t start = 0;
         std::int64_t length = 0;
         std::int64_t end = 0;
         std::int64_t second = 0;  // no byte before `end` is newer
@@ -217,89 +219,96 @@ std::int64_t start = 0;
     }
 
     // Returns the last few cleaned records before the cursor.
-Task<Result<std::vector<events::StoredEvent>>> last_cleaned(Cursor& cursor) {
-const auto bytes_max = static_cast<std::size_t>(choice_.filters() ? 8 * kFirstWindowBytes : kFirstWindowBytes);
-std::vector<events::StoredEvent> found;
-std::int64_t end = cursor.end; // no record begins between this and the cursor
-std::int64_t at = end;
-// The positions say nothing about the records' density. So the search first doubles its steps back, and then halves the distance between its last find and `end`.
-for (std::int64_t step = kFirstWindowBytes; found.empty() ? end > cursor.first : at < end; step = std::min(2 * step, cursor.end)) {
-const std::int64_t begin = found.empty() ? std::max(cursor.first, end - step) : end - at > kFirstWindowBytes ? at + (end - at) / 2 : at;
-client::SegmentQuestions::Sparse read{{}, begin};
-std::int64_t from = begin;
-while (read.frames.empty() && read.next < end) {
-from = read.next;
-MR_CO_TRY(read, co_await questions_.sparse(stream_, cursor.id, from, cursor.end, bytes_max));
-}
-read_bytes_ += std::ssize(read.frames);
-if (read.frames.empty()) { end = begin; continue; }
-found = events::events_in_window(read.frames, cursor.id, from, read.next, SIZE_MAX, true);
+    Task<Result<std::vector<events::StoredEvent>>> last_cleaned(Cursor& cursor) {
+        const auto bytes_max = static_cast<std::size_t>(choice_.filters() ? 8 * kFirstWindowBytes : kFirstWindowBytes);
+        std::vector<events::StoredEvent> found;
+        std::int64_t end = cursor.end;  // no record begins between this and the cursor
+        std::int64_t at = end;
+        // The positions say nothing about the records' density. So the search first doubles its steps back, and then
+        // halves the distance between its last find and `end`.
+        for (std::int64_t step = kFirstWindowBytes; found.empty() ? end > cursor.first : at < end;
+             step = std::min(2 * step, cursor.end)) {
+            const std::int64_t begin = found.empty()                  ? std::max(cursor.first, end - step)
+                                       : end - at > kFirstWindowBytes ? at + (end - at) / 2
+                                                                      : at;
+            client::SegmentQuestions::Sparse read{{}, begin};
+            std::int64_t from = begin;
+            while (read.frames.empty() && read.next < end) {
+                from = read.next;
+                MR_CO_TRY(read, co_await questions_.sparse(stream_, cursor.id, from, cursor.end, bytes_max));
+            }
+            read_bytes_ += std::ssize(read.frames);
+            if (read.frames.empty()) {
+                end = begin;
+                continue;
+            }
+            found = events::events_in_window(read.frames, cursor.id, from, read.next, SIZE_MAX, true);
 
-at = read.next;
-}
-co_return found;
-}
+            at = read.next;
+        }
+        co_return found;
+    }
 
-Task<Result<void>> examine_cleaned(Cursor& cursor) {
-cursor.examined = cursor.first;
-const auto records = co_await last_cleaned(cursor);
-if (!records) {
-++skipped_;
-co_return is_truncated_away(records.error()) ? ok() : records.error();
-}
-if (records->empty()) co_return ok();
-// The search sees the records without their gaps.
-ByteBuffer bytes;
-EventWindow window{{}, cursor.id};
-std::map<std::int64_t, std::int64_t> offsets;
-for (const events::StoredEvent& one : *records) {
-offsets[std::ssize(bytes)] = one.offset;
-window.heads[std::ssize(bytes)] = one.head;
-bytes.append(wire::event_header(one.size));
-bytes.append(one.data);
-}
-window.bytes = bytes.view();
-MR_CO_TRY(WindowEvents found, co_await search(std::move(window)));
-for (Json& event : found.events) event["offset"] = offsets.at(event.at("offset").get<std::int64_t>());
-cursor.examined = offsets.at(found.begin);
-cursor.found.assign(found.events.rbegin(), found.events.rend());
-co_return ok();
-}
+    Task<Result<void>> examine_cleaned(Cursor& cursor) {
+        cursor.examined = cursor.first;
+        const auto records = co_await last_cleaned(cursor);
+        if (!records) {
+            ++skipped_;
+            co_return is_truncated_away(records.error()) ? ok() : records.error();
+        }
+        if (records->empty()) co_return ok();
+        // The search sees the records without their gaps.
+        ByteBuffer bytes;
+        EventWindow window{{}, cursor.id};
+        std::map<std::int64_t, std::int64_t> offsets;
+        for (const events::StoredEvent& one : *records) {
+            offsets[std::ssize(bytes)] = one.offset;
+            window.heads[std::ssize(bytes)] = one.head;
+            bytes.append(wire::event_header(one.size));
+            bytes.append(one.data);
+        }
+        window.bytes = bytes.view();
+        MR_CO_TRY(WindowEvents found, co_await search(std::move(window)));
+        for (Json& event : found.events) event["offset"] = offsets.at(event.at("offset").get<std::int64_t>());
+        cursor.examined = offsets.at(found.begin);
+        cursor.found.assign(found.events.rbegin(), found.events.rend());
+        co_return ok();
+    }
 
-// The records from gap().from to gap().to are deleted, or were cleaned a moment ago.
-Task<Result<void>> examine_around_gap(Cursor& cursor, std::int64_t& floor) {
-const client::SegmentQuestions::Gap gap = questions_.gap();
-const auto info = co_await questions_.info(stream_, cursor.id);
-if (!info) co_return info.error();
-cursor.start = info->start_offset;
-MR_CO_TRY(cursor.first, co_await questions_.first_position(stream_, cursor.id, cursor.start, cursor.first));
-floor = gap.to;
-cursor.examined = std::min(cursor.end, std::max(gap.from, cursor.start));
-co_return ok();
-}
+    // The records from gap().from to gap().to are deleted, or were cleaned a moment ago.
+    Task<Result<void>> examine_around_gap(Cursor& cursor, std::int64_t& floor) {
+        const client::SegmentQuestions::Gap gap = questions_.gap();
+        const auto info = co_await questions_.info(stream_, cursor.id);
+        if (!info) co_return info.error();
+        cursor.start = info->start_offset;
+        MR_CO_TRY(cursor.first, co_await questions_.first_position(stream_, cursor.id, cursor.start, cursor.first));
+        floor = gap.to;
+        cursor.examined = std::min(cursor.end, std::max(gap.from, cursor.start));
+        co_return ok();
+    }
 
-Task<Result<void>> examine(Cursor& cursor) {
-if (cursor.end <= cursor.start) co_return co_await examine_cleaned(cursor);
-for (std::int64_t floor = cursor.start; floor < cursor.end;) {
-Result<void> done = co_await examine_from(cursor, floor);
-if (done) break;
-if (done.error().is(ErrorCode::kTruncated) && is_topic_) done = co_await examine_around_gap(cursor, floor);
-if (!done) co_return is_truncated_away(done.error()) ? ok() : done;
-}
-co_return ok();
-}
+    Task<Result<void>> examine(Cursor& cursor) {
+        if (cursor.end <= cursor.start) co_return co_await examine_cleaned(cursor);
+        for (std::int64_t floor = cursor.start; floor < cursor.end;) {
+            Result<void> done = co_await examine_from(cursor, floor);
+            if (done) break;
+            if (done.error().is(ErrorCode::kTruncated) && is_topic_) done = co_await examine_around_gap(cursor, floor);
+            if (!done) co_return is_truncated_away(done.error()) ? ok() : done;
+        }
+        co_return ok();
+    }
 
-// An event begins at `floor`.
-Task<Result<void>> examine_from(Cursor& cursor, std::int64_t floor) {
-cursor.examined = floor;
-const std::int64_t first_size = choice_.filters() ? 8 * kFirstWindowBytes : kFirstWindowBytes;
-for (std::int64_t size = first_size; size <= kWindowBytesMax; size *= 8) {
-const std::int64_t begin = std::max(floor, cursor.end - size);
-read_bytes_ += cursor.end - begin;
-MR_CO_TRY(const ByteBuffer window, co_await questions_.bytes(stream_, cursor.id, begin, cursor.end));
-MR_CO_TRY(WindowEvents found, co_await search({window.view(), cursor.id, begin, begin > floor}));
-if (found.begin < cursor.end) {
-cursor.examined = found.begin;
+    // An event begins at `floor`.
+    Task<Result<void>> examine_from(Cursor& cursor, std::int64_t floor) {
+        cursor.examined = floor;
+        const std::int64_t first_size = choice_.filters() ? 8 * kFirstWindowBytes : kFirstWindowBytes;
+        for (std::int64_t size = first_size; size <= kWindowBytesMax; size *= 8) {
+            const std::int64_t begin = std::max(floor, cursor.end - size);
+            read_bytes_ += cursor.end - begin;
+            MR_CO_TRY(const ByteBuffer window, co_await questions_.bytes(stream_, cursor.id, begin, cursor.end));
+            MR_CO_TRY(WindowEvents found, co_await search({window.view(), cursor.id, begin, begin > floor}));
+            if (found.begin < cursor.end) {
+                cursor.examined = found.begin;
                 cursor.found = std::move(found.events);
                 std::ranges::reverse(cursor.found);
                 co_return ok();

@@ -70,8 +70,10 @@ Answer get_event_times(Call& call) {
         const auto info = co_await questions.info(stream, segments[i]);
         if (!info) co_return info.error().is(ErrorCode::kNotFound) ? ok() : info.error();
         SegmentTimes times{call.client, stream, segments[i], info->last_modified_ms};
-        MR_CO_TRY(const std::int64_t first, co_await questions.first_position(stream, segments[i], info->start_offset, found.at(segments[i]).begin()->first));
-for (auto& [offset, time_ms] : found.at(segments[i])) { if (offset < first || offset >= info->write_offset) continue;
+        MR_CO_TRY(const std::int64_t first, co_await questions.first_position(stream, segments[i], info->start_offset,
+                                                                              found.at(segments[i]).begin()->first));
+        for (auto& [offset, time_ms] : found.at(segments[i])) {
+            if (offset < first || offset >= info->write_offset) continue;
             if (deadline.passed(call.client.runtime.clock)) break;
             MR_CO_TRY(const auto second, co_await times.second_of(offset));
             if (second) time_ms = *second * 1000;

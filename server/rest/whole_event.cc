@@ -30,21 +30,21 @@ Answer get_event(Call& call) {
     if (!info) co_return explained(info.error());
     if (offset > info->write_offset - kFramingBytes) co_return none;
     std::size_t size = 0;
-std::string event;
-if (offset < info->start_offset) {
-const auto sparse = co_await questions.sparse(stream, segment, offset, info->start_offset, 1);
-if (!sparse) co_return explained(sparse.error());
-const auto found = events::events_in_window(sparse->frames, segment, offset, sparse->next, 1, true);
-if (found.empty() || found.front().offset != offset) co_return none;
-event = as_text(found.front().data.view());
-size = event.size();
-} else {
-const Result<ByteBuffer> header = co_await questions.bytes(stream, segment, offset, offset + kFramingBytes);
-    if (!header) co_return explained(header.error());
-    const auto framed = client::framed_event_bytes(header->view());
-    if (!framed || *framed > static_cast<std::size_t>(info->write_offset - offset)) co_return none;
-    size = *framed - kFramingBytes;
-}
+    std::string event;
+    if (offset < info->start_offset) {
+        const auto sparse = co_await questions.sparse(stream, segment, offset, info->start_offset, 1);
+        if (!sparse) co_return explained(sparse.error());
+        const auto found = events::events_in_window(sparse->frames, segment, offset, sparse->next, 1, true);
+        if (found.empty() || found.front().offset != offset) co_return none;
+        event = as_text(found.front().data.view());
+        size = event.size();
+    } else {
+        const Result<ByteBuffer> header = co_await questions.bytes(stream, segment, offset, offset + kFramingBytes);
+        if (!header) co_return explained(header.error());
+        const auto framed = client::framed_event_bytes(header->view());
+        if (!framed || *framed > static_cast<std::size_t>(info->write_offset - offset)) co_return none;
+        size = *framed - kFramingBytes;
+    }
     if (size > events::EventView::kBytesMax)
         co_return bad_input("the event has " + with_commas(size) + " bytes, over 8 MiB; use millrace read");
 

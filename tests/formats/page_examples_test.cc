@@ -206,13 +206,14 @@ TEST(ContainerPage, ExamplesAreWhatTheCodeReadsAndWrites) {
 }
 
 TEST(PageExamplesTest, TopicFronts) {
-using namespace container;
-const ByteBuffer bytes = PageExamples{"topic-fronts.md"}.take("Positions");
-const std::vector<PlacedRecord> records{{EventPosition{20}, RecordOffset{3}, 10}, {EventPosition{30}, RecordOffset{1}, 9}};
-EXPECT_TRUE(decode_positions_frame(bytes.view(), {}).value() == records);
-ByteBuffer encoded;
-encode_positions_frame({}, EventPosition{50}, records, encoded);
-EXPECT_EQ(to_hex(encoded.view()), to_hex(bytes.view()));
+    using namespace container;
+    const ByteBuffer bytes = PageExamples{"topic-fronts.md"}.take("Positions");
+    const std::vector<PlacedRecord> records{{EventPosition{20}, RecordOffset{3}, 10},
+                                            {EventPosition{30}, RecordOffset{1}, 9}};
+    EXPECT_TRUE(decode_positions_frame(bytes.view(), {}).value() == records);
+    ByteBuffer encoded;
+    encode_positions_frame({}, EventPosition{50}, records, encoded);
+    EXPECT_EQ(to_hex(encoded.view()), to_hex(bytes.view()));
 }
 
 TEST(PageExamplesTest, Topics) {

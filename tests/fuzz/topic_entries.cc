@@ -63,13 +63,13 @@ void check_topic_walk(ByteView input) {
             MR_CHECK(again == frame);
         }
         if (head->type == TopicFrame::kPositions) {
-const auto listed = decode_positions_frame(frame.view(), {});
-if (!listed) return check_refusal(listed.error());
-ByteBuffer again;
-encode_positions_frame({}, EventPosition{head->event_bytes}, *listed, again);
-MR_CHECK(decode_positions_frame(again.view(), {}).value() == *listed);
-}
-if (head->type != TopicFrame::kIndex) continue;
+            const auto listed = decode_positions_frame(frame.view(), {});
+            if (!listed) return check_refusal(listed.error());
+            ByteBuffer again;
+            encode_positions_frame({}, EventPosition{head->event_bytes}, *listed, again);
+            MR_CHECK(decode_positions_frame(again.view(), {}).value() == *listed);
+        }
+        if (head->type != TopicFrame::kIndex) continue;
         const auto parts = decode_index_frame(frame.view(), frames.marks.back());
         if (!parts) return check_refusal(parts.error());
         MR_CHECK(parts->back().end == frames.marks.back().index_begin());

@@ -59,7 +59,8 @@ void check_read_records(const wire::Frame& frame) {
 
 // An accepted head must be the only spelling of its fields.
 void check_record_head(ByteView input) {
-if (const auto run = wire::measure_sparse(input, 1000)) MR_CHECK(run->bytes <= input.size() && run->positions > 0 && run->positions <= 1000);
+    if (const auto run = wire::measure_sparse(input, 1000))
+        MR_CHECK(run->bytes <= input.size() && run->positions > 0 && run->positions <= 1000);
     Result<wire::RecordHead> head = wire::parse_record_head(input);
     if (!head) return;
     ByteBuffer again;

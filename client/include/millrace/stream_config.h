@@ -54,8 +54,8 @@ struct TopicConfig {
     std::map<std::string, std::string> settings{};
     // Each partition has one segment, so this cannot scale. A retention policy replaces the settings for retention.
     StreamConfig stream{};
-// Millrace's writers choose a key's partition as Kafka's Java producer does. It cannot change later.
-bool kafka_hash = false;
+    // Millrace's writers choose a key's partition as Kafka's Java producer does. It cannot change later.
+    bool kafka_hash = false;
 };
 
 // A setting without a value returns to its default.

@@ -53,7 +53,7 @@ struct TopicDescription {
     std::vector<PartitionDescription> partitions{};  // by their numbers
     std::map<std::string, std::string> settings{};   // those that were given
     bool scale_waits = false;                        // a scale waits for a transaction of a Kafka producer
-bool kafka_hash = false; // see TopicConfig
+    bool kafka_hash = false;                         // see TopicConfig
 };
 
 struct StreamDescription {

@@ -92,10 +92,11 @@ public:
                                                Deadline deadline) override {
         using enum wire::PartitionQuery::Kind;
         if (query.kind == kHold || query.kind == kRelease) co_return 0;
-MR_CO_TRY(const std::int64_t end, co_await length(segment, deadline));
+        MR_CO_TRY(const std::int64_t end, co_await length(segment, deadline));
         if (!segment.ends_with("#epoch.0") || query.kind == kStoredBefore || query.kind == kStampedBefore) co_return 0;
         const std::int64_t start = segments.at(segment).start;
-        if (query.kind == kCut || query.kind == kDelete) MR_CO_TRY_VOID(co_await truncate(segment, query.number, deadline));
+        if (query.kind == kCut || query.kind == kDelete)
+            MR_CO_TRY_VOID(co_await truncate(segment, query.number, deadline));
         if (query.kind == kStable || query.kind == kEnd) co_return end;
         if (query.kind == kBytes) co_return end - start;
         co_return std::max(start, std::min(query.kind == kLeavingBytes ? end - query.number : query.number, end));
