@@ -16,6 +16,38 @@ namespace {
 // The offsets of a group without members expire, and a user may have deleted the group.
 constexpr std::chrono::minutes kRepeatOffsetsEvery{10};
 
+// A finished topic takes no more offsets, although the group may have gone on at the source since.
+Task<Result<void>> account_for_finished(client::ClientCore& target, records::KafkaGroupsRequest request,
+                                        std::vector<GroupOffset> offsets, const TopicCopies& topics, Account& account) {
+    std::erase_if(offsets, [&](const GroupOffset& one) {
+        return !topics.contains(one.partition.topic) ||
+               topics.at(one.partition.topic).state != Progress::State::kFinished;
+    });
+    if (offsets.empty()) co_return ok();
+    request.set_action(records::KafkaGroupsRequest::DESCRIBE);
+    const auto answer =
+        co_await target.controller.call(std::string{proto::kKafkaGroupsMethod}, request.SerializeAsString());
+    if (!answer && !answer.error().is(ErrorCode::kNotFound)) co_return answer.error();
+    records::KafkaGroups reply;
+    if (answer && !reply.ParseFromString(*answer))
+        co_return Error{ErrorCode::kBadRequest, "the reply about a group is malformed"};
+    PartitionNumbers reached;
+    for (const records::KafkaGroup& group : reply.groups()) {
+        for (const auto& topic : group.topics()) {
+            for (const auto& one : topic.partitions())
+                reached[{topic.name(), one.index()}] =
+                    one.end() >= 0 && one.offset() >= one.end() ? INT64_MAX : one.offset();
+        }
+    }
+    for (const GroupOffset& one : offsets) {
+        if (reached.try_emplace(one.partition, -1).first->second >= one.offset) continue;
+        account.lacking.emplace(Lack::kGroups, "the group " + wire::quoted(request.group()) +
+                                                   " is further at the source than in " + one.partition.topic +
+                                                   ", which was finished earlier. Set its offsets with Kafka's tools");
+    }
+    co_return ok();
+}
+
 }  // namespace
 
 void GroupCopies::keep_only(const std::vector<SourceGroup>& groups) {
@@ -41,6 +73,8 @@ Task<Result<void>> GroupCopies::copy(SourceGroup source, Result<std::vector<Grou
     request.set_action(records::KafkaGroupsRequest::COPY);
     request.set_scope(scope_);
     request.set_group(group);
+    if (account != nullptr)
+        MR_CO_TRY_VOID(co_await account_for_finished(context_.target, request, offsets, topics, *account));
     // A target that has restarted may have been restored, and then has older offsets.
     std::uint64_t lost_links = 0;
     std::ranges::sort(offsets, {}, &GroupOffset::partition);

@@ -20,13 +20,6 @@ bool is_brokers_topic(std::string_view name) {
            name == "__remote_log_metadata";
 }
 
-bool takes_effect(std::string_view setting) {
-    constexpr auto kNames = std::to_array<std::string_view>(
-        {"cleanup.policy", "delete.retention.ms", "max.compaction.lag.ms", "max.message.bytes",
-         "message.timestamp.type", "min.compaction.lag.ms", "retention.bytes", "retention.ms"});
-    return std::ranges::count(kNames, setting) > 0;
-}
-
 SourceConfig settings_in(const Librdkafka& rd, const rd_kafka_ConfigResource_t* resource) {
     SourceConfig config;
     std::size_t count = 0;
@@ -69,7 +62,7 @@ Result<std::map<std::string, SourceTopic>> SourceCluster::topics() {
     client_->forget_errors();
     std::map<std::string, SourceTopic> topics;
     for (const auto& one : std::span{metadata->topics, static_cast<std::size_t>(metadata->topic_cnt)}) {
-        if (is_brokers_topic(one.topic) || !check_topic_name(one.topic)) continue;
+        if (is_brokers_topic(one.topic)) continue;
         SourceTopic& topic = topics[one.topic];
         if (one.err != RD_KAFKA_RESP_ERR_NO_ERROR) continue;
         topic.partitions = one.partition_cnt;

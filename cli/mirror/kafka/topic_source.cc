@@ -77,6 +77,10 @@ public:
             return account_for_topic(context_, *topic, offsets_at_, copies_.wall_ms(), account);
         };
         MR_CO_TRY_VOID(co_await for_each_at_once(running(), account_for, 16));
+        for (const auto& [name, topic] : topics_) {
+            if (topic.state == Progress::State::kFinished)
+                account.remarks.insert(name + " was finished earlier, so it gets no later settings or partitions");
+        }
         MR_CO_TRY_VOID(co_await account_for_readers(account));
         account.remarks.insert(
             "a mirror copies no ACLs, quotas or producer ids, and sees only the topics and groups "
@@ -195,7 +199,9 @@ private:
             has_listed_target_ = true;
         }
         for (const auto& [name, topic] : found) {
-            if (topic.partitions > 0 && !topics_.contains(name) && options_.wants_topic(name)) add_topic(name);
+            // A finish must wait for a topic that the source cannot describe now.
+            if ((topic.partitions > 0 || context_.finishes) && !topics_.contains(name) && options_.wants_topic(name))
+                add_topic(name);
         }
         if (topics_.empty() && context_.finishes)
             co_return Error{ErrorCode::kNotFound,
@@ -238,6 +244,8 @@ private:
         TopicCopy& topic = topics_[name];
         topic.name = name;
         topic.stream = {options_.scope, stream_of_topic(name)};
+        if (const Result<void> named = check_topic_name(name); !named)
+            copies_.stop(topic, Progress::State::kStopped, named.error().detail());
     }
 
     void doubt(TopicCopy& topic, std::size_t partitions) {
@@ -388,7 +396,7 @@ private:
 
     // Tries every group, and returns the first error. With an account, a final error goes there instead.
     Task<Result<void>> copy_groups(Account* account) {
-        if (options_.groups.empty() || running().empty()) co_return ok();
+        if (options_.groups.empty() || (running().empty() && account == nullptr)) co_return ok();
         MR_CO_TRY(std::vector<SourceGroup> groups,
                   co_await ask([](SourceCluster& cluster) { return cluster.groups(); }));
         const std::size_t unwanted = std::erase_if(groups, [this](const SourceGroup& group) {

@@ -120,6 +120,10 @@ class AccountTest(AccountCase):
         self.cli("group", "delete", "shop/tried")
         self.done(self.run_mirror("--finish", "--accept", "retention,groups,copies"))
         self.assertEqual(self.target.committed("tried", "orders"), [(1, "at 1")])
+        again = ("--dry-run", "--accept", "copies")
+        self.done(self.run_mirror(*again))
+        self.source.commit("tried", "orders", [2])
+        self.refused(self.run_mirror(*again), 1, '"tried" is further at the source')
 
     def test_a_mirror_of_streams_leaves_topics_out_and_names_a_group_that_reads_both(self) -> None:
         self.source.create("orders", 1)

@@ -52,7 +52,7 @@ class Kafka4Test(TopicMirrorCase):
         self.start_target()
         login = UserScramCredentialUpsertion("ann", ScramCredentialInfo(ScramMechanism.SCRAM_SHA_512, 4096), b"hunter2")
         self.source.admin.alter_user_scram_credentials([login])["ann"].result()
-        for topic in ("orders", "scram", "oidc"):
+        for topic in ("orders", "scram", "oidc", "_"):
             self.source.create(topic, 1)
             self.source.write(topic, numbered(range(10)))
         with self.subTest("groups"):
@@ -94,11 +94,13 @@ class Kafka4Test(TopicMirrorCase):
         self.source.change("orders", "leader.replication.throttled.replicas", ",".join(f"0:{n}" for n in range(300)))
 
         for library in ((), ("--kafka-library", str(RECENT))):
-            refused = self.run_mirror("--dry-run", *library, topics="orders")
+            refused = self.run_mirror("--dry-run", *library, topics="orders|_")
+            self.assertIn("(copies): shop/_", refused.err)
             self.refused(refused, 1, '"queue" shows no offsets', "does not take the setting leader.replication")
             self.assertIn(b'to copy: the group "counts"', refused.out)
         self.done(self.run_mirror("--finish", "--accept", "groups,settings", topics="orders"))
         self.assertEqual(self.target.committed("counts", "orders"), [(7, "at 7")])
+        self.assertEqual(self.target.setting("orders", "message.timestamp.after.max.ms"), "3600000")
         self.assertEqual(self.cli_json("stream", "describe", "shop/orders")["topic"]["hash"], "kafka")
 
     def check_login(self, topic: str, settings: dict[str, str], secret: str) -> None:
