@@ -170,6 +170,7 @@ private:
                 !partition_of(container_, *other).spec.settings.compacts)
                 co_return changed;
             const auto cleaning = std::make_unique<Cleaning>(shared_, container_, other, false, hooks_);
+            cleaning->rules_.last = rules_.last;
             cleaning->keys_.swap(keys_);
             MR_CO_TRY_VOID(co_await cleaning->begin_positions());
             MR_CO_TRY(FrontSwitch last, co_await cleaning->rewrite(cleaning->start_.frame));
@@ -285,6 +286,7 @@ private:
             MR_CO_TRY(until, co_await map_first_keys());
         }
         while (!is_mapped(until) && !rules_.is_brief) {
+            MR_CO_TRY_VOID(co_await clean_other_fronts());
             MR_CO_TRY_VOID(co_await mark_replaced(until));
             if (walked_ > shared_.options.marked_records_max) break;
             MR_PROBE("topics.maps_next_part");
@@ -561,8 +563,7 @@ Task<Result<void>> clean_records(CleanerShared& shared, container::Container& co
                                  CleaningRules rules, CleaningHooks hooks) {
     if (const container::Partition& partition = partition_of(container, *segment);
         partition.segments.size() + partition.shelved > 1) {
-        // The other fronts are compared with one map of keys, and must not change before the switch.
-        rules.is_brief = true;
+        // The other fronts must not change before the switch.
         hooks.on_written = [](std::int64_t) -> Task<void> { co_return; };
     }
     auto cleaning = std::make_unique<Cleaning>(shared, container, std::move(segment), false, std::move(hooks));

@@ -95,6 +95,26 @@ TEST(ElasticPartition, HasAtMostTwoEpochsOf64OpenSegments) {
     EXPECT_EQ(poll(rig.fetch(0)).value().records, keyed_records(500));
 }
 
+TEST(ElasticPartition, ALaterSegmentIsWrittenOnceAndEachOfItsMapsCleansTheOlderFront) {
+    ElasticRig rig;
+    rig.cleaning.key_map_bytes = 10 * 32;
+    rig.start_with(1);
+    const auto write = [&rig](int keys) {
+        for (int key = 0; key < keys; ++key) rig.commit(rig.offer(as_batch({{std::to_string(key), "value"}})));
+    };
+    write(5);
+    rig.commit(rig.create(ElasticRig::name_of(1, 1), {0, 1}));
+    rig.commit(rig.container->seal(kPartition));
+    write(60);
+    rig.configure({.compacts = true});
+    const CleanerMetrics metrics;
+    const std::uint64_t cleanings = metrics.cleanings.value();
+    const std::uint64_t dropped = metrics.dropped_records.value();
+    rig.clean();
+    EXPECT_EQ(metrics.cleanings.value() - cleanings, 3u);
+    EXPECT_EQ(metrics.dropped_records.value() - dropped, 5u);
+}
+
 TEST(ElasticPartition, RefusesBatchesOnceItsStreamIsSealedInPart) {
     ElasticRig rig;
     rig.start_with(2);
