@@ -225,8 +225,8 @@ class TeamsTest(KafkaCase):
 
         # The padding makes this request take all the memory for large ones.
         bob = self.peer("bank:bob")
-        bob.send(FETCH, 4, fetch(60_000, array()) + bytes(6 << 20))
-        many = array(text("pay_roll") + struct.pack(">i", 2000) + bytes(16 * 2000))
+        bob.send(FETCH, 4, fetch(60_000, array()) + bytes(12 << 20))
+        many = array(text("pay_roll") + struct.pack(">i", 4000) + bytes(16 * 4000))
         # Ann asks until Bob has his answer, so one of her requests comes while he waits.
         with ThreadPoolExecutor() as pool:
             answered = pool.submit(bob.replies.read, 4)
