@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Fetch. Each loop reads its own partitions and waits for them. The first loop with an answer ends the others' waits.
-// A Fetch that waits holds no records, and one that has records waits for no storage.
+// A Fetch that waits for appends holds no records, and only that of a slow consumer waits for the storage although it
+// has some.
 #include <algorithm>
 #include <atomic>
 #include <deque>
@@ -23,6 +24,8 @@ constexpr std::chrono::milliseconds kFetchWaitMax{60'000};
 constexpr std::chrono::milliseconds kLargeFetchWaitMax{500};
 // A pass over the partitions waits this long for memory, and an empty reply about this long for the storage.
 constexpr std::chrono::seconds kPassLimit{1};
+// A container may drop what it has loaded for a consumer that stays away longer.
+constexpr std::chrono::seconds kSlowConsumerPause{2};
 // Of one Fetch, on all loops together.
 constexpr std::size_t kReadsAtOnce = 32;
 constexpr Version kFirstFetchWithStorageError = 6;
@@ -42,8 +45,8 @@ PartitionEnds ends_in(const topics::Answer& answer) {
 
 class Fetching {
 public:
-    Fetching(Exchange& exchange, const FetchRequest& request, FetchSession& session)
-        : exchange_{exchange}, request_{request}, session_{session} {}
+    Fetching(Exchange& exchange, const FetchRequest& request, FetchSession& session, bool is_slow)
+        : exchange_{exchange}, request_{request}, session_{session}, is_slow_{is_slow} {}
 
     Task<FetchResponse> run();
 
@@ -69,6 +72,7 @@ private:
         std::size_t bytes = 0;
         std::size_t loading = 0;  // partitions that wait for the storage
         std::size_t reads = 0;    // those that have a WatchedPartitions::Read
+        bool may_await_load = false;
         bool has_failure = false;
         bool is_full = false;  // some partition gives no more, however long the wait
         bool lags = false;     // some partition has records, so nothing watches it
@@ -96,6 +100,7 @@ private:
     Shared& shared_ = exchange_.shared();
     const FetchRequest& request_;
     FetchSession& session_;
+    const bool is_slow_;
     const MonotonicTime began_ = exchange_.clock().now();
     std::chrono::milliseconds wait_{0};
     std::vector<TopicHandle> topics_;                         // as in the session
@@ -211,8 +216,10 @@ Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> pl
     Clock& clock = visit.clock();
     // The other loops stop watching their partitions after wait_, so only a short one is prolonged.
     const MonotonicTime storage_until = wait_ < kLargeFetchWaitMax ? clock.now() + kPassLimit : began_ + wait_;
+    bool may_await_load = is_slow_;
     for (std::size_t counted = 0;;) {
         Pass pass{visit, Deadline::after(clock, kPassLimit)};
+        pass.may_await_load = std::exchange(may_await_load, false);
         pass.containers.resize(visit.loop().shard.containers().size());
         for (const std::size_t place : places) {
             const ContainerId id = places_[place].partition->container;
@@ -287,6 +294,15 @@ Task<void> Fetching::read(std::size_t place, Pass& pass) {
     if (!read) {
         request.waker = &pass.wakers.emplace_back(pass.visit);
         Part part{loop.partitions.fetch_now(*container, one.partition->name, request), {}};
+        // A slow consumer that always finds other records would never get these. Another loop's answer must not end
+        // this wait, so it does not use the visit.
+        if (part.fetched.is_loading && request.bytes_max > 0 && std::exchange(pass.may_await_load, false)) {
+            while (part.fetched.is_loading && !pass.deadline.passed(pass.visit.clock())) {
+                co_await sleep_for(pass.visit.clock(), std::chrono::milliseconds{5});
+                if (!request.waker->is_linked())
+                    part.fetched = loop.partitions.fetch_now(*container, one.partition->name, request);
+            }
+        }
         request.waker = nullptr;
         if (part.fetched.status != topics::Status::kNotCached)
             co_return co_await take_cached(place, request, std::move(part), pass);
@@ -461,6 +477,7 @@ FetchResponse Fetching::reply() {
 Task<FetchResponse> serve(Exchange& exchange, FetchRequest request) {
     const auto refusal = [&](Code code) { return FetchResponse{.error_code = exchange.note({code})}; };
     FetchSession& kept = exchange.fetch_session();
+    const bool is_slow = kept.answered < exchange.clock().now() - kSlowConsumerPause;
     const bool continues = request.session_epoch != -1 && request.session_epoch != 0;
     if (continues && (kept.id == 0 || kept.id != request.session_id)) co_return refusal(Code::kFetchSessionIdNotFound);
     if (continues && kept.epoch != request.session_epoch) co_return refusal(Code::kInvalidFetchSessionEpoch);
@@ -481,8 +498,10 @@ Task<FetchResponse> serve(Exchange& exchange, FetchRequest request) {
     }
     request.topics.clear();
     request.forgotten_topics_data.clear();
-    Fetching fetching{exchange, request, *session};
-    co_return co_await fetching.run();
+    Fetching fetching{exchange, request, *session, is_slow};
+    FetchResponse response = co_await fetching.run();
+    kept.answered = exchange.clock().now();
+    co_return response;
 }
 
 }  // namespace millrace::kafka::port

@@ -43,6 +43,7 @@ struct FetchSession {
     std::vector<std::string> topics;
     std::vector<Wanted> partitions;  // in the order of their turns
     MemoryBudget::Grant grant;
+    MonotonicTime answered = MonotonicTime::max();  // the connection's last Fetch, with or without a session
 };
 
 }  // namespace millrace::kafka::port
