@@ -4,8 +4,8 @@
 # that the latter needs.
 millrace_library(migrate
   SOURCES container_image.cc copy_keeper.cc export_container.cc image_writer.cc import.cc intact_run.cc
-    ledger_chain.cc leftovers.cc lost_extents.cc metadata_copies.cc new_cluster.cc new_server.cc old_disks.cc
-    lost_mark.cc old_log.cc old_server.cc ownership.cc recover.cc
+    ledger_chain.cc leftovers.cc lost_extents.cc lost_mark.cc metadata_copies.cc new_cluster.cc new_server.cc old_disks.cc
+    old_log.cc old_server.cc ownership.cc recover.cc
     row_reader.cc row_replay.cc salvage.cc topic_salvage.cc transaction_ends.cc
   USES node backup controller cluster inspect store tables container coordinator kafka_groups state tiering storage_open
     storage ledger metadata_embedded metadata keyvalue proto rpc controller_store telemetry model runtime base
