@@ -304,6 +304,14 @@ TEST(PrefixRules, CreateOnlyTheirOwnNames) {
         EXPECT_FALSE(may_create_stream(rules, "s", name)) << name;
 }
 
+TEST(PrefixRules, LoseTheirOverlapWithANewDenial) {
+    const std::string grant = "prn::/scope:s/stream:a*,READ_UPDATE;";
+    for (const std::string denial : {"prn::/scope:s/stream:*b,NONE;", "prn::*secret*,READ;"}) {
+        EXPECT_TRUE(withdraws(parsed_rules(grant), parsed_rules(denial + grant))) << denial;
+        EXPECT_FALSE(withdraws(parsed_rules(grant), parsed_rules(grant + denial))) << denial;
+    }
+}
+
 TEST(Scram, AgreesWithTheExampleOfRfc7677) {
     const ScramSalt salt{*from_base64("W22ZaJ0SNY7soEsUEjb6gQ=="), 4096};
     const ScramKeys keys = *ScramKeys::parse(ScramKeys::of("pencil", PasswordHash::of("pencil", 1), salt).to_string());

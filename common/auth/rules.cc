@@ -117,6 +117,21 @@ bool is_for_prefix(const Rule& rule) {
            !name.starts_with(".*");
 }
 
+// Returns a text that both patterns match, if both have a star and there is one.
+std::optional<std::string> shared_by(std::string_view a, std::string_view b) {
+    if (a.find('*') == a.npos || b.find('*') == b.npos) return std::nullopt;
+    const auto head = [](std::string_view text) { return text.substr(0, text.find('*')); };
+    const auto tail = [](std::string_view text) { return text.substr(text.rfind('*') + 1); };
+    const std::string_view start = head(head(a).size() > head(b).size() ? a : b);
+    const std::string_view end = tail(tail(a).size() > tail(b).size() ? a : b);
+    std::string shared{start};
+    for (const std::string_view one : {a, b}) {
+        if (!start.starts_with(head(one)) || !end.ends_with(tail(one))) return std::nullopt;
+        shared += one.substr(head(one).size(), one.size() - head(one).size() - tail(one).size());
+    }
+    return shared.append(end);
+}
+
 // In the form of a resource, a capital stands for the name of a scope (S), stream (X), table (T) or group (G).
 bool fits_name(char capital, char c) {
     if (capital == 'G') return c != '/' && c != ':';
@@ -249,11 +264,23 @@ bool has_rules_for_id(const Rules& rules, std::string_view scope, std::string_vi
 }
 
 bool withdraws(const Rules& before, const Rules& after) {
-    const auto loses = [&](const Rule& rule) {
-        const std::string resource = rule.as_resource();
+    if (before == after) return false;
+    const auto loses = [&](const std::string& resource) {
         return !includes(permission_on(after, resource), permission_on(before, resource));
     };
-    return before != after && (std::ranges::any_of(before, loses) || std::ranges::any_of(after, loses));
+    std::vector<std::string> named;
+    for (const Rule& rule : after) named.push_back(rule.as_resource());
+    if (std::ranges::any_of(named, loses)) return true;
+    for (const Rule& old : before) {
+        const std::string resource = old.as_resource();
+        if (loses(resource)) return true;
+        // A weaker rule may take only the names that both match.
+        for (std::size_t i = 0; i < after.size(); ++i) {
+            if (includes(after[i].permission, old.permission)) continue;
+            if (const auto shared = shared_by(resource, named[i]); shared && loses(*shared)) return true;
+        }
+    }
+    return false;
 }
 
 Result<void> check_can_match(const Rule& rule) {
