@@ -177,7 +177,7 @@ class TeamsTest(KafkaCase):
         self.assertEqual(guest.delete_groups(*(f"missing{number}" for number in range(50))), NO_GROUP)
         self.assertNotEqual(bob.log_in("bank:bob", self.secrets.passwords["bob"]), 0)
         self.assertNotEqual(self.peer().log_in("shop:ann", "private guess"), 0)
-        self.peer().call(HANDSHAKE, 1, text("SCRAM-SHA-256"))
+        self.peer().call(HANDSHAKE, 1, text("GSSAPI"))
         self.assertEqual(self.changes("user", "action", "result"), [])
         wanted = [
             ("bob", "Metadata", "shop/pay.roll"),
