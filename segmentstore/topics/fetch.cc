@@ -428,6 +428,7 @@ private:
             kafka::append_header(omitted, kOmittedHeader, as_bytes(std::to_string(payload)));
             record.headers = {1, omitted.view()};
         }
+        out_.make_room(bytes + kRecordGrowthMax + kafka::kBatchHeaderBytes);
         if (!wrapping_) wrapping_.emplace(out_.buffer(), kafka::BatchHeader{.base_offset = strand.bound.number()});
         wrapping_->append(record.timestamp, record.key, record.value, record.headers);
         return Taken::kYes;

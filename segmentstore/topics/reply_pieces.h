@@ -3,6 +3,7 @@
 // Collects the bytes of a reply: large slices as they are, and all else in buffers of its own. A plain value.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <utility>
 #include <vector>
@@ -20,8 +21,19 @@ public:
     // The caller may append to the buffer. It stays in place until the next add() or take().
     ByteBuffer& buffer() { return open_; }
 
+    // A buffer that grows by itself moves its bytes one at a time, which is several times slower.
+    void make_room(std::size_t more) {
+        if (open_.size() + more <= open_.capacity()) return;
+        ByteBuffer larger;
+        larger.reserve(open_.size() + std::max(open_.size(), more));
+        larger.append(open_.view());
+        open_ = std::move(larger);
+    }
     void add(const Bytes& piece, std::size_t skip, std::size_t size) {
-        if (size <= kCopiedUpTo) return open_.append(piece.view().subspan(skip, size));
+        if (size <= kCopiedUpTo) {
+            make_room(size);
+            return open_.append(piece.view().subspan(skip, size));
+        }
         close();
         closed_bytes_ += size;
         closed_.push_back(piece.slice(skip, size));
