@@ -74,7 +74,7 @@ void ReadAhead::trim(Track& track) {
     if (track.slots.empty()) return;
     Slot& slot = *track.slots.front();
     const auto unread = static_cast<std::size_t>(slot.extent.end() - track.kept_from);
-    if (slot.holders > 1 || unread > slot.bytes.size() / 2) return;
+    if (slot.holders > 1 || unread > slot.bytes.size() / 8 * (track.is_starved() ? 7 : 4)) return;
     const std::size_t freed = std::exchange(slot.size, unread) - unread;
     bytes_ -= freed;
     cache_.take_back(freed);
@@ -192,15 +192,19 @@ void ReadAhead::sweep() {
     const MonotonicTime now = clock_.now();
     const bool is_short = now < room().short_until.load();
     const bool ends_second = ++sweeps_ % (std::chrono::seconds{1} / kTrackSweepEvery) == 0;
+    std::set<std::size_t> replayed;
+    for (const auto& [place, track] : tracks_) {
+        if (track.is_active && track.has_returned) replayed.insert(track.stream);
+    }
     for (auto next = tracks_.begin(); next != tracks_.end();) {
         Track& track = next->second;
         if (!track.waiting.empty()) track.used_at = now;
         if (ends_second) track.recent /= 2;
         if (track.is_starved() && now - track.lacks_since >= kTurnWaitMax) refuse(track);
         const auto away = now - track.used_at;
-        // A sample reads each segment once, and waits for all of them. A replay asks again at once.
-        const bool is_single = track.has_moved && !track.has_returned;
-        set_active(track, away < (is_single ? 2 * kTrackSweepEvery : kIdleAfter));
+        // A sample reads each segment once, and waits for all of them. A replay soon asks again for some.
+        const bool is_single = track.has_moved && !track.has_returned && !replayed.contains(track.stream);
+        set_active(track, away < (is_single ? 4 * kTrackSweepEvery : kIdleAfter));
         const SegmentHandle segment = track.segment.lock();
         const bool is_over = !segment || segment->committed.deleted ||
                              track.position < segment->committed.start_offset ||

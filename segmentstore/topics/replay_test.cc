@@ -211,10 +211,10 @@ TEST_F(Replays, TakeTurnsWhenTheirExtentsDoNotFit) {
 }
 
 TEST_F(Replays, OfAThousandSegmentsShareRequests) {
-    write_stream(1000, 3, 12 * kKiB);
+    write_stream(1000, 3, 20 * kKiB);
     restart_with(256 * kMiB);
     expect_rate(replay_all(1000), 100);
-    restart_with(16 * kMiB);
+    restart_with(32 * kMiB);
     expect_rate(replay_all(1000), 50);
     restart_with(256 * kMiB);
     const Costs some = measure(100, [this](std::size_t i) { return replay(10 * i, 80 * kKiB); });
