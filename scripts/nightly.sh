@@ -227,6 +227,10 @@ night_remedies() {
     may_skip python3 -uB tests/system/remedies/restore_test.py -v
     may_skip python3 -uB tests/system/remedies/rot_test.py -v
     may_skip python3 -uB tests/system/remedies/server_test.py -v
+    local program
+    for program in remedies/{recovery,nodes,damage,restore} cluster/{repair,copies}; do
+        REMEDY_ON=topic may_skip python3 -uB "tests/system/${program}_test.py" -v
+    done
 }
 night_zones() {
     prepare scripts/build.sh release millrace millrace_check_history millrace_sim_moves_test
