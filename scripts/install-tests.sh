@@ -14,7 +14,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 "$root/scripts/install-build.sh"
 install_packages "test packages" install-tests.log 'openjdk-17-jdk-headless|openjdk-21-jdk-headless' maven zookeeper \
     procps rsync zsh fish git python3-venv python3-swift openssl \
-    iproute2 nftables curl jq kcat stunnel4 zstd python3-yaml python3-jsonschema
+    iproute2 nftables curl jq kcat stunnel4 zstd python3-kafka python3-yaml python3-jsonschema
 install_packages "browser packages" install-browser.log chromium chromium-driver python3-selenium fonts-liberation
 
 # The console's type checker, linter and accessibility rules. Debian lacks two of them. They depend on no other package,

@@ -286,10 +286,11 @@ night_kafka() {
     command -v go >/dev/null || prepare say "kafka: skipped: sarama needs Go 1.26 or later"
     prepare scripts/build.sh release millrace
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/sarama -o "$root/build/kafka-clients/sarama"
+    CGO_ENABLED=0 prepare go build -C tests/system/kafka/kafka-go -o "$root/build/kafka-go/reader"
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_scram -o "$root/build/kafka-clients/franz-scram"
     prepare npm install --prefix build/kafka-clients --loglevel=error --no-audit --no-fund --ignore-scripts kafkajs@2.2.4
     export TEST_TIER=night JAVA_CLIENT_BUILD=$root/build/release/java-client
-    for test in records security streams tools failover elastic elastic_clients oracle histories retention; do check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
+    for test in records security streams tools failover elastic elastic_clients oracle histories ends habits retention; do check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
     check python3 -B tests/system/cluster/cluster_script_test.py -k kafka
 }
 
@@ -304,7 +305,7 @@ night_estate() {
 }
 night_kafka_programs() {
     prepare scripts/build.sh release millrace
-    for test in compaction streams flink spark copiers streams_once flink_once iceberg prefixes; do check build/schemas/bin/python -B "tests/system/kafka/programs/${test}_test.py"; done
+    for test in compaction streams flink spark copiers streams_once flink_once iceberg restore prefixes; do check build/schemas/bin/python -B "tests/system/kafka/programs/${test}_test.py"; done
     for test in mirror mirror_gaps mirror_kafka4 move_in; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
     may_skip build/schemas/bin/python -uB tests/system/kafka/programs/debezium_test.py -v
 }
