@@ -18,7 +18,7 @@ from lib.topic_mirror import Side
 
 NEVER_MS = str(10**12)
 # Kafka cleans only full files, and with these settings a later timestamp begins a new one.
-HELD_CLEANER = {"segment.ms": "1", "min.cleanable.dirty.ratio": "0", "min.compaction.lag.ms": NEVER_MS}
+HELD_CLEANER = {"segment.ms": "1", "min.cleanable.dirty.ratio": "0.0", "min.compaction.lag.ms": NEVER_MS}
 POLICIES = ("delete", "compact", "compact,delete")
 PARTITIONS_MAX = 3
 
@@ -142,8 +142,14 @@ class Subject:
     def ends(self) -> list[int]:
         return [one.offset for one in self.offsets(OffsetSpec.latest())]
 
-    def describe(self, time_ms: int, newest_ms: int) -> dict[str, object]:
-        """Returns what an administrator sees. A timestamp after `newest_ms` comes from the broker's own clock."""
+    def stable_ends(self) -> list[int]:
+        return [one.offset for one in self.offsets(OffsetSpec.latest(), IsolationLevel.READ_COMMITTED)]
+
+    def seek(self, time_ms: int) -> list[tuple[int, int]]:
+        return [(one.offset, one.timestamp) for one in self.offsets(OffsetSpec.for_timestamp(time_ms))]
+
+    def describe(self) -> dict[str, object]:
+        """Returns what an administrator sees."""
         admin = self.side.admin
         (settings,) = admin.describe_configs([ConfigResource("topic", self.topic)]).values()
         (group,) = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(self.topic)]).values()
@@ -151,11 +157,7 @@ class Subject:
         return {
             "starts": self.starts(),
             "ends": self.ends(),
-            "stable ends": [one.offset for one in self.offsets(OffsetSpec.latest(), IsolationLevel.READ_COMMITTED)],
-            "offsets by time": [
-                (one.offset, min(one.timestamp, newest_ms + 1))
-                for one in self.offsets(OffsetSpec.for_timestamp(time_ms))
-            ],
+            "stable ends": self.stable_ends(),
             "settings": {name: one.value for name, one in settings.result().items() if one.source == own},
             "group": sorted((one.partition, one.offset, one.metadata) for one in group.result().topic_partitions),
         }

@@ -22,7 +22,7 @@ PROMPT_BROKER = {"log.cleaner.backoff.ms": 200, "log.retention.check.interval.ms
 SMALL_BROKER = {"log.cleaner.dedupe.buffer.size": 2 << 20, "log.index.size.max.bytes": 4096}
 
 
-def comparable(answer: Answer, cleaned_end: int) -> dict[str, object]:
+def comparable(answer: Answer, cleaned_end: int) -> Answer:
     """Leaves out the time of a marker, and the markers that a cleaner may drop in a round of its own choice."""
     fields = {name: value for name, value in answer.items() if name != "records"} | {"offsets": []}
     for record in answer["records"]:
@@ -55,8 +55,8 @@ class Trial:
         for number in range(1, STEPS + 1):
             history.advance()
             self.check_comparable()
-            time_ms = history.dice.randint(history.oldest_ms - 200, history.newest_ms)
-            self.compare("admin", [one.describe(time_ms, history.newest_ms) for one in history.subjects])
+            self.compare("admin", [one.describe() for one in history.subjects])
+            self.seek(history.dice.randint(history.oldest_ms - 200, history.newest_ms))
             if number % READ_EVERY == 0 or history.steps[-1].startswith(("clean", "truncate")):
                 self.read(history.dice.randrange(history.first.count), history.dice.choice([0, history.dice.random()]))
         history.end_transactions()
@@ -67,17 +67,38 @@ class Trial:
         kafka, ours = (one.ends() for one in self.history.subjects)
         assert kafka == ours, f"the partitions end at {kafka} in Kafka and at {ours} in Millrace"
 
+    def seek(self, time_ms: int) -> None:
+        """Kafka may find a marker, or nothing although a record fits. Then the records of its log decide."""
+        history = self.history
+        for partition, (kafka, ours) in enumerate(zip(*(one.seek(time_ms) for one in history.subjects), strict=True)):
+            if kafka[0] != ours[0]:
+                reading = Reading(history.first.topic, partition, history.first.starts()[partition], "uncommitted")
+                log = self.readers["Java", "uncommitted"](history.first.side, reading)
+                places = [(one["offset"], one["timestamp"]) for one in log["records"]]
+                kafka = next((place for place in places if place[1] >= time_ms), (-1, -1))
+            # A later timestamp comes from the broker's own clock.
+            found = [(offset, min(timestamp, history.newest_ms + 1)) for offset, timestamp in (kafka, ours)]
+            self.compare(f"a seek in partition {partition}", found)
+
     def read(self, partition: int, share: float) -> None:
         """Each client skips this share of the partition, and reads the rest."""
         history = self.history
-        start, end = history.first.starts()[partition], history.first.ends()[partition]
+        start = history.first.starts()[partition]
+        ends = {"committed": history.first.stable_ends()[partition], "uncommitted": history.first.ends()[partition]}
         for (client, isolation), reader in self.readers.items():
-            reading = Reading(history.first.topic, partition, start + int(share * (end - start)), isolation)
+            reading = Reading(history.first.topic, partition, start + int(share * (ends[isolation] - start)), isolation)
             answers = [reader(one.side, reading) for one in history.subjects]
             self.records += len(answers[0]["records"])
             what = f"{client} reads {isolation} from {partition}:{reading.offset}"
-            if all("error" in one for one in answers):
-                self.differences.append(f"{what}, and fails on both brokers with {answers[0]['error']}")
+            if "error" in answers[0]:
+                # kafka-go crashes on some of Kafka's own cleaned logs, so another client says what they hold.
+                print(f"{what}, and fails on Kafka with {answers[0]['error']}")
+                answers[0] = self.readers["Java", isolation](history.first.side, reading)
+                offsets = [
+                    [one["offset"] for one in its["records"] if one["key"] not in MARKER_KEYS] for its in answers
+                ]
+                self.compare(what, [(offsets[0], None), (offsets[1], answers[1].get("error"))])
+                continue
             self.compare(what, [comparable(one, history.cleaned.get(partition, 0)) for one in answers])
 
 
