@@ -11,6 +11,7 @@
 #include "common/cluster/records.h"
 #include "common/keyvalue/testing/fake_engine.h"
 #include "common/model/segment_name.h"
+#include "proto/controller/kafka_groups.h"
 #include "segmentstore/log/ledger/log_record_format.h"
 #include "segmentstore/port/data_port.h"
 #include "segmentstore/storage/history/storage_history.h"
@@ -190,7 +191,10 @@ segmentstore::Port SimNodes::open_kafka(Process& process, const std::string& hos
     options.cluster = [&process, cluster] {
         return server::kafka_map(process.node->view().state(), cluster, process.node->id());
     };
-    return process.kafka.emplace(process.runtime, std::move(options)).port({host, kKafkaPort});
+    options.channel = [&process](Endpoint node) { return process.rpc->channel(std::move(node)); };
+    process.kafka.emplace(process.runtime, std::move(options));
+    process.local_calls.add(std::string{proto::kKafkaGroupsMethod}, process.kafka->group_calls());
+    return process.kafka->port({host, kKafkaPort});
 }
 
 std::unique_ptr<storage::LongTermStorage> SimNodes::open_storage(Clock& clock, const bool& is_dead,
