@@ -192,6 +192,15 @@ TEST_P(KafkaEstate, ASessionGivesEachPartitionItsTurn) {
     EXPECT_THAT(sums, ::testing::AllOf(::testing::SizeIs(8), ::testing::Each(::testing::Pair(::testing::_, 1))));
 }
 
+TEST_P(KafkaEstate, AFetchDoesNotWaitForTheMemoryOfItsOtherLoops) {
+    create(*client_, "t0", 4, {{"max.message.bytes", "3000000"}});
+    for (std::int32_t partition = 0; partition < 4; ++partition) put(partition, 2'200'000);
+    const MonotonicTime began = world_.now();
+    EXPECT_THAT(counts_of(call<FetchResponse>(*client_, fetch_of("t0", 4, -1))),
+                ::testing::Contains(::testing::Pair(::testing::_, 1)));
+    EXPECT_LT(world_.now() - began, 900ms);
+}
+
 TEST_P(KafkaEstate, IdleConsumersDelayNoProducer) {
     create_up_to(2, 1);
     FetchRequest idle = fetch_request("t0", 0, 0, 500);

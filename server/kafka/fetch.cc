@@ -112,6 +112,7 @@ private:
     std::size_t enough_ = 0;     // so many bytes end the wait
     std::atomic<std::size_t> found_bytes_{0};
     std::atomic<bool> has_failure_{false};
+    std::atomic<bool> has_sought_memory_{false};
     Mutex mutex_;
     std::map<Code, std::string> reasons_ MR_GUARDED_BY(mutex_);  // one for each code, for the log
 };
@@ -322,12 +323,13 @@ Task<void> Fetching::read(std::size_t place, Pass& pass) {
 Task<void> Fetching::take_cached(std::size_t place, topics::FetchRequest request, Part part, Pass& pass) {
     MemoryBudget& budget = shared_.cached_memory;
     const std::size_t bytes = part.fetched.bytes;
+    // Any later wait could be for memory that this Fetch holds itself, perhaps on another loop.
+    const bool may_wait = bytes > 0 && !has_sought_memory_.exchange(true) && pass.bytes == 0;
     if (bytes > 0) part.grant = budget.try_take(std::min(bytes, budget.bytes_max()));
     if (bytes > 0 && !part.grant) {
         part.fetched = {};
         part.fetched.status = topics::Status::kNotCached;
-        // A pass that holds memory must not wait for more.
-        if (pass.bytes == 0 && !pass.deadline.passed(pass.visit.clock()))
+        if (may_wait && !pass.deadline.passed(pass.visit.clock()))
             part.grant = co_await take_memory(budget, bytes, pass.visit.clock(), pass.deadline);
         const Topic::Partition& partition = *places_[place].partition;
         request.bytes_max = std::min(request.bytes_max, bytes);
@@ -351,6 +353,7 @@ void Fetching::take_read(std::size_t place, const WatchedPartitions::ReadKey& ke
     if (!fits || read.is_dropped || watched.find_read(key).get() != &read) return;
     watched.forget_read(key);
     Part part{std::move(*read.fetched), std::move(read.grant)};
+    if (part.fetched.bytes > 0) has_sought_memory_ = true;
     if (auto grant = shared_.cached_memory.try_take(part.fetched.bytes)) part.grant = std::move(grant);
     // The partition may have grown since, and a consumer must not see its end go back.
     part.fetched.end_offset = std::max(part.fetched.end_offset, places_[place].ends.end);
