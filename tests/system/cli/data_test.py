@@ -257,7 +257,8 @@ class DataTest(SystemTest):
         )
 
     def test_a_stalled_server_costs_a_writer_its_memory_and_no_more(self):
-        lines = b"".join(b"%099d\n" % i for i in range(10_000))
+        # The writer also keeps each key, so a line that is its own key would count twice.
+        lines = b"".join(b"%04d %094d\n" % (i, i) for i in range(10_000))
         read_end, write_end = os.pipe()
         os.set_blocking(write_end, False)
         writer = spawn("write", "s/t", "--key-field", "1", controller=self.at, stdin=read_end, stderr=-1)
