@@ -38,7 +38,7 @@ struct MirrorGauges {
                        lag);
         replace_gauges("millrace_mirror_behind_bytes", "In a mirror: bytes that the copy is known to lack", bytes);
         replace_gauges("millrace_mirror_behind_records", "In a mirror: records that a topic's copy lacks", records);
-        replace_gauges("millrace_mirror_skipped_offsets",
+        replace_gauges("millrace_mirror_skipped_records",
                        "In a mirror: offsets at which a topic's source may have dropped unread records", skipped);
     }
 
