@@ -384,6 +384,7 @@ night_upgrade() {
     # This is the last release before feature level 5 changed the retention of topics.
     OLDER_MILLRACE=$root/build/older-65bf9c0/build/release/bin/millrace TEST_TIER=night \
         check build/schemas/bin/python -B tests/system/kafka/retention_test.py -k Upgrade
+    OLDER_MILLRACE=$root/build/older-65bf9c0/build/release/bin/millrace TEST_TIER=night \
         check build/schemas/bin/python -B tests/system/kafka/mirror_account_test.py -k OlderSide
     # This is the last release without topics, and without the guard against copies of a cluster.
     export OLDER_MILLRACE=$root/build/older-74d68e0/build/release/bin/millrace
