@@ -129,7 +129,8 @@ class ReleasedTest(KafkaCase):
                 for command in allowed:
                     self.done(secrets.run(self.controller, *command.split(), user=user, stdin=b"x"))
                 for command in denied:
-                    self.refused(secrets.run(self.controller, *command.split(), user=user, stdin=b"x"), 1, "needs READ")
+                    cause = "needs APPEND" if command.startswith("write ") else "needs READ"
+                    self.refused(secrets.run(self.controller, *command.split(), user=user, stdin=b"x"), 1, cause)
             login = {"sasl.mechanism": "PLAIN", "sasl.username": "biller", "sasl.password": "sample-biller"}
             settings = self.properties(
                 "kcat", login | {"security.protocol": "sasl_ssl", "ssl.ca.location": secrets.pem}
