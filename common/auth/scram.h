@@ -25,7 +25,7 @@ struct ScramSalt {
     bool operator==(const ScramSalt&) const = default;
 };
 
-// What the client's last message proves, and what it signs.
+// The proof in the client's last message, and the text that it signs.
 struct ScramProof {
     ScramHash hash = ScramHash::kSha256;
     std::string transcript;

@@ -13,7 +13,7 @@ struct SegmentLoad {
     std::uint64_t events = 0;
     std::uint64_t bytes = 0;
     bool reshaped = false;  // created, sealed, deleted, or given another policy
-    // What clients have read from the whole container. It comes alone, with the name of any of its segments.
+    // The clients' reads of the whole container. It comes alone, with the name of any of its segments.
     std::uint32_t read_kib = 0;
 
     bool empty() const { return bytes == 0 && !reshaped; }

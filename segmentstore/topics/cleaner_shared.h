@@ -43,7 +43,7 @@ struct CleanerOptions {
     std::uint64_t marked_records_max = 256 * 1024 * 1024;
 };
 
-// What a cleaning needs from its cleaner.
+// A cleaning calls its cleaner through these.
 struct CleaningHooks {
     std::function<bool()> is_erasing;
     // Runs when the log has a whole front of this size, before tiering is asked to move it.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a topic's settings and a scope's rate do to a producer's batches.
+// Tests how a topic's settings and a scope's rate affect a producer's batches.
 #include "common/kafka/batch_builder.h"
 #include "server/kafka/testing/rig/port_fixture.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What the Fetches of one loop wait for: the ends of partitions, and reads from storage. Both outlast a request, so a
+// The Fetches of one loop wait for the ends of partitions, and for reads from storage. Both outlast a request, so a
 // quiet partition costs a Fetch no search, and no reply needs to wait for a read.
 // Thread rule: its event loop. Lifetime: close() must have completed before destruction.
 #pragma once

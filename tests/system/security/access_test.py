@@ -25,7 +25,7 @@ TABLE_SEGMENT = f"{SCOPE}/prices_kvtable/0.#epoch.0"
 # The codes of AuthTokenCheckFailed.
 FAILED, EXPIRED = 0, 1
 PERMISSIONS = {"describe": "APPEND", "append": "APPEND", "read": "READ", "update": "READ_UPDATE"}
-# What a user with APPEND on everything learns over HTTP, besides the routes that need no more.
+# A user with APPEND on everything learns these over HTTP, besides the routes that need no more.
 DESCRIBING_ROUTES = {"getStream"}
 
 
