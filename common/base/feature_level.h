@@ -69,6 +69,8 @@ inline constexpr Feature kOffsetCuts{kFifthLevel};
 inline constexpr Feature kContainedDamage{kFifthLevel};
 // Scopes, streams and tables remember the request that created them.
 inline constexpr Feature kCreateIds{kFifthLevel};
+// A store refuses the creation of a segment that a deletion may have overtaken.
+inline constexpr Feature kCreationTickets{kFifthLevel};
 // A topic remembers its replication factor, and the server's defaults at its creation.
 inline constexpr Feature kTopicDefaults{kFifthLevel};
 // A backlog's object has several parts, and idle nodes on S3 rest instead of listing the storage's history.

@@ -9,13 +9,8 @@
 #include <string_view>
 
 #include "common/base/binary.h"
-#include "common/base/feature_level.h"
 #include "common/model/store_attributes.h"
 #include "common/wire/messages.h"
-
-namespace millrace::feature {
-inline constexpr Feature kCreationTickets{kFifthLevel};
-}  // namespace millrace::feature
 
 namespace millrace::wire {
 
