@@ -11,7 +11,7 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-tools</artifactId>
-      <version>4.2.2</version>
+      <version>4.4.0</version>
       <exclusions>
         <exclusion>
           <groupId>org.apache.kafka</groupId>
