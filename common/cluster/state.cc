@@ -99,6 +99,11 @@ std::string encode(const Registration& registration) {
     for (const metadata::ChangeId suspect : registration.suspects) record.add_suspects(suspect.number());
     record.set_wrong_evictions(registration.wrong_evictions);
     if (registration.kafka) set_address(record.mutable_kafka(), *registration.kafka);
+    for (const auto& [name, address] : registration.kafka_listeners) {
+        records::NodeRegistration::Listener& listener = *record.add_listeners();
+        listener.set_name(name);
+        set_address(listener.mutable_address(), address);
+    }
     return record.SerializeAsString();
 }
 
@@ -123,6 +128,8 @@ Result<Registration> decode_registration(const std::string& bytes) {
     for (const std::uint64_t suspect : record.suspects()) registration.suspects.emplace(suspect);
     registration.wrong_evictions = record.wrong_evictions();
     if (record.has_kafka()) registration.kafka = to_endpoint(record.kafka());
+    for (const auto& listener : record.listeners())
+        registration.kafka_listeners[listener.name()] = to_endpoint(listener.address());
     return registration;
 }
 

@@ -60,6 +60,7 @@ struct Registration {
     std::set<metadata::ChangeId> suspects{};  // the registrations of watched nodes that do not answer (eviction.h)
     std::uint32_t wrong_evictions = 0;        // the node is on probation; each doubles its wait for containers
     std::optional<Endpoint> kafka{};          // for Kafka's clients; empty if that port is off
+    std::map<std::string, Endpoint> kafka_listeners{};  // further addresses of that port, by name
 
     // The address by which people know the node.
     Endpoint address() const { return controller.value_or(data.value_or(Endpoint{})); }

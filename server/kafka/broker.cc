@@ -12,6 +12,26 @@
 #include "server/kafka/shared.h"
 
 namespace millrace::kafka::port {
+namespace {
+
+// Its sessions belong to the loop of the first port, which therefore does everything else.
+class FurtherListener final : public segmentstore::SessionFactory {
+public:
+    FurtherListener(Loop& loop, std::string name) : loop_{loop}, name_{std::move(name)} {}
+
+    std::unique_ptr<segmentstore::ShardSession> make_session(std::unique_ptr<ByteStream> stream) override {
+        return std::make_unique<Session>(loop_, std::move(stream), name_);
+    }
+    bool evict_one() override { return false; }
+    void forget(const container::Container&) override {}
+    void redirect_writers(ContainerId) override {}
+
+private:
+    Loop& loop_;
+    const std::string name_;
+};
+
+}  // namespace
 
 Shared::Shared(Runtime main_runtime, Options its_options)
     : main{std::move(main_runtime)},
@@ -59,6 +79,17 @@ segmentstore::Port Broker::port(Endpoint listen) {
                 }
                 local_groups_->start();
                 forgotten_->start();
+                return factories;
+            }};
+}
+
+segmentstore::Port Broker::further_port(Endpoint listen, std::string name) {
+    return {std::move(listen), [this, name = std::move(name)](std::deque<segmentstore::Shard>& shards) {
+                MR_CHECK(shared_->loops.size() == shards.size());
+                std::vector<std::unique_ptr<segmentstore::SessionFactory>> factories;
+                factories.reserve(shards.size());
+                for (Loop* const loop : shared_->loops)
+                    factories.push_back(std::make_unique<FurtherListener>(*loop, name));
                 return factories;
             }};
 }

@@ -26,6 +26,8 @@ public:
 
     // Returns an entry for SegmentStoreOptions::ports. Only one store may get it.
     segmentstore::Port port(Endpoint listen);
+    // Returns an entry that must follow that one. Its clients get each node's address for the listener of this name.
+    segmentstore::Port further_port(Endpoint listen, std::string name);
     // Serves proto::kKafkaGroupsMethod, and checks its caller itself.
     rpc::Handler group_calls();
     // Give this to the store's data port, so that the coordinators of other nodes can begin and end transactions here.

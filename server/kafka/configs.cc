@@ -98,7 +98,7 @@ Task<DescribeClientQuotasResponse> serve(Exchange&, DescribeClientQuotasRequest)
 Task<DescribeConfigsResponse> serve(Exchange& exchange, DescribeConfigsRequest request) {
     Shared& shared = exchange.shared();
     co_await shared.topics.refresh();
-    const ClusterMap cluster = co_await shared.control.cluster();
+    const ClusterMap cluster = co_await exchange.cluster();
     const std::int32_t self = cluster.self;
     DescribeConfigsResponse response;
     // Each setting may have a synonym, and the encoded reply has the texts again.

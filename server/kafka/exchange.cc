@@ -35,6 +35,26 @@ Deadline Exchange::deadline_of(std::int32_t timeout_ms) const {
     return Deadline::after(clock(), std::clamp<std::chrono::milliseconds>(timeout_ms * 1ms, 2s, 2min));
 }
 
+Task<ClusterMap> Exchange::cluster() const {
+    ClusterMap map = co_await shared().control.cluster();
+    if (home_.listener.empty()) co_return map;
+    for (ClusterMap::Node& node : std::exchange(map.nodes, {})) {
+        if (const auto found = node.listeners.find(home_.listener); found != node.listeners.end()) {
+            node.address = found->second;
+            map.nodes.push_back(std::move(node));
+            continue;
+        }
+        // In this client's network, the node's first address may belong to another server.
+        map.absent.push_back(node.id);
+        if (loop().refusals.line(clock().now())) {
+            MR_LOG_WARN(
+                "a node lacks a Kafka listener, whose clients cannot reach it; add it to that node's kafka-listeners",
+                {"node", node.id}, {"listener", home_.listener});
+        }
+    }
+    co_return map;
+}
+
 Code Exchange::note(const Failure& failure) const {
     if (!failure) return Code::kNone;
     PortMetrics::count_error(header_.call, failure.code);

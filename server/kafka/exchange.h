@@ -40,7 +40,8 @@ public:
         RefusedBatches& refused;
         Backlog& backlog;
         FetchSession& fetch_session;
-        MonotonicTime opened;  // the connection
+        MonotonicTime opened;         // the connection
+        const std::string& listener;  // empty: the first
     };
     // reserve() takes nothing up to this size. The limit on connections bounds the sum of small requests.
     static constexpr std::size_t kFreeBytes = 128 * 1024;
@@ -67,6 +68,10 @@ public:
     Clock& clock() const { return home_.loop.runtime.clock; }
     // Turns a request's timeout into a deadline. Some clients send 0, and still expect the work to be done.
     Deadline deadline_of(std::int32_t timeout_ms) const;
+
+    // The cluster with the addresses of this connection's listener. A node without that listener counts as absent.
+    // Every address in a reply must come from here.
+    Task<ClusterMap> cluster() const;
 
     // Counts the failure, logs it unless it is routine, and returns its code. Call it for each code in a reply.
     Code note(const Failure& failure) const;

@@ -87,7 +87,7 @@ Task<FindCoordinatorResponse> serve(Exchange& exchange, FindCoordinatorRequest r
     constexpr std::size_t kAnswerBytes = 512;
     FindCoordinatorResponse response;
     if (!co_await exchange.reserve(request.coordinator_keys.size() * kAnswerBytes)) co_return response;
-    const ClusterMap cluster = co_await exchange.shared().control.cluster();
+    const ClusterMap cluster = co_await exchange.cluster();
     if (exchange.version() < kFirstFindWithManyKeys) {
         const auto one = locate_coordinator(exchange, cluster, request.key_type, request.key);
         co_return FindCoordinatorResponse{0, one.error_code, one.error_message, one.node_id, one.host, one.port};

@@ -168,7 +168,7 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
 
     if (!co_await exchange.reserve_for_list(described_bytes(asks_for_all ? *all : found))) co_return response;
     if (asks_for_all) std::ranges::copy_if(*all, std::back_inserter(found), is_readable);
-    const ClusterMap cluster = co_await shared.control.cluster();
+    const ClusterMap cluster = co_await exchange.cluster();
     // A server that still starts knows no node. After a reply without any, librdkafka drops all its addresses.
     if (cluster.nodes.empty() && allows(exchange.loop().shard.commons().options.level(), feature::kTopics)) {
         exchange.omit_reply();
@@ -217,7 +217,7 @@ Task<DescribeClusterResponse> serve(Exchange& exchange, DescribeClusterRequest r
             {request.endpoint_type == 2 ? Code::kMismatchedEndpointType : Code::kUnsupportedEndpointType});
         co_return response;
     }
-    const ClusterMap cluster = co_await exchange.shared().control.cluster();
+    const ClusterMap cluster = co_await exchange.cluster();
     response.cluster_id = cluster.id;
     response.controller_id = controller_of(cluster);
     for (const auto& node : cluster.nodes)

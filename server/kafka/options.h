@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -25,10 +26,11 @@ struct ClusterMap {
     struct Node {
         std::int32_t id = kNoBroker;
         Endpoint address;
-        std::string zone{};     // empty: none
-        Endpoint controller{};  // as other nodes reach it
-        Endpoint data{};        // likewise
-        std::string name{};     // by which its data port answers; empty: any
+        std::string zone{};                           // empty: none
+        Endpoint controller{};                        // as other nodes reach it
+        Endpoint data{};                              // likewise
+        std::string name{};                           // by which its data port answers; empty: any
+        std::map<std::string, Endpoint> listeners{};  // further addresses, by name
     };
 
     // Null unless the node has a Kafka port and serves the container.

@@ -41,8 +41,10 @@ Error unserved(const RequestHeader& header) {
 
 }  // namespace
 
-Session::Session(Loop& loop, std::unique_ptr<ByteStream> stream)
-    : loop_{loop}, connection_{loop.runtime, std::move(stream), connection_options(loop)} {
+Session::Session(Loop& loop, std::unique_ptr<ByteStream> stream, std::string listener)
+    : loop_{loop},
+      listener_{std::move(listener)},
+      connection_{loop.runtime, std::move(stream), connection_options(loop)} {
     loop_.shared.metrics.connections.add(1);
     connection_.on_end([this] { stop_intake(); });
 }
@@ -111,7 +113,7 @@ Task<Result<void>> Session::begin(Bytes frame) {
     bytes_ahead_ += ahead;
     loop_.shard.pressure().delayed_bytes += ahead;
     Exchange& exchange = exchanges_.emplace_back(
-        Exchange::Home{loop_, login_, limits_, changed_, refused_, backlog_, fetch_session_, opened_},
+        Exchange::Home{loop_, login_, limits_, changed_, refused_, backlog_, fetch_session_, opened_, listener_},
         std::move(request->header), std::move(caller));
     if (MR_MUTANT("kafka.produce_out_of_turn")) exchange.has_turn_ = false;
     gate_.spawn(loop_.runtime.executor, [this, &exchange, service, ahead, body = std::move(request->body)]() mutable {

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <deque>
 #include <memory>
+#include <string>
 
 #include "server/kafka/dispatch.h"
 #include "server/kafka/exchange.h"
@@ -21,7 +22,7 @@ public:
     // How long a session that ends waits for its last replies, and then for the peer to read them.
     static constexpr std::chrono::seconds kDrainLimit{2};
 
-    Session(Loop& loop, std::unique_ptr<ByteStream> stream);
+    Session(Loop& loop, std::unique_ptr<ByteStream> stream, std::string listener = {});
     ~Session() override;
 
     Task<void> run() override;
@@ -41,6 +42,7 @@ private:
     Task<Result<void>> room_for_replies() override { return connection_.drained(send_queue_bytes_); }
 
     Loop& loop_;
+    const std::string listener_;
     const std::size_t send_queue_bytes_ = loop_.shard.commons().options.send_queue_bytes;
     const MonotonicTime opened_ = loop_.runtime.clock.now();
     transport::Connection connection_;

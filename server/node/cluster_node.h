@@ -70,7 +70,10 @@ public:
     Task<Result<void>> start_store(segmentstore::ClusterStoreOptions options, NodeBookieOptions bookie);
     // REQUIRES for both: start_store() has succeeded, and run() has not begun.
     const segmentstore::SegmentStore& store() const { return store_->store(); }
-    void set_kafka_address(std::optional<Endpoint> address) { registration_.kafka = std::move(address); }
+    void set_kafka_address(std::optional<Endpoint> address, std::map<std::string, Endpoint> listeners = {}) {
+        registration_.kafka = std::move(address);
+        registration_.kafka_listeners = std::move(listeners);
+    }
     // Follows start_store(). See NodeBookie::start().
     Task<Result<void>> start_bookie() { return bookie_->start(); }
     // Waits while ZooKeeper is unreachable.

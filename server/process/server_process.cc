@@ -80,7 +80,8 @@ bool wants_second_http_port(const ServerSettings& settings) {
     const auto claims_it = [](const config::SettingBase* setting) {
         return setting->name().ends_with("-port") && setting->text() == std::to_string(kSecondHttpPort);
     };
-    return !settings.http_port.given() && std::ranges::none_of(settings.all(), claims_it);
+    return !settings.http_port.given() && std::ranges::none_of(settings.all(), claims_it) &&
+           settings.kafka.setting_with_port(kSecondHttpPort) == nullptr;
 }
 
 std::map<std::string, telemetry::HttpServer::Handler> health_pages(
@@ -277,6 +278,8 @@ Result<segmentstore::SegmentStoreOptions> ServerProcess::complete(segmentstore::
     MR_TRY(options.loops, loops_.start(runtime_.executor, settings_));
     if (const auto port = settings_.kafka.listening_port()) {
         options.ports.push_back(kafka_.emplace(runtime_, kafka_options()).port({*settings_.bind, *port}));
+        for (const KafkaListener& listener : settings_.kafka.further_listeners())
+            options.ports.push_back(kafka_->further_port({*settings_.bind, listener.port}, listener.name));
         options.ports.front() = segmentstore::data_port(options.ports.front().listen, kafka_->transaction_steps());
         local_calls_.add(std::string{proto::kKafkaGroupsMethod}, kafka_->group_calls());
     }
@@ -317,6 +320,10 @@ kafka::port::Options ServerProcess::kafka_options() {
 Error ServerProcess::store_error(Error error) const {
     if (!kafka_ || !error.is(ErrorCode::kInUse))
         return port_error("segment store", settings_.segmentstore_port, std::move(error));
+    for (const KafkaListener& listener : settings_.kafka.further_listeners()) {
+        if (error.detail().find(":" + std::to_string(listener.port) + ":") != std::string::npos)
+            return {error.code(), error.detail() + "; " + settings_.kafka.listeners.flag() + " chooses another"};
+    }
     return {error.code(), error.detail() + "; " + settings_.segmentstore_port.flag() + " or " +
                               settings_.kafka.port.flag() + " chooses another (0: any free one)"};
 }
@@ -324,6 +331,13 @@ Error ServerProcess::store_error(Error error) const {
 std::optional<Endpoint> ServerProcess::announce_kafka(const segmentstore::SegmentStore& store) {
     if (kafka_) kafka_address_ = settings_.kafka.advertised({security_.host_for_clients(), store.local_of(1).port});
     return kafka_address_;
+}
+
+std::map<std::string, Endpoint> ServerProcess::kafka_listeners() const {
+    std::map<std::string, Endpoint> addresses;
+    for (const KafkaListener& listener : settings_.kafka.further_listeners())
+        addresses[listener.name] = listener.advertised;
+    return addresses;
 }
 
 controller::ControllerOptions ServerProcess::controller_options() const {

@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -81,6 +82,8 @@ public:
     Error store_error(Error error) const;
     // Call this once the store listens. Returns the address for Kafka's clients, or nothing if that port is off.
     std::optional<Endpoint> announce_kafka(const segmentstore::SegmentStore& store);
+    // The advertised addresses of the further listeners, by name.
+    std::map<std::string, Endpoint> kafka_listeners() const;
     // Leaves the addresses of the segment store, and the containers, to the caller.
     controller::ControllerOptions controller_options() const;
     void warn_of_advertised_ipv6() const;

@@ -187,6 +187,7 @@ Task<Result<void>> Security::start_tls() {
         hosts.insert(hosts.begin(), {server_.advertised(), node_host_.value_or(""),
                                      server_.binds_all_addresses() ? "" : *server_.bind, machine_name()});
         if (!server_.kafka.advertise->empty()) hosts.push_back(server_.kafka.advertised({}).host);
+        for (const auto& listener : server_.kafka.further_listeners()) hosts.push_back(listener.advertised.host);
         source.hosts = with_loopback(hosts);
     }
     if (!settings_.tls_ca->empty()) source.authorities.push_back(*settings_.tls_ca);

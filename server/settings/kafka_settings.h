@@ -6,11 +6,18 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "common/config/settings_set.h"
 #include "common/model/topic_settings.h"
 
 namespace millrace::server {
+
+struct KafkaListener {
+    std::string name;
+    std::uint16_t port = 0;
+    Endpoint advertised;
+};
 
 struct KafkaSettings {
     using Text = config::Setting<std::string>;
@@ -31,6 +38,12 @@ struct KafkaSettings {
         "HOST, HOST:PORT or :PORT at which Kafka's clients reach this server, such as behind a port mapping; "
         "defaults to advertise and kafka-port",
         {.placeholder = "ADDRESS"}};
+    Text listeners{owner,
+                   "kafka-listeners",
+                   "",
+                   "Further Kafka ports for other networks, each with the address that its clients use, such as "
+                   "'containers:29092=node1,outside:9094=one.example.org:31001'; give all nodes the same names",
+                   {.placeholder = "LIST"}};
     Text scope{owner,
                "kafka-scope",
                "kafka",
@@ -88,6 +101,9 @@ struct KafkaSettings {
     std::optional<std::uint16_t> listening_port() const;
     // Replaces the parts of `usual` that kafka-advertise gives.
     Endpoint advertised(Endpoint usual) const;
+    std::vector<KafkaListener> further_listeners() const;
+    // Null unless Kafka's clients are served on this port, and it is not 0.
+    const Text* setting_with_port(std::uint64_t number) const;
 };
 
 }  // namespace millrace::server

@@ -57,8 +57,8 @@ Result<void> ServerSettings::validate() const {
     std::vector<const Number*> ports{&controller_port, &segmentstore_port, &http_port};
     std::erase_if(ports, [this](const Number* port) { return find(port->name()) == nullptr; });
     for (std::size_t i = 0; i < ports.size(); ++i) {
-        if (**ports[i] != 0 && **ports[i] == kafka.listening_port())
-            return conflict(*ports[i], kafka.port, "the ports should differ");
+        if (const auto* const rival = kafka.setting_with_port(**ports[i]))
+            return conflict(*ports[i], *rival, "the ports should differ");
         for (std::size_t j = 0; j < i; ++j) {
             if (**ports[i] != 0 && **ports[i] == **ports[j]) {
                 return conflict(*ports[j], *ports[i], "the ports should differ");

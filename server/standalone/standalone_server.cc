@@ -161,7 +161,7 @@ Task<Result<void>> StandaloneServer::announce_kafka() {
     MR_CO_TRY(const auto format, co_await segmentstore::read_store_format(runtime_, settings_.data_dir->text));
     kafka_cluster_ = {.id = to_hex(format.journal.value()),
                       .self = kNode,
-                      .nodes = {{kNode, *address}},
+                      .nodes = {{.id = kNode, .address = *address, .listeners = process_.kafka_listeners()}},
                       .servers = std::vector(format.containers, kNode)};
     co_return ok();
 }

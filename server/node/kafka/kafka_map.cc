@@ -14,7 +14,7 @@ kafka::port::ClusterMap kafka_map(const cluster::ClusterState& state, std::strin
         if (member.kafka)
             map.nodes.push_back({static_cast<std::int32_t>(id), *member.kafka, member.report.zone,
                                  cluster::controller_inside(member), member.data_inside,
-                                 cluster::name_in_cluster(id, map.id)});
+                                 cluster::name_in_cluster(id, map.id), member.kafka_listeners});
     }
     for (std::uint32_t container = 0; container < state.containers(); ++container) {
         // An assignee holds requests while the container opens, which is faster than a client's next try.

@@ -323,7 +323,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         if (!settings_.is_controller) process_.repeat(kReportClockEvery, [this] { return report_clock(); });
         Result<void> started = co_await node_->start_store(std::move(store), std::move(bookie));
         if (!started) co_return process_.store_error(started.error());
-        node_->set_kafka_address(process_.announce_kafka(node_->store()));
+        node_->set_kafka_address(process_.announce_kafka(node_->store()), process_.kafka_listeners());
         started = co_await node_->start_bookie();
         if (!started && started.error().is(ErrorCode::kCorrupt)) co_return damaged_journal(started.error(), id);
         if (!started) co_return port_error("built-in bookie", settings_.ledger_port, started.error());

@@ -45,8 +45,8 @@ Result<void> NodeSettings::validate() const {
     if (const Result<void> named = cluster::check_zone(*zone); !named) return wrong(zone, named.error().detail());
     if (kafka.listening_port() && !(is_store && is_controller))
         return wrong(kafka.port, "the Kafka port needs a controller and a segment store; run 'millrace node'");
-    if (*ledger_port != 0 && *ledger_port == kafka.listening_port())
-        return conflict(ledger_port, kafka.port, "the ports should differ");
+    if (const auto* const rival = kafka.setting_with_port(*ledger_port))
+        return conflict(ledger_port, *rival, "the ports should differ");
     if (is_store) {
         for (const Number* port : {&controller_port, &segmentstore_port, &http_port}) {
             const bool is_used = is_controller || port != &controller_port;
