@@ -2,8 +2,6 @@
 #include "segmentstore/topics/cleaning.h"
 
 #include <algorithm>
-#include <bitset>
-#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -15,9 +13,8 @@
 #include "segmentstore/topics/cuts.h"
 #include "segmentstore/topics/front_positions.h"
 #include "segmentstore/topics/front_writer.h"
-#include "segmentstore/topics/key_map.h"
-#include "segmentstore/topics/large_map.h"
 #include "segmentstore/topics/records.h"
+#include "segmentstore/topics/replaced_records.h"
 #include "segmentstore/topics/transactions.h"
 
 namespace millrace::topics {
@@ -28,8 +25,6 @@ constexpr std::size_t kCleaningAhead = 1024 * 1024;
 constexpr std::size_t kTailAhead = 64 * 1024;
 // A rebuilt batch may compress worse than the original, and must still fit into an append. So it ends at this size.
 constexpr std::size_t kRebuiltBytes = 4 * 1024 * 1024;
-constexpr std::chrono::milliseconds kLargeMapPoll{100};
-constexpr std::size_t kMarksInBlock = 4096;
 
 // The last step of a cleaning. Many of them may wait for one window, so it keeps none of the cleaning's buffers.
 struct FrontSwitch {
@@ -98,12 +93,9 @@ public:
 
     Task<Result<FrontSwitch>> clean(CleaningRules rules) {
         rules_ = rules;
+        replaced_.emplace(shared_, tail_, records_, turns_);
         MR_CO_TRY_VOID(co_await begin_positions());
-        const EndSearch::Visit note_abort = [this](const TopicPlace&, const FrameHead& abort) {
-            aborted_.emplace(std::pair{abort.producer.id, *abort.offset}, abort.begun_at);
-        };
-        MR_CO_TRY_VOID(co_await visit_ends(tail_, {false, start_.frame.stored, rules_.until}, note_abort));
-        MR_CO_TRY(const TopicPlace until, co_await map_keys());
+        MR_CO_TRY(const TopicPlace until, co_await replaced_->find(rules_, [this] { return clean_other_fronts(); }));
         if (until != start_.frame || !front_is_clean_) MR_CO_TRY_VOID(co_await clean_other_fronts());
         co_return co_await rewrite(until);
     }
@@ -117,7 +109,7 @@ private:
         };
         MR_CO_TRY_VOID(co_await visit_ends(tail_, {true, until.stored, until.stored}, pass_commit));
         MR_CO_TRY_VOID(co_await copy(until));
-        if (!marks_fit()) co_return lost_meanwhile();
+        MR_CO_TRY_VOID(replaced_->check_walk(walked_));
         if (positions_) {
             MR_CO_TRY_VOID(co_await list_overhang(until, readable));
             MR_CO_TRY_VOID(positions_->finish(readable, writer_->times()));
@@ -164,42 +156,21 @@ private:
             const SegmentHandle other = container_.find(key);
             if (!other || other == segment_ || !has_clean_front(container_, *other)) continue;
             const SegmentHandle front = front_of(container_, *other);
-            MR_CO_TRY(const bool has_replaced, co_await compare_keys(front));
+            MR_CO_TRY(const bool has_replaced, co_await replaced_->compare_keys(front));
             if (!has_replaced) continue;
             if (other->committed.deleted || front_of(container_, *other) != front ||
                 !partition_of(container_, *other).spec.settings.compacts)
                 co_return changed;
             const auto cleaning = std::make_unique<Cleaning>(shared_, container_, other, false, hooks_);
             cleaning->rules_.last = rules_.last;
-            cleaning->keys_.swap(keys_);
+            cleaning->replaced_.emplace(shared_, cleaning->tail_, cleaning->records_, cleaning->turns_);
+            cleaning->replaced_->swap_keys(*replaced_);
             MR_CO_TRY_VOID(co_await cleaning->begin_positions());
             MR_CO_TRY(FrontSwitch last, co_await cleaning->rewrite(cleaning->start_.frame));
-            cleaning->keys_.swap(keys_);
+            cleaning->replaced_->swap_keys(*replaced_);
             MR_CO_TRY_VOID(co_await make_switch(shared_, std::move(last)));
         }
         co_return ok();
-    }
-
-    // Notes the front's newer records of the mapped keys, and returns whether it has older ones.
-    Task<Result<bool>> compare_keys(SegmentHandle front) {
-        StoredFrames frames{container_, std::move(front), kCleaningAhead};
-        bool has_replaced = false;
-        const auto compare = [&](RecordOffset offset, const kafka::Record& record) {
-            if (!record.key || !keys_->is_replaced(*record.key, RecordOffset{-1})) return true;
-            if (keys_->is_replaced(*record.key, offset))
-                has_replaced = true;
-            else
-                keys_->put(*record.key, offset);
-            return true;
-        };
-        FrameHead head;
-        for (TopicPlace place = frames.state().start.frame; !frames.is_end(place);
-             place = container::place_after(place, head)) {
-            while (!frames.head(place, head) || !records_.each(frames, place, head, compare))
-                MR_CO_TRY_VOID(co_await frames.load());
-            if (turns_.is_over()) co_await turns_.rest();
-        }
-        co_return has_replaced;
     }
 
     // A commit counts on the sizes of its batches, so a deleted one keeps values of zeros. No reader gets them.
@@ -263,124 +234,9 @@ private:
         const auto found = head.is_transactional() ? pending_.find(head.producer.id) : pending_.end();
         return found != pending_.end() && *head.offset >= found->second;
     }
-    bool is_aborted(const FrameHead& head) const {
-        if (!head.is_transactional() || MR_MUTANT("topics.cleaner_keeps_aborted")) return false;
-        const auto next = aborted_.lower_bound({head.producer.id, *head.offset});
-        return next != aborted_.end() && next->first.first == head.producer.id && next->second <= *head.offset;
-    }
     bool is_of_cut_commit(const FrameHead& head) const {
         return cut_commit_ && head.is_transactional() && head.producer.id == cut_commit_->producer &&
                *head.offset >= cut_commit_->begun_at && *head.offset < cut_commit_->ended_at;
-    }
-
-    // Finds out which records the tail replaces, and returns the place up to which it has looked. The keys of the last
-    // part stay in the map. Each earlier part marks the records that it replaces, so the front is written only once.
-    Task<Result<TopicPlace>> map_keys() {
-        MR_CO_TRY(TopicPlace until, co_await map_first_keys());
-        if (!is_mapped(until) && shared_.options.large_map != nullptr) {
-            keys_.reset();
-            for (large_map_.emplace(*shared_.options.large_map); !large_map_->is_first();) {
-                if (container_.stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
-                co_await sleep_for(shared_.runtime.clock, kLargeMapPoll);
-            }
-            MR_CO_TRY(until, co_await map_first_keys());
-        }
-        while (!is_mapped(until) && !rules_.is_brief) {
-            MR_CO_TRY_VOID(co_await clean_other_fronts());
-            MR_CO_TRY_VOID(co_await mark_replaced(until));
-            if (walked_ > shared_.options.marked_records_max) break;
-            MR_PROBE("topics.maps_next_part");
-            make_map();
-            MR_CO_TRY(until, co_await map_keys_of(segment_, until, true));
-        }
-        co_return until;
-    }
-    bool is_mapped(const TopicPlace& until) const { return until.stored >= rules_.until || tail_.is_end(until); }
-
-    void make_map() {
-        const container::SegmentFrames& state = frames_of(*segment_);
-        // Each record has at least eight event bytes.
-        const auto records = std::min(state.end.offset - start_.offset, (state.end.event - start_.event) / 8);
-        Random& random = shared_.runtime.random;
-        keys_.emplace(Hash128{random.next(), random.next()},
-                      large_map_ ? shared_.options.large_map->bytes() : shared_.options.key_map_bytes,
-                      static_cast<std::size_t>(std::max<std::int64_t>(records, 0)));
-    }
-
-    Task<Result<TopicPlace>> map_first_keys() {
-        make_map();
-        if (front_ && !front_is_clean_ && !MR_MUTANT("topics.cut_batch_counts_as_clean"))
-            MR_CO_TRY_VOID(co_await map_keys_of(front_, frames_of(*front_).start.frame, false));
-        co_return co_await map_keys_of(segment_, start_.frame, true);
-    }
-
-    Task<Result<void>> mark_replaced(TopicPlace until) {
-        if (container_.stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
-        if (frames_of(*segment_).start != start_)
-            co_return Error{ErrorCode::kNotFound, "the segment was truncated during the cleaning"};
-        walked_ = 0;
-        if (front_) {
-            const container::SegmentFrames& old = frames_of(*front_);
-            MR_CO_TRY_VOID(co_await mark_replaced_of(front_, old.start.frame, old.end.stored));
-        }
-        MR_CO_TRY_VOID(co_await mark_replaced_of(segment_, start_.frame, until.stored));
-        if (!marks_fit()) co_return lost_meanwhile();
-        numbered_ = walked_;
-        co_return ok();
-    }
-
-    Task<Result<void>> mark_replaced_of(SegmentHandle holder, TopicPlace place, StoredPosition end) {
-        StoredFrames frames{container_, std::move(holder), kCleaningAhead};
-        std::uint64_t number = 0;
-        const auto mark = [&](RecordOffset offset, const kafka::Record& record) {
-            if (number >= shared_.options.marked_records_max) return false;
-            if (record.key && !is_marked(number) && keys_->is_replaced(*record.key, offset)) {
-                if (number / kMarksInBlock >= marks_.size()) marks_.resize(number / kMarksInBlock + 1);
-                marks_[number / kMarksInBlock].set(number % kMarksInBlock);
-            }
-            ++number;
-            return true;
-        };
-        for (FrameHead head; place.stored < end; place = container::place_after(place, head)) {
-            while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
-            for (number = walked_; !is_aborted(head) && !records_.each(frames, place, head, mark); number = walked_)
-                MR_CO_TRY_VOID(co_await frames.load());
-            walked_ += static_cast<std::uint64_t>(head.records);
-            if (turns_.is_over()) co_await turns_.rest();
-        }
-        co_return ok();
-    }
-
-    bool is_marked(std::uint64_t number) const {
-        return number / kMarksInBlock < marks_.size() && marks_[number / kMarksInBlock][number % kMarksInBlock];
-    }
-    // A loss that is accepted between two walks hides records, so the later marks would hit the wrong ones.
-    bool marks_fit() const { return !numbered_ || *numbered_ == walked_ || MR_MUTANT("topics.marks_outlast_loss"); }
-    static Error lost_meanwhile() { return {ErrorCode::kNotFound, "a loss was accepted during the cleaning"}; }
-
-    Task<Result<TopicPlace>> map_keys_of(SegmentHandle holder, TopicPlace place, bool may_stop) {
-        StoredFrames frames{container_, std::move(holder), kCleaningAhead};
-        const auto note = [this](RecordOffset offset, const kafka::Record& record) {
-            if (record.key) keys_->put(*record.key, offset);
-            return true;
-        };
-        // The first batch is always taken, or a cleaning could make no progress.
-        bool has_records = false;
-        for (FrameHead head; !frames.is_end(place) && !(may_stop && place.stored >= rules_.until);) {
-            while (!frames.head(place, head)) MR_CO_TRY_VOID(co_await frames.load());
-            const TopicPlace after = container::place_after(place, head);
-            if (may_stop && has_records && !keys_->has_room(static_cast<std::size_t>(head.records))) {
-                MR_PROBE("topics.key_map_is_full");
-                break;
-            }
-            while (!is_aborted(head) && !records_.each(frames, place, head, note))
-                MR_CO_TRY_VOID(co_await frames.load());
-            has_records = has_records || head.records > 0;
-            if (numbered_) *numbered_ += static_cast<std::uint64_t>(head.records);
-            place = after;
-            if (turns_.is_over()) co_await turns_.rest();
-        }
-        co_return place;
     }
 
     Task<Result<void>> copy(TopicPlace until) {
@@ -412,7 +268,7 @@ private:
     bool keeps(RecordOffset offset, const kafka::Record& record, std::optional<std::int64_t> cleaned_ms) const {
         if (offset < start_.offset) return false;
         // A record without a key is older than the topic's compaction. Kafka drops it too.
-        if (record.key ? keys_->is_replaced(*record.key, offset) : offset != rules_.last) return false;
+        if (record.key ? replaced_->is_replaced(*record.key, offset) : offset != rules_.last) return false;
         if (!record.value && MR_MUTANT("topics.tombstone_goes_at_once")) return false;
         if (!cleaned_ms) return true;
         return *cleaned_ms > rules_.records_expire_ms &&
@@ -431,7 +287,7 @@ private:
             return true;
         }
         const bool is_cut = is_of_cut_commit(head);
-        if (keys_ ? is_aborted(head) : head.is_transactional() && !is_cut) {
+        if (replaced_ ? replaced_->is_aborted(head) : head.is_transactional() && !is_cut) {
             dropped_ += static_cast<std::uint64_t>(head.records);
             return true;
         }
@@ -450,13 +306,15 @@ private:
             const auto bytes =
                 static_cast<std::int64_t>(container::kFramePrefixBytes + record.value.value_or(ByteView{}).size());
             const bool is_truncated = std::exchange(position, position + bytes) < start_.event;
-            if (keys_ ? is_marked(number++) || !keeps(offset, record, cleaned_ms) : is_truncated) return true;
+            if (replaced_ ? replaced_->is_marked(number++) || !keeps(offset, record, cleaned_ms) : is_truncated)
+                return true;
             if (parts.empty() || parts.back().bytes + record.size > kRebuiltBytes) parts.emplace_back();
             parts.back().offsets.push_back(offset);
             placed_.push_back({EventPosition{position - place.event - bytes}, offset, bytes});
             parts.back().bytes += record.size;
             const bool is_overdue =
-                keys_ && (!record.key || (!record.value && cleaned_ms && *cleaned_ms <= rules_.tombstones_expire_ms));
+                replaced_ &&
+                (!record.key || (!record.value && cleaned_ms && *cleaned_ms <= rules_.tombstones_expire_ms));
             if (is_overdue) writer_->note_overdue();
             parts.back().has_tombstone = parts.back().has_tombstone || (!record.value && !is_overdue);
             ++kept;
@@ -466,7 +324,7 @@ private:
         const std::int64_t stamp_ms = cleaned_ms.value_or(now_ms_);
         // A piece names the first offset of its whole batch, which may lie before the front.
         if (head.type == TopicFrame::kBatch && kept == head.records && kept > 0 &&
-            (!keys_ || *head.offset >= start_.offset)) {
+            (!replaced_ || *head.offset >= start_.offset)) {
             ByteView frame;
             if (!frames.view(place.stored, static_cast<std::size_t>(head.stored_bytes), frame)) return false;
             writer_->add(frame.subspan(container::kBatchBeginsAt), head.event_bytes + head.pending_bytes,
@@ -509,18 +367,13 @@ private:
     CleaningRules rules_;
     std::optional<FrontPositions> positions_;
     std::vector<PlacedRecord> placed_;  // the records that the present frame keeps
-    std::optional<LargeMap::Place> large_map_;
-    std::optional<KeyMap> keys_;  // empty if only truncated records go
-    // The replaced records, by their number in a walk over front and tail. Offsets would be too sparse in a front.
-    std::deque<std::bitset<kMarksInBlock>> marks_;
-    std::uint64_t walked_ = 0;               // the records before the present frame of a walk
-    std::optional<std::uint64_t> numbered_;  // the records that the next walk must find
+    std::uint64_t walked_ = 0;          // the records before the present frame
     std::optional<CutCommit> cut_commit_;
     std::map<std::int64_t, RecordOffset> pending_;  // the first offset of a transaction, by its producer
-    std::map<std::pair<std::int64_t, RecordOffset>, RecordOffset> aborted_;  // the same, by producer and abort
     kafka::Decompressor decompressor_;
     RecordReader records_{decompressor_};
     tiering::Turns turns_{shared_.runtime.clock, shared_.pace, shared_.options.turn};
+    std::optional<ReplacedRecords> replaced_;  // empty if only truncated records go
     std::uint64_t dropped_ = 0;
 };
 
