@@ -18,6 +18,7 @@
 #include "common/http/upload.h"
 #include "common/runtime/gate.h"
 #include "common/telemetry/log.h"
+#include "common/telemetry/stray_clients.h"
 
 namespace millrace::telemetry {
 
@@ -295,6 +296,7 @@ private:
             if (error == http::error::header_limit || error == http::error::buffer_overflow)
                 co_return too_large(in.buffer.size());
             if (error && !in.parser.is_header_done()) {
+                report_if_kafka(in.buffer.view().first(in.filled), place.stream->peer());
                 co_return std::optional{
                     Reply{refusal(http::status::bad_request, "not an HTTP/1.1 request: " + error.message())}};
             }

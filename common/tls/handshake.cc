@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/base/error_reasons.h"
+#include "common/telemetry/stray_clients.h"
 #include "common/tls/context.h"
 #include "common/tls/network.h"
 
@@ -371,6 +372,7 @@ Task<void> send_refusal(Session& session, const Failure& failure) {
     if (failure.reason == reason::kClosed || !co_await session.flush()) co_return;
     if (failure.reason == reason::kPlainText) {
         const Result<ByteView> first = co_await session.peek(kHeaderBytes);
+        if (first) telemetry::report_if_kafka(*first, session.peer());
         const ByteView answer = as_bytes(answer_to_plain_text(first ? as_text(*first) : std::string_view{}));
         if (!co_await session.inner().write({&answer, 1})) co_return;
     }

@@ -87,6 +87,8 @@ Task<Result<FrameRun>> Connection::receive_run() {
         auto count = co_await stream_->read_some(into);
         if (over_) co_return reason_it_is_over();
         if (count && *count > 0) {
+            if (received_bytes_ == 0 && options_.on_first_bytes != nullptr)
+                options_.on_first_bytes(into.first(*count), peer_);
             in_.received(into.size(), *count);
             received_bytes_ += *count;
             if (options_.resources != nullptr) options_.resources->counters.received_bytes += *count;

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -115,6 +116,8 @@ struct ConnectionOptions {
     ConnectionResources* resources = nullptr;
     // keep_alive_every needs kTyped.
     Framing framing = Framing::kTyped;
+    // Sees the result of the first read, which may be of another protocol.
+    void (*on_first_bytes)(ByteView bytes, const std::string& peer) = nullptr;
 };
 
 // While other connections wait for budget, a frame that holds some must arrive at this rate after the grace period.

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/base/error_reasons.h"
+#include "common/telemetry/stray_clients.h"
 #include "common/transport/hello.h"
 #include "segmentstore/port/access.h"
 #include "segmentstore/port/unsupported.h"
@@ -25,6 +26,7 @@ transport::ConnectionOptions connection_options(const SessionShared& shared) {
     options.frame_limit = shared.options.incomplete_limit;
     options.write_limit = shared.options.stall_limit;
     options.resources = shared.connections;
+    options.on_first_bytes = telemetry::report_if_kafka;
     return options;
 }
 

@@ -13,6 +13,7 @@
 #include "common/telemetry/log.h"
 #include "common/telemetry/log_writer.h"
 #include "common/telemetry/metrics.h"
+#include "common/telemetry/stray_clients.h"
 #include "controller/server/controller.h"
 #include "proto/controller/kafka_groups.h"
 #include "segmentstore/port/data_port.h"
@@ -329,7 +330,12 @@ Error ServerProcess::store_error(Error error) const {
 }
 
 std::optional<Endpoint> ServerProcess::announce_kafka(const segmentstore::SegmentStore& store) {
-    if (kafka_) kafka_address_ = settings_.kafka.advertised({security_.host_for_clients(), store.local_of(1).port});
+    if (!kafka_) return std::nullopt;
+    kafka_address_ = settings_.kafka.advertised({security_.host_for_clients(), store.local_of(1).port});
+    std::string addresses = kafka_address_->to_string();
+    for (const auto& [name, address] : kafka_listeners()) addresses += " or " + address.to_string() + " (" + name + ")";
+    addresses += security_.auth() != nullptr ? ", with security.protocol=SASL_" : ", with security.protocol=";
+    telemetry::set_kafka_addresses(addresses + (security_.certificate() != nullptr ? "SSL" : "PLAINTEXT"));
     return kafka_address_;
 }
 

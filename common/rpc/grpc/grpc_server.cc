@@ -11,7 +11,9 @@
 #include <grpcpp/resource_quota.h>
 #include <grpcpp/server.h>
 #include <grpcpp/server_builder.h>
+#include <unistd.h>
 
+#include <array>
 #include <atomic>
 #include <chrono>
 
@@ -19,8 +21,10 @@
 #include "common/rpc/grpc/library.h"
 #include "common/rpc/grpc/poller.h"
 #include "common/rpc/grpc/relay.h"
+#include "common/rpc/grpc/socket_stream.h"
 #include "common/runtime/gate.h"
 #include "common/telemetry/log.h"
+#include "common/telemetry/stray_clients.h"
 #include "common/tls/network.h"
 
 namespace millrace::rpc {
@@ -264,29 +268,49 @@ private:
         }
     }
 
-    // Returns the descriptor that gRPC serves the connection on.
-    Result<int> hand_over(Result<std::unique_ptr<ByteStream>> accepted) {
+    Result<void> hand_over(Result<std::unique_ptr<ByteStream>> accepted) {
         MR_TRY(std::unique_ptr<ByteStream> stream, std::move(accepted));
-        if (!relays_) return stream->release().value_or(-1);
-        MR_TRY(const Relays::Started started, relays_->start(std::move(stream)));
-        return started.fd;
+        if (relays_) {
+            MR_TRY(const Relays::Started started, relays_->start(std::move(stream)));
+            serve_socket(started.fd);
+            return ok();
+        }
+        const std::string peer = stream->peer();
+        if (const std::optional<int> fd = stream->release())
+            gate_.spawn(runtime_.executor, [this, fd = *fd, peer] { return inspect_and_serve(fd, peer); });
+        return ok();
+    }
+
+    // gRPC drops a client of another protocol without a word. Its own clients speak first, so they do not wait here.
+    Task<void> inspect_and_serve(int fd, std::string peer) {
+        constexpr std::chrono::milliseconds kFirstBytesWait{250};
+        std::array<std::byte, 16> first{};
+        const std::size_t count = co_await peek_socket(runtime_, fd, first, kFirstBytesWait);
+        telemetry::report_if_kafka(ByteView{first}.first(count), peer);
+        if (closing_)
+            ::close(fd);
+        else
+            serve_socket(fd);
+    }
+
+    void serve_socket(int fd) {
+        grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
+        connection.fd = fd;
+        connections_->HandleNewConnection(&connection);
     }
 
     Task<void> accept_connections() {
         for (bool failing = false;;) {
             Result<std::unique_ptr<ByteStream>> stream = co_await listener_->accept();
             if (closing_) co_return;
-            const Result<int> fd = hand_over(std::move(stream));
-            if (!fd) {  // for example, too many open files
-                if (!failing) MR_LOG_WARN("cannot accept a gRPC connection", {"reason", fd.error().detail()});
+            const Result<void> handed = hand_over(std::move(stream));
+            if (!handed) {  // for example, too many open files
+                if (!failing) MR_LOG_WARN("cannot accept a gRPC connection", {"reason", handed.error().detail()});
                 failing = true;
                 co_await sleep_for(runtime_.clock, kAcceptRetry);
                 continue;
             }
             failing = false;
-            grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
-            connection.fd = *fd;
-            if (connection.fd >= 0) connections_->HandleNewConnection(&connection);
         }
     }
 

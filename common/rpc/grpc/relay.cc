@@ -2,6 +2,7 @@
 #include "common/rpc/grpc/relay.h"
 
 #include "common/rpc/grpc/socket_stream.h"
+#include "common/telemetry/stray_clients.h"
 
 namespace millrace::rpc {
 
@@ -16,10 +17,11 @@ constexpr std::chrono::seconds kHangUpMax{1};
 // the connection, which could discard the last reply.
 Task<Result<void>> copy_stream(ByteStream& from, ByteStream& to, Callers* callers = nullptr, std::string name = {}) {
     ByteBuffer buffer(kIdleBufferBytes);
-    for (;;) {
+    for (bool is_first = true;; is_first = false) {
         MR_CO_TRY(const std::size_t count, co_await from.read_some(buffer.mutable_view()));
         const ByteView received = buffer.view().first(count);
         if (count == 0) co_return ok();
+        if (is_first) telemetry::report_if_kafka(received, from.peer());
         if (callers != nullptr) callers->count_bytes(name, count);
         (void)co_await to.write({&received, 1});
         const std::size_t wanted = count >= kIdleBufferBytes ? kBusyBufferBytes : kIdleBufferBytes;

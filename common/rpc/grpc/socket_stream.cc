@@ -154,6 +154,20 @@ Result<SocketPair> make_socket_pair(const Executor& executor) {
     return std::move(ours).error();
 }
 
+Task<std::size_t> peek_socket(Runtime runtime, int fd, MutableByteView into, std::chrono::milliseconds limit) {
+    AnySocket socket{runtime.executor};
+    boost::system::error_code error;
+    socket.assign({AF_UNSPEC, 0}, fd, error);
+    if (error) co_return 0;
+    const Clock::TimerId timer =
+        runtime.clock.schedule(runtime.clock.now() + limit, runtime.executor, [&] { socket.cancel(error); });
+    const auto peeked =
+        co_await socket.async_receive(boost::asio::buffer(into.data(), into.size()), AnySocket::message_peek, kAsTuple);
+    runtime.clock.cancel(timer);
+    socket.release(error);
+    co_return std::get<std::size_t>(peeked);
+}
+
 std::unique_ptr<Network> make_impatient_network(Runtime runtime, std::chrono::milliseconds unanswered_max) {
     return std::make_unique<ImpatientNetwork>(std::move(runtime), unanswered_max);
 }

@@ -19,6 +19,9 @@ struct SocketPair {
 };
 Result<SocketPair> make_socket_pair(const Executor& executor);
 
+// Waits up to `limit` for bytes on a socket, copies them without consuming them, and returns their number.
+Task<std::size_t> peek_socket(Runtime runtime, int fd, MutableByteView into, std::chrono::milliseconds limit);
+
 // Wraps `runtime.network` so that its connections behave like those that gRPC opens itself: connect() gives up on an
 // address after two seconds, and a connection breaks once sent data stays unacknowledged for `unanswered_max`.
 std::unique_ptr<Network> make_impatient_network(Runtime runtime, std::chrono::milliseconds unanswered_max);

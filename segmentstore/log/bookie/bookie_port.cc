@@ -8,6 +8,7 @@
 
 #include "common/base/binary.h"
 #include "common/telemetry/log.h"
+#include "common/telemetry/stray_clients.h"
 #include "segmentstore/log/bookie_protocol/fields.h"
 #include "segmentstore/log/ledger/bookie_connection.h"
 
@@ -145,10 +146,11 @@ Task<void> BookiePort::serve(PeerPtr peer) {
 Task<Result<void>> BookiePort::receive(PeerPtr peer) {
     ByteBuffer in(kReceiveBytes);
     std::size_t filled = 0;
-    for (;;) {
+    for (bool is_first = true;; is_first = false) {
         MR_CO_TRY(const std::size_t count, co_await peer->stream->read_some(in.mutable_view().subspan(filled)));
         if (count == 0) co_return ok();
         ByteView rest = in.view().first(filled + count);
+        if (is_first) telemetry::report_if_kafka(rest, peer->stream->peer());
         while (rest.size() >= kFrameLengthBytes) {
             const std::size_t size = BigEndianReader{rest}.u32();
             const ByteView begun = rest.subspan(kFrameLengthBytes);
