@@ -32,7 +32,7 @@ struct PartitionQuery {
         // Like kCut, for a user: even the readers that cannot skip a record no longer get the deleted ones.
         kDelete = 12,
         // Holds the partition's new transactions back, except the one with the ticket `number`. Returns the ticket of
-        // an open one, or 0, or kBusy.
+        // an open one, or 0, kBusy or kDue.
         kHold = 13,
         kRelease = 14,  // ends the hold; `number` is 1 if some partition was busy
     };
@@ -44,6 +44,8 @@ struct PartitionQuery {
     static constexpr std::int64_t kCleaned = -2;
     // The open transactions last longer than new ones may wait.
     static constexpr std::int64_t kBusy = -1;
+    // All open transactions may pass already, and should end soon.
+    static constexpr std::int64_t kDue = -2;
 
     Kind kind = Kind::kStart;
     std::int64_t number = 0;

@@ -26,6 +26,8 @@ constexpr std::chrono::seconds kMeasureTimeout{30};
 constexpr std::size_t kMeasuredAtOnce = 64;
 // The caller has held the transactions back already, and other changes wait meanwhile.
 constexpr std::chrono::seconds kSecondHoldWait{5};
+// A first hold goes on for transactions that should end soon, or the producers would have paused in vain.
+constexpr std::chrono::seconds kDueWait{50};
 constexpr std::chrono::seconds kHoldCallTimeout{5};
 constexpr std::chrono::seconds kPauseAfterBusy{1};
 
@@ -60,17 +62,20 @@ Task<Result<void>> Steps::hold_transactions(StreamName name, records::StreamReco
         co_return ok();
     };
     const Deadline deadline = Deadline::after(runtime_.clock, wait);
+    const Deadline due_by = wait > kSecondHoldWait ? Deadline::after(runtime_.clock, wait + kDueWait) : deadline;
     std::set<std::int64_t> passing;
     for (Backoff backoff{std::chrono::milliseconds{5}, std::chrono::milliseconds{100}};;) {
         // A transaction that is open in one partition may need another before it can end.
-        const auto next = std::ranges::find_if(open, [&](std::int64_t one) { return !passing.contains(one); });
+        const auto next =
+            std::ranges::find_if(open, [&](std::int64_t one) { return one > 0 && !passing.contains(one); });
         query = {Query::Kind::kHold, next == open.end() ? 0 : *passing.insert(*next).first};
         if (next == open.end() && !open.empty()) co_await sleep_for(runtime_.clock, backoff.next());
         open.clear();
         const Result<void> asked = co_await for_each_at_once(partitions, ask);
         if (asked && open.empty()) co_return ok();
         const bool is_busy = open.contains(Query::kBusy);
-        const bool gives_up = stopped_ || deadline.passed(runtime_.clock);
+        const bool gives_up =
+            stopped_ || (asked && open == std::set{Query::kDue} ? due_by : deadline).passed(runtime_.clock);
         if (asked && !is_busy && !gives_up) continue;
         query = {Query::Kind::kRelease, is_busy ? 1 : 0};
         (void)co_await for_each_at_once(partitions, ask);

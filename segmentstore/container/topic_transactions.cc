@@ -19,15 +19,44 @@ namespace {
 constexpr std::chrono::minutes kClosingLife{1};
 // A hold lasts this long after its last renewal. The controller has then sealed the segments, or is gone.
 constexpr std::chrono::seconds kHoldLife{10};
-// A begin waits at most this long for the open transactions, and at most a quarter of its own timeout.
-constexpr std::chrono::milliseconds kBeginWaitMax{5000};
+// A begin waits this long beyond the expected end of the open transactions.
+constexpr std::int64_t kBeginSlackMs = 5000;
+// By default, Kafka's Java producer fails a call that blocks for a minute.
+constexpr std::int64_t kBeginWaitMsMax = 45'000;
 constexpr std::int64_t kHoldIsBusy = -1;
+constexpr std::int64_t kHoldIsDue = -2;
 
 // A number above 0 that names a transaction in all its partitions. A collision only delays a scale.
 std::int64_t ticket_of(const TransactionName& name) {
     const std::uint64_t mixed =
         static_cast<std::uint64_t>(name.producer) * 0x9E3779B97F4A7C15 + static_cast<std::uint64_t>(name.number);
     return static_cast<std::int64_t>(mixed % INT64_MAX) + 1;
+}
+
+void note_duration(TopicTable::Memo& memo, std::int64_t begun_ms, std::int64_t now_ms) {
+    const bool is_stale = now_ms - memo.longest_at_ms > 2 * memo.longest_ms + kBeginWaitMsMax;
+    if (now_ms - begun_ms < memo.longest_ms && !is_stale) return;
+    memo.longest_ms = std::max<std::int64_t>(now_ms - begun_ms, 0);
+    memo.longest_at_ms = now_ms;
+}
+
+// The time that the open transactions still need if they take as long as recent ones. It is 0 if one is overdue, and
+// may be abandoned. A partition without any may be held for those of another.
+std::int64_t expected_rest_ms(const Partition& partition, const TopicTable::Memo& memo, std::int64_t now_ms) {
+    std::int64_t most = partition.transactions.empty() ? memo.longest_ms : 1;
+    for (const auto& [producer, open] : partition.transactions) {
+        const std::int64_t rest = open.begun_ms + memo.longest_ms - now_ms;
+        if (rest < -kBeginSlackMs || memo.longest_ms == 0) return 0;
+        most = std::max(most, rest);
+    }
+    return most;
+}
+
+// The wait counts towards the transaction's timeout. A long wait must also promise success.
+std::chrono::milliseconds patience_of_begin(std::int64_t timeout_ms, std::int64_t longest_ms, std::int64_t rest_ms) {
+    const std::int64_t least = std::min(kBeginSlackMs, timeout_ms / 4);
+    const std::int64_t most = std::clamp((timeout_ms - longest_ms) / 2, least, kBeginWaitMsMax);
+    return std::chrono::milliseconds{rest_ms > most ? least : std::min(rest_ms + least, most)};
 }
 
 bool is_closing(const TopicTable& topics, std::string_view partition, MonotonicTime now) {
@@ -58,9 +87,11 @@ TransactionOutcome TopicAdmission::begin_transaction(std::string_view partition_
         return {Status::kInvalidArgument, fact(topics.newest)};
     if (!is_open && partition->transactions.size() >= Partitions::kTransactionsMax)
         return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
-    TopicTable::Memo::Hold& hold = table_.topics().memos.find(partition_name)->second.hold;
+    TopicTable::Memo& memo = table_.topics().memos.find(partition_name)->second;
+    TopicTable::Memo::Hold& hold = memo.hold;
     if (!is_open && clock_.now() < hold.until && !hold.passing.contains(ticket_of(name))) {
-        const MonotonicTime limit = clock_.now() + std::min(kBeginWaitMax, std::chrono::milliseconds{timeout_ms / 4});
+        const std::int64_t rest_ms = expected_rest_ms(*partition, memo, host_.wall_ms(clock_.now()));
+        const MonotonicTime limit = clock_.now() + patience_of_begin(timeout_ms, memo.longest_ms, rest_ms);
         hold.patient_until = std::min(hold.patient_until, limit);
         return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
     }
@@ -93,6 +124,9 @@ TransactionOutcome TopicAdmission::end_transaction(std::string_view partition_na
         OpenTransaction transaction = open->second;
         const bool is_named = name.number <= transaction.name.number;
         transaction.name.epoch = std::max(transaction.name.epoch, name.epoch);
+        if (is_named && commit)
+            note_duration(table_.topics().memos[std::string{partition_name}], transaction.begun_ms,
+                          host_.wall_ms(clock_.now()));
         const Lsn lsn = admit_end(*partition, std::move(transaction), is_named && commit);
         if (is_named) return {Status::kOk, done(lsn)};
     }
@@ -135,7 +169,8 @@ Lsn TopicAdmission::admit_end(const Partition& partition, OpenTransaction transa
 std::int64_t TopicAdmission::hold_begins(std::string_view name, std::int64_t passing) {
     const Partition* const partition = table_.topics().admitted.find(name);
     if (partition == nullptr || partition->open.empty()) return 0;
-    TopicTable::Memo::Hold& hold = table_.topics().memos[std::string{name}].hold;
+    TopicTable::Memo& memo = table_.topics().memos[std::string{name}];
+    TopicTable::Memo::Hold& hold = memo.hold;
     for (const auto& [producer, open] : partition->transactions) {
         if (hold.lasting.contains(ticket_of(open.name))) return kHoldIsBusy;
     }
@@ -149,7 +184,9 @@ std::int64_t TopicAdmission::hold_begins(std::string_view name, std::int64_t pas
     for (const auto& [producer, open] : partition->transactions) {
         if (ticket == 0 || hold.passing.contains(ticket)) ticket = ticket_of(open.name);
     }
-    return ticket;
+    if (ticket == 0 || !hold.passing.contains(ticket)) return ticket;
+    const std::int64_t rest_ms = expected_rest_ms(*partition, memo, host_.wall_ms(now));
+    return rest_ms > 0 && rest_ms <= kBeginWaitMsMax ? kHoldIsDue : ticket;
 }
 
 void TopicAdmission::release_begins(std::string_view name, bool was_busy) {

@@ -83,6 +83,9 @@ struct TopicTable {
             std::set<std::int64_t> lasting{};  // the tickets of those that have outlasted the previous hold
         };
         Hold hold;
+        // The duration of the longest recent transaction that has committed, and the wall time of that commit.
+        std::int64_t longest_ms = 0;
+        std::int64_t longest_at_ms = 0;
     };
     std::map<std::string, Memo, std::less<>> memos{};
 };

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "common/model/copy.h"
+#include "common/wire/partition_query.h"
 #include "segmentstore/topics/testing/elastic_rig.h"
 #include "tests/sim/scoped_mutant.h"
 
@@ -265,6 +266,32 @@ TEST_F(KafkaTransactions, AnAbandonedOneCostsTheOthersOnePause) {
     commit(begin({2, 0, 1}));
     end({1, 0, 1}, false);
     EXPECT_GT(container->topics().hold_begins(kName, 0), 0);
+}
+
+TEST_F(KafkaTransactions, ABeginWaitsForTransactionsOfTheUsualLength) {
+    // Returns for how many seconds a begin waits behind a transaction that never ends.
+    std::int64_t number = 0;
+    const auto patience = [&](std::chrono::seconds usual, std::chrono::seconds age) {
+        commit(begin({1, 0, ++number}));
+        world.run_for(usual);
+        end({1, 0, number}, true);
+        commit(begin({1, 0, ++number}));
+        world.run_for(age);
+        const std::int64_t ticket = container->topics().hold_begins(kName, 0);
+        EXPECT_EQ(container->topics().hold_begins(kName, ticket), age < usual ? wire::PartitionQuery::kDue : ticket);
+        int tenths = 0;
+        for (; container->topics().hold_begins(kName, 0) != wire::PartitionQuery::kBusy; ++tenths) {
+            EXPECT_EQ(begin({2, 0, 1}).check, TransactionCheck::kTooMany);
+            world.run_for(100ms);
+        }
+        container->topics().release_begins(kName, true);
+        return (tenths + 5) / 10;
+    };
+    EXPECT_EQ(patience(20s, 8s), 17);
+    EXPECT_EQ(patience(20s, 30s), 5) << "it is overdue";
+    EXPECT_EQ(patience(40s, 8s), 5) << "the waiting one would time out";
+    world.run_for(3min);
+    EXPECT_EQ(patience(3s, 1s), 7) << "the long ones are forgotten";
 }
 
 TEST_F(KafkaTransactions, TheDeletedBatchesOfAnOpenOneLeaveTheFiles) {
