@@ -131,7 +131,7 @@ Result<std::unique_ptr<Client>> connect(const CommandLine& line) { return Client
 Result<StreamName> parse_stream_name(const CommandLine& line, const std::string& text) {
     Result<StreamName> name = StreamName::parse(text);
     const std::size_t slash = text.find('/');
-    if (name || slash == std::string::npos) return name;
+    if (text.find('_', slash) == std::string::npos) return name;
     const std::string topic = text.substr(slash + 1);
     Result<StreamName> stream = StreamName::parse(text.substr(0, slash + 1) + stream_of_topic(topic));
     if (!stream) return name;
@@ -140,8 +140,8 @@ Result<StreamName> parse_stream_name(const CommandLine& line, const std::string&
     const Result<std::string> found = client->streams().topic_name(*stream);
     if (!found && !found.error().is(ErrorCode::kNotFound)) return found.error();
     if (found && *found == topic) return stream;
-    return Error{name.error().code(),
-                 name.error().detail() + ". Only a topic's name may have _, and no topic has this name"};
+    return Error{ErrorCode::kInvalidArgument, check_user_name("stream", topic).error().detail() +
+                                                  ". Only a topic's name may have _, and no topic has this name"};
 }
 
 bool print_line(const CommandLine& line, std::string_view text) {
