@@ -53,6 +53,18 @@ Result<void> apply_change(TopicSettings& settings, const TopicRequest::Change& c
     return ok();
 }
 
+Result<TopicSettings> replace_defaults(records::TopicRecord& topic, const TopicRequest& request) {
+    TopicSettings defaults;
+    for (const TopicRequest::Change& change : request.defaults()) MR_TRY_VOID(apply_change(defaults, change));
+    topic.clear_defaults();
+    for (const auto& [name, value] : defaults) {
+        records::TopicDefaultRecord& one = *topic.add_defaults();
+        one.set_name(name);
+        one.set_value(value);
+    }
+    return defaults;
+}
+
 Result<void> apply_changes(StreamRecord& record, const TopicRequest& request, bool has_whole_topics = false) {
     TopicSettings settings = request.replace_settings() ? TopicSettings{} : store::settings_of(record.topic());
     records::TopicRecord& topic = *record.mutable_topic();
@@ -60,6 +72,10 @@ Result<void> apply_changes(StreamRecord& record, const TopicRequest& request, bo
     const auto inherit = [&settings](records::TopicDefaultRecord& one) {
         one.set_overridden(!settings.emplace(one.name(), one.value()).second);
     };
+    // A copy follows its source's defaults. The mirror sends them as settings too, for older controllers.
+    const bool copies_defaults =
+        record.has_copy() && (!record.has_current() || (has_whole_topics && request.replace_settings()));
+    if (copies_defaults) topic.clear_defaults();
     if (request.replace_settings()) std::ranges::for_each(*topic.mutable_defaults(), inherit);
     for (const TopicRequest::Change& change : request.settings()) {
         MR_TRY_VOID(apply_change(settings, change));
@@ -67,6 +83,7 @@ Result<void> apply_changes(StreamRecord& record, const TopicRequest& request, bo
             if (one.name() == change.name()) inherit(one);
         }
     }
+    if (copies_defaults) MR_TRY_VOID(replace_defaults(topic, request));
     if (request.replicas() < 0 || request.replicas() > INT16_MAX)
         return Error{ErrorCode::kInvalidArgument, "a replication factor is a number from 1 to 32767"};
     if (request.replicas() > 0) topic.set_replicas(request.replicas());
@@ -93,13 +110,7 @@ Result<void> configure_topic(StreamRecord& record, const TopicRequest& request) 
                      "a new topic has one segment for each partition. Raise its minimum once it exists"};
     }
     record.mutable_config()->set_min_segments(request.partitions());
-    TopicSettings defaults;
-    for (const TopicRequest::Change& change : request.defaults()) MR_TRY_VOID(apply_change(defaults, change));
-    for (const auto& [name, value] : defaults) {
-        records::TopicDefaultRecord& one = *record.mutable_topic()->add_defaults();
-        one.set_name(name);
-        one.set_value(value);
-    }
+    MR_TRY(const TopicSettings defaults, replace_defaults(*record.mutable_topic(), request));
     store::change_settings(record, defaults);
     MR_TRY_VOID(apply_changes(record, request));
     if (!store::retention_policy(config)) {

@@ -35,6 +35,7 @@ SourceConfig settings_in(const Librdkafka& rd, const rd_kafka_ConfigResource_t* 
         if (!is_own && !takes_effect(name)) continue;
         if (!value) config.left_out.push_back(name + "=" + text);
         if (value && (is_own || *value != value_of({}, name))) config.settings.emplace(name, *value);
+        if (value && !is_own && config.settings.contains(name)) config.defaults.emplace(name, *value);
     }
     return config;
 }

@@ -26,6 +26,7 @@ struct SourceTopic {
 struct SourceConfig {
     // Those of the topic itself that Millrace knows, and the brokers' defaults where they take effect in Millrace.
     TopicSettings settings;
+    TopicSettings defaults;             // those among them that come from the brokers
     std::vector<std::string> left_out;  // the topic's other settings, as NAME=VALUE
     std::string id;                     // empty unless the source is a Millrace
     std::string hash;                   // also empty for version 0.5

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/mirror/kafka/target_topics.h"
 
+#include <algorithm>
+
 #include "cli/mirror/copy_calls.h"
 #include "client/streams/segment_questions.h"
 #include "common/base/text.h"
@@ -91,6 +93,7 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
         records::TopicRequest::Change& change = *wanted.add_settings();
         change.set_name(name);
         change.set_value(value);
+        if (config.defaults.contains(name)) *wanted.add_defaults() = change;
     }
     Result<records::Copy> copy = co_await describe_copy(target_.controller, topic.stream);
     if (!copy && copy.error().is(ErrorCode::kNotFound) && topic.id == 0) {
@@ -121,7 +124,10 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
                             std::to_string(found.partitions_size()));
     }
     wanted.set_id(found.id());
-    if (settings_of(found) != settings && !is_dry_run_) {
+    // Below feature level 5, a topic gets neither replicas nor defaults.
+    const bool inherits_others = found.replicas() > 0 && !std::ranges::equal(found.inherited(), config.defaults, {}, {},
+                                                                             &TopicSettings::value_type::first);
+    if ((settings_of(found) != settings || inherits_others) && !is_dry_run_) {
         wanted.set_replace_settings(true);
         const auto changed = co_await call(proto::kChangeTopicMethod, wanted);
         if (!changed) co_return as_cause(changed.error(), "copy the source's settings");
@@ -167,10 +173,14 @@ Task<Result<void>> TargetTopics::move_head(TopicCopy& topic) {
             const auto info = co_await questions.info(topic.stream, segment);
             if (!info && !info.error().is(ErrorCode::kNotFound)) co_return info.error();
             if (!info || info->start_offset == 0) continue;
+            // Cleaned records lie before the segment's start.
+            MR_CO_TRY(const std::int64_t first,
+                      co_await questions.first_position(topic.stream, segment, info->start_offset, 0));
+            if (first == 0) continue;
             records::TopicRequest::Position& position = *request.add_positions();
             position.set_partition(index);
             position.set_segment(segment.value);
-            position.set_position(info->start_offset);
+            position.set_position(first);
             position.set_with_older(true);
             break;
         }
