@@ -20,13 +20,20 @@ const CallInfo* find_call(Call call) {
 }
 
 std::string_view to_string(Call call) {
-    static constexpr std::pair<std::int16_t, std::string_view> kOthers[] = {
-        {23, "OffsetForLeaderEpoch"},      {27, "WriteTxnMarkers"},        {38, "CreateDelegationToken"},
-        {39, "RenewDelegationToken"},      {40, "ExpireDelegationToken"},  {41, "DescribeDelegationToken"},
-        {49, "AlterClientQuotas"},         {55, "DescribeQuorum"},         {57, "UpdateFeatures"},
-        {64, "UnregisterBroker"},          {68, "ConsumerGroupHeartbeat"}, {69, "ConsumerGroupDescribe"},
-        {71, "GetTelemetrySubscriptions"}, {74, "ListConfigResources"},    {75, "DescribeTopicPartitions"},
-        {76, "ShareGroupHeartbeat"}};
+    static constexpr std::pair<std::int16_t, std::string_view> kOthers[] = {{23, "OffsetForLeaderEpoch"},
+                                                                            {27, "WriteTxnMarkers"},
+                                                                            {38, "CreateDelegationToken"},
+                                                                            {39, "RenewDelegationToken"},
+                                                                            {40, "ExpireDelegationToken"},
+                                                                            {41, "DescribeDelegationToken"},
+                                                                            {49, "AlterClientQuotas"},
+                                                                            {55, "DescribeQuorum"},
+                                                                            {57, "UpdateFeatures"},
+                                                                            {64, "UnregisterBroker"},
+                                                                            {71, "GetTelemetrySubscriptions"},
+                                                                            {74, "ListConfigResources"},
+                                                                            {75, "DescribeTopicPartitions"},
+                                                                            {88, "StreamsGroupHeartbeat"}};
     if (const CallInfo* info = find_call(call)) return info->name;
     for (const auto& [key, name] : kOthers) {
         if (Call{key} == call) return name;

@@ -58,7 +58,14 @@ using Version = std::int16_t;
     X(DescribeCluster, 60, 0, 1, 0)              \
     X(DescribeProducers, 61, 0, 0, 0)            \
     X(DescribeTransactions, 65, 0, 0, 0)         \
-    X(ListTransactions, 66, 0, 1, 0)
+    X(ListTransactions, 66, 0, 1, 0)             \
+    X(ConsumerGroupHeartbeat, 68, 0, 1, 0)       \
+    X(ConsumerGroupDescribe, 69, 0, 1, 0)        \
+    X(ShareGroupHeartbeat, 76, 1, 1, 0)          \
+    X(ShareGroupDescribe, 77, 1, 1, 0)           \
+    X(DescribeShareGroupOffsets, 90, 0, 1, 0)    \
+    X(AlterShareGroupOffsets, 91, 0, 0, 0)       \
+    X(DeleteShareGroupOffsets, 92, 0, 0, 0)
 
 inline constexpr Version kNeverFlexible = 0x7fff;
 

@@ -92,8 +92,17 @@ namespace millrace::kafka {
     X(ResourceNotFound, 91)                   \
     X(UnknownTopicId, 100)                    \
     X(TransactionalIdNotFound, 105)           \
+    X(FencedMemberEpoch, 110)                 \
+    X(UnreleasedInstanceId, 111)              \
+    X(UnsupportedAssignor, 112)               \
+    X(StaleMemberEpoch, 113)                  \
     X(MismatchedEndpointType, 114)            \
-    X(UnsupportedEndpointType, 115)
+    X(UnsupportedEndpointType, 115)           \
+    X(InvalidRecordState, 121)                \
+    X(ShareSessionNotFound, 122)              \
+    X(InvalidShareSessionEpoch, 123)          \
+    X(InvalidRegularExpression, 128)          \
+    X(ShareSessionLimitReached, 133)
 
 enum class Code : std::int16_t {
 #define MR_KAFKA_ENUMERATOR(name, number) k##name = (number),

@@ -64,6 +64,10 @@ private:
         if (const std::optional<std::size_t> count = length(4, nullable)) read_elements(list.emplace(), *count);
     }
     template <class T>
+    void read(std::optional<T>& value) {
+        if (integer(1) >= 0) read(value.emplace(T{}));
+    }
+    template <class T>
     void read_elements(std::vector<T>& list, std::size_t count) {
         // A handler's state for a bare partition index is as large as that for any other element.
         constexpr std::size_t kElementBytesMin = 32;

@@ -64,6 +64,11 @@ private:
         if (list) return write(*list);
         length(nullable ? -1 : 0, 4);
     }
+    template <class T>
+    void write(const std::optional<T>& value) {
+        integer(value ? 1 : -1, 1);
+        if (value) write(*value);
+    }
 
     void integer(std::int64_t value, std::size_t width);
     // -1 means null.

@@ -7,8 +7,8 @@
 
 namespace millrace::kafka {
 
-enum class ResourceType : std::int8_t { kUnknown = 0, kTopic = 2, kBroker = 4, kBrokerLogger = 8 };
-enum class ConfigSource : std::int8_t { kUnknown = 0, kTopic = 1, kStaticBroker = 4, kDefault = 5 };
+enum class ResourceType : std::int8_t { kUnknown = 0, kTopic = 2, kBroker = 4, kBrokerLogger = 8, kGroup = 32 };
+enum class ConfigSource : std::int8_t { kUnknown = 0, kTopic = 1, kStaticBroker = 4, kDefault = 5, kGroup = 8 };
 enum class ConfigType : std::int8_t { kUnknown, kBoolean, kString, kInt, kShort, kLong, kDouble, kList };
 enum class ConfigOperation : std::int8_t { kSet = 0, kDelete = 1, kAppend = 2, kSubtract = 3 };
 
