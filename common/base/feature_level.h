@@ -80,6 +80,8 @@ inline constexpr Feature kDistantStorage{kFifthLevel};
 inline constexpr Feature kWholeTopics{kFifthLevel};
 // The metadata names the topics that have changed, and nodes ask each other for the ends of many partitions at once.
 inline constexpr Feature kManyTopics{kFifthLevel};
+// Groups of Kafka's newer protocol, settings of groups, and share groups with their queues.
+inline constexpr Feature kShareGroups{kFifthLevel};
 
 }  // namespace feature
 

@@ -26,6 +26,7 @@ constexpr auto kTopicSettings = std::to_array<TopicSetting>({
     {.name = "compression.type", .initial = "producer", .choices = "uncompressed,zstd,lz4,snappy,gzip,producer"},
     {"compression.zstd.level", SettingType::kInt, "3", -131'072, 22},
     {"delete.retention.ms", SettingType::kLong, "86400000", 0},
+    {"errors.deadletterqueue.group.enable", SettingType::kBoolean, "false"},
     {"file.delete.delay.ms", SettingType::kLong, "60000", 0},
     {"flush.messages", SettingType::kLong, kLongestText, 1},
     {"flush.ms", SettingType::kLong, kLongestText, 0},
@@ -60,12 +61,6 @@ constexpr auto kTopicSettings = std::to_array<TopicSetting>({
 static_assert(std::ranges::is_sorted(kTopicSettings, {}, &TopicSetting::name));
 
 bool is_printable(char c) { return c >= 0x20 && c < 0x7F; }
-
-std::string shown_setting(std::string_view text) {
-    std::string shown{text.substr(0, 80)};
-    std::ranges::replace_if(shown, std::not_fn(is_printable), '?');
-    return "'" + shown + (shown.size() < text.size() ? "...'" : "'");
-}
 
 bool has_item(std::string_view list, std::string_view item) { return std::ranges::count(split(list, ","), item) > 0; }
 
@@ -115,6 +110,12 @@ std::string suitable_values(const TopicSetting& setting) {
 
 }  // namespace
 
+std::string shown_setting(std::string_view text) {
+    std::string shown{text.substr(0, 80)};
+    std::ranges::replace_if(shown, std::not_fn(is_printable), '?');
+    return "'" + shown + (shown.size() < text.size() ? "...'" : "'");
+}
+
 std::span<const TopicSetting> topic_settings() { return kTopicSettings; }
 
 const TopicSetting* find_topic_setting(std::string_view name) {
@@ -126,7 +127,7 @@ bool takes_effect(std::string_view name) {
     return has_item(
         "cleanup.policy,compression.type,delete.retention.ms,max.compaction.lag.ms,max.message.bytes,"
         "message.timestamp.after.max.ms,message.timestamp.before.max.ms,message.timestamp.type,"
-        "min.compaction.lag.ms,retention.bytes,retention.ms",
+        "min.compaction.lag.ms,retention.bytes,retention.ms,errors.deadletterqueue.group.enable",
         name);
 }
 
@@ -136,9 +137,13 @@ Result<std::string> checked_topic_setting(std::string_view name, std::string_vie
         return Error{ErrorCode::kInvalidArgument, "topics have no setting " + shown_setting(name) +
                                                       ". Use one of Kafka's names, such as retention.ms"};
     }
-    if (std::optional<std::string> usual = usual_form(*setting, trimmed(value))) return std::move(*usual);
-    return Error{ErrorCode::kInvalidArgument,
-                 std::string{name} + " cannot be " + shown_setting(value) + ". Use " + suitable_values(*setting)};
+    return checked_setting(*setting, value);
+}
+
+Result<std::string> checked_setting(const TopicSetting& setting, std::string_view value) {
+    if (std::optional<std::string> usual = usual_form(setting, trimmed(value))) return std::move(*usual);
+    return Error{ErrorCode::kInvalidArgument, std::string{setting.name} + " cannot be " + shown_setting(value) +
+                                                  ". Use " + suitable_values(setting)};
 }
 
 Result<void> check_together(const TopicSettings& settings) {

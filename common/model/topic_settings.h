@@ -40,6 +40,10 @@ using TopicSettings = std::map<std::string, std::string, std::less<>>;
 // Returns the value in its usual form, such as "compact,delete" for " compact, delete". kInvalidArgument: the name is
 // unknown, or the value does not suit it.
 Result<std::string> checked_topic_setting(std::string_view name, std::string_view value);
+// Likewise for any setting of this form, such as a group's.
+Result<std::string> checked_setting(const TopicSetting& setting, std::string_view value);
+// Quotes a user's text for a message.
+std::string shown_setting(std::string_view text);
 // Checks the rules that involve several settings. kInvalidArgument.
 Result<void> check_together(const TopicSettings& settings);
 

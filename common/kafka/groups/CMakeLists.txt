@@ -3,8 +3,8 @@
 # groups: Kafka's consumer groups and transactional ids as pure state machines, and the bytes of their changes.
 set(MILLRACE_OPTIMIZE size)
 millrace_library(kafka_groups
-  SOURCES change.cc group.cc group_transactions.cc membership.cc transactional_id.cc
-  USES base kafka runtime)
+  SOURCES change.cc group.cc group_settings.cc group_transactions.cc membership.cc transactional_id.cc
+  USES base kafka model runtime)
 millrace_test(kafka_groups
   SOURCES group_sim_test.cc group_test.cc transaction_sim_test.cc transaction_test.cc
   USES kafka_groups sim LABELS sim

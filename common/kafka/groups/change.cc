@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/kafka/groups/change.h"
 
+#include <algorithm>
+#include <functional>
 #include <string_view>
 #include <utility>
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 #include "common/base/error_reasons.h"
+#include "common/model/topic.h"
 
 namespace millrace::kafka::groups {
 namespace {
@@ -27,7 +30,11 @@ enum class Item : std::uint8_t {
     kRemovedPending = 6,
     kPending = 7,
     kIdHead = 8,
-    kPart = 9
+    kPart = 9,
+    kRoster = 10,
+    kRosterMember = 11,
+    kSettings = 12,
+    kStarts = 13
 };
 enum ChangeFlag : std::uint8_t { kReplacesFlag = 1, kTransactionalFlag = 2, kAllChangeFlags = 3 };
 
@@ -59,7 +66,6 @@ struct ChangeWriter : BigEndianWriter {
         i64(head.empty_since.count());
     }
     void put(const Member& member) {
-        item(Item::kMember);
         text(member.id);
         u8(member.instance ? 1 : 0);
         if (member.instance) text(*member.instance);
@@ -119,6 +125,69 @@ struct ChangeWriter : BigEndianWriter {
         i32(part.index);
         text(part.name);
     }
+    void put(const RosterHead& head, const std::optional<RosterTopics>& topics) {
+        item(Item::kRoster);
+        u8(static_cast<std::uint8_t>(head.type));
+        u64(head.nonce);
+        i32(head.epoch);
+        i32(head.target_epoch);
+        i64(head.resets);
+        i64(head.empty_since.count());
+        u8(topics ? 1 : 0);
+        if (!topics) return;
+        count(topics->size());
+        for (const auto& [id, topic] : *topics) {
+            u64(id);
+            text(topic.name);
+            i32(topic.partitions);
+        }
+    }
+    void put(PartitionKey partition) {
+        u64(partition.topic_id);
+        i32(partition.index);
+    }
+    void put(const RosterMember& member) {
+        item(Item::kRosterMember);
+        put(member.client);
+        i32(member.epoch);
+        i32(member.previous_epoch);
+        u8(member.is_away ? 1 : 0);
+        text(member.rack);
+        text(member.assignor);
+        text(member.interest.pattern);
+        count(member.interest.names.size());
+        for (const std::string& name : member.interest.names) text(name);
+        count(member.topics.size());
+        for (const std::uint64_t id : member.topics) u64(id);
+        count(member.target.size());
+        for (const PartitionKey& partition : member.target) put(partition);
+        for (const Holdings* const held : {&member.owned, &member.revoking}) {
+            count(held->size());
+            for (const auto& [partition, epoch] : *held) {
+                put(partition);
+                i32(epoch);
+            }
+        }
+    }
+    void put(const GroupSettings& settings) {
+        item(Item::kSettings);
+        count(settings.size());
+        for (const auto& [name, value] : settings) {
+            text(name);
+            text(value);
+        }
+    }
+    void put(std::uint64_t topic_id, const TopicStarts& topic) {
+        item(Item::kStarts);
+        u64(topic_id);
+        text(topic.name);
+        count(topic.partitions.size());
+        for (const auto& [index, reset] : topic.partitions) {
+            i32(index);
+            i64(reset.number);
+            i64(reset.offset);
+        }
+    }
 };
 
 struct ChangeReader : BigEndianReader {
@@ -135,11 +204,11 @@ struct ChangeReader : BigEndianReader {
     std::string text() { return std::string{as_text(bytes(u32()))}; }
 
     Head head() { return {static_cast<Phase>(at_most(u8(), 3)), natural(), text(), text(), text(), time()}; }
-    Member member() {
+    Member member(bool needs_protocols = true) {
         Member one{text(), flag() ? std::optional{text()} : std::nullopt, text(), text(), time(), time()};
         for (std::uint32_t left = u32(); left > 0 && !failed(); --left) one.protocols.push_back({text(), blob()});
         one.assignment = blob();
-        if (one.id.empty() || one.protocols.empty()) fail();
+        if (one.id.empty() || (needs_protocols && one.protocols.empty())) fail();
         return one;
     }
     void offsets(Offsets& into) {
@@ -180,6 +249,39 @@ struct ChangeReader : BigEndianReader {
         return head;
     }
     Part part() { return {text(), natural(), text()}; }
+
+    void each(const auto& read) {
+        for (std::uint32_t left = u32(); left > 0 && !failed(); --left) read();
+    }
+    void roster(Change& into) {
+        into.roster = {static_cast<GroupType>(at_most(u8(), 2)), u64(), natural(), natural(), number(), time()};
+        if (into.roster->type == GroupType::kClassic) fail();
+        if (!flag()) return;
+        into.topics.emplace();
+        each([&] {
+            into.topics->insert(
+                {u64(), RosterTopic{text(), static_cast<std::int32_t>(at_most(i32(), kMaxPartitions))}});
+        });
+    }
+    RosterMember roster_member() {
+        RosterMember one{member(false), natural(), natural(), flag(), text(), text(), {.pattern = text()}};
+        each([&] { one.interest.names.push_back(text()); });
+        each([&] { one.topics.push_back(u64()); });
+        each([&] { one.target.push_back({u64(), natural()}); });
+        for (Holdings* const held : {&one.owned, &one.revoking})
+            each([&] { held->insert(std::pair{PartitionKey{u64(), natural()}, natural()}); });
+        const auto ascends = [](const auto& all) {
+            return std::ranges::adjacent_find(all, std::greater_equal{}) == all.end();
+        };
+        if (!ascends(one.topics) || !ascends(one.target)) fail();
+        return one;
+    }
+    void starts(Starts& into) {
+        TopicStarts& topic = into[u64()];
+        topic.name = text();
+        each([&] { topic.partitions.insert(std::pair{natural(), Reset{number(), at_most(i64(), INT64_MAX)}}); });
+        if (topic.name.empty()) fail();
+    }
 };
 
 }  // namespace
@@ -217,11 +319,13 @@ void encode_change(const Change& change, ByteBuffer& bytes) {
         out.item(Item::kRemovedMember);
         out.text(id);
     }
-    for (const Member& member : change.members) out.put(member);
+    for (const Member& member : change.members) {
+        out.item(Item::kMember);
+        out.put(member);
+    }
     for (const PartitionKey& partition : change.removed_offsets) {
         out.item(Item::kRemovedOffset);
-        out.u64(partition.topic_id);
-        out.i32(partition.index);
+        out.put(partition);
     }
     for (const auto& [topic_id, topic] : change.offsets) {
         out.item(Item::kOffsets);
@@ -237,6 +341,10 @@ void encode_change(const Change& change, ByteBuffer& bytes) {
         out.item(Item::kPart);
         out.put(part);
     }
+    if (change.roster) out.put(*change.roster, change.topics);
+    for (const RosterMember& member : change.roster_members) out.put(member);
+    if (change.settings) out.put(*change.settings);
+    for (const auto& [topic_id, topic] : change.starts) out.put(topic_id, topic);
     out.patch_u32(begin + 4, static_cast<std::uint32_t>(bytes.size() - begin - kFrameBytes));
     out.patch_u32(begin + kFrameBytes, crc32c(bytes.view().subspan(begin + kFrameBytes + kCheckBytes)));
 }
@@ -286,15 +394,30 @@ Result<std::size_t> decode_change(ByteView bytes, Change& change) {
             case Item::kPart:
                 change.parts.push_back(in.part());
                 break;
+            case Item::kRoster:
+                in.roster(change);
+                break;
+            case Item::kRosterMember:
+                change.roster_members.push_back(in.roster_member());
+                break;
+            case Item::kSettings:
+                change.settings.emplace();
+                in.each([&] { change.settings->insert({in.text(), in.text()}); });
+                break;
+            case Item::kStarts:
+                in.starts(change.starts);
+                break;
             default:
                 return newer_change();
         }
     }
     if (in.failed() || (change.key.scope.empty() && !change.is_empty())) return malformed_change();
-    const bool has_group_items =
-        change.head || !change.members.empty() || !change.removed_members.empty() || change.touches_offsets();
+    const bool has_group_items = change.head || change.roster || change.settings || !change.members.empty() ||
+                                 !change.removed_members.empty() || change.touches_offsets();
     if (change.key.is_transactional ? has_group_items : change.id_head.has_value()) return malformed_change();
     if (!change.id_head && !change.parts.empty()) return malformed_change();
+    if (change.roster ? !change.members.empty() : !change.roster_members.empty() || !change.starts.empty())
+        return malformed_change();
     return kFrameBytes + length;
 }
 

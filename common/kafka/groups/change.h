@@ -172,10 +172,76 @@ struct Errand {
     bool operator==(const Errand&) const = default;
 };
 
+// Who assigns the partitions: one of the members, or for the other two the server. The numbers are stored.
+enum class GroupType : std::uint8_t { kClassic = 0, kConsumer = 1, kShare = 2 };
+
+struct RosterHead {
+    GroupType type = GroupType::kClassic;
+    std::uint64_t nonce = 0;  // a later group of the same id has another
+    std::int32_t epoch = 0;
+    std::int32_t target_epoch = 0;  // the epoch for which the targets were computed
+    std::int64_t resets = 0;        // the number of a share group's newest reset
+    Time empty_since{0};
+    bool operator==(const RosterHead&) const = default;
+};
+
+struct RosterTopic {
+    std::string name;
+    std::int32_t partitions = 0;
+    bool operator==(const RosterTopic&) const = default;
+};
+using RosterTopics = std::map<std::uint64_t, RosterTopic>;  // by id
+
+// What a member subscribes to.
+struct Interest {
+    std::vector<std::string> names{};  // sorted
+    std::string pattern{};
+    bool operator==(const Interest&) const = default;
+};
+
+// The partitions that a member holds, each with the epoch at which it got it.
+using Holdings = boost::container::flat_map<PartitionKey, std::int32_t>;
+
+struct RosterMember {
+    bool is_classic() const { return !client.protocols.empty(); }
+
+    Member client;  // it has no assignment, and only a classic member has protocols and a session timeout
+    std::int32_t epoch = 0;
+    std::int32_t previous_epoch = 0;
+    bool is_away = false;  // a static member has left, and keeps its partitions for one session
+    std::string rack{};
+    std::string assignor{};
+    Interest interest{};
+    std::vector<std::uint64_t> topics{};  // those of its interest that exist and that it may read; sorted
+    // A member of a share group has none of these three.
+    std::vector<PartitionKey> target{};  // sorted
+    Holdings owned{};
+    Holdings revoking{};
+    bool operator==(const RosterMember&) const = default;
+};
+
+// Where the queue of a share group begins. A higher number makes it begin again.
+struct Reset {
+    std::int64_t number = 0;
+    std::int64_t offset = 0;
+    bool operator==(const Reset&) const = default;
+};
+struct TopicStarts {
+    std::string name;
+    boost::container::flat_map<std::int32_t, Reset> partitions{};  // one that was added later has the default
+    bool operator==(const TopicStarts&) const = default;
+};
+using Starts = std::map<std::uint64_t, TopicStarts>;  // by the topic's id
+
+// Those that a user has given, by name.
+using GroupSettings = std::map<std::string, std::string, std::less<>>;
+
 // One atomic step of one group or id. Each part holds new values and no differences, so a replay may begin at any
 // change.
 struct Change {
-    bool touches_members() const { return replaces || head || !members.empty() || !removed_members.empty(); }
+    bool touches_members() const {
+        return replaces || head || roster || settings || !members.empty() || !removed_members.empty();
+    }
     bool touches_offsets() const {
         return !offsets.empty() || !removed_offsets.empty() || !pending.empty() || !removed_pending.empty();
     }
@@ -195,6 +261,12 @@ struct Change {
     // A transactional id has only these two.
     std::optional<IdHead> id_head{};
     std::vector<Part> parts{};
+    std::optional<GroupSettings> settings{};
+    // The next three need `roster`. With it, a removed offset of a share group removes the starts of its topic.
+    std::optional<RosterHead> roster{};
+    std::optional<RosterTopics> topics{};
+    std::vector<RosterMember> roster_members{};
+    Starts starts{};
     bool operator==(const Change&) const = default;
 };
 
