@@ -8,6 +8,7 @@ millrace_library(kafka_port
     preludes.cc produce.cc replicas.cc session.cc targets.cc topic_cache.cc topic_changes.cc topic_ends.cc
     transactions.cc visit.cc watched_partitions.cc
   USES auth base client container controller coordinator frontend kafka kafka_batch kafka_groups limits model proto rpc runtime store telemetry tls topics transport wire
+  LIBRARIES ${MILLRACE_RE2}
   UNOPTIMIZED acls configs group_admin mirror_answers topic_changes)
 add_subdirectory(testing)
 millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc groups_test.cc produce_test.cc records_test.cc session_test.cc

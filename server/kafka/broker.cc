@@ -62,7 +62,9 @@ Broker::Broker(Runtime runtime, Options options)
     : shared_{std::make_unique<Shared>(std::move(runtime), std::move(options))},
       local_groups_{std::make_unique<LocalGroups>(*shared_)},
       group_admin_{std::make_unique<GroupAdmin>(*shared_, *local_groups_)},
-      forgotten_{std::make_unique<ForgottenTransactions>(*shared_, *local_groups_, *group_admin_)} {}
+      forgotten_{std::make_unique<ForgottenTransactions>(*shared_, *local_groups_, *group_admin_)} {
+    shared_->admin = group_admin_.get();
+}
 
 Broker::~Broker() = default;
 

@@ -28,7 +28,6 @@ Task<AlterUserScramCredentialsResponse> serve(Exchange& exchange, AlterUserScram
 // metadata.cc
 Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request);
 Task<DescribeClusterResponse> serve(Exchange& exchange, DescribeClusterRequest request);
-TopicId id_of(const Topic& topic);
 
 // replicas.cc
 Task<AlterPartitionReassignmentsResponse> serve(Exchange& exchange, AlterPartitionReassignmentsRequest request);

@@ -102,14 +102,6 @@ Frame shared_reply(Exchange& exchange, std::string key, const std::function<Meta
 
 }  // namespace
 
-// The constant first half keeps an id apart from those that Kafka reserves.
-TopicId id_of(const Topic& topic) {
-    TopicId id{};
-    std::ranges::copy(as_bytes("millrace"), id.begin());
-    for (std::size_t i = 0; i < 8; ++i) id[8 + i] = static_cast<std::byte>(topic.id >> (56 - 8 * i));
-    return id;
-}
-
 Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
     Shared& shared = exchange.shared();
     co_await shared.topics.refresh();

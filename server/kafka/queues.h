@@ -17,7 +17,7 @@
 #include <string>
 #include <vector>
 
-#include "common/kafka/groups/queue_terms.h"
+#include "server/kafka/share_terms.h"
 #include "server/kafka/visit.h"
 
 namespace millrace::records {
@@ -82,9 +82,5 @@ Task<Failure> settle_in_queue(Visit& visit, QueueName name, std::span<Settlement
 
 // Answers the actions QUEUES and REFRESH_QUEUES. Thread rule: the main loop.
 Task<records::KafkaGroups> describe_queues(Shared& shared, LocalGroups& local, records::KafkaGroupsRequest request);
-
-// Asks the group's coordinator, on any node. All errors are transient. Thread rule: the main loop.
-Task<Result<groups::QueueTerms>> ask_queue_terms(Shared& shared, std::string scope, std::string group,
-                                                 std::uint64_t topic_id);
 
 }  // namespace millrace::kafka::port

@@ -30,6 +30,7 @@ class Coordinator;
 namespace millrace::kafka::port {
 
 class Errands;
+class GroupAdmin;
 struct Loop;
 
 // Any thread.
@@ -61,7 +62,8 @@ struct Shared {
     // Large replies to Metadata without their correlation ids. A key has everything that its reply depends on.
     Mutex encoded_mutex;
     Recent<std::string, Bytes> encoded_metadata MR_GUARDED_BY(encoded_mutex){options.memory_bytes / 64};
-    std::vector<Loop*> loops;  // the store owns them; fixed before the first session
+    GroupAdmin* admin = nullptr;  // for the main loop
+    std::vector<Loop*> loops;     // the store owns them; fixed before the first session
 };
 
 // A request for more than the whole budget gets all of it. The grant is empty if the deadline passes first.

@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include <re2/re2.h>
+
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
 #include "proto/controller/topic_calls.h"
@@ -17,6 +19,10 @@ constexpr std::size_t kSingleReadsMax = 64;
 // A scope that nobody lists again must not collect the names of new topics for ever.
 constexpr std::size_t kUnreadNamesMax = 4096;
 constexpr int kIdleChecksMin = 10;
+// The members of a group mostly have the same pattern, and share its matches.
+constexpr std::size_t kPatternsMax = 16;
+// A match takes at most the pattern's instructions times the name's length.
+constexpr int kPatternStepsMax = 20'000;
 
 bool is_no_topic(const Error& error) { return error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kInUse); }
 Error cut_off_from_topics() { return {ErrorCode::kUnavailable, "the metadata store does not answer; try again"}; }
@@ -175,6 +181,56 @@ Task<Result<TopicHandle>> TopicCache::find(std::string scope, std::string name) 
                                            topic->name + "'. Use that name, or a different one"};
 }
 
+Task<Result<TopicHandle>> TopicCache::find(std::string scope, TopicId id) {
+    const std::uint64_t number = from_topic_id(id);
+    for (const bool is_fresh : {false, true}) {
+        // A client may have learned of a new topic from another node.
+        if (is_fresh) co_await refresh();
+        MR_CO_TRY_VOID(co_await list(scope));
+        const MutexLock lock{mutex_};
+        const std::vector<TopicHandle>& all = scopes_[scope].by_id;
+        const auto found = std::ranges::lower_bound(all, number, {}, &Topic::id);
+        if (found != all.end() && (*found)->id == number) co_return *found;
+        if (is_cut_off_) co_return cut_off_from_topics();
+    }
+    co_return Error{ErrorCode::kNotFound, "no topic of the scope " + scope + " has this id"};
+}
+
+Task<Result<TopicList>> TopicCache::match(std::string scope, std::string pattern) {
+    MR_CO_TRY(const TopicList all, co_await list(scope));
+    {
+        const MutexLock lock{mutex_};
+        const auto& matches = scopes_[scope].matches;
+        if (const auto known = matches.find(pattern); known != matches.end()) co_return known->second;
+    }
+    re2::RE2::Options options{re2::RE2::Quiet};
+    options.set_max_mem(1 << 20);
+    const re2::RE2 expression{pattern, options};
+    if (!expression.ok() || expression.ProgramSize() > kPatternStepsMax) {
+        co_return Error{ErrorCode::kInvalidArgument,
+                        "cannot use the pattern " + shown_setting(pattern) + ": " +
+                            (expression.ok() ? "it is too large" : shown_setting(expression.error()))};
+    }
+    const auto found = std::make_shared<std::vector<TopicHandle>>();
+    for (int steps = 0; const TopicHandle& topic : *all) {
+        if (re2::RE2::FullMatch(topic->name, expression)) found->push_back(topic);
+        if ((steps += expression.ProgramSize()) < kPatternStepsMax) continue;
+        steps = 0;
+        co_await yield();
+    }
+    const MutexLock lock{mutex_};
+    Scope& known = scopes_[scope];
+    if (known.matches.size() >= kPatternsMax) known.matches.clear();
+    if (known.list == all && !all->empty()) known.matches[pattern] = found;
+    co_return TopicList{found};
+}
+
+std::uint64_t TopicCache::generation(const std::string& scope) {
+    const MutexLock lock{mutex_};
+    scopes_[scope].idle_checks = 0;
+    return generation_;
+}
+
 Task<Result<TopicList>> TopicCache::list(std::string scope) {
     for (Generation wanted = 0;;) {
         {
@@ -259,6 +315,9 @@ Task<Result<void>> TopicCache::read_list(const std::string& scope, Generation ge
     for (const auto& [stream, entry] : known.entries) {
         if (entry.topic) all.push_back(entry.topic);
     }
+    known.by_id = all;
+    std::ranges::sort(known.by_id, {}, &Topic::id);
+    known.matches.clear();
     std::ranges::sort(all, {}, &Topic::name);
     known.list = std::make_shared<const std::vector<TopicHandle>>(std::move(all));
     known.listed = generation;

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/base/mutex.h"
+#include "common/kafka/groups/topic_ids.h"
 #include "common/model/topic_settings.h"
 #include "server/kafka/control.h"
 
@@ -50,6 +51,7 @@ struct Topic {
     std::int32_t replicas = 0;             // 0: nobody has chosen a replication factor
     std::vector<std::string> inherited{};  // the names in `settings` that have the server's defaults
 };
+inline TopicId id_of(const Topic& topic) { return to_topic_id(topic.id); }
 using TopicHandle = std::shared_ptr<const Topic>;
 using TopicList = std::shared_ptr<const std::vector<TopicHandle>>;
 
@@ -73,8 +75,13 @@ public:
 
     // These check no permission. Errors: kNotFound; kInUse (the name belongs to another stream); others are transient.
     Task<Result<TopicHandle>> find(std::string scope, std::string name);
+    Task<Result<TopicHandle>> find(std::string scope, TopicId id);
     // Sorted by name. A scope that does not exist has no topics.
     Task<Result<TopicList>> list(std::string scope);
+    // Those whose whole names match an expression of RE2. kInvalidArgument: it is malformed or too large.
+    Task<Result<TopicList>> match(std::string scope, std::string pattern);
+    // Rises when the topics may have changed. The cache watches for changes as long as somebody asks.
+    std::uint64_t generation(const std::string& scope);
 
     TopicHandle to_topic(const std::string& scope, const records::Topic& record) const;
 
@@ -98,6 +105,8 @@ private:
         Generation all_changed = 1;  // a check could not name the changes
         Generation all_read = 0;     // unless this is lower, every topic has an entry
         TopicList list;
+        std::vector<TopicHandle> by_id;            // the list in the order of the ids
+        std::map<std::string, TopicList> matches;  // in the list, by pattern
         Generation listed = 0;
         std::size_t single_reads = 0;  // since all_changed
         std::size_t running_reads = 0;
