@@ -52,12 +52,17 @@ void insert_rule(Rules& rules, const Rule& rule) {
     const auto is_weaker = [&rule](const Rule& other) {
         return other.permission != rule.permission && includes(rule.permission, other.permission);
     };
-    const auto hiding =
-        std::ranges::find_if(rules, [&](const Rule& other) { return is_weaker(other) && covers(other, rule); });
     // A NONE rule for a part of the new rule stays in force, so it goes before it.
     const auto is_exception = [&rule](const Rule& other) {
         return other.permission == Permission::kNone && overlap(other, rule) && !covers(other, rule);
     };
+    // A weaker rule that only shares some names hides those, unless the move of an exception would hide that rule.
+    const auto crosses = [&](const Rule& other) {
+        return other.permission != Permission::kNone && overlap(other, rule) && !covers(rule, other) &&
+               std::none_of(std::ranges::find(rules, other), rules.end(), is_exception);
+    };
+    const auto hiding = std::ranges::find_if(
+        rules, [&](const Rule& other) { return is_weaker(other) && (covers(other, rule) || crosses(other)); });
     // A narrower, weaker rule would hide a part of the new rule, so it moves behind it, unless an exception would hide
     // it.
     const auto gives_way = [&](const Rule& other) {
