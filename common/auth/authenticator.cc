@@ -176,6 +176,8 @@ public:
         co_return all;
     }
 
+    Task<bool> is_reserved(std::string id_resource) const { co_return users_.reserves(id_resource); }
+
     Task<void> close() {
         gate_.shut();
         co_await passwords_.close();
@@ -415,6 +417,10 @@ Task<Result<ScramLogin>> Authenticator::check_scram(std::string name, ScramProof
 
 Task<std::vector<std::shared_ptr<const User>>> Authenticator::users() {
     co_return co_await on(state_->executor(), [this] { return state_->users(); });
+}
+
+Task<bool> Authenticator::is_reserved(std::string id_resource) {
+    co_return co_await on(state_->executor(), [&] { return state_->is_reserved(std::move(id_resource)); });
 }
 
 std::uint64_t Authenticator::version() const { return state_->version(); }

@@ -88,6 +88,8 @@ public:
     Task<Result<ScramLogin>> check_scram(std::string name, ScramProof proof, std::string peer);
     // Sorted by name.
     Task<std::vector<std::shared_ptr<const User>>> users();
+    // See Users::reserves().
+    Task<bool> is_reserved(std::string id_resource);
     // Rises whenever the users or the bearer keys change.
     std::uint64_t version() const;
 

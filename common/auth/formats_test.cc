@@ -114,6 +114,14 @@ TEST(Roles, TakeBothSpellingsOfATopicForOneName) {
     EXPECT_EQ(permission_on(rules, stream_resource("k", "a.bx")), kNone);
 }
 
+TEST(Rules, RefuseAnEscapeThatNoIdHas) {
+    for (const auto resource : {reader_group_resource, transactional_id_resource}) {
+        for (const char* id : {"a%40b", "a%2Db*"}) EXPECT_FALSE(check_can_match({resource("s", id), kNone})) << id;
+        for (const char* id : {"a@b", "a%20b", "a%2540b", "%c3%a9", "a%2Cb", "100%"})
+            EXPECT_TRUE(check_can_match({resource("s", id), kNone})) << id;
+    }
+}
+
 TEST(Rules, ManyStarsEnd) {
     std::string pattern = "prn::";
     for (int i = 0; i < 200; ++i) pattern += "*a";
@@ -278,13 +286,14 @@ TEST(AppendRules, AddUpOnlyWithRead) {
 
 TEST(AppendRules, GrantsAddUpInAnyOrder) {
     std::vector<std::pair<const char*, Permission>> options;
-    for (const char* target : {"s", "s/x*", "s/x"})
+    for (const char* target : {"s", "s/x*", "s/x", "s/*x", "*/x"})
         for (const Permission one : {Permission::kAppend, Permission::kRead, Permission::kReadUpdate})
-            options.emplace_back(target, one);
-    for (std::size_t choice = 0; choice < 9 * 9 * 9; ++choice) {
+            if (Role::on_streams(target, one)) options.emplace_back(target, one);
+    const std::size_t n = options.size();
+    for (std::size_t choice = 0; choice < n * n * n; ++choice) {
         Rules rules;
         Permission wanted = Permission::kNone;
-        for (const std::size_t index : {choice % 9, choice / 9 % 9, choice / 81}) {
+        for (const std::size_t index : {choice % n, choice / n % n, choice / n / n}) {
             const Rules before = rules;
             grant(rules, *Role::on_streams(options[index].first, options[index].second));
             wanted = sum_of(wanted, options[index].second);

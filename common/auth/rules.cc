@@ -6,6 +6,7 @@
 #include <cctype>
 #include <span>
 
+#include "common/auth/crypto.h"
 #include "common/auth/text.h"
 #include "common/base/text.h"
 
@@ -263,6 +264,11 @@ bool has_rules_for_id(const Rules& rules, std::string_view scope, std::string_vi
     });
 }
 
+bool reserves_ids(const Rule& rule) {
+    const std::string_view id = std::string_view{rule.pattern}.substr(name_start(rule.pattern, kBeforeId.substr(1)));
+    return rule.permission == Permission::kReadUpdate && id.find_first_not_of(".*") != std::string_view::npos;
+}
+
 bool withdraws(const Rules& before, const Rules& after) {
     if (before == after) return false;
     const auto loses = [&](const std::string& resource) {
@@ -289,6 +295,12 @@ Result<void> check_can_match(const Rule& rule) {
         return malformed(
             "an internal stream follows the rule of its reader group, stream or table, so name that. For a topic of "
             "this name, write '.' for each '_'");
+    }
+    const std::string escaped = with_escaped_group(rule.pattern);
+    for (std::size_t at = escaped.find('%'); at != std::string::npos; at = escaped.find('%', at + 1)) {
+        const std::string plain = decode_hex(escaped.substr(at + 1, 2)).value_or("");
+        if (!plain.empty() && plain[0] > ' ' && plain[0] <= '~' && kEscapedInIds.find(plain) == std::string::npos)
+            return malformed("the pattern can match nothing. Write '" + plain + "' without an escape, and '%' as %25");
     }
     if (rule.permission == Permission::kAppend && !fits_in_scope(rule, "/stream:X"))
         return malformed("APPEND applies only to streams and topics, and the pattern matches none");

@@ -19,6 +19,9 @@ namespace millrace::auth {
 // port, and some of their names have a '#'.
 inline constexpr std::string_view kRegistryScope = "_schemaregistry";
 
+// A resource has escapes for these characters of a Kafka group's id or a transactional id, and for unprintable ones.
+inline constexpr std::string_view kEscapedInIds = "/:%,;*\\^$|?+()[]{}";
+
 // These functions do not check the names. A caller must refuse a name with '/' or ':', which could imitate another
 // resource.
 std::string root_resource();                                                        // prn::/
@@ -58,6 +61,8 @@ bool owns_by_prefix(const Rules& rules, std::string_view resource);
 bool may_create_stream(const Rules& rules, std::string_view scope, std::string_view stream);
 // Whether a rule names this transactional id, or gives the user other ids of its scope. Only the rules count then.
 bool has_rules_for_id(const Rules& rules, std::string_view scope, std::string_view id);
+// Whether the rule gives its user certain transactional ids. A rule for all ids keeps none from others.
+bool reserves_ids(const Rule& rule);
 // Whether `after` gives less than `before` on what any of their rules names.
 bool withdraws(const Rules& before, const Rules& after);
 

@@ -180,8 +180,33 @@ Result<Users> Users::parse(std::string_view text) {
         if (parsed.users_.size() > kMaxUsers)
             return Error{ErrorCode::kTooLarge, lines.place() + ": the file has more than 100,000 users"};
     }
-    for (const auto& [name, user] : parsed.users_) parsed.most_rounds_ = std::max(parsed.most_rounds_, user->rounds());
+    for (const auto& [name, user] : parsed.users_) {
+        parsed.most_rounds_ = std::max(parsed.most_rounds_, user->rounds());
+        if (std::ranges::any_of(user->rules, reserves_ids)) parsed.with_ids_.push_back(user);
+    }
     return parsed;
+}
+
+bool Users::reserves(std::string_view id_resource) const {
+    const auto names_it = [&](const Rule& rule) {
+        return reserves_ids(rule) && stated_permission({rule}, id_resource);
+    };
+    return std::ranges::any_of(with_ids_, [&](const auto& user) {
+        return permission_on(user->rules, id_resource) == Permission::kReadUpdate &&
+               std::ranges::any_of(user->rules, names_it);
+    });
+}
+
+std::string Users::harm_to_older_servers() const {
+    std::string harm;
+    for (const auto& [name, user] : users_) {
+        if (std::ranges::count(user->rules, Permission::kAppend, &Rule::permission) > 0)
+            return "a server of version 0.5 refuses a users file with APPEND: it keeps its old users, and does not "
+                   "start again";
+        if (user->may_log_in_with(LoginMethod::kRole))
+            harm = "a server of version 0.5 takes a role for a user, so a token or certificate with its name logs in";
+    }
+    return harm;
 }
 
 std::shared_ptr<const User> Users::find(std::string_view name) const {

@@ -81,9 +81,14 @@ public:
     std::uint32_t most_rounds() const { return most_rounds_; }
     // Describes the first few entries that have no effect, such as rules in the syntax of Pravega 0.8.
     const std::vector<std::string>& warnings() const { return warnings_; }
+    // Whether a user has this transactional id by a rule that names it, or a part of it.
+    bool reserves(std::string_view id_resource) const;
+    // Says what a server of version 0.5 would get wrong with this file. Empty if nothing.
+    std::string harm_to_older_servers() const;
 
 private:
     ByName users_;
+    std::vector<std::shared_ptr<const User>> with_ids_;  // those for which reserves() looks
     std::uint32_t most_rounds_ = 0;
     std::vector<std::string> warnings_;
 };

@@ -9,6 +9,7 @@
 
 #include "common/auth/crypto.h"
 #include "common/telemetry/audit.h"
+#include "server/kafka/coordinators.h"
 #include "server/kafka/handlers.h"
 
 namespace millrace::kafka::port {
@@ -81,6 +82,11 @@ std::set<AclRow> acl_rows_of(const auth::User& user, const std::string& scope) {
         add_acl_rows(user, rule, AclResource::kGroup, auth::reader_group_resource(scope, ""), rows);
         add_acl_rows(user, rule, AclResource::kTransactionalId, auth::transactional_id_resource(scope, ""), rows);
     }
+    // A writer without rules for ids may use the free ones, whatever its other patterns deny.
+    std::erase_if(rows, [&](const AclRow& row) {
+        return row.type == AclResource::kTransactionalId && row.permission == AclPermission::kDeny &&
+               !auth::has_rules_for_id(user.rules, scope, escaped_group_id(row.name));
+    });
     return rows;
 }
 

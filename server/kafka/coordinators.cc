@@ -54,7 +54,7 @@ Task<void> Loop::close() {
 std::string escaped_group_id(std::string_view id) {
     std::string text;
     for (const char c : id) {
-        if (c > ' ' && c <= '~' && std::string_view{"/:%,;*\\^$|?+()[]{}"}.find(c) == std::string_view::npos)
+        if (c > ' ' && c <= '~' && auth::kEscapedInIds.find(c) == std::string_view::npos)
             text += c;
         else
             text += "%" + to_hex(as_bytes({&c, 1}));

@@ -179,8 +179,12 @@ GroupAdmin::Answer GroupAdmin::abort_transaction(const Caller& caller, Request r
     const audit::Entry entry{std::string{caller.name()}, caller.credentials.peer, "abortKafkaTransaction", object};
     const std::string scope = auth::scope_resource(request.scope());
     const std::string id = auth::transactional_id_resource(request.scope(), escaped_group_id(request.group()));
-    if (!caller.may(Permission::kReadUpdate, scope) && !caller.may(Permission::kReadUpdate, id)) {
-        const std::string why = "user '" + entry.user + "' needs READ_UPDATE on " + scope + " or on " + id;
+    const bool is_ruled =
+        caller.identity && caller.identity->user &&
+        auth::has_rules_for_id(caller.identity->user->rules, request.scope(), escaped_group_id(request.group()));
+    if ((is_ruled || !caller.may(Permission::kReadUpdate, scope)) && !caller.may(Permission::kReadUpdate, id)) {
+        const std::string why =
+            "user '" + entry.user + "' needs READ_UPDATE on " + (is_ruled ? "" : scope + " or on ") + id;
         audit::refused(entry, why);
         co_return Error{ErrorCode::kPermissionDenied, why};
     }

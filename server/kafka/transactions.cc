@@ -188,9 +188,15 @@ Task<InitProducerIdResponse> init_transactions(Exchange& exchange, InitProducerI
     std::optional<groups::Producer> known;
     if (request.producer_id != -1) known = {request.producer_id, request.producer_epoch};
     groups::Attempt attempt = attempt_of(exchange, id);
+    bool is_reserved = false;
+    if (!failure && !attempt.may_take_over)
+        is_reserved =
+            co_await exchange.shared().options.authenticator->is_reserved(id_resource(exchange.caller().scope, id));
     std::optional<std::int64_t> fresh_id;
     groups::Producer producer;
     const auto step = [&](groups::TransactionalId& one, const groups::Context& context) {
+        // A service keeps its id until its successor starts, so the operator can write the rule beforehand.
+        if (is_reserved && one.head().user != attempt.user) return Code::kTransactionalIdAuthorizationFailed;
         const Code code = one.init(known, groups::Time{request.transaction_timeout_ms}, fresh_id, attempt, context);
         producer = one.head().producer;
         return code;

@@ -401,9 +401,13 @@ TEST_P(KafkaTransactions, AnIdItsTopicsAndItsGroupsNeedPermission) {
 TEST_P(KafkaTransactions, ARuleLetsAUserTakeAnIdOverAndKeepsItFromOthers) {
     const std::string writes = "prn::/scope:kafka/stream:out,READ_UPDATE;";
     const std::string ids = "prn::/scope:kafka/transactional-id:";
-    set_users({"root:prn::*,READ_UPDATE", "old:" + writes, "red:" + writes + ids + "red:*,READ_UPDATE",
-               "new:prn::/scope:kafka/stream:out,APPEND;" + ids + "i*,READ_UPDATE",
-               "barred:" + ids + "id,NONE;prn::*,READ_UPDATE", "eve:" + ids + "*,READ"});
+    std::vector<std::string> users{"root:prn::*,READ_UPDATE",
+                                   "old:" + writes,
+                                   "red:" + writes + ids + "red:*,READ_UPDATE",
+                                   "barred:" + ids + "id,NONE;prn::*,READ_UPDATE",
+                                   "eve:" + ids + "*,READ",
+                                   "any:" + ids + "*,READ_UPDATE"};
+    set_users(users);
     Client& root = begin_with_topics("root");
     constexpr Code kRefused = Code::kTransactionalIdAuthorizationFailed;
     Transactor claim{"id"};
@@ -411,8 +415,14 @@ TEST_P(KafkaTransactions, ARuleLetsAUserTakeAnIdOverAndKeepsItFromOthers) {
     started(connect_as("red"), "red:1");
 
     Client& before = connect_as("old");
+    Transactor unused{"red:2"};
+    EXPECT_EQ(init(before, unused), kRefused);
+    started(before);
+    users.push_back("new:prn::/scope:kafka/stream:out,APPEND;" + ids + "i*,READ_UPDATE");
+    set_users(users);
     Transactor first = started(before);
     ASSERT_EQ(add(before, first, "out", {0}), Code::kNone);
+    EXPECT_TRUE(operate(Action::ABORT_TRANSACTION, "id", "barred").error().is(ErrorCode::kPermissionDenied));
     EXPECT_EQ(described(connect_as("eve")).transaction_state, "Ongoing");
     Client& renamed = connect_as("new");
     Transactor second = started(renamed);
