@@ -318,6 +318,17 @@ int change_user_rules(const CommandLine& line, const UserArguments& arguments, b
             if (role.main.permission != Permission::kNone && includes(left, role.main.permission))
                 remark(line, "another rule still gives " + std::string{auth::permission_name(left)} + " on " +
                                  role.main.pattern);
+            for (const auth::Rule& rule : role.supporting) {
+                if (std::ranges::count(user.rules, rule) > 0)
+                    remark(line, "the rule " + rule.to_string() +
+                                     " stays for the user's other streams; 'revoke --rule' removes it");
+            }
+            if (auth::reserves_ids(role.main) && std::ranges::none_of(user.rules, auth::reserves_ids) &&
+                std::ranges::count(user.rules, Permission::kReadUpdate, &auth::Rule::permission) > 0)
+                remark(line,
+                       "a writer without rules for transactional ids keeps its ids, and may use free ones; 'grant "
+                       "--rule " +
+                           role.main.pattern + ",NONE' bars these");
         }
         if (arguments.admin) remark_if_no_administrator(line, *after);
     }
@@ -350,7 +361,17 @@ int run_user_action(const CommandLine& line, UserArguments& arguments, UserActio
         arguments.name = auth::spelled_login_name(*arguments.name);
         if (auto checked = auth::check_login_name(*arguments.name); !checked) return fail_usage(line, checked.error());
     }
-    return action(line, arguments);
+    // The command knows only the file, so it warns once, at the change that older servers get wrong.
+    const auto harm = [&] {
+        const auto file = read_users_file(arguments.path, false);
+        return file ? file->users.harm_to_older_servers() : "";
+    };
+    const bool adds = action == add_user || action == grant_to_user || action == set_user_logins;
+    const std::string before = adds ? harm() : "";
+    const int code = action(line, arguments);
+    if (const std::string after = adds ? harm() : ""; !after.empty() && after != before)
+        remark(line, after + ". In an upgraded cluster, run 'millrace cluster finish-upgrade' first");
+    return code;
 }
 
 void add_password_options(CLI::App& command, UserArguments& arguments, bool rotates) {
