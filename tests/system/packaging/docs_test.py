@@ -231,6 +231,15 @@ def badly_broken(page):
     return bad
 
 
+class ReadmeTest(unittest.TestCase):
+    def test_its_cpp_is_an_excerpt_of_the_program_that_the_package_test_runs(self):
+        excerpt, program = (
+            [line.strip() for line in re.search(r"(?s)```c\+\+\n(.+?)```", text_of(page))[1].splitlines() if line]
+            for page in ("README.md", "docs/use/cpp.md")
+        )
+        self.assertEqual([line for line in program if line in excerpt], excerpt)
+
+
 class ProseTest(unittest.TestCase):
     def test_prose_has_one_sentence_to_a_line(self):
         for page in [*PAGES, "tests/released/README.md"]:
