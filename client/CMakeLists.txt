@@ -10,6 +10,7 @@ millrace_library(client
     group/frontier.cc group/group_admin.cc group/group_manager.cc group/inbox.cc group/leases.cc
     group/lost_streams.cc group/member.cc
     group/plan.cc group/replay_limits.cc group/replica.cc group/state.cc group/time_windows.cc group/versioned.cc
+    queue/queue_calls.cc
     reader/consumer.cc reader/event_reader.cc reader/handover.cc reader/position.cc reader/reader_core.cc
     reader/run_cutter.cc reader/segment_fetcher.cc reader/segment_graph.cc segment/append_connection.cc
     segment/append_pool.cc segment/locations.cc segment/request_connection.cc segment/retry.cc segment/segment_link.cc

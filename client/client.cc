@@ -11,6 +11,7 @@
 #include "client/bytes/byte_streams.h"
 #include "client/client_core.h"
 #include "client/group/group_manager.h"
+#include "client/queue/queue_calls.h"
 #include "client/reader/event_reader.h"
 #include "client/streams/stream_admin.h"
 #include "client/synchronizer/synchronizer.h"
@@ -100,6 +101,10 @@ public:
     Result<std::unique_ptr<TransactionalWriter>> create_transactional_writer(
         const StreamName& stream, const TransactionOptions& options) override {
         return client::make_transactional_writer(core_, stream, options);
+    }
+
+    Result<std::unique_ptr<Queue>> open_queue(const GroupName& share_group) override {
+        return client::open_queue(core_, share_group);
     }
 
 private:

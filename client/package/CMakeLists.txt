@@ -55,6 +55,7 @@ set(public_headers
   client/include/millrace/event_record.h
   client/include/millrace/event_writer.h
   client/include/millrace/profile.h
+  client/include/millrace/queue.h
   client/include/millrace/reader_group.h
   client/include/millrace/security.h
   client/include/millrace/state_synchronizer.h

@@ -16,6 +16,7 @@
 #include "millrace/byte_stream.h"
 #include "millrace/event_reader.h"
 #include "millrace/event_writer.h"
+#include "millrace/queue.h"
 #include "millrace/reader_group.h"
 #include "millrace/security.h"
 #include "millrace/state_synchronizer.h"
@@ -103,6 +104,11 @@ public:
         check_failed("the subclass of Client implements bookmarks()", __FILE__, __LINE__);
     }
     Result<std::unique_ptr<Bookmark>> open_bookmark(const BookmarkName& name) { return bookmarks().open(name); }
+
+    // Errors: those of Queue::take().
+    virtual Result<std::unique_ptr<Queue>> open_queue(const GroupName& /*share_group*/) {
+        return not_overridden("open_queue");
+    }
 
 private:
     static Error not_overridden(const std::string& function) {
