@@ -28,6 +28,43 @@ protected:
     }
 };
 
+TEST_P(KafkaAdmin, DescribesPartitionsInPagesOfAnySize) {
+    options_.partitions = 2;
+    start();
+    Client& client = connect();
+    for (const char* name : {"b", "a"}) look_up(client, name, true);
+    for (std::int32_t limit = 1; limit <= 5; ++limit) {
+        DescribeTopicPartitionsRequest request{{}, limit};
+        std::string seen;
+        int pages = 0;
+        for (; pages < 9 && (pages == 0 || request.cursor); ++pages) {
+            const auto page = call<DescribeTopicPartitionsResponse>(client, request);
+            for (const auto& topic : page.topics) {
+                for (const auto& one : topic.partitions) seen += *topic.name + std::to_string(one.partition_index);
+            }
+            request.cursor = page.next_cursor;
+        }
+        EXPECT_EQ(seen, "a0a1b0b1");
+        EXPECT_EQ(pages, (3 + limit) / limit);
+    }
+    const auto missing = call<DescribeTopicPartitionsResponse>(client, DescribeTopicPartitionsRequest{{{"c"}}});
+    EXPECT_EQ(missing.topics.at(0).error_code, Code::kUnknownTopicOrPartition);
+}
+
+TEST_P(KafkaAdmin, ListsOffsetsInTheFirstVersion) {
+    start();
+    Client& client = connect();
+    look_up(client, "t", true);
+    call<ProduceResponse>(client, produce_request("t", 0, batch_of({"a", "b"})));
+    const auto offsets = [&](std::int64_t timestamp) {
+        const ListOffsetsRequest request{.topics = {{"t", {{.timestamp = timestamp}}}}};
+        return call<ListOffsetsResponse>(client, request, 0).topics.at(0).partitions.at(0).old_style_offsets;
+    };
+    EXPECT_EQ(offsets(kEarliestOffset), std::vector<std::int64_t>{0});
+    EXPECT_EQ(offsets(kLatestOffset), std::vector<std::int64_t>{2});
+    EXPECT_EQ(offsets(INT64_MAX), std::vector<std::int64_t>{2});
+}
+
 TEST_P(KafkaAdmin, CreatesATopicOnFirstUseOnlyIfAsked) {
     options_.partitions = 3;
     start();

@@ -100,6 +100,8 @@ TEST_P(KafkaCallers, GetExactlyWhatTheirRulesAllow) {
     expect<ProduceResponse>("appender team transactor", produce_request(t, 0, batch_of({"v"})));
     expect<MetadataResponse>(describers, MetadataRequest{std::vector<MetadataRequest::Topic>{{{}, t}}});
     expect<MetadataResponse>(describers, MetadataRequest{}, t);
+    expect<DescribeTopicPartitionsResponse>(describers, DescribeTopicPartitionsRequest{{{t}}});
+    expect<DescribeTopicPartitionsResponse>(describers, DescribeTopicPartitionsRequest{}, t);
     expect<DescribeConfigsResponse>(describers, DescribeConfigsRequest{{{kTopic, t}}});
     expect<FetchResponse>(readers, fetch_request(t, 0, 0));
     expect<ListOffsetsResponse>(readers, ListOffsetsRequest{.topics = {{t, {{0, -1, kLatestOffset}}}}});

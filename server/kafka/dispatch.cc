@@ -71,6 +71,7 @@ constexpr auto kServices = std::to_array<Service>({
     service<DescribeProducersRequest>(),
     service<DescribeTransactionsRequest>(),
     service<ListTransactionsRequest>(),
+    service<DescribeTopicPartitionsRequest>(),
 });
 
 }  // namespace

@@ -27,6 +27,7 @@ Task<AlterUserScramCredentialsResponse> serve(Exchange& exchange, AlterUserScram
 
 // metadata.cc
 Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request);
+Task<DescribeTopicPartitionsResponse> serve(Exchange& exchange, DescribeTopicPartitionsRequest request);
 Task<DescribeClusterResponse> serve(Exchange& exchange, DescribeClusterRequest request);
 
 // replicas.cc

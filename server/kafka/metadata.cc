@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The calls that show the cluster and its topics: Metadata and DescribeCluster.
+// The calls that show the cluster and its topics: Metadata, DescribeTopicPartitions and DescribeCluster.
 #include <algorithm>
 #include <initializer_list>
 #include <map>
@@ -18,6 +18,8 @@ namespace {
 constexpr std::chrono::seconds kFirstUseLimit{10};
 // A topic or a partition takes about this much while its reply is built and encoded.
 constexpr std::size_t kDescribedBytes = 320;
+// As in Kafka.
+constexpr std::int32_t kPagePartitionsMax = 2000;
 
 // The numbers of the operations in Kafka's access rules.
 enum class Operation : std::uint8_t {
@@ -78,6 +80,17 @@ std::size_t described_bytes(const std::vector<TopicHandle>& topics) {
     return bytes;
 }
 
+// Returns null after a failure. The replies have no code for that, and an empty list would say that the topics are
+// gone.
+Task<TopicList> list_or_close(Exchange& exchange) {
+    auto listed = co_await exchange.shared().topics.list(exchange.caller().scope);
+    if (listed) co_return std::move(listed).value();
+    exchange.note({Code::kRequestTimedOut, listed.error().detail()});
+    exchange.omit_reply();
+    exchange.close_afterwards();
+    co_return nullptr;
+}
+
 // Clients with a pattern all ask for the same list, so they share its bytes. `key` must determine the reply.
 Frame shared_reply(Exchange& exchange, std::string key, const std::function<MetadataResponse()>& build) {
     constexpr std::size_t kOwnBytes = 8;  // the length and the correlation id
@@ -114,15 +127,8 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
         return !one.name || (one.name->empty() && one.topic_id != TopicId{});
     };
     if (asks_for_all || std::ranges::any_of(*request.topics, is_by_id)) {
-        auto listed = co_await shared.topics.list(exchange.caller().scope);
-        if (!listed) {
-            // The reply has no code for this, and an empty list would say that the topics are gone.
-            exchange.note({Code::kRequestTimedOut, listed.error().detail()});
-            exchange.omit_reply();
-            exchange.close_afterwards();
-            co_return response;
-        }
-        all = std::move(listed).value();
+        all = co_await list_or_close(exchange);
+        if (!all) co_return response;
     }
     if (asks_for_all) request.topics.emplace();
     const auto is_readable = [&](const TopicHandle& one) {
@@ -199,6 +205,54 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
     exchange.reply_with(
         shared_reply(exchange, exchange.caller().scope + "/" + std::string{as_text(key.view())}, build));
     co_return MetadataResponse{};
+}
+
+Task<DescribeTopicPartitionsResponse> serve(Exchange& exchange, DescribeTopicPartitionsRequest request) {
+    DescribeTopicPartitionsResponse response;
+    co_await exchange.shared().topics.refresh();
+    const PartitionCursor cursor = request.cursor.value_or(PartitionCursor{});
+    std::set<std::string_view> names;
+    for (const auto& topic : request.topics) names.insert(topic.name);
+    if (cursor.partition_index < 0 || (request.cursor && !names.empty() && !names.contains(cursor.topic_name))) {
+        const Code code = exchange.note({Code::kInvalidRequest, "the cursor lies outside the requested topics"});
+        for (const auto& topic : request.topics) response.topics.push_back({code, topic.name});
+        co_return response;
+    }
+    std::int32_t left = std::clamp(request.response_partition_limit, 1, kPagePartitionsMax);
+    TopicList all;
+    if (names.empty()) {
+        all = co_await list_or_close(exchange);
+        if (!all) co_return response;
+        for (const TopicHandle& topic : *all) {
+            if (may_use(exchange.caller(), Permission::kDescribe, *topic)) names.insert(topic->name);
+        }
+    }
+    if (!co_await exchange.reserve_for_list((names.size() + static_cast<std::size_t>(left)) * kDescribedBytes))
+        co_return response;
+    const Replicas replicas{co_await exchange.cluster()};
+    for (auto at = names.lower_bound(cursor.topic_name); at != names.end() && !response.next_cursor; ++at) {
+        const std::string name{*at};
+        if (left == 0) {
+            response.next_cursor = {name, 0};
+            break;
+        }
+        const FoundTopic found = co_await exchange.find_topic(name, Permission::kDescribe);
+        response.topics.push_back({exchange.note(found.failure), name});
+        if (!found.topic) continue;
+        auto& described = response.topics.back();
+        described.topic_id = id_of(*found.topic);
+        described.topic_authorized_operations = topic_operations(exchange.caller(), *found.topic);
+        std::int32_t index = name == cursor.topic_name ? cursor.partition_index : 0;
+        for (; index < std::ssize(found.topic->partitions) && left > 0; ++index, --left) {
+            const MetadataResponse::Partition one = replicas.describe(*found.topic, index);
+            // Java's client fails on a null list.
+            const std::vector<std::int32_t> none;
+            described.partitions.push_back({Code::kNone, index, one.leader_id, one.leader_epoch, one.replica_nodes,
+                                            one.isr_nodes, none, none, one.offline_replicas});
+        }
+        if (index < std::ssize(found.topic->partitions)) response.next_cursor = {name, index};
+    }
+    co_return response;
 }
 
 Task<DescribeClusterResponse> serve(Exchange& exchange, DescribeClusterRequest request) {

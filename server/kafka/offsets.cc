@@ -224,6 +224,10 @@ Task<ListOffsetsResponse> serve(Exchange& exchange, ListOffsetsRequest request) 
             const topics::Found found = failure ? topics::Found{} : answers[place];
             response.topics.back().partitions.push_back(
                 {partition.partition_index, exchange.note(failure), found.timestamp_ms, found.offset});
+            // Version 0 asks for places from which a consumer misses no later record.
+            if (exchange.version() == 0 && !failure && partition.max_num_offsets > 0)
+                response.topics.back().partitions.back().old_style_offsets = {found.offset < 0 ? found.end_offset
+                                                                                               : found.offset};
             ++place;
         }
     }

@@ -104,6 +104,10 @@ def about_topics(interview):
     known = interview.call(*metadata("a_b"))["topics"][0]["topicId"]
     for name, topic_id in (("a known", known), ("an unknown", UNKNOWN_ID)):
         ask(f"Metadata by {name} id", "Metadata", 12, {"topics": [{"topicId": topic_id, "name": None}]})
+    for cursor in (None, ("a_b", 1), ("a_b", -1), ("other", 0)):
+        place = cursor and {"topicName": cursor[0], "partitionIndex": cursor[1]}
+        page = {"topics": [{"name": "a_b"}], "responsePartitionLimit": 1, "cursor": place}
+        ask(f"a page of partitions from {cursor}", "DescribeTopicPartitions", 0, page)
     ask("DescribeCluster", "DescribeCluster", 1, {})
     ask("DescribeCluster for controllers", "DescribeCluster", 1, {"endpointType": 2})
     for name, *names in (

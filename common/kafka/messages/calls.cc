@@ -32,7 +32,6 @@ std::string_view to_string(Call call) {
                                                                             {64, "UnregisterBroker"},
                                                                             {71, "GetTelemetrySubscriptions"},
                                                                             {74, "ListConfigResources"},
-                                                                            {75, "DescribeTopicPartitions"},
                                                                             {88, "StreamsGroupHeartbeat"}};
     if (const CallInfo* info = find_call(call)) return info->name;
     for (const auto& [key, name] : kOthers) {

@@ -16,7 +16,7 @@ using Version = std::int16_t;
 #define MR_KAFKA_CALLS(X)                        \
     X(Produce, 0, 3, 11, 9)                      \
     X(Fetch, 1, 4, 12, 12)                       \
-    X(ListOffsets, 2, 1, 9, 6)                   \
+    X(ListOffsets, 2, 0, 9, 6)                   \
     X(Metadata, 3, 0, 12, 9)                     \
     X(OffsetCommit, 8, 1, 9, 8)                  \
     X(OffsetFetch, 9, 1, 9, 6)                   \
@@ -61,6 +61,7 @@ using Version = std::int16_t;
     X(ListTransactions, 66, 0, 1, 0)             \
     X(ConsumerGroupHeartbeat, 68, 0, 1, 0)       \
     X(ConsumerGroupDescribe, 69, 0, 1, 0)        \
+    X(DescribeTopicPartitions, 75, 0, 0, 0)      \
     X(ShareGroupHeartbeat, 76, 1, 1, 0)          \
     X(ShareGroupDescribe, 77, 1, 1, 0)           \
     X(DescribeShareGroupOffsets, 90, 0, 1, 0)    \

@@ -220,6 +220,81 @@ struct FindCoordinatorResponse {
     }
 };
 
+struct PartitionCursor {
+    std::string topic_name{};
+    std::int32_t partition_index = 0;
+    MR_WALK {
+        MR_FIELD(topic_name);
+        MR_FIELD(partition_index);
+    }
+};
+
+struct DescribeTopicPartitionsRequest {
+    static constexpr Call kCall = Call::kDescribeTopicPartitions;
+    struct Topic {
+        std::string name{};
+        MR_WALK { MR_FIELD(name); }
+    };
+    std::vector<Topic> topics{};
+    std::int32_t response_partition_limit = 2000;
+    std::optional<PartitionCursor> cursor{};
+    MR_WALK {
+        MR_FIELD(topics);
+        MR_FIELD(response_partition_limit);
+        MR_FIELD(cursor);
+    }
+};
+
+struct DescribeTopicPartitionsResponse {
+    static constexpr Call kCall = Call::kDescribeTopicPartitions;
+    struct Partition {
+        Code error_code = Code::kNone;
+        std::int32_t partition_index = 0;
+        std::int32_t leader_id = 0;
+        std::int32_t leader_epoch = -1;
+        std::vector<std::int32_t> replica_nodes{};
+        std::vector<std::int32_t> isr_nodes{};
+        std::optional<std::vector<std::int32_t>> eligible_leader_replicas{};
+        std::optional<std::vector<std::int32_t>> last_known_elr{};
+        std::vector<std::int32_t> offline_replicas{};
+        MR_WALK {
+            MR_FIELD(error_code);
+            MR_FIELD(partition_index);
+            MR_FIELD(leader_id);
+            MR_FIELD(leader_epoch);
+            MR_FIELD(replica_nodes);
+            MR_FIELD(isr_nodes);
+            MR_FIELD(eligible_leader_replicas);
+            MR_FIELD(last_known_elr);
+            MR_FIELD(offline_replicas);
+        }
+    };
+    struct Topic {
+        Code error_code = Code::kNone;
+        NullableString name{};
+        TopicId topic_id{};
+        bool is_internal = false;
+        std::vector<Partition> partitions{};
+        std::int32_t topic_authorized_operations = kOperationsOmitted;
+        MR_WALK {
+            MR_FIELD(error_code);
+            MR_FIELD(name);
+            MR_FIELD(topic_id);
+            MR_FIELD(is_internal);
+            MR_FIELD(partitions);
+            MR_FIELD(topic_authorized_operations);
+        }
+    };
+    std::int32_t throttle_time_ms = 0;
+    std::vector<Topic> topics{};
+    std::optional<PartitionCursor> next_cursor{};
+    MR_WALK {
+        MR_FIELD(throttle_time_ms);
+        MR_FIELD(topics);
+        MR_FIELD(next_cursor);
+    }
+};
+
 struct DescribeClusterRequest {
     static constexpr Call kCall = Call::kDescribeCluster;
     bool include_cluster_authorized_operations = false;

@@ -202,10 +202,12 @@ struct ListOffsetsRequest {
         std::int32_t partition_index = 0;
         std::int32_t current_leader_epoch = -1;
         std::int64_t timestamp = 0;
+        std::int32_t max_num_offsets = 1;
         MR_WALK {
             MR_FIELD(partition_index);
             if (v.version >= 4) MR_FIELD(current_leader_epoch);
             MR_FIELD(timestamp);
+            if (v.version == 0) MR_FIELD(max_num_offsets);
         }
     };
     struct Topic {
@@ -234,11 +236,13 @@ struct ListOffsetsResponse {
         std::int64_t timestamp = -1;
         std::int64_t offset = -1;
         std::int32_t leader_epoch = -1;
+        std::vector<std::int64_t> old_style_offsets{};
         MR_WALK {
             MR_FIELD(partition_index);
             MR_FIELD(error_code);
-            MR_FIELD(timestamp);
-            MR_FIELD(offset);
+            if (v.version == 0) MR_FIELD(old_style_offsets);
+            if (v.version >= 1) MR_FIELD(timestamp);
+            if (v.version >= 1) MR_FIELD(offset);
             if (v.version >= 4) MR_FIELD(leader_epoch);
         }
     };

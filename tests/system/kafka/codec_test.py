@@ -33,7 +33,7 @@ class CodecTest(unittest.TestCase):
         self.assertEqual(done.stdout.splitlines(), expected)
 
     def test_the_current_client_agrees(self):
-        lacking = ["OffsetCommit 1", "CreateTopics 0", "CreateTopics 1", "DeleteTopics 0"]
+        lacking = ["ListOffsets 0", "OffsetCommit 1", "CreateTopics 0", "CreateTopics 1", "DeleteTopics 0"]
         lacking += [f"{verb}Acls 0" for verb in ("Describe", "Create", "Delete")]
         self.compare("kafka-java", [*lacking, "DescribeConfigs 0", "AlterReplicaLogDirs 0", "DescribeLogDirs 0"])
 
