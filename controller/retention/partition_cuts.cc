@@ -168,6 +168,14 @@ Task<Result<void>> PartitionCuts::take(std::size_t index, Reach reach) {
     co_return ok();
 }
 
+Task<Result<void>> PartitionCuts::take_from_all(std::size_t index, Reach reach) {
+    if (reach.offset > record_of(index).first_offset()) {
+        starts_[index] = reach.offset;
+        takes_from_all_ = true;
+    }
+    return take(index, std::move(reach));
+}
+
 Task<Result<records::StreamCutRecord>> PartitionCuts::advanced_head(const Deletable& deletable) {
     records::StreamCutRecord moved;
     for (stream::CutEntry entry :
@@ -190,7 +198,7 @@ Task<Result<void>> PartitionCuts::plan(records::StreamRecord& record, Deletable 
     };
     MR_CO_TRY(records::StreamCutRecord moved, co_await advanced_head(deletable));
     MR_CO_TRY(const stream::Cut cut, co_await store::find_cut(store_, name_, stream_, moved));
-    bool changes = always || !head_->at_or_after(cut);
+    bool changes = always || takes_from_all_ || !head_->at_or_after(cut);
     for (std::size_t index = 0; index < partitions_.size(); ++index)
         changes = changes || starts_[index] > partitions_[index].start;
     if (!changes) co_return ok();

@@ -73,6 +73,9 @@ public:
 
     // Adds a part to the truncation. REQUIRES: measure(), and one call for each partition.
     Task<Result<void>> take(std::size_t index, Reach reach);
+    // The same for a user, whose deletion counts even below the partition's start: retention and cuts by position
+    // leave the records of later commits to some stream clients.
+    Task<Result<void>> take_from_all(std::size_t index, Reach reach);
     // Gives `record` the intent that deletes the parts that were taken, and what `also` names. If nothing would change,
     // it does so only with `always`.
     Task<Result<void>> plan(records::StreamRecord& record, Deletable also = {}, bool always = false);
@@ -93,6 +96,7 @@ private:
     std::vector<Partition> partitions_;
     std::vector<std::int64_t> starts_;             // as in TruncateIntent
     std::map<SegmentId, std::int64_t> positions_;  // up to which each segment goes, or Query::kAll
+    bool takes_from_all_ = false;
 };
 
 // How far a reader at the cut has come in the segment; Query::kAll if it has finished it.

@@ -44,8 +44,8 @@ Task<Result<std::vector<std::int64_t>>> UserCut::excess(PartitionCuts& topic, co
 Task<Result<void>> UserCut::plan(PartitionCuts& topic, const stream::Cut& cut, records::StreamRecord& record) const {
     if (is_tail) {
         // The tail may have moved on, and the head must not stay behind the partitions' starts.
-        MR_CO_TRY_VOID(
-            co_await topic.for_each([&](std::size_t index) { return topic.take(index, partitions[index].reach); }));
+        MR_CO_TRY_VOID(co_await topic.for_each(
+            [&](std::size_t index) { return topic.take_from_all(index, partitions[index].reach); }));
         const auto before_cut = [&cut](const stream::Segment& segment) {
             const std::int64_t position = position_in(cut, segment);
             return stream::Deletable{position, position == Query::kAll};

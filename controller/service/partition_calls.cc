@@ -205,7 +205,7 @@ Task<Result<StreamRecord>> Service::plan_truncation(StreamName name, store::Stor
         MR_CO_TRY_VOID(co_await cuts.measure(at));
         if (starts[at] > cuts.partitions()[at].end)
             co_return no_such_position(topic, starts[at], static_cast<std::int32_t>(at));
-        co_return co_await cuts.take(at, {starts[at]});
+        co_return co_await cuts.take_from_all(at, {starts[at]});
     };
     MR_CO_TRY_VOID(co_await cuts.for_each(take));
     const store::PartitionIndex index{topic};
