@@ -109,6 +109,8 @@ public:
     Damage& damage() const { return damage_; }
     // Returns the bytes of the segment's extent if memory still has all of them, or else nothing.
     Bytes cached_copy(ContainerId container, SegmentKey key, const TieredExtent& extent) const;
+    // Gives readers and cached_copy() these bytes of the extent, if its checksum agrees.
+    void keep_copy(ContainerId container, const TieredExtent& extent, Bytes bytes) const;
     // A digest ends with its run.
     PastDigests& digests() { return digests_; }
     const PastDigests& digests() const { return digests_; }

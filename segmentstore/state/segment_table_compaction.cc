@@ -48,6 +48,11 @@ Bytes SegmentTable::cached_copy(ContainerId container, SegmentKey key, const Tie
     return copy.size() == extent.length && crc32c(copy.view()) == extent.crc ? Bytes{std::move(copy)} : Bytes{};
 }
 
+void SegmentTable::keep_copy(ContainerId container, const TieredExtent& extent, Bytes bytes) const {
+    if (bytes.size() == extent.length && crc32c(bytes.view()) == extent.crc)
+        cache_.keep_read({container, extent.object.epoch, extent.object.sequence, extent.position}, std::move(bytes));
+}
+
 void SegmentTable::release_past(Segment& segment, std::size_t kept, Lsn lsn) {
     for (; segment.past.size() > kept; segment.past.pop_back()) {
         objects_.shrink(segment.past.back().object, segment.past.back().bytes(), operation_ms_);

@@ -143,8 +143,8 @@ private:
     StorageCheck check_{{steps_, parts_.clock, parts_.storage, parts_.table.objects(), parts_.table.shelves(),
                          snapshots_, compactor_, parts_.table.damage(), [this] { prove_deaths_soon(); }},
                         options_};
-    Scrubber scrubber_{{steps_, parts_.clock, parts_.storage, parts_.table, parts_.metrics, check_, compactor_},
-                       options_};
+    Scrubber scrubber_{
+        {steps_, parts_.clock, parts_.storage, parts_.table, parts_.metrics, check_, compactor_, parts_.log}, options_};
 
     UntieredAge age_{steps_.id(), parts_.clock};
 

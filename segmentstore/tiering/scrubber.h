@@ -33,6 +33,7 @@ public:
         container::ContainerMetrics& metrics;
         StorageCheck& check;
         Compactor& compactor;
+        log::DurableLog& log;
     };
     Scrubber(const Parts& parts, const TieringOptions& options) : parts_{parts}, options_{options} {}
 
@@ -81,6 +82,8 @@ private:
     // `wanted` has the objects, and all indexes above them.
     Task<Result<References>> references_to(const std::set<ObjectId>& wanted);
     Task<Result<std::vector<Reference>>> unreadable_among(std::vector<Reference> references);
+    // Puts the extents that the log still has into the cache. The log keeps a window until the next snapshot.
+    Task<void> fetch_from_log(const References& damaged);
     // Returns whether the owner of a damaged segment writes it anew.
     bool notify_rewriters();
 

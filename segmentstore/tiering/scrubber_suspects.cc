@@ -6,6 +6,7 @@
 
 #include "common/base/text.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/state/entry.h"
 #include "segmentstore/state/index_page.h"
 #include "segmentstore/state/segment_frames.h"
 #include "segmentstore/tiering/index_rebuilder.h"
@@ -23,6 +24,8 @@ namespace {
 // Unrequested examinations take at most this share of the time.
 constexpr int kPausePerExamination = 20;
 constexpr std::size_t kDamageNamedMax = 3;
+// The cache keeps no more than this for reads.
+constexpr std::size_t kFetchedFromLogMax = 32 * 1024 * 1024;
 
 // The marks in memory give a range that may be much wider than the extent.
 std::string offsets_around(const container::SegmentFrames& frames, const TieredExtent& extent) {
@@ -131,6 +134,45 @@ Task<Result<std::vector<Scrubber::Reference>>> Scrubber::unreadable_among(std::v
     co_return unreadable;
 }
 
+Task<void> Scrubber::fetch_from_log(const References& damaged) {
+    // The extents and their bytes so far, by segment and end.
+    std::map<std::pair<container::SegmentKey, std::int64_t>, std::pair<TieredExtent, ByteBuffer>> wanted;
+    for (const auto& [id, unreadable] : damaged) {
+        for (const Reference& one : unreadable) wanted[{one.key, one.extent.end()}].first = one.extent;
+    }
+    std::size_t room = kFetchedFromLogMax;
+    const auto collect = [&](const container::Append& append, ByteView data) {
+        auto next = wanted.upper_bound({append.segment, append.offset});
+        while (next != wanted.end() && next->first.first == append.segment) {
+            auto& [extent, bytes] = next->second;
+            const std::int64_t skip = extent.offset + std::ssize(bytes) - append.offset;
+            if (skip >= std::ssize(data)) return;
+            if (skip >= 0 && (!bytes.empty() || extent.length <= room)) {
+                if (bytes.empty()) room -= extent.length;
+                bytes.reserve(extent.length);
+                const ByteView rest = data.subspan(static_cast<std::size_t>(skip));
+                bytes.append(rest.first(std::min(rest.size(), extent.length - bytes.size())));
+                if (bytes.size() < extent.length) return;
+                parts_.table.keep_copy(parts_.steps.id(), extent, Bytes{std::move(bytes)});
+            }
+            next = wanted.erase(next);
+        }
+    };
+    log::DurableLog& entries = parts_.log;
+    container::OperationAssembler assembler{entries.first() > log::Index{1}};
+    const log::Index end = parts_.table.cursor().index;
+    for (log::Index index = entries.first(); index < end && !wanted.empty() && check_running(); index = next(index)) {
+        const Result<Bytes> body = co_await entries.read(index, 0, container::kMaxEntryBytes);
+        std::vector<container::ReplayedOperation> operations;
+        // A snapshot may truncate the log at any time.
+        if (!check_running() || !body || !assembler.feed(index, body->view(), operations)) co_return;
+        for (const container::ReplayedOperation& one : operations) {
+            if (const auto* const append = std::get_if<container::Append>(&one.decoded.operation.what))
+                collect(*append, one.data.view());
+        }
+    }
+}
+
 Task<Result<bool>> Scrubber::examine() {
     using enum container::ObjectTable::Role;
     const Permits::Permit turn = co_await examining_.take();
@@ -165,6 +207,7 @@ Task<Result<bool>> Scrubber::examine() {
         }
         damaged[id] = std::move(unreadable);
     }
+    co_await fetch_from_log(damaged);
     // A successor may have removed the objects, and so may this owner.
     MR_CO_TRY_VOID(co_await container.prove_ownership());
     MR_CO_TRY_VOID(check_running());
