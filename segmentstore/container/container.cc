@@ -423,6 +423,8 @@ AttributeOutcome Container::set_attribute(std::string_view name, AttributeId id,
 
 AttributeOutcome Container::set_policy(std::string_view name, const ScalePolicy& policy) {
     const AttributeId id{policy_attribute().bytes};
+    const std::shared_ptr<Segment> segment = stopped_ || refusal() ? nullptr : table_.find(name);
+    if (segment && segment->topic && is_copy(segment->policy) && !is_copy(policy)) topics_.finish_copy(*segment);
     return set_attribute(name, id, policy.packed(), attribute(name, id).value);
 }
 

@@ -123,6 +123,9 @@ private:
     void remove_front(const Segment& segment, SegmentKey front);
     void abandon_fronts();
     void skip_lost_offsets();
+    // Call this before a segment of a mirror's copy gets an ordinary policy.
+    void finish_copy(const Segment& segment);
+    void leave_gap(const Partition& partition);
     bool is_late_creation(std::string_view name, const Partition& partition) const;
 
     // Defined in topic_batches.cc.

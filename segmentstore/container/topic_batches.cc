@@ -174,15 +174,27 @@ std::optional<Lsn> TopicAdmission::admit_partition_change(const Partition& parti
 // These operations precede the plan of the snapshot with which the log forgets its loss.
 void TopicAdmission::skip_lost_offsets() {
     for (const auto& [name, partition] : table_.topics().admitted.all()) {
-        // A mirror brings the lost records of a copy again, at their offsets.
-        if (partition.open.empty() || is_copy(table_.find(partition.open.front().name)->policy)) continue;
-        const RecordOffset end{offset_behind_gap(partition.end.number(), clock_.wall_now().time_since_epoch().count())};
-        if (host_.may_note_gaps())
-            admit_partition_change(partition,
-                                   {.kind = PartitionChange::Kind::kSkip, .start = partition.end, .end = end});
-        else
-            admit_partition_change(partition, {.end = end, .note = partition.note});
+        if (partition.open.empty()) continue;
+        // A mirror brings the lost records of a copy again, at their offsets. But a finish may be lost too, with the
+        // records of the writers that followed it.
+        if (!is_copy(table_.find(partition.open.front().name)->policy))
+            leave_gap(partition);
+        else if (host_.may_note_gaps())
+            admit_partition_change(partition, {.kind = PartitionChange::Kind::kOweGap});
     }
+}
+
+void TopicAdmission::finish_copy(const Segment& segment) {
+    const Partition* const partition = table_.topics().admitted.find(segment.topic->admitted.partition);
+    if (partition != nullptr && partition->owes_gap && !partition->open.empty()) leave_gap(*partition);
+}
+
+void TopicAdmission::leave_gap(const Partition& partition) {
+    const RecordOffset end{offset_behind_gap(partition.end.number(), clock_.wall_now().time_since_epoch().count())};
+    if (host_.may_note_gaps())
+        admit_partition_change(partition, {.kind = PartitionChange::Kind::kSkip, .start = partition.end, .end = end});
+    else
+        admit_partition_change(partition, {.end = end, .note = partition.note});
 }
 
 CopyOutcome TopicAdmission::copy_batches(std::string_view name, const CopiedBatches& copied) {

@@ -211,6 +211,10 @@ void Partitions::change(const std::string& name, const PartitionChange& change, 
     partition.changes = change.number;
     const TransactionName& transaction = change.transaction;
     if (change.kind == Kind::kSkip) return skip_offsets(partition, change.start, change.end);
+    if (change.kind == Kind::kOweGap) {
+        partition.owes_gap = true;
+        return;
+    }
     if (change.kind == Kind::kRaise) {
         partition.start = std::max(partition.start, change.start);
         partition.end = std::max(partition.end, change.end);

@@ -82,6 +82,7 @@ struct Partition {
     std::uint64_t changes = 0;           // see PartitionChange::number
     std::string note{};                  // a mirror keeps its own state here
     std::vector<std::int64_t> gaps{};    // see kGapBoundsMax
+    bool owes_gap = false;               // it was restored as a mirror's copy, so its finish leaves a gap
     std::map<std::int64_t, Producer> producers{};
     std::set<std::pair<std::int64_t, std::int64_t>> by_activity{};  // active_at and id, unless it has a transaction
     std::map<std::int64_t, OpenTransaction> transactions{};         // by producer

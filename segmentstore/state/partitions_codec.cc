@@ -15,6 +15,8 @@ namespace {
 
 // Version 2 adds the gaps, which exist only from feature level 5 on.
 constexpr std::uint8_t kPartitionsVersion = 2;
+// This shares a byte with the number of gaps.
+constexpr std::uint8_t kOwesGap = 0x80;
 // These share a byte with the number of a producer's batches.
 constexpr std::uint8_t kHasTransaction = 0x40;
 constexpr std::uint8_t kHasCommitted = 0x80;
@@ -87,7 +89,9 @@ void take_open_transaction(LittleEndianReader& in, Partition& partition) {
 
 void take_gaps(LittleEndianReader& in, Partition& partition) {
     std::vector<std::int64_t>& gaps = partition.gaps;
-    gaps.resize(2 * std::size_t{in.u8()});
+    const std::size_t count = in.u8();
+    partition.owes_gap = count >= kOwesGap;
+    gaps.resize(2 * (count % kOwesGap));
     for (std::int64_t& bound : gaps) bound = take_topic_number(in);
     if (std::ssize(gaps) > kGapBoundsMax || !std::ranges::is_sorted(gaps) ||
         (!gaps.empty() && gaps.back() > partition.end.number()))
@@ -95,7 +99,7 @@ void take_gaps(LittleEndianReader& in, Partition& partition) {
 }
 
 std::uint8_t version_for(const Partitions& partitions) {
-    const auto has_gaps = [](const auto& one) { return !one.second.gaps.empty(); };
+    const auto has_gaps = [](const auto& one) { return !one.second.gaps.empty() || one.second.owes_gap; };
     return std::ranges::any_of(partitions.all(), has_gaps) ? kPartitionsVersion : 1;
 }
 
@@ -116,7 +120,8 @@ ByteBuffer Partitions::encode() const {
         out.i64(partition.end.number());
         out.u64(partition.changes);
         put_topic_text(partition.note, out);
-        if (version > 1) out.u8(static_cast<std::uint8_t>(partition.gaps.size() / 2));
+        if (version > 1)
+            out.u8(static_cast<std::uint8_t>(partition.gaps.size() / 2 + (partition.owes_gap ? kOwesGap : 0)));
         for (const std::int64_t bound : partition.gaps) out.i64(bound);
         const bool omits = MR_MUTANT("topics.snapshot_without_producers") && partition.transactions.empty();
         out.u32(omits ? 0 : static_cast<std::uint32_t>(partition.producers.size()));

@@ -202,8 +202,8 @@ PartitionChange take_partition_change(LittleEndianReader& in) {
         change.transaction = take_transaction_name(in);
         change.timeout_ms = in.i32();
     }
-    if (change.kind < Kind::kBegin || change.kind > Kind::kSkip || change.timeout_ms < 0 || change.start > change.end ||
-        change.note.size() > PartitionChange::kNoteBytesMax) {
+    if (change.kind < Kind::kBegin || change.kind > Kind::kOweGap || change.timeout_ms < 0 ||
+        change.start > change.end || change.note.size() > PartitionChange::kNoteBytesMax) {
         in.fail();
     }
     return change;

@@ -112,7 +112,8 @@ struct PartitionChange {
         kCommit = 2,  // this kind and the next end a transaction that is not open, so that no late begin opens it
         kAbort = 3,
         kRaise = 4,
-        kSkip = 5,  // no record gets the offsets from `start` up to `end`; from level 5
+        kSkip = 5,    // no record gets the offsets from `start` up to `end`; from level 5
+        kOweGap = 6,  // see Partition::owes_gap; from level 5
     };
     static constexpr std::size_t kNoteBytesMax = 32;
 
