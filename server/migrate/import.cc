@@ -38,6 +38,11 @@ public:
             co_return refuse_import("'" + directory_ +
                                     "' is not a data directory of 'millrace standalone': it has no '" + name + "'");
         }
+        if (std::ranges::count(names, "restored") > 0) {
+            co_return refuse_import("'" + directory_ +
+                                    "' is restored. Start its server once before the import, so that topics skip the "
+                                    "offsets of lost records");
+        }
         const auto lock = co_await runtime_.disk.lock_directory(directory_);
         if (!lock && lock.error().is(ErrorCode::kInUse)) {
             co_return Error{ErrorCode::kInUse, lock.error().detail() + ". Stop the server before the import"};

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Notices that a data directory comes from a backup (docs/operate/backup.md#what-readers-and-writers-notice). A running
-// server keeps an empty file whose name has the creation time of its journal's directory, which a copy does not share.
+// Notices that a data directory comes from a backup (docs/operate/backup.md#what-readers-and-writers-notice). The
+// server keeps an empty file whose name has the file's own creation time, which a copy does not share.
 // An operator reports any other restore with the file `restored`. Thread rule: one executor.
 #pragma once
 
@@ -25,11 +25,14 @@ public:
     Task<void> note_stop();
 
 private:
-    std::string own_name() const;
+    std::string name_by_birth(const std::string& file) const;
+    // A new name makes a tool that restores only changed files create the old one again.
+    Task<void> renew_origin();
 
     const Runtime runtime_;
     const std::string directory_;
-    std::vector<std::string> signs_;  // the files that show a restore
+    std::vector<std::string> origins_;  // the files that were made here
+    std::vector<std::string> signs_;    // the files that show a restore
 };
 
 }  // namespace millrace::server
