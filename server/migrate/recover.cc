@@ -10,6 +10,7 @@
 
 #include "common/base/text.h"
 #include "common/cluster/settings.h"
+#include "common/model/offset_gap.h"
 #include "controller/backup/metadata_copy.h"
 #include "controller/retention/hold.h"
 #include "controller/store/paths.h"
@@ -237,8 +238,31 @@ private:
             apply_states(by_container[number], now_ms, containers_[number].image);
             report_leftovers(number, kept_leftovers(listing[number], containers_[number].image));
         }
+        settle_kept_offsets(now_ms);
         hold_retention(reconciled.nodes);
         co_return std::move(reconciled.nodes);
+    }
+
+    // Only the operator knows whether a cluster has gone on from these logs, on another copy of the storage.
+    void settle_kept_offsets(std::int64_t now_ms) {
+        std::size_t count = 0;
+        for (SalvagedContainer& one : containers_) {
+            if (one.image.first_new_offset > 0) continue;
+            container::Partitions& partitions = one.image.topics.partitions;
+            for (const auto& [name, partition] : partitions.all()) {
+                if (partition.open.empty()) continue;
+                ++count;
+                const container::RecordOffset behind{offset_behind_gap(partition.end.number(), now_ms)};
+                if (request_.skips_offsets) partitions.skip_to(name, behind);
+            }
+        }
+        if (count == 0) return;
+        const std::string how = request_.skips_offsets
+                                    ? "at least " + std::to_string(kRecoveryOffsetGap) + " higher"
+                                    : "without a gap. Recover with --skip-offsets if any cluster has taken records "
+                                      "since these directories were written, as after an earlier recovery from them";
+        report_.findings.push_back(
+            {"topics", "the offsets of " + counted(count, "partition") + " with whole logs go on " + how});
     }
 
     void hold_retention(controller::backup::Tree& nodes) {
