@@ -66,8 +66,10 @@ public:
             MR_CO_TRY(until, co_await find_place(tail_, start_.event + -1));
             FrameHead head;
             while (!tail_.head(until, head)) MR_CO_TRY_VOID(co_await tail_.load());
-            if (head.type == TopicFrame::kEnd)
+            if (head.type == TopicFrame::kEnd) {
                 cut_commit_ = {head.producer.id, head.begun_at, *head.offset, until.event};
+                MR_CO_TRY_VOID(co_await find_lost_part(until, head));
+            }
             until = container::place_after(until, head);
         }
         if (until.event == start_.event && until.offset < start_.offset && frames_of(*segment_).has_transactions) {
@@ -75,16 +77,16 @@ public:
             if (until.offset < deleted_before_) {
                 // The deleted batches of later commits move to the front, and lose their contents there.
                 MR_CO_TRY(const TopicPlace kept, co_await find_place(tail_, deleted_before_));
-                if (kept.event == until.event && tail_.losses().previous(kept.stored.number()) == nullptr) until = kept;
+                if (kept.event == until.event) until = kept;
             }
         }
         if (until == start_.frame && !stores_cut_batch(container_, *segment_)) co_return FrontSwitch{};
         MR_CO_TRY_VOID(co_await find_pending(until));
-        // A front cannot say which batches of a commit are lost.
-        if ((cut_commit_ || !pending_.empty()) && tail_.losses().previous(until.stored.number()) != nullptr)
-            co_return Error{ErrorCode::kFailedPrecondition,
-                            "a transaction spans both a loss and the cut. Truncate behind its end"};
         MR_CO_TRY_VOID(co_await copy(until));
+        // A front has no place for the records that only Kafka's consumers get.
+        if (drops_uncut_batch_ && has_losses())
+            co_return Error{ErrorCode::kFailedPrecondition,
+                            "the transaction at the cut has lost its end or several parts. Truncate behind its end"};
         if (writer_->event_bytes() != until.event - start_.event)
             co_return Error{ErrorCode::kCorrupt, "the rest of a truncated batch does not have the expected size"};
         MR_PROBE("topics.finishes_cut");
@@ -200,7 +202,48 @@ private:
         RecordOffset begun_at;
         RecordOffset ended_at;
         EventPosition next;  // of the records of its next batch
+        // Stream clients skip so many bytes from this loss on, and go on with the batch at `resumes_at`.
+        std::int64_t lost_bytes = 0;
+        CommitSpot loss{};
+        RecordOffset resumes_at = ended_at;
     };
+
+    bool has_losses() const { return !tail_.losses().empty() || (front_ && !container_.losses(front_->key).empty()); }
+
+    Task<Result<void>> find_lost_part(TopicPlace place, FrameHead commit) {
+        if (!has_losses() || start_.event == place.event + commit.event_bytes) co_return ok();
+        CommitWalk walk{tail_, place, commit};
+        for (std::int64_t skip = 0; skip < commit.event_bytes; skip += walk.batch().event_bytes) {
+            while (!walk.seek(skip)) MR_CO_TRY_VOID(co_await walk.holder().load());
+            if (walk.batch().type == TopicFrame::kStamp) {
+                cut_commit_->lost_bytes = walk.batch().event_bytes;
+                cut_commit_->loss = walk.spot();
+            } else if (cut_commit_->lost_bytes > 0) {
+                cut_commit_->resumes_at = *walk.batch().offset;
+                break;
+            }
+            if (turns_.is_over()) co_await turns_.rest();
+        }
+        co_return ok();
+    }
+
+    // The front gets a loss of its own, so the records around it keep their positions.
+    void copy_loss(const container::Loss& loss, const TopicPlace& place) {
+        const auto uncut = [this](EventPosition from, EventPosition to) {
+            return std::max(to, start_.event) - std::max(from, start_.event);
+        };
+        std::int64_t bytes = uncut(place.event, loss.to.event);
+        if (cut_commit_ && cut_commit_->loss.holder == loss.segment && cut_commit_->loss.stored >= place.stored &&
+            cut_commit_->loss.stored < loss.to.stored) {
+            const EventPosition from = std::exchange(cut_commit_->next, cut_commit_->next + cut_commit_->lost_bytes);
+            bytes += uncut(from, cut_commit_->next);
+            cut_commit_->begun_at = cut_commit_->resumes_at;
+        }
+        const auto has_begun = [&loss](const auto& pending) { return pending.second < loss.to.offset; };
+        const bool may_be_pending =
+            !loss.is_aborted && place.offset < loss.to.offset && std::ranges::any_of(pending_, has_begun);
+        writer_->add_loss(bytes, may_be_pending ? std::optional{loss.to.offset + -1} : std::nullopt);
+    }
 
     // Returns the place behind the last truncated abort from `from` on, or else `from`.
     Task<Result<TopicPlace>> pass_aborts(TopicPlace from) {
@@ -278,6 +321,12 @@ private:
     // Returns false as the calls of StoredFrames do, and has no effect then.
     bool copy_frame(StoredFrames& frames, const TopicPlace& place, const FrameHead& head, bool is_clean) {
         placed_.clear();
+        if (const container::Loss* const loss = frames.loss_at(place); loss != nullptr && !replaced_) {
+            if (head.stored_bytes != loss->to.stored - place.stored)
+                return frames.fail(place, {ErrorCode::kCorrupt, "its loss was accepted during the cleaning"});
+            copy_loss(*loss, place);
+            return true;
+        }
         if (is_pending(head)) {
             MR_PROBE("topics.front_takes_pending");
             if (*head.offset + head.offsets <= deleted_before_) return copy_blank(frames, place, head);
@@ -288,6 +337,7 @@ private:
         }
         const bool is_cut = is_of_cut_commit(head);
         if (replaced_ ? replaced_->is_aborted(head) : head.is_transactional() && !is_cut) {
+            drops_uncut_batch_ = drops_uncut_batch_ || *head.offset + head.offsets > start_.offset;
             dropped_ += static_cast<std::uint64_t>(head.records);
             return true;
         }
@@ -369,6 +419,7 @@ private:
     std::vector<PlacedRecord> placed_;  // the records that the present frame keeps
     std::uint64_t walked_ = 0;          // the records before the present frame
     std::optional<CutCommit> cut_commit_;
+    bool drops_uncut_batch_ = false;
     std::map<std::int64_t, RecordOffset> pending_;  // the first offset of a transaction, by its producer
     kafka::Decompressor decompressor_;
     RecordReader records_{decompressor_};

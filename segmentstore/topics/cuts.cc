@@ -53,6 +53,7 @@ Task<Result<TopicCut>> cut_in(StoredFrames& frames, EventPosition goal) {
         CommitWalk walk{frames, place, head};
         while (!walk.seek(goal - place.event - 1)) MR_CO_TRY_VOID(co_await walk.holder().load());
         cut.event = cut.event + walk.spot().skipped;
+        if (walk.batch().type == TopicFrame::kStamp) cut.event = cut.event + walk.batch().event_bytes;
         MR_CO_TRY_VOID(co_await pass_records(walk.holder(), walk.place(), walk.batch(), goal, cut));
     }
     co_return cut.event == after.event ? TopicCut::at(after) : cut;
@@ -218,8 +219,11 @@ Task<Result<TopicCut>> find_exact_start(container::Container& container, Segment
     const bool is_in_front = start.event < start.frame.event;
     StoredFrames frames{container, is_in_front ? front_of(container, *segment) : segment, kCutAhead};
     MR_CO_TRY(TopicCut cut, co_await cut_in(frames, start.event));
-    cut.frame = start.frame;
+    const StoredPosition found = std::exchange(cut.frame, start.frame).stored;
     if (is_in_front || cut.offset <= start.offset) co_return cut;
+    // Since a loss, nothing shows whether the cut has left the records around it to Kafka's consumers.
+    const container::Loss* const loss = frames.losses().previous(found.number());
+    if (loss != nullptr && loss->to.offset > start.offset) co_return TopicCut{cut.frame, cut.event, start.offset};
     // find_cut_for_all() passes the events of a commit without passing its offset.
     MR_CO_TRY(const EventPosition passed, co_await pass_commits(frames, start.offset));
     if (passed >= cut.event && !MR_MUTANT("topics.cleaner_raises_start_to_commit")) cut.offset = start.offset;

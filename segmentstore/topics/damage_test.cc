@@ -3,10 +3,12 @@
 // Damage in long-term storage: what readers get before and after an operator has accepted it, and how it is found.
 #include <gtest/gtest.h>
 
+#include "common/model/copy.h"
 #include "common/model/offset_gap.h"
 #include "segmentstore/topics/loss_plan.h"
 #include "segmentstore/topics/testing/elastic_rig.h"
 #include "tests/sim/scoped_mutant.h"
+#include "tests/sim/seeded_test.h"
 
 namespace millrace::topics {
 namespace {
@@ -226,17 +228,123 @@ TEST(DamageSweepTest, ACutInsideATransactionWithALossStopsNoCleaning) {
             rig.world.run_for(1min);
             return rig.cleaner->erasure_obstacle().empty();
         };
-        const bool is_blocked = !compacts && std::cmp_less(lost, cut);
-        ASSERT_EQ(erases_before(2 * cut), !is_blocked) << rig.cleaner->erasure_obstacle();
-        if (is_blocked) {
-            EXPECT_NE(rig.cleaner->erasure_obstacle().find("Truncate behind its end"), std::string::npos);
-            ASSERT_TRUE(erases_before(11));
-            kept.clear();
-        }
+        ASSERT_TRUE(erases_before(2 * cut)) << rig.cleaner->erasure_obstacle();
         kept.insert(kept.end(), compacts ? 1 : 2, "x");
         EXPECT_EQ(rig.consumed(rig.partition().start.number()), kept);
         rig.erase_dead_bytes();
         EXPECT_EQ(rig.files().find("value0+"), std::string::npos);
+    }
+}
+
+// Long transactions lose windows, and are then cut again and again. No erasure may change what a reader gets.
+void check_cuts_around_losses(std::uint64_t seed) {
+    DamageRig rig{seed};
+    rig.start();
+    Random& random = rig.world.random();
+    const std::uint64_t writers = 1 + seed % 3;  // the third has no transaction
+    std::array<std::int32_t, 2> sequences{};
+    for (const std::int64_t producer : {0, 1})
+        rig.commit(rig.container->topics().begin_transaction(rig.kName, {producer, 0, 1}, 600'000));
+    for (int step = 0; step < 12; ++step) {
+        const std::string value = "<value " + std::to_string(step) + ">";
+        const std::uint64_t writer = random.next() % writers;
+        if (writer == 2) {
+            rig.produce({{"k", value}});
+        } else {
+            rig.commit(rig.offer(rig.batch_of({{"k", value}}, {.transactional = true,
+                                                               .producer_id = static_cast<std::int64_t>(writer),
+                                                               .producer_epoch = 0,
+                                                               .base_sequence = sequences.at(writer)++})));
+        }
+        if (step % 2 == 1) rig.flush();
+    }
+    for (const std::int64_t producer : {0, 1})
+        rig.commit(rig.container->topics().end_transaction(rig.kName, {producer, 0, 1}, true));
+    rig.produce_windows({"last"});
+    const Values all = rig.consumed();
+    const std::vector<TieredExtent> windows = rig.extents();
+    const std::size_t first = random.next() % 6;
+    rig.remove(windows.at(first));
+    if (first < 4 && random.next() % 2 == 0) rig.remove(windows.at(first + 2));
+    rig.restart();
+    rig.accept();
+
+    const auto streamed = [&rig] { return rig.streamed(rig.kName, rig.segment()->visible_start()); };
+    const auto consumed = [&rig] { return rig.consumed(rig.partition().start.number()); };
+    while (rig.segment()->visible_start() + 40 < rig.segment()->visible_length() && !::testing::Test::HasFailure()) {
+        const auto step = static_cast<std::int64_t>(1 + random.next() % 2);
+        const std::int64_t offset = rig.partition().start.number() + step;
+        if (offset < 14 && random.next() % 3 > 0)
+            rig.world.run([&] { return Partitions::truncate(rig.container, rig.kName, offset, true, true); });
+        else
+            rig.truncate_at(rig.segment()->visible_start() + 17 * step);
+        const std::pair before{consumed(), streamed()};
+        ASSERT_EQ(std::pair(before.first.back(), before.second.back()), std::pair(all.back(), all.back()));
+        ASSERT_TRUE(rig.try_clean()) << rig.cleaner->erasure_obstacle();
+        if (random.next() % 2 == 0) rig.restart();
+        EXPECT_EQ(std::pair(consumed(), streamed()), before);
+    }
+    rig.truncate_at(rig.segment()->visible_length() - 12);
+    rig.erase();
+    EXPECT_EQ(rig.files().find("<value"), std::string::npos);
+    EXPECT_EQ(rig.history.replay_problem(rig.world, *rig.container), "");
+    rig.world.run_for(1min);
+    EXPECT_EQ(rig.container->segments().size(), 1u) << "the notes end with their fronts";
+}
+
+class CutsAroundLosses : public sim::SeededTest {};
+TEST_P(CutsAroundLosses, AreErasedAndTakeNoOtherRecord) { check_cuts_around_losses(seed()); }
+INSTANTIATE_TEST_SUITE_P(Seeds, CutsAroundLosses, sim::seeds(40), sim::seed_name);
+
+TEST(DamageSweepTest, ALossBehindACutInATransactionTakesNoOtherRecord) {
+    for (const bool loses_commit : {false, true}) {
+        DamageRig rig;
+        rig.start();
+        rig.commit(rig.container->topics().begin_transaction(rig.kName, {7, 0, 1}, 600'000));
+        for (std::int32_t number = 0; number < 4; ++number, rig.flush()) {
+            rig.commit(rig.offer(
+                rig.batch_of({{"k", "value" + std::to_string(number)}},
+                             {.transactional = true, .producer_id = 7, .producer_epoch = 0, .base_sequence = number})));
+        }
+        rig.commit(rig.container->topics().end_transaction(rig.kName, {7, 0, 1}, true));
+        rig.flush();
+        rig.produce_windows({"x"});
+        rig.world.run([&] { return Partitions::truncate(rig.container, rig.kName, 1, true, true); });
+        rig.remove(rig.extents().at(loses_commit ? 4 : 2));
+        rig.restart();
+        rig.accept();
+        if (loses_commit) {
+            rig.cleaner->erase();
+            rig.world.run_for(1min);
+            EXPECT_NE(rig.cleaner->erasure_obstacle().find("Truncate behind its end"), std::string::npos);
+            EXPECT_EQ(rig.consumed(1), (Values{"value1", "value2", "value3", "x"}));
+            continue;
+        }
+        rig.erase();
+        EXPECT_EQ(rig.files().find("value0"), std::string::npos);
+        EXPECT_EQ(rig.consumed(1), (Values{"value1", "value3", "x"}));
+        EXPECT_EQ(rig.streamed(rig.kName, 14), (Values{"value1", "value3", "x"}));
+        EXPECT_EQ(rig.streamed(rig.kName, 42), (Values{"value3", "x"}));
+    }
+}
+
+TEST(RestoredCopyTest, LeavesItsGapAtTheFinish) {
+    for (int run = 0; run < 4; ++run) {
+        DamageRig rig;
+        rig.start();
+        rig.commit(rig.container->set_policy(rig.kName, {.scale_type = kCopyScaleType}));
+        rig.is_restored = run > 1;
+        rig.restart();
+        rig.commit(rig.container->topics().copy_batches(rig.kName,
+                                                        {.expected_end = RecordOffset{0}, .new_end = RecordOffset{5}}));
+        if (run % 2 == 1) rig.flush();
+        rig.restart();
+        rig.commit(rig.container->set_policy(rig.kName, {}));
+        const RecordOffset end = rig.partition().end;
+        EXPECT_EQ(end.number() > kRecoveryOffsetGap, run > 1);
+        rig.commit(rig.container->set_policy(rig.kName, {}));
+        EXPECT_EQ(rig.partition().end, end);
+        EXPECT_EQ(rig.history.replay_problem(rig.world, *rig.container), "");
     }
 }
 
@@ -495,6 +603,24 @@ TEST_F(DamageTest, TheScrubMendsFromMemory) {
     restart();
     EXPECT_EQ(consumed(), (Values{"a", "b", "c"}));
     for (const TieredExtent& extent : extents()) EXPECT_GT(extent.object.sequence, 6u);
+}
+
+TEST_F(DamageTest, TheScrubMendsFromTheLog) {
+    // A large snapshot waits for several windows.
+    tiering.large_snapshot_bytes = 1;
+    tiering.window_bytes = 4096;
+    start();
+    for (int number = 0; number < 100; ++number)
+        commit(container->create("s/p/" + std::to_string(number) + ".#epoch.0", {}));
+    flush();
+    const Values all{std::string(1500, 'a'), std::string(1500, 'b'), std::string(1500, 'c')};
+    for (const std::string& value : all) produce({{"k", value}});
+    world.run_for(10s);
+    remove(extents().at(0));
+    std::const_pointer_cast<container::Segment>(segment())->cache.clear();
+    EXPECT_TRUE(verify().lines.empty());
+    make_cold();
+    EXPECT_TRUE(consumed() == all);
 }
 
 TEST_F(DamageTest, TheScrubAndItsFindingsOutlastRestartsUntilTheObjectIsRestored) {

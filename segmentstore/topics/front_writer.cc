@@ -36,11 +36,42 @@ FrontWriter::~FrontWriter() {
 
 ByteBuffer& FrontWriter::buffer_for(std::size_t bytes) {
     bytes_ += static_cast<std::int64_t>(bytes);
-    if (appends_.empty() || appends_.back().size() + bytes > kAppendBytes) appends_.emplace_back();
-    return appends_.back();
+    if (appends_.empty() || appends_.back().is_loss || appends_.back().frames.size() + bytes > kAppendBytes)
+        appends_.emplace_back();
+    return appends_.back().frames;
 }
 
 void FrontWriter::add_pending(ByteView frame) { buffer_for(frame.size()).append(frame); }
+
+// No reader sees these frames. They make the container count the positions, and keep the front for the later commits.
+void FrontWriter::add_loss(std::int64_t event_bytes, std::optional<RecordOffset> last_pending) {
+    ByteBuffer frames;
+    if (event_bytes > 0) container::encode_positions_frame(EventPosition{0}, EventPosition{event_bytes}, {}, frames);
+    if (last_pending) {
+        ByteBuffer batch;
+        kafka::BatchBuilder builder{batch,
+                                    {.base_offset = last_pending->number(),
+                                     .transactional = true,
+                                     .producer_id = 0,
+                                     .producer_epoch = 0,
+                                     .base_sequence = 0}};
+        builder.add({0, kafka::kNoTimestamp, std::nullopt, std::nullopt});
+        builder.finish();
+        container::encode_batch_prefix(batch.size(), container::kFramePrefixBytes, frames);
+        frames.append(batch.view());
+    }
+    bytes_ += std::ssize(frames);
+    event_bytes_ += event_bytes;
+    if (!frames.empty()) appends_.push_back({std::move(frames), true});
+}
+
+Task<Result<void>> FrontWriter::note_loss(TopicPlace from, Bytes frames) {
+    MR_CO_TRY(const container::ScannedFrames scanned, container::scan_frames({&frames, 1}));
+    container::Loss loss{front_->key, from, from};
+    for (const FrameHead& head : scanned.heads) loss.to = container::place_after(loss.to, head);
+    const container::Outcome noted = container_.create_internal(container::note_of(loss));
+    co_return co_await settle(noted.status, noted.depends_on);
+}
 
 void FrontWriter::add(ByteView batch, std::int64_t event_bytes, RecordOffset first, std::int64_t cleaned_ms,
                       bool has_tombstone) {
@@ -80,7 +111,7 @@ Task<Result<bool>> FrontWriter::wait_for_room(bool is_complete) {
         if (is_urgent() && shared_.credits.log_short()) {
             // A front that fails halfway would use up the reserve for nothing.
             std::size_t bytes = 0;
-            for (const ByteBuffer& one : appends_) bytes += one.size();
+            for (const Append& one : appends_) bytes += one.frames.size();
             if (bytes > kFrontInReserveMax || !shared_.credits.available_to_free(bytes + kLeftToDeletions) ||
                 (is_complete && !gains_space()))
                 co_return no_room_for_front();
@@ -118,10 +149,13 @@ Task<Result<void>> FrontWriter::write(std::size_t kept) {
             MR_CO_TRY_VOID(co_await settle(created.status, created.depends_on));
             continue;
         }
-        const Bytes frames{std::move(appends_.front())};
+        const Bytes frames{std::move(appends_.front().frames)};
+        const bool is_loss = appends_.front().is_loss;
+        const TopicPlace from = front_->topic->admitted.end;
         appends_.pop_front();
         const container::AppendOutcome appended = container_.topics().append_to_front(*front_, {&frames, 1});
         MR_CO_TRY_VOID(co_await settle(appended.status, appended.depends_on));
+        if (is_loss) MR_CO_TRY_VOID(co_await note_loss(from, frames));
         shared_.metrics.written_bytes.add(frames.size());
     }
     co_return ok();

@@ -32,6 +32,9 @@ public:
     void add(ByteView batch, std::int64_t event_bytes, RecordOffset first, std::int64_t cleaned_ms, bool has_tombstone);
     // Takes the whole frame of a transactional batch whose end lies behind the front, or a list of positions.
     void add_pending(ByteView frame);
+    // Adds an accepted loss that covers so many events. With `last_pending`, it also stands for the lost batches of
+    // later commits, up to that offset.
+    void add_loss(std::int64_t event_bytes, std::optional<RecordOffset> last_pending);
     std::int64_t event_bytes() const { return event_bytes_; }
     bool is_empty() const { return bytes_ == 0; }
     // The batches leave their events to lists of positions. Call this before add().
@@ -63,6 +66,7 @@ private:
     Task<Result<bool>> store();
     // Appends all but the last `kept` buffers.
     Task<Result<void>> write(std::size_t kept);
+    Task<Result<void>> note_loss(TopicPlace from, Bytes frames);
     Task<Result<void>> settle(container::Status status, container::Dependency depends_on);
 
     CleanerShared& shared_;
@@ -72,7 +76,11 @@ private:
     const CleaningHooks hooks_;
     const PartitionSettings settings_ = partition_of(container_, *segment_).spec.settings;
     SegmentHandle front_;  // null before the first append, and after the switch
-    std::deque<ByteBuffer> appends_;
+    struct Append {
+        ByteBuffer frames;
+        bool is_loss = false;
+    };
+    std::deque<Append> appends_;
     std::int64_t bytes_ = 0;
     std::int64_t replaced_bytes_ = 0;  // set by finish()
     std::int64_t event_bytes_ = 0;

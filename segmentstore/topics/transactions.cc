@@ -91,15 +91,20 @@ bool CommitWalk::is_own(const FrameHead& batch) const {
            (batch.producer.id == commit_.producer.id || MR_MUTANT("topics.commit_takes_all_batches"));
 }
 
+bool CommitWalk::may_have_own(const container::Loss* loss) const {
+    return loss != nullptr && !loss->is_aborted && loss->to.offset > commit_.begun_at;
+}
+
 // The commit's size tells how many of its bytes are lost, but not how they are divided between several losses.
 bool CommitWalk::measure_loss() {
-    if (front_) return front_->fail(place(), {ErrorCode::kCorrupt, "a truncated commit has lost its first batches"});
+    const std::int64_t shift = front_ ? segment_begin_ - front_->state().end.stored : 0;
     if (!rest_) rest_ = Rest{spot_.stored};
-    for (FrameHead head; rest_->next < place_.stored; rest_->next = rest_->next + head.stored_bytes) {
-        const TopicPlace next{.stored = rest_->next};
-        if (!frames_.head(next, head)) return false;
-        if (const container::Loss* const loss = frames_.loss_at(next); loss != nullptr && !loss->is_aborted) {
-            rest_->behind_losses = loss->to.stored;
+    for (FrameHead head; rest_->next + shift < place_.stored; rest_->next = rest_->next + head.stored_bytes) {
+        StoredFrames& frames = holder();
+        const TopicPlace next{.stored = rest_->next + (&frames == &frames_ ? shift : 0)};
+        if (!frames.head(next, head)) return false;
+        if (may_have_own(frames.loss_at(next))) {
+            rest_->behind_losses = rest_->next + head.stored_bytes;
             rest_->bytes_behind = 0;
         } else if (is_own(head)) {
             rest_->bytes += head.pending_bytes;
@@ -117,13 +122,14 @@ bool CommitWalk::seek(std::int64_t skip) {
     if (!has_begun_ && !begin(skip)) return false;
     for (;; spot_.stored = spot_.stored + batch_.stored_bytes) {
         if (front_ && front_->is_end(place())) {
+            spot_ = {frames_.segment()->key, segment_begin_ + (spot_.stored - front_->state().end.stored),
+                     spot_.skipped};
             front_.reset();
-            spot_ = {frames_.segment()->key, segment_begin_, spot_.skipped};
         }
         if (!front_ && spot_.stored >= place_.stored)
             return frames_.fail(place_, {ErrorCode::kCorrupt, "its batches have fewer bytes than it declares"});
-        if (!holder().head(place(), batch_)) return false;
-        if (const container::Loss* const loss = holder().loss_at(place()); loss != nullptr && !loss->is_aborted) {
+        if (!rest_ && !holder().head(place(), batch_)) return false;
+        if (rest_ || may_have_own(holder().loss_at(place()))) {
             if (!measure_loss()) return false;
         } else {
             if (!is_own(batch_)) continue;

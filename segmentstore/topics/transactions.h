@@ -51,7 +51,7 @@ public:
     const FrameHead& commit() const { return commit_; }
     const CommitSpot& spot() const { return spot_; }
     // The segment or its front. Load this after a call has returned false.
-    StoredFrames& holder() { return front_ ? *front_ : frames_; }
+    StoredFrames& holder() { return front_ && !(rest_ && front_->is_end({.stored = rest_->next})) ? *front_ : frames_; }
     // Only the stored position of this place is true.
     TopicPlace place() const { return {.stored = spot_.stored}; }
     // Its `event_bytes` are those that it adds to the commit. A stamp stands for the batches in an accepted loss.
@@ -62,6 +62,7 @@ private:
     // Makes batch_ cover all from the loss at the spot to the end of the last loss that may have batches of the commit.
     bool measure_loss();
     bool is_own(const FrameHead& batch) const;
+    bool may_have_own(const container::Loss* loss) const;
 
     StoredFrames& frames_;
     const TopicPlace place_;
@@ -71,7 +72,7 @@ private:
     StoredPosition segment_begin_{};     // where that front ends
     bool has_begun_ = false;
     FrameHead batch_;
-    // The progress of measure_loss().
+    // The progress of measure_loss(). From a front, its positions count on into the segment.
     struct Rest {
         StoredPosition next;
         StoredPosition behind_losses{};
