@@ -4,9 +4,10 @@
 millrace_library(kafka_port
   SOURCES acls.cc broker.cc configs.cc control.cc coordinators.cc copied_offsets.cc
     dispatch.cc errands.cc exchange.cc fetch.cc fetch_session.cc forgotten_transactions.cc group_admin.cc group_members.cc
-    group_offsets.cc local_groups.cc local_transactions.cc login.cc metadata.cc mirror_answers.cc node_client.cc offsets.cc
+    group_offsets.cc local_groups.cc local_transactions.cc
+    local_work.cc login.cc metadata.cc mirror_answers.cc node_client.cc offsets.cc
     preludes.cc produce.cc replicas.cc session.cc targets.cc topic_cache.cc topic_changes.cc topic_ends.cc
-    transactions.cc visit.cc watched_partitions.cc
+    transactions.cc visit.cc watched_partitions.cc work_calls.cc
   USES auth base client container controller coordinator frontend kafka kafka_batch kafka_groups limits model proto rpc runtime store telemetry tls topics transport wire
   LIBRARIES ${MILLRACE_RE2}
   UNOPTIMIZED acls configs group_admin mirror_answers topic_changes)

@@ -10,6 +10,7 @@
 #include "server/kafka/group_admin.h"
 #include "server/kafka/session.h"
 #include "server/kafka/shared.h"
+#include "server/kafka/work_calls.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -62,6 +63,7 @@ Broker::Broker(Runtime runtime, Options options)
     : shared_{std::make_unique<Shared>(std::move(runtime), std::move(options))},
       local_groups_{std::make_unique<LocalGroups>(*shared_)},
       group_admin_{std::make_unique<GroupAdmin>(*shared_, *local_groups_)},
+      work_calls_{std::make_unique<WorkCalls>(*shared_, *local_groups_)},
       forgotten_{std::make_unique<ForgottenTransactions>(*shared_, *local_groups_, *group_admin_)} {
     shared_->admin = group_admin_.get();
 }
@@ -100,6 +102,10 @@ rpc::Handler Broker::group_calls() {
     return [this](rpc::Request request) { return group_admin_->handle(std::move(request)); };
 }
 
+rpc::Handler Broker::queue_calls() {
+    return [this](rpc::Request request) { return work_calls_->handle(std::move(request)); };
+}
+
 segmentstore::StepServer Broker::transaction_steps() { return std::bind_front(serve_errand, std::ref(*shared_)); }
 
 std::string Broker::trouble() const {
@@ -107,6 +113,7 @@ std::string Broker::trouble() const {
 }
 
 Task<void> Broker::close() {
+    co_await work_calls_->close();
     co_await forgotten_->close();
     co_await local_groups_->close();
     co_await shared_->preludes.close();

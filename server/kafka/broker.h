@@ -17,6 +17,7 @@ namespace millrace::kafka::port {
 class ForgottenTransactions;
 class GroupAdmin;
 class LocalGroups;
+class WorkCalls;
 struct Shared;
 
 class Broker {
@@ -30,6 +31,8 @@ public:
     segmentstore::Port further_port(Endpoint listen, std::string name);
     // Serves proto::kKafkaGroupsMethod, and checks its caller itself.
     rpc::Handler group_calls();
+    // Likewise for proto::kKafkaQueuesMethod.
+    rpc::Handler queue_calls();
     // Give this to the store's data port, so that the coordinators of other nodes can begin and end transactions here.
     segmentstore::StepServer transaction_steps();
     // Names groups whose stored state is lost or damaged, as of some seconds ago, or says that their memory runs out.
@@ -42,6 +45,7 @@ private:
     const std::unique_ptr<Shared> shared_;
     const std::unique_ptr<LocalGroups> local_groups_;
     const std::unique_ptr<GroupAdmin> group_admin_;
+    const std::unique_ptr<WorkCalls> work_calls_;
     const std::unique_ptr<ForgottenTransactions> forgotten_;
 };
 

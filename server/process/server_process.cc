@@ -16,6 +16,7 @@
 #include "common/telemetry/stray_clients.h"
 #include "controller/server/controller.h"
 #include "proto/controller/kafka_groups.h"
+#include "proto/controller/queue_calls.h"
 #include "segmentstore/port/data_port.h"
 #include "server/os/exit_codes.h"
 #include "server/os/files.h"
@@ -283,6 +284,7 @@ Result<segmentstore::SegmentStoreOptions> ServerProcess::complete(segmentstore::
             options.ports.push_back(kafka_->further_port({*settings_.bind, listener.port}, listener.name));
         options.ports.front() = segmentstore::data_port(options.ports.front().listen, kafka_->transaction_steps());
         local_calls_.add(std::string{proto::kKafkaGroupsMethod}, kafka_->group_calls());
+        local_calls_.add(std::string{proto::kKafkaQueuesMethod}, kafka_->queue_calls());
     }
     return options;
 }
