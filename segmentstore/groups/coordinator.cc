@@ -72,6 +72,7 @@ std::pair<Coordinator::Entries::iterator, bool> Coordinator::place_in(Entries& e
         found.first->second.state.emplace<TransactionalId>();
         found.first->second.news = std::make_shared<News>();
     }
+    if (found.second && key.queue) found.first->second.state.emplace<Queue>();
     return found;
 }
 
@@ -179,10 +180,11 @@ container::Lsn Coordinator::append(const GroupKey& key, Change change) {
 
 void Coordinator::account(Entries::iterator place) {
     auto& [key, entry] = *place;
+    const Group* const group = std::get_if<Group>(&entry.state);
     const bool exists = std::visit([](const auto& one) { return one.exists(); }, entry.state);
     const std::size_t weight = std::visit([](const auto& one) { return one.weight(); }, entry.state) +
-                               (exists && key.is_transactional ? 2 * key.id.size() : 0);
-    const Budget::Weight parts{weight, key.is_transactional ? 0 : std::get<Group>(entry.state).lasting_weight()};
+                               (exists && group == nullptr ? (key.queue ? 4 : 2) * key.id.size() : 0);
+    const Budget::Weight parts{weight, group == nullptr ? 0 : group->lasting_weight()};
     budget_.change(key.scope, entry.weight, parts);
     weight_ += weight - std::exchange(entry.weight, parts).all;
     const Time due = exists ? std::visit([](const auto& one) { return one.due(); }, entry.state) : Time::max();

@@ -18,6 +18,7 @@
 
 #include "common/base/unique_function.h"
 #include "common/kafka/groups/group.h"
+#include "common/kafka/groups/queue.h"
 #include "common/kafka/groups/transactional_id.h"
 #include "common/runtime/runtime.h"
 #include "segmentstore/groups/budget.h"
@@ -47,6 +48,8 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
 public:
     // The log is rewritten once it exceeds this size plus twice the groups' weight.
     static constexpr std::int64_t kRewriteBytes = 1024 * 1024;
+    // The log cannot shrink while long-term storage is away. Beyond this size, queues lock no more records.
+    static constexpr std::int64_t kFullLogBytes = 256 * 1024 * 1024;
     // An idle coordinator records its time at this interval. The bytes of a deleted group go within the same time.
     static constexpr Time kUpkeepEvery = std::chrono::hours{1};
 
@@ -95,6 +98,20 @@ public:
     // Returns once that count differs from `seen`, at `until`, or after stop(). This call is always allowed.
     Task<void> wait_for_news(GroupKey key, std::uint64_t seen, MonotonicTime until);
 
+    // A queue stays in its place until it is stored as removed, or the coordinator stops. Null if there is none.
+    Queue* find_queue(const GroupKey& key);
+    // Null without room. Begin and store the queue before you suspend.
+    Queue* add_queue(const GroupKey& key);
+    // Appends the queue's changes. With `is_answer`, the dependency proves ownership even if there are none.
+    // REQUIRES: the container has no refusal().
+    container::Dependency store_queue(const GroupKey& key, bool is_answer);
+    // How many records the budget lets the queue lock.
+    std::size_t room_for_locks(const GroupKey& key, const Queue& queue) const;
+    bool is_log_full() const;
+    // An empty group or scope stands for all.
+    std::vector<GroupKey> queue_keys(const std::string& scope, const std::string& group) const;
+    std::uint32_t recoveries() const { return context(0, 0).recoveries; }
+
     // The listener is called once, perhaps inside run(), unless forget() comes first. forget() is always allowed.
     Ticket expect(Listener listener);
     void forget(Ticket ticket) { listeners_.erase(ticket); }
@@ -109,11 +126,11 @@ private:
         Signal changed;
     };
     struct Entry {
-        std::variant<Group, TransactionalId> state;
+        std::variant<Group, TransactionalId, Queue> state;
         std::shared_ptr<News> news;  // only for an id
         Budget::Weight weight;       // as the budget knows it
         Time due = Time::max();      // its place in due_
-        container::Lsn members_lsn;  // for an id, of its last change
+        container::Lsn members_lsn;  // for an id or a queue, of its last change
     };
     using Entries = std::map<GroupKey, Entry>;
     // The groups are appended once more, a few at a time. The bytes before `begin` are then dead.

@@ -4,7 +4,8 @@
 set(MILLRACE_OPTIMIZE size)
 millrace_library(kafka_groups
   SOURCES change.cc group.cc group_settings.cc group_transactions.cc membership.cc transactional_id.cc
-  USES base kafka model runtime)
+    queue.cc queue_change.cc window.cc window_locks.cc
+  USES base kafka kafka_batch model runtime)
 millrace_test(kafka_groups
   SOURCES group_sim_test.cc group_test.cc transaction_sim_test.cc transaction_test.cc
   USES kafka_groups sim LABELS sim

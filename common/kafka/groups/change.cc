@@ -36,7 +36,7 @@ enum class Item : std::uint8_t {
     kSettings = 12,
     kStarts = 13
 };
-enum ChangeFlag : std::uint8_t { kReplacesFlag = 1, kTransactionalFlag = 2, kAllChangeFlags = 3 };
+enum ChangeFlag : std::uint8_t { kReplacesFlag = 1, kTransactionalFlag = 2, kQueueFlag = 4, kHighestFlags = 5 };
 
 Error malformed_change(const char* how = "is malformed") {
     return {ErrorCode::kCorrupt, std::string{"a change of a Kafka group "} + how};
@@ -313,7 +313,10 @@ void encode_change(const Change& change, ByteBuffer& bytes) {
     out.text(change.key.scope);
     out.text(change.key.id);
     out.u8(static_cast<std::uint8_t>((change.replaces ? kReplacesFlag : 0) |
-                                     (change.key.is_transactional ? kTransactionalFlag : 0)));
+                                     (change.key.is_transactional ? kTransactionalFlag : 0) |
+                                     (change.key.queue ? kQueueFlag : 0)));
+    if (change.key.queue) out.put(*change.key.queue);
+    encode_queue_items(change.queue, bytes);
     if (change.head) out.put(*change.head);
     for (const std::string& id : change.removed_members) {
         out.item(Item::kRemovedMember);
@@ -362,9 +365,14 @@ Result<std::size_t> decode_change(ByteView bytes, Change& change) {
     change = {};
     change.time = in.time();
     change.key = {in.text(), in.text()};
-    const std::int64_t flags = in.at_most(in.u8(), kAllChangeFlags);
+    const std::int64_t flags = in.at_most(in.u8(), kHighestFlags);
     change.replaces = (flags & kReplacesFlag) != 0;
     change.key.is_transactional = (flags & kTransactionalFlag) != 0;
+    if ((flags & kQueueFlag) != 0) {
+        change.key.queue = {in.u64(), in.natural()};
+        const Decoded items = decode_queue_items(in.rest(), change.queue);
+        if (items != Decoded::kWhole) return items == Decoded::kNewer ? newer_change() : malformed_change();
+    }
     while (in.remaining() > 0) {
         switch (static_cast<Item>(in.u8())) {
             case Item::kHead:

@@ -19,16 +19,24 @@
 
 #include "common/base/bytes.h"
 #include "common/base/result.h"
+#include "common/kafka/groups/queue_change.h"
 
 namespace millrace::kafka::groups {
 
 // Counts only while a coordinator runs, so neither an outage nor a wrong date makes anything expire.
 using Time = std::chrono::milliseconds;
 
+struct PartitionKey {
+    std::uint64_t topic_id = 0;
+    std::int32_t index = 0;
+    auto operator<=>(const PartitionKey&) const = default;
+};
+
 struct GroupKey {
     std::string scope;
     std::string id;
-    bool is_transactional = false;  // the key names a transactional id, and no group
+    bool is_transactional = false;        // the key names a transactional id, and no group
+    std::optional<PartitionKey> queue{};  // the key names the group's queue in this partition
     auto operator<=>(const GroupKey&) const = default;
 };
 
@@ -104,12 +112,6 @@ struct TopicOffsets {
 };
 // The key is the topic's id, so that a later topic of the same name inherits nothing.
 using Offsets = std::map<std::uint64_t, TopicOffsets>;
-
-struct PartitionKey {
-    std::uint64_t topic_id = 0;
-    std::int32_t index = 0;
-    auto operator<=>(const PartitionKey&) const = default;
-};
 
 struct Producer {
     std::int64_t id = -1;
@@ -245,8 +247,8 @@ struct Change {
     bool touches_offsets() const {
         return !offsets.empty() || !removed_offsets.empty() || !pending.empty() || !removed_pending.empty();
     }
-    bool is_empty() const { return !touches_members() && !touches_offsets() && !id_head; }
-    bool deletes() const { return replaces && !head && !id_head; }
+    bool is_empty() const { return !touches_members() && !touches_offsets() && !id_head && queue.is_empty(); }
+    bool deletes() const { return replaces && !head && !id_head && !queue.head; }
 
     GroupKey key{};  // a change without a scope only records the time
     Time time{0};
@@ -267,6 +269,7 @@ struct Change {
     std::optional<RosterTopics> topics{};
     std::vector<RosterMember> roster_members{};
     Starts starts{};
+    QueueChange queue{};  // a queue has nothing else
     bool operator==(const Change&) const = default;
 };
 
