@@ -133,7 +133,7 @@ SegmentWriter& WriterCore::segment_writer(const SegmentRange& segment) {
     if (!writer) {
         WriterId id;
         client_.runtime.random.fill(id.bytes);
-        writer = std::make_unique<SegmentWriter>(*this, segment, id);
+        writer = std::make_unique<SegmentWriter>(*this, segment, with_hash_tag(id));
     }
     return *writer;
 }

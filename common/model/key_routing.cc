@@ -29,6 +29,11 @@ double fold_position(double position, const KeyRange& keys) {
     return keys.low + (rest < 0 ? rest + width : rest);
 }
 
+WriterId with_hash_tag(WriterId id) {
+    std::ranges::copy(as_bytes(std::string_view{"MRKH"}), id.bytes.begin() + 4);
+    return id;
+}
+
 double KeyRouting::position_of(ByteView key) const {
     const double position = record_key_position(key);
     if (!has_kafka_hash()) return position;

@@ -18,6 +18,10 @@ std::uint32_t kafka_key_hash(ByteView key);
 // Moves a position into the range by a multiple of its width.
 double fold_position(double position, const KeyRange& keys);
 
+// A store sees neither the key of a plain event nor the number of partitions. So a writer says in its id that it
+// follows a topic's hash.
+WriterId with_hash_tag(WriterId id);
+
 struct KeyRouting {
     StreamEpoch epoch{};                 // the segments of this epoch and all later ones follow this routing
     std::vector<KeyRange> partitions{};  // by index; empty with Millrace's hash

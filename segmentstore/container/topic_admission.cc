@@ -7,8 +7,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/model/key_routing.h"
 #include "common/model/store_attributes.h"
 #include "common/runtime/mutant.h"
+#include "common/telemetry/log.h"
 #include "segmentstore/container/topic_outcomes.h"
 #include "segmentstore/container/transient.h"
 #include "segmentstore/state/topic_change.h"
@@ -31,6 +33,12 @@ const char* events_problem(const Result<ScannedFrames>& frames, TopicRole role, 
         return "the topic is compacted, so each record needs a key. Write events of up to 8 MiB with a key, through a "
                "Kafka producer or a current Millrace client";
     return nullptr;
+}
+
+// With one partition, both hashes choose the same segment.
+bool ignores_hash(WriterId writer, const Partition* partition) {
+    return partition != nullptr && partition->spec.settings.kafka_hash && partition->spec.keys != KeyRange{0, 1} &&
+           writer != with_hash_tag(writer);
 }
 
 }  // namespace
@@ -133,9 +141,16 @@ AppendOutcome TopicAdmission::append_events(const std::shared_ptr<Segment>& segm
         return {Status::kInvalidArgument, Lsn{}, 0};
     }
     Result<ScannedFrames> frames = scan_append(pieces, state);
-    if (const char* problem = events_problem(frames, state.role, table_.topics().admitted.find_relative(segment->name)))
+    const Partition* const partition = table_.topics().admitted.find_relative(segment->name);
+    if (const char* problem = events_problem(frames, state.role, partition))
         return {.status = Status::kInvalidArgument, .depends_on = Lsn{}, .problem = problem};
     if (const auto refused = host_.refusal()) return {*refused, Lsn{}, 0};
+    if (!is_large && bytes > 0 && ignores_hash(writer, partition) &&
+        segment->attributes.at(writer).value == kNoEventNumber && hash_warnings_.line(clock_.now())) {
+        MR_LOG_WARN("a writer ignores the topic's hash, so a key may land in two partitions",
+                    {"segment", segment->name}, {"writer", writer.to_string()},
+                    {"advice", "replace Pravega's writer or that of Millrace 0.5 with a current one"});
+    }
 
     const bool needs_time = std::ranges::any_of(frames->heads, &FrameHead::takes_stamp);
     const ByteBuffer stamp = bytes > 0 ? due_stamp(*segment, needs_time) : ByteBuffer{};

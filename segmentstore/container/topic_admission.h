@@ -15,6 +15,7 @@
 
 #include "common/runtime/clock.h"
 #include "common/runtime/gate.h"
+#include "common/telemetry/rate_limit.h"
 #include "segmentstore/container/acceptance.h"
 #include "segmentstore/container/outcomes.h"
 #include "segmentstore/container/settlement.h"
@@ -146,6 +147,7 @@ private:
     Settlement& settlement_;
     Gate& gate_;
     const bool has_storage_;
+    RateLimit hash_warnings_{std::chrono::minutes{1}, 10};
 };
 
 }  // namespace millrace::container

@@ -101,12 +101,18 @@ private:
         return sequence_in(mark) >= request_.sequence;
     }
 
+    // Other streams may hold this writer's numbers from an older version. A topic's hash never changes.
+    WriterId id_for(SegmentId segment, char purpose) const {
+        const WriterId id = request_.writer.attribute(segment, purpose);
+        return layout_.keys && layout_.keys->has_kafka_hash() ? with_hash_tag(id) : id;
+    }
+
     NumberedFlow flow_to(SegmentId segment) {
-        return {client_, request_.stream, segment, request_.writer.attribute(segment, kMark), request_.ends_at};
+        return {client_, request_.stream, segment, id_for(segment, kMark), request_.ends_at};
     }
 
     Task<Result<std::int64_t>> attribute(SegmentId segment, char purpose) {
-        const AttributeId id{request_.writer.attribute(segment, purpose).bytes};
+        const AttributeId id{id_for(segment, purpose).bytes};
         auto value = co_await questions_.attribute(request_.stream, segment, id);
         if (value || !value.error().is(ErrorCode::kNotFound)) co_return value;
         if (!again_) co_return Error{ErrorCode::kUnavailable, value.error().detail()};
@@ -290,7 +296,7 @@ private:
         constexpr std::int8_t kReplaceIfEqual = 4;
         const SegmentId home = homes_.front();
         const std::string name = segment_name(request_.stream, home);
-        const auto named = [&](char purpose) { return AttributeId{request_.writer.attribute(home, purpose).bytes}; };
+        const auto named = [&](char purpose) { return AttributeId{id_for(home, purpose).bytes}; };
         client::Retry retry = client_.segment_retry(true);
         retry.trying();
         const auto call = [&](std::function<wire::Message(wire::RequestId)> make) {

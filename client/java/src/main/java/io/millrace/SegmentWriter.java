@@ -28,7 +28,7 @@ final class SegmentWriter implements Link.Flow {
     private final Locations.Key key;
     private final Tokens.Need need;
     private final String name;
-    private final UUID id = UUID.randomUUID();
+    private final UUID id = TopicKeys.withHashTag(UUID.randomUUID());
     private final Retry retry;
 
     /** The unacknowledged blocks are those of sent, and then those of toResend. */

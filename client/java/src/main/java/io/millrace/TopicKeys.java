@@ -8,6 +8,7 @@ import io.millrace.proto.TopicCalls;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.UUID;
 
 /**
  * Tells a writer whether its stream is a topic, and where the keys go.
@@ -47,6 +48,11 @@ record TopicKeys(boolean isTopic, boolean changing, int epoch, List<KeyRange> pa
             partitions.add(new KeyRange(routing.getBounds(i - 1), routing.getBounds(i)));
         }
         return new TopicKeys(isTopic, routing.getChanging(), routing.getEpoch(), partitions);
+    }
+
+    /** Puts "MRKH" into a writer's id, which tells the store that the writer follows a topic's hash. */
+    static UUID withHashTag(UUID id) {
+        return new UUID((id.getMostSignificantBits() & ~0xffffffffL) | 0x4d524b48L, id.getLeastSignificantBits());
     }
 
     boolean hasKafkaHash() {
