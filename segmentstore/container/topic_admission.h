@@ -83,7 +83,8 @@ public:
     Outcome raise_start(std::string_view partition, RecordOffset start);
     // Moves each part of the segment's start up to that of `cut`, and deletes a front that this leaves behind.
     // kTruncated: the cut lies beyond the end. REQUIRES: a walk of this segment has found `cut.frame`.
-    TruncateOutcome truncate_topic(const Segment& segment, const TopicCut& cut, const HiddenRecords& hidden = {});
+    TruncateOutcome truncate_topic(const Segment& segment, const TopicCut& cut, const HiddenRecords& hidden = {},
+                                   EventPosition cleaned_from = {});
     // Creates an empty front, whose frames count from `begin`. Delete it with abandon() if it is not switched to; the
     // next owner does that too.
     FrontOutcome create_front(const Segment& segment, TopicPlace begin);

@@ -41,8 +41,8 @@ TruncateOutcome TopicAdmission::truncate_events(const Segment& segment, EventPos
     return {Status::kNotLocated, Lsn{}, start};
 }
 
-TruncateOutcome TopicAdmission::truncate_topic(const Segment& wanted, const TopicCut& cut,
-                                               const HiddenRecords& hidden) {
+TruncateOutcome TopicAdmission::truncate_topic(const Segment& wanted, const TopicCut& cut, const HiddenRecords& hidden,
+                                               EventPosition cleaned_from) {
     if (host_.stopped()) return {};
     const Lsn newest = wanted.admitted.newest;
     const std::shared_ptr<Segment> segment = admitted_segment(wanted);
@@ -69,8 +69,10 @@ TruncateOutcome TopicAdmission::truncate_topic(const Segment& wanted, const Topi
         state.has_cleaned_range() && later.event == start.event && later.event > later.frame.event;
     TopicTruncation truncation{0, later, {}, {.skipped_until = state.front_times.skipped_until}};
     if (needs_front || needs_positions) truncation = {0, later, state.front, state.front_times};
-    truncation.front_times.is_uncut = false;
-    truncation.front_times.hidden = hidden;
+    FrontTimes& times = truncation.front_times;
+    times.cleaned_from = std::clamp(cleaned_from, times.cleaned_from, times.cleaned_until);
+    times.is_uncut = false;
+    times.hidden = hidden;
     const Lsn lsn = admit_cut(segment, truncation);
     return {Status::kOk, done(lsn), later.event.number()};
 }

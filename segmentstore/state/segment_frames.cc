@@ -40,7 +40,7 @@ OffsetRange SegmentFrames::offsets(SegmentKey key) const {
 }
 
 EventPosition SegmentFrames::first_position() const {
-    if (has_cleaned_range()) return front_times.cleaned_from;
+    if (front_times.cleaned_until == start.event) return front_times.cleaned_from;
     // A reader must get an error for the records that a cleaning has left without positions. Only a cut that hides
     // records can leave another front in this state.
     const bool lacks_positions = front != SegmentKey{} && start.event >= start.frame.event &&

@@ -5,6 +5,7 @@
 
 #include "segmentstore/topics/cleaning.h"
 #include "segmentstore/topics/cuts.h"
+#include "segmentstore/topics/front_positions.h"
 #include "segmentstore/topics/limits.h"
 #include "segmentstore/topics/partition_view.h"
 
@@ -51,7 +52,9 @@ Task<Result<std::int64_t>> position_after_cut(container::Container& container, S
     const bool stays = offset < frames.start.frame.offset && has_cleaned_records(container, *segment, offset);
     const bool lists_more =
         frames.has_cleaned_range() && cut.event == frames.start.event && cut.event > cut.frame.event;
-    co_return stays || lists_more ? 0 : cut.event.number();
+    if (!stays && !lists_more) co_return cut.event.number();
+    MR_CO_TRY(const EventPosition first, co_await first_cleaned_after(container, segment, cut));
+    co_return first.number();
 }
 
 // Lost frames give both of the next two their most cautious answer, because a truncation is the way past them.

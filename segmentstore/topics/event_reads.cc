@@ -8,6 +8,7 @@
 #include "common/base/binary.h"
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
+#include "common/telemetry/log.h"
 #include "segmentstore/topics/cleaned_reads.h"
 #include "segmentstore/topics/records.h"
 #include "segmentstore/topics/reply_pieces.h"
@@ -188,6 +189,9 @@ private:
         reads_.places_.remember({container_, frames_.segment()->key, resumes_at_->number()}, spot_);
         ReadOutcome outcome = outcome_with(takes_gaps_ ? ReadStatus::kData : ReadStatus::kFailed);
         if (takes_gaps_) {
+            // A notice would also reach each new reader from the head, and stop those that must miss nothing.
+            MR_LOG_INFO("a reader passes records that were deleted from a commit", {"segment", frames_.segment()->name},
+                        {"from", position_.number()}, {"to", resumes_at_->number()});
             ByteBuffer gap;
             wire::put_gap(*resumes_at_ - position_, gap);
             outcome.data = Bytes{std::move(gap)};

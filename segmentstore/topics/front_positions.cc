@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/telemetry/log.h"
 #include "segmentstore/topics/cleaning.h"
 
 namespace millrace::topics {
@@ -13,6 +14,24 @@ namespace {
 // A list fills about one reply, and its batches lie just before it.
 constexpr std::size_t kListedRecordsMax = 4096;
 constexpr std::int64_t kListedBytesMax = 512 * 1024;
+constexpr std::size_t kListsAhead = 64 * 1024;
+
+Task<Result<void>> pass_listed(StoredFrames& front, RecordOffset kept, EventPosition& first) {
+    for (EventPosition at = std::max(first, front.state().start.frame.event); at < front.state().end.event;) {
+        MR_CO_TRY(const TopicPlace place, co_await find_place(front, at));
+        FrameHead head;
+        while (!front.head(place, head)) MR_CO_TRY_VOID(co_await front.load());
+        if (head.type != TopicFrame::kPositions) break;
+        std::vector<PlacedRecord> listed;
+        while (!read_positions(front, place, head, listed)) MR_CO_TRY_VOID(co_await front.load());
+        for (const PlacedRecord& one : listed) {
+            if (one.offset >= kept) co_return ok();
+            first = std::max(first, one.end());
+        }
+        at = place.event + head.event_bytes;
+    }
+    co_return ok();
+}
 
 }  // namespace
 
@@ -37,6 +56,21 @@ bool lacks_positions(const container::Container& container, const container::Seg
            (front && frames_of(*front).end.offset > frames.start.offset);
 }
 
+Task<Result<EventPosition>> first_cleaned_after(container::Container& container, SegmentHandle segment, TopicCut cut) {
+    const container::SegmentFrames& frames = frames_of(*segment);
+    if (segment->committed.deleted || frames.front_times.cleaned_until != std::max(cut.event, frames.start.event))
+        co_return EventPosition{0};
+    EventPosition first = frames.front_times.cleaned_from;
+    const SegmentHandle holder = front_of(container, *segment);
+    const bool drops_front = cut.offset >= cut.frame.offset && cut.event == cut.frame.event;
+    if (!holder || !frames.has_cleaned_range() || cut.offset <= frames.start.offset || drops_front) co_return first;
+    StoredFrames front{container, holder, kListsAhead};
+    // A truncation is the way past damage, so it must not fail there.
+    const Result<void> passed = co_await pass_listed(front, cut.offset, first);
+    if (!passed && !passed.error().is(ErrorCode::kCorrupt)) co_return passed.error();
+    co_return first;
+}
+
 FrontPositions::FrontPositions(FrontWriter& writer, const container::SegmentFrames& segment)
     : writer_{writer}, start_{segment.start}, from_{start_.event}, floor_{start_.event} {
     writer_.list_positions();
@@ -54,6 +88,9 @@ Task<Result<void>> FrontPositions::make_up_positions(StoredFrames& tail, Segment
         std::int64_t& own = pending[head.producer.id] += head.pending_bytes;
         bytes += head.type == TopicFrame::kEnd ? std::min(std::exchange(own, 0), head.event_bytes) : head.event_bytes;
     }
+    MR_LOG_WARN("records that an older version has cleaned get new positions", {"segment", tail.segment()->name},
+                {"before", start_.event.number()},
+                {"advice", "a stream reader that stands among them may repeat or miss some, so reset it to the head"});
     made_up_ = start_.event + -bytes;
     from_ = floor_ = EventPosition{0};
     co_return ok();

@@ -19,6 +19,9 @@ bool read_positions(StoredFrames& front, const TopicPlace& place, const FrameHea
                     std::vector<PlacedRecord>& records);
 // Whether a cleaning below feature::kWholeTopics has left records without positions.
 bool lacks_positions(const container::Container& container, const container::Segment& segment);
+// Returns where the cleaned range begins after this cut at an offset: behind the deleted records that no kept one
+// precedes. Returns 0 if no such range remains. Errors: those of StoredFrames::load(), except kCorrupt.
+Task<Result<EventPosition>> first_cleaned_after(container::Container& container, SegmentHandle segment, TopicCut cut);
 
 // Sees each frame of the old front, and then those of the segment up to its new start.
 class FrontPositions {

@@ -8,6 +8,7 @@
 
 #include "common/runtime/mutant.h"
 #include "segmentstore/topics/cuts.h"
+#include "segmentstore/topics/front_positions.h"
 #include "segmentstore/topics/partition_view.h"
 #include "segmentstore/topics/records.h"
 
@@ -188,7 +189,13 @@ Task<Result<void>> cut_segments(container::Container& container, std::string_vie
                                                   hides && by_user ? offset : RecordOffset{}};
             auto lookup = for_all ? find_cut_for_all(container, segment, offset) : find_cut(container, segment, offset);
             MR_CO_TRY(const TopicCut cut, co_await std::move(lookup));
-            const container::TruncateOutcome outcome = container.topics().truncate_topic(*segment, cut, hidden);
+            // Only the controller's cut also moves the stream's head there.
+            EventPosition cleaned_from{0};
+            if (for_all) {
+                MR_CO_TRY(cleaned_from, co_await first_cleaned_after(container, segment, cut));
+            }
+            const container::TruncateOutcome outcome =
+                container.topics().truncate_topic(*segment, cut, hidden, cleaned_from);
             MR_CO_TRY_VOID(co_await settle_cut(container, outcome.status, outcome.depends_on));
         }
         from = window.until;
