@@ -133,6 +133,9 @@ struct GroupCommand {
 
 private:
     int fail_or_try_kafka(records::KafkaGroupsRequest::Action action, const Error& error) const {
+        // A reader group of this name may exist, so the command must not choose the other one by itself.
+        if (error.is(ErrorCode::kPermissionDenied))
+            return fail(line, {error.code(), error.detail() + "; for a Kafka group, add --kafka"});
         if (!error.is(ErrorCode::kNotFound) || error.fate() != Fate::kNotApplied) return fail(line, error);
         return run_kafka_group(line, {action, arguments.group, arguments.reset_to, arguments.streams}, error);
     }
