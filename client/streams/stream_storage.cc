@@ -35,6 +35,10 @@ Task<Result<StreamStorage>> StreamAdmin::storage(StreamName stream) {
     const auto add = [&](SegmentId segment) -> Task<Result<void>> {
         MR_CO_TRY(const wire::StreamSegmentInfo info, co_await questions.info(stream, segment));
         storage.live_bytes += info.write_offset - info.start_offset;
+        if (info.start_offset > 0) {
+            MR_CO_TRY(const std::int64_t cleaned, co_await figure(segment, StoredFigure::kCleanedBytes));
+            storage.live_bytes += std::max<std::int64_t>(cleaned, 0);
+        }
         const ContainerId container =
             container_of(segment_name(stream, segment), static_cast<std::uint32_t>(containers));
         if (newest.at(container) != segment) co_return ok();

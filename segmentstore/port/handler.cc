@@ -15,7 +15,8 @@ namespace {
 
 std::vector<container::AttributeId> attributes_of(const wire::Message& message) {
     if (const auto* get = std::get_if<wire::GetSegmentAttribute>(&message);
-        get && !figure_of_attribute(get->attribute_id) && get->attribute_id != wire::ticket_attribute())
+        get && !RecordLookup::of(get->attribute_id) && !figure_of_attribute(get->attribute_id) &&
+        get->attribute_id != wire::ticket_attribute())
         return {{get->attribute_id.bytes}};
     if (const auto* update = std::get_if<wire::UpdateSegmentAttribute>(&message)) return {{update->attribute_id.bytes}};
     std::vector<container::AttributeId> ids;
@@ -198,6 +199,7 @@ void Handler::serve(M& message, const Request& request, const char* refusal) {
 
 // The upload of a large event begins with this request, which can be a transaction's first use of the segment.
 void Handler::get_attribute(wire::GetSegmentAttribute message, const Permit& permit) {
+    if (const auto lookup = RecordLookup::of(message.attribute_id)) return topics_.on(message, *lookup);
     const ContainerHandle& container = shared_.container_for(message.segment);
     if (shared_.deleted && !permit.is_users && message.attribute_id == wire::ticket_attribute())
         return replies_.send(wire::SegmentAttribute{message.request_id, shared_.deleted->ticket(container->epoch())});

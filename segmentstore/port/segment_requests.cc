@@ -10,6 +10,7 @@
 #include "common/model/stored_attributes.h"
 #include "common/runtime/rare.h"
 #include "segmentstore/port/first_uses.h"
+#include "segmentstore/topics/cleaning.h"
 
 namespace millrace::segmentstore {
 
@@ -20,6 +21,16 @@ container::AttributeId key_of(const AttributeId& id) { return {id.bytes}; }
 container::AttributeOutcome stored_figure(const container::Container& container, std::string_view segment,
                                           StoredFigure figure, std::uint32_t containers) {
     const container::InfoOutcome info = container.info(segment);
+    if (figure >= StoredFigure::kPartition) {
+        const topics::SegmentHandle own = container.find(segment);
+        if (!own || !own->committed.exists || own->committed.deleted || !own->topic ||
+            topics::frames_of(*own).role != container::TopicRole::kPartition)
+            return {info.status, info.depends_on, wire::kNoAttributeValue};
+        if (figure == StoredFigure::kPartition)
+            return {info.status, info.depends_on, topics::partition_of(container, *own).spec.index};
+        const bool has_records = topics::has_clean_front(container, *own);
+        return {info.status, info.depends_on, has_records ? topics::front_of(container, *own)->live_bytes() : 0};
+    }
     const auto stored = container.stored_bytes();
     const std::uint64_t value = figure == StoredFigure::kContainers  ? containers
                                 : figure == StoredFigure::kLiveBytes ? stored.live

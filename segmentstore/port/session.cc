@@ -242,7 +242,12 @@ Session::Next Session::admit(M message, [[maybe_unused]] wire::ReadForm form,
     if constexpr (kIsSegmentRequest<M>) {
         static_assert(access.permission != Permission::kNone);
         const std::string& segment = concerned(message);
-        const Result<Permit> permit = permit_for(M::kType, segment, message.delegation_token, sources_of(message));
+        wire::FrameType checked_as = M::kType;
+        // A lookup reads records, and shows their sizes.
+        if constexpr (std::is_same_v<M, wire::GetSegmentAttribute>) {
+            if (RecordLookup::of(message.attribute_id)) checked_as = wire::FrameType::kReadSegment;
+        }
+        const Result<Permit> permit = permit_for(checked_as, segment, message.delegation_token, sources_of(message));
         if (!permit) {
             refuse_request({message.request_id, segment}, permit.error());
             return ok();

@@ -8,6 +8,7 @@
 #include "segmentstore/topics/cuts.h"
 #include "segmentstore/topics/partitions.h"
 #include "segmentstore/topics/pieces.h"
+#include "segmentstore/topics/record_places.h"
 
 namespace millrace::segmentstore {
 
@@ -81,7 +82,17 @@ void TopicRequests::on(const wire::QueryPartition& message) {
     spawn([this, container = shared_.container_for(message.segment), message] { return query(container, message); });
 }
 
-Task<void> TopicRequests::query(ContainerHandle container, wire::QueryPartition message) {
+void TopicRequests::on(const wire::GetSegmentAttribute& message, RecordLookup lookup) {
+    if (refuse({message.request_id, message.segment})) return;
+    const wire::QueryPartition asked{
+        message.request_id, message.segment, "", {wire::PartitionQuery::Kind::kPositionOf}};
+    spawn([this, container = shared_.container_for(message.segment), asked, lookup] {
+        return query(container, asked, lookup);
+    });
+}
+
+Task<void> TopicRequests::query(ContainerHandle container, wire::QueryPartition message,
+                                std::optional<RecordLookup> lookup) {
     using Kind = wire::PartitionQuery::Kind;
     const Asked asked{message.request_id, message.segment};
     const topics::SegmentHandle segment = container->find(message.segment);
@@ -100,7 +111,9 @@ Task<void> TopicRequests::query(ContainerHandle container, wire::QueryPartition 
         co_return refuse_argument(container, container->fact({}), asked, "the segment belongs to no partition");
     if ((message.query.kind == Kind::kCut || message.query.kind == Kind::kDelete) && !shared_.throttle.may_free())
         co_return answer(container::Status::kFull);
-    const Result<std::int64_t> value = co_await topics::answer_query(container, segment, message.query);
+    auto search =
+        lookup ? topics::look_up(container, segment, *lookup) : topics::answer_query(container, segment, message.query);
+    const Result<std::int64_t> value = co_await std::move(search);
     if (replies_.stopped()) co_return;
     if (container->stopped()) co_return replies_.send(wrong_host(asked));
     if (!value)

@@ -9,6 +9,7 @@
 #include <variant>
 
 #include "common/base/unique_function.h"
+#include "common/model/stored_attributes.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/permits.h"
 #include "common/wire/creation_ticket.h"
@@ -46,6 +47,7 @@ public:
     void on(const wire::UpdatePartition& message);
     void on(const wire::QueryPartition& message);
     void on(const wire::CopyBatches& message, const Permit& permit);
+    void on(const wire::GetSegmentAttribute& message, RecordLookup lookup);
     // Both return false, and do nothing, if the container can serve the request at once.
     bool take_seal(const wire::SealSegment& message);
     bool take_truncation(const wire::TruncateSegment& message);
@@ -63,7 +65,8 @@ private:
     void spawn(UniqueFunction<Task<void>()> work);
     void answer_seal(const ContainerHandle& container, const container::Outcome& outcome, const Asked& asked);
     Task<void> seal(ContainerHandle container, wire::RequestId request, std::string segment);
-    Task<void> query(ContainerHandle container, wire::QueryPartition message);
+    // A `lookup` replaces the message's query.
+    Task<void> query(ContainerHandle container, wire::QueryPartition message, std::optional<RecordLookup> lookup = {});
     Task<void> raise_start(ContainerHandle container, std::string partition, std::int64_t start,
                            wire::BatchesCopied reply);
     // Refuses a bad name, and any request of a cluster that is too old for topics. Returns true if it refused.
