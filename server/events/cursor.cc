@@ -10,6 +10,8 @@
 #include "client/streams/segment_questions.h"
 #include "client/streams/stream_admin.h"
 #include "common/base/text.h"
+#include "common/model/stored_attributes.h"
+#include "common/model/topic.h"
 #include "common/runtime/at_once.h"
 #include "common/wire/records.h"
 #include "server/events/tickets.h"
@@ -147,9 +149,29 @@ Task<Result<void>> Cursor::open(std::string from) {
     co_return ok();
 }
 
+Task<Result<std::int64_t>> Cursor::first_wanted(SegmentId segment) {
+    client::SegmentQuestions questions{client_};
+    MR_CO_TRY(const std::int64_t index,
+              co_await questions.attribute(position_.stream, segment, stored_attribute(StoredFigure::kPartition)));
+    if (index < 0) {
+        // A node of version 0.5 has offsets for a topic's segment, but no index.
+        MR_CO_TRY(const std::int64_t end,
+                  co_await questions.attribute(position_.stream, segment, end_offset_attribute()));
+        if (end >= 0)
+            co_return Error{ErrorCode::kFailedPrecondition,
+                            "an older node cannot find a partition's records; upgrade all nodes"};
+    }
+    if (index != partition) co_return INT64_MAX;
+    co_return co_await questions.attribute(position_.stream, segment, RecordLookup{false, first_record}.attribute());
+}
+
 Task<Result<void>> Cursor::look(SegmentId segment) {
     client::SegmentQuestions questions{client_};
     const Result<wire::StreamSegmentInfo> info = co_await questions.info(position_.stream, segment);
+    if (info && partition && position_.offsets.at(segment) < info->write_offset) {
+        MR_CO_TRY(const std::int64_t wanted, co_await first_wanted(segment));
+        position_.offsets.at(segment) = std::clamp(wanted, position_.offsets.at(segment), info->write_offset);
+    }
     if (info) {
         MR_CO_TRY(const std::int64_t first,
                   co_await questions.first_position(position_.stream, segment, info->start_offset,

@@ -37,6 +37,9 @@ public:
     std::function<Result<void>(std::size_t segments)> admit;
     // If set before open(), the position passes the events of all other segments without reading them.
     std::optional<SegmentId> only;
+    // Likewise for the other partitions of a topic, and for most records before Kafka's offset `first_record`.
+    std::optional<std::int64_t> partition;
+    std::int64_t first_record = 0;
 
     // Returns some of the next events, from the segments in turns. It may return none even if has_work().
     // Call take() for any number of the first ones; the next peek() returns the others again.
@@ -72,6 +75,7 @@ private:
     Task<Result<void>> find_start(std::string from);
     Task<Result<void>> look_at_start();
     Task<Result<void>> look(SegmentId segment);
+    Task<Result<std::int64_t>> first_wanted(SegmentId segment);
     Result<void> learn(SegmentId segment, const Result<wire::StreamSegmentInfo>& info);
     bool is_idle(SegmentId segment) const;
     std::vector<SegmentId> take_round(std::size_t segments_max);

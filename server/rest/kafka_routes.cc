@@ -9,6 +9,7 @@
 #include "server/frontend/kafka_groups.h"
 #include "server/os/wall_time.h"
 #include "server/rest/routes.h"
+#include "server/rest/transfer.h"
 
 namespace millrace::server::rest {
 namespace {
@@ -43,7 +44,9 @@ Answer search_kafka_groups(Call& call) {
         request.set_scope(name.scope);
         stream = name.stream;
     }
-    MR_CO_TRY(const records::KafkaGroups list, co_await ask_kafka_groups(call.client.controller, std::move(request)));
+    MR_CO_TRY(const std::size_t order, choice_in(call, "sort", {"name", "lag"}));
+    MR_CO_TRY(records::KafkaGroups list, co_await ask_kafka_groups(call.client.controller, std::move(request)));
+    if (order == 1) sort_by_lag(list);
     const std::string search = lower_case(call.text("search"));
     const auto is_stream = [&](const auto& topic) { return stream_of_topic(topic.name()) == stream; };
     Json groups = Json::array();

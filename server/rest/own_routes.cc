@@ -7,11 +7,14 @@
 #include "client/streams/topic_calls.h"
 #include "common/telemetry/metrics.h"
 #include "controller/stream/epoch.h"
+#include "proto/controller/copy_calls.h"
+#include "proto/controller/refusal_reason.h"
 #include "server/frontend/status_json.h"
 #include "server/frontend/stream_json.h"
 #include "server/frontend/version.h"
 #include "server/rest/node_record.h"
 #include "server/rest/openapi.h"
+#include "server/rest/pravega_config.h"
 #include "server/rest/routes.h"
 #include "server/security/http_guard.h"
 
@@ -104,7 +107,13 @@ Answer get_node_space(Call& call) {
 Answer describe_stream(Call& call) {
     client::StreamAdmin admin{call.client};
     MR_CO_TRY(const StreamDescription description, co_await admin.describe(call.stream()));
-    co_return json_text_reply(description_json(call.stream(), description));
+    MR_CO_TRY(const pb::StreamConfig config, co_await stored_config(call.client.controller, call.stream()));
+    std::string text = description_json(call.stream(), description);
+    const std::string source = proto::added_text(config, proto::kCopyOfField);
+    if (source.empty()) co_return json_text_reply(std::move(text));
+    Json json = Json::parse(text);
+    json["copy_of"] = source;
+    co_return json_reply(json);
 }
 
 Answer get_storage(Call& call) {

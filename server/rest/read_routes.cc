@@ -2,6 +2,7 @@
 //
 // The routes that read events: a page, or server-sent events without end.
 #include "common/base/text.h"
+#include "common/model/topic.h"
 #include "server/events/cursor.h"
 #include "server/os/wall_time.h"
 #include "server/rest/registry_routes.h"
@@ -288,6 +289,12 @@ public:
 
     Answer read(Start start) {
         MR_CO_TRY(cursor_.only, segment_in(call_));
+        if (call_.query.contains("partition") || call_.query.contains("record")) {
+            MR_CO_TRY(const client::StreamKind kind, co_await call_.client.controller.kind(call_.stream()));
+            if (kind.topic.empty()) co_return bad_input("only a topic has partitions");
+            MR_CO_TRY(cursor_.partition, call_.number("partition", 0, kMaxPartitions - 1, std::nullopt));
+            MR_CO_TRY(cursor_.first_record, call_.number("record", 0, kAnyNumber, 0));
+        }
         MR_CO_TRY_VOID(co_await cursor_.open(std::move(start.from)));
         // A store sends an eighth of a second's budget at a time.
         const std::size_t round_bytes =
@@ -426,7 +433,7 @@ private:
 Answer read_page(Call& call) {
     MR_CO_TRY_VOID(check_transfer(call, Permission::kRead,
                                   {"from", "limit", "format", "decode", "dialect", "max_bytes", "contains", "where",
-                                   "segment", "key", "key_base64", "strip_length"}));
+                                   "segment", "key", "key_base64", "strip_length", "partition", "record"}));
     MR_CO_TRY(const EventView view, view_of(call));
     MR_CO_TRY(const std::int64_t limit, call.number("limit", 1, 10'000, 100));
     MR_CO_TRY(Start start, start_of(call, "head"));

@@ -68,6 +68,8 @@ constexpr Route kRoutes[] = {
     {"GET", "/api/v1/tables/{scope}/{table}", describe_table},
     {"GET", "/api/v1/tables/{scope}/{table}/entries", list_table_entries},
     {"POST", "/api/v1/topics/{scope}", create_topic},
+    {"GET", "/api/v1/topics/{scope}/{stream}", describe_topic},
+    {"GET", "/api/v1/topics/{scope}/{stream}/offsets", find_records},
     {"POST", "/api/v1/topics/{scope}/{stream}/partitions", set_partitions},
     {"POST", "/api/v1/topics/{scope}/{stream}/settings", change_topic_settings},
     {"GET", "/registry/{scope}", get_registry},

@@ -93,6 +93,8 @@ Answer list_table_entries(Call& call);
 
 // topic_routes.cc
 Answer create_topic(Call& call);
+Answer describe_topic(Call& call);
+Answer find_records(Call& call);
 Answer set_partitions(Call& call);
 Answer change_topic_settings(Call& call);
 

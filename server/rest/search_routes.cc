@@ -10,7 +10,10 @@
 #include "client/table/calls.h"
 #include "common/base/text.h"
 #include "common/load/rates.h"
+#include "common/model/topic.h"
 #include "common/runtime/at_once.h"
+#include "proto/controller/copy_calls.h"
+#include "proto/controller/refusal_reason.h"
 #include "server/frontend/group_json.h"
 #include "server/frontend/json_text.h"
 #include "server/rest/group_lag.h"
@@ -156,7 +159,7 @@ Answer search_streams(Call& call) {
               co_await controller.call(std::string{cluster::kRatesMethod}, encode(cluster::RatesRequest{})));
     MR_CO_TRY(const cluster::Rates rates, cluster::decode_rates(reply));
 
-    const std::string search = lower_case(call.text("search"));
+    const std::string search = stream_of_topic(lower_case(call.text("search")));
     std::vector<Row> rows;
     for (StreamName& name : names) {
         if (search.empty() || lower_case(name.to_string()).find(search) != std::string::npos) {
@@ -194,6 +197,11 @@ Answer search_streams(Call& call) {
             const Result<pb::StreamConfig> config = co_await stored_config(controller, page[i].stream);
             Json& tags = streams[i]["tags"] = Json::array();
             for (int at = 0; config && at < config->tags().tag_size(); ++at) tags.push_back(config->tags().tag(at));
+            for (const auto& [name, field] :
+                 {std::pair{"topic_name", proto::kTopicNameField}, {"copy_of", proto::kCopyOfField}}) {
+                if (config && !proto::added_text(*config, field).empty())
+                    streams[i][name] = proto::added_text(*config, field);
+            }
         }
         if (!has_sizes) co_return ok();
         // One segment without a store must not hide the other streams.

@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The routes that create a topic, and change its settings and partitions.
+// The routes that create and show a topic, and change its settings and partitions.
+#include "client/streams/segment_questions.h"
 #include "client/streams/topic_calls.h"
-#include "common/model/topic.h"
+#include "common/model/stored_attributes.h"
+#include "common/model/topic_settings.h"
+#include "common/runtime/at_once.h"
 #include "server/rest/routes.h"
+#include "server/rest/segment_times.h"
+#include "server/rest/transfer.h"
 
 namespace millrace::server::rest {
 namespace {
@@ -35,6 +40,58 @@ Answer create_topic(Call& call) {
     MR_CO_TRY(const bool created, co_await client::create_topic(call.client, call.scope(), name, std::move(config)));
     if (!created) co_return Error{ErrorCode::kAlreadyExists, "topic " + call.scope() + "/" + name + " exists already"};
     co_return json_reply({{"scope", call.scope()}, {"stream", stream_of_topic(name)}}, 201);
+}
+
+Answer describe_topic(Call& call) {
+    const StreamName stream = call.stream();
+    MR_CO_TRY(const TopicDescription topic, co_await client::describe_topic(call.client, stream));
+    MR_CO_TRY(const auto head, co_await call.client.controller.head(stream));
+    client::SegmentQuestions questions{call.client};
+    Result<std::int64_t> containers = 0;
+    if (!head.empty())
+        containers =
+            co_await questions.attribute(stream, head.begin()->first, stored_attribute(StoredFigure::kContainers));
+    std::map<ContainerId, Json> known;
+    Json nodes = Json::array();
+    for (const PartitionDescription& one : topic.partitions) {
+        nodes.push_back(nullptr);
+        // The controller would wait for a partition that has no node.
+        if (!containers || *containers <= 0 || !one.end_offset) continue;
+        const ContainerId place =
+            container_of(segment_name(stream, one.first_segment), static_cast<std::uint32_t>(*containers));
+        if (!known.contains(place)) {
+            const Result<Endpoint> node = co_await call.client.controller.segment_endpoint(stream, one.first_segment);
+            known[place] = node ? Json(node->to_string()) : Json{};
+        }
+        nodes.back() = known[place];
+    }
+    Json defaults = Json::object();
+    for (const TopicSetting& setting : topic_settings()) {
+        if (takes_effect(setting.name)) defaults[std::string{setting.name}] = setting.initial;
+    }
+    co_return json_reply({{"nodes", std::move(nodes)}, {"defaults", std::move(defaults)}});
+}
+
+Answer find_records(Call& call) {
+    MR_CO_TRY_VOID(check_transfer(call, Permission::kRead, {"at"}));
+    MR_CO_TRY(const std::vector<EventPlace> places, parse_event_places(call.text("at"), "at"));
+    if (places.size() > 100) co_return bad_input("at may name at most 100 events");
+    MR_CO_TRY_VOID(co_await call.client.controller.configuration(call.stream()));
+    const Deadline deadline = Deadline::after(call.client.runtime.clock, kTimeSearchMax);
+    client::SegmentQuestions questions{call.client};
+    std::vector<Json> records(places.size());
+    const auto find = [&](std::size_t i) -> Task<Result<void>> {
+        if (deadline.passed(call.client.runtime.clock)) co_return ok();
+        const auto ask = [&](AttributeId id) { return questions.attribute(call.stream(), places[i].segment, id); };
+        const Result<std::int64_t> partition = co_await ask(stored_attribute(StoredFigure::kPartition));
+        Result<std::int64_t> offset = partition;
+        if (partition && *partition >= 0) offset = co_await ask(RecordLookup{true, places[i].offset}.attribute());
+        if (!offset) co_return offset.error().is(ErrorCode::kNotFound) ? ok() : offset.error();
+        if (*offset >= 0) records[i] = {{"partition", *partition}, {"offset", *offset}};
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(call.client.runtime.executor, places.size(), find, 8));
+    co_return json_reply({{"records", records}});
 }
 
 Answer set_partitions(Call& call) {
