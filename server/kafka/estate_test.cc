@@ -228,6 +228,8 @@ TEST_P(KafkaEstate, ColdPartitionsNeitherDelayAFreshOneNorStarve) {
         put(7, 100, topic);
         FetchRequest request = fetch_of(topic, 8, -1);
         for (auto& one : request.topics[0].partitions) one.fetch_offset = one.partition < 4 ? 1 : 0;
+        fetch(*client_, fetch_request(topic, 7, 0));
+        world_.run_for(pause);
         node_.disk().stall(3s);
         const MonotonicTime began = world_.now();
         Counts counts = counts_of(call<FetchResponse>(*client_, request));
@@ -248,6 +250,30 @@ TEST_P(KafkaEstate, ColdPartitionsNeitherDelayAFreshOneNorStarve) {
         }
         EXPECT_EQ(cold, 7u) << pause.count();
     }
+}
+
+TEST_P(KafkaEstate, ARecordOnAnyLoopEndsTheWaitForAColdPartition) {
+    create_up_to(1, 4);
+    put(0, 20'000);
+    cool_down();
+    world_.run_for(10s);
+    // Only the read of the first partition stalls.
+    node_.disk().faults().stall_max = 10min;
+    node_.disk().faults().stall_one_in = 1;
+    FetchRequest request = fetch_of("t0", 4, -1);
+    for (std::int32_t partition = 1; partition < 4; ++partition) {
+        client_->send(request);
+        world_.run_for(100ms);
+        node_.disk().faults().stall_one_in = 0;
+        const MonotonicTime began = world_.now();
+        put(partition);
+        Counts counts = counts_of(receive<FetchResponse>(*client_));
+        EXPECT_LT(world_.now() - began, 200ms);
+        EXPECT_EQ(counts[partition], 1u);
+        EXPECT_EQ(counts[0], 0u);
+        request.topics[0].partitions[static_cast<std::size_t>(partition)].fetch_offset = 1;
+    }
+    world_.run_for(10min);
 }
 
 TEST_P(KafkaEstate, TheLagNeedsNoRequestForEachTopic) {

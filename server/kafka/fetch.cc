@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Fetch. Each loop reads its own partitions and waits for them. The first loop with an answer ends the others' waits.
-// A Fetch that waits for appends holds no records, and only that of a slow consumer waits for the storage although it
-// has some.
+// A Fetch that waits for appends holds no records. One that has records waits for the storage only if a slow consumer
+// would otherwise never get a partition.
 #include <algorithm>
 #include <atomic>
 #include <deque>
@@ -28,6 +28,7 @@ constexpr std::chrono::seconds kPassLimit{1};
 constexpr std::chrono::seconds kSlowConsumerPause{2};
 // Of one Fetch, on all loops together.
 constexpr std::size_t kReadsAtOnce = 32;
+constexpr std::size_t kPassedOverMax = 64;
 constexpr Version kFirstFetchWithStorageError = 6;
 
 class Waker final : public container::WaitingReader {
@@ -45,8 +46,8 @@ PartitionEnds ends_in(const topics::Answer& answer) {
 
 class Fetching {
 public:
-    Fetching(Exchange& exchange, const FetchRequest& request, FetchSession& session, bool is_slow)
-        : exchange_{exchange}, request_{request}, session_{session}, is_slow_{is_slow} {}
+    Fetching(Exchange& exchange, const FetchRequest& request, FetchSession& session, std::vector<std::size_t> overdue)
+        : exchange_{exchange}, request_{request}, session_{session}, overdue_{std::move(overdue)} {}
 
     Task<FetchResponse> run();
 
@@ -62,7 +63,8 @@ private:
         WatchedPartitions::Waiter waiter;
         std::unique_ptr<Part> part;  // set if it has records
         Code code = Code::kNone;
-        bool is_quiet = false;  // true until its waiter is woken
+        bool is_quiet = false;    // true until its waiter is woken
+        bool is_loading = false;  // its container loads the bytes
     };
     // The state of one pass over a loop's partitions.
     struct Pass {
@@ -84,13 +86,20 @@ private:
         return static_cast<std::size_t>(std::max(session_.partitions[place].bytes_max, 0));
     }
     Task<std::vector<Group>> find_partitions();
-    Task<void> read_preludes();
+    bool is_in_prelude(std::size_t place) const {
+        return places_[place].partition->has_in_prelude(session_.partitions[place].offset);
+    }
+    std::size_t hash_of(std::size_t place) const {
+        return std::hash<std::string>{}(places_[place].partition->name) +
+               static_cast<std::size_t>(session_.partitions[place].offset);
+    }
+    Task<void> visit_all(std::span<const Group> groups);
     Task<void> read_and_wait(Visit& visit, std::span<const std::size_t> places);
     bool watch_if_quiet(std::size_t place, Pass& pass);
     Task<void> read(std::size_t place, Pass& pass);
     Task<void> take_cached(std::size_t place, topics::FetchRequest request, Part part, Pass& pass);
     void take_read(std::size_t place, const WatchedPartitions::ReadKey& key, WatchedPartitions::Read& read, Pass& pass);
-    void take_prelude(std::size_t place, Pass& pass);
+    Failure check_prelude(std::size_t place, Pass& pass) const;
     void take(std::size_t place, Part part, Pass& pass);
     void fail(std::size_t place, Failure failure, Pass& pass);
     Task<void> prove(std::span<const std::size_t> places, Pass& pass);
@@ -100,18 +109,18 @@ private:
     Shared& shared_ = exchange_.shared();
     const FetchRequest& request_;
     FetchSession& session_;
-    const bool is_slow_;
-    const MonotonicTime began_ = exchange_.clock().now();
+    const std::vector<std::size_t> overdue_;  // what the last Fetch passed over, if that was long ago
+    MonotonicTime began_ = exchange_.clock().now();
     std::chrono::milliseconds wait_{0};
-    std::vector<TopicHandle> topics_;                         // as in the session
-    std::vector<Place> places_;                               // likewise
-    std::map<std::size_t, Result<PreludeBatches>> preludes_;  // of the places whose offset lies in one
+    std::vector<TopicHandle> topics_;  // as in the session
+    std::vector<Place> places_;        // likewise
     std::size_t bytes_max_ = 0;
     std::size_t share_ = 0;      // of bytes_max_, for each loop
     std::size_t reads_max_ = 0;  // likewise
     std::size_t enough_ = 0;     // so many bytes end the wait
     std::atomic<std::size_t> found_bytes_{0};
     std::atomic<bool> has_failure_{false};
+    std::atomic<bool> lacks_storage_{false};  // a loop has ended its wait before the storage answered
     std::atomic<bool> has_sought_memory_{false};
     Mutex mutex_;
     std::map<Code, std::string> reasons_ MR_GUARDED_BY(mutex_);  // one for each code, for the log
@@ -140,7 +149,6 @@ Task<std::vector<Group>> Fetching::find_partitions() {
         }
         const Topic::Partition& partition = topic->partitions[static_cast<std::size_t>(wanted.index)];
         places_[place].partition = &partition;
-        if (partition.has_in_prelude(wanted.offset)) preludes_.emplace(place, PreludeBatches{});
         std::size_t& group = group_of[partition.container.number()];
         if (group == SIZE_MAX) {
             Loop* const home = &exchange_.loop().home_of(partition.container);
@@ -181,43 +189,45 @@ Task<FetchResponse> Fetching::run() {
     if (permit->tenant) bytes_max_ = std::min<std::uint64_t>(bytes_max_, permit->budget().read_per_second() / 8);
     share_ = bytes_max_ / groups.size();
     reads_max_ = kReadsAtOnce / groups.size() + 1;
-    if (request_.min_bytes > 0 && !has_failure_ && preludes_.empty())
+    if (request_.min_bytes > 0 && !has_failure_)
         enough_ = std::min(static_cast<std::size_t>(request_.min_bytes), share_ / 2 + 1);
 
-    co_await read_preludes();
-    Gate visits;
-    const auto visit_group = [this](const Group& group) -> Task<void> {
-        co_await exchange_.visit(*group.loop, [&](Visit& visit) { return read_and_wait(visit, group.places); });
-        if (found_bytes_ > 0 || has_failure_) exchange_.cancel();
-    };
-    for (const Group& other : std::span{groups}.subspan(1))
-        visits.spawn(exchange_.loop().runtime.executor, [&] { return visit_group(other); });
-    co_await visit_group(groups.front());
-    co_await visits.close();
+    co_await visit_all(groups);
+    // A short wait is prolonged on all loops, so that a record on any of them still ends it.
+    if (lacks_storage_ && found_bytes_ == 0 && !has_failure_ && wait_ < kLargeFetchWaitMax) {
+        began_ = exchange_.clock().now();
+        wait_ = kPassLimit;
+        enough_ = 1;
+        co_await visit_all(groups);
+    }
+    std::vector<std::size_t>& passed_over = exchange_.fetch_session().passed_over;
+    for (std::size_t place = 0; place < places_.size() && passed_over.size() < kPassedOverMax; ++place) {
+        if (places_[place].is_loading) passed_over.push_back(hash_of(place));
+    }
 
     FetchResponse response = reply();
     if (permit->tenant) permit->budget().settle_read(1, found_bytes_, exchange_.clock().now());
     co_return response;
 }
 
-// A prelude's segments lie in any containers, so this comes before the visits.
-Task<void> Fetching::read_preludes() {
-    const Deadline deadline = Deadline::after(exchange_.clock(), kPassLimit);
-    std::size_t bytes = 0;
-    for (auto& [place, prelude] : preludes_) {
-        if ((bytes > 0 && bytes >= bytes_max_) || deadline.passed(exchange_.clock())) break;
-        const FetchSession::Wanted& wanted = session_.partitions[place];
-        prelude = co_await shared_.preludes.fetch({topic_of(place), wanted.index, wanted.offset},
-                                                  std::min(asked_bytes(place), bytes_max_ - bytes), bytes == 0);
-        if (prelude) bytes += prelude->bytes.size();
-    }
+Task<void> Fetching::visit_all(std::span<const Group> groups) {
+    Gate visits;
+    const auto visit_group = [this](const Group& group) -> Task<void> {
+        co_await exchange_.visit(*group.loop, [&](Visit& visit) { return read_and_wait(visit, group.places); });
+        if (found_bytes_ > 0 || has_failure_) exchange_.cancel();
+    };
+    for (const Group& other : groups.subspan(1))
+        visits.spawn(exchange_.loop().runtime.executor, [&] { return visit_group(other); });
+    co_await visit_group(groups.front());
+    co_await visits.close();
 }
 
 Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> places) {
     Clock& clock = visit.clock();
-    // The other loops stop watching their partitions after wait_, so only a short one is prolonged.
-    const MonotonicTime storage_until = wait_ < kLargeFetchWaitMax ? clock.now() + kPassLimit : began_ + wait_;
-    bool may_await_load = is_slow_;
+    const bool is_alone = places.size() == places_.size();
+    const MonotonicTime storage_until =
+        is_alone && wait_ < kLargeFetchWaitMax ? clock.now() + kPassLimit : began_ + wait_;
+    bool may_await_load = !overdue_.empty();
     for (std::size_t counted = 0;;) {
         Pass pass{visit, Deadline::after(clock, kPassLimit)};
         pass.may_await_load = std::exchange(may_await_load, false);
@@ -228,8 +238,8 @@ Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> pl
             if (!container) container = visit.find(id);
             if (!container)
                 fail(place, not_leader(), pass);
-            else if (preludes_.contains(place))
-                take_prelude(place, pass);
+            else if (Failure failure = check_prelude(place, pass))
+                fail(place, std::move(failure), pass);
             else if (!watch_if_quiet(place, pass))
                 co_await read(place, pass);
         }
@@ -246,6 +256,7 @@ Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> pl
         if (is_done || pass.bytes > 0) {
             for (const std::size_t place : places) places_[place].waiter.unlink();
         }
+        if (is_done && awaits_storage && !is_alone) lacks_storage_ = true;
         if (is_done) co_return co_await prove(places, pass);
         for (std::size_t i = 0; i < places.size() && pass.bytes > 0; ++i) places_[places[i]].part.reset();
         const auto pause = std::clamp(wait_ / 10, std::chrono::milliseconds{5}, std::chrono::milliseconds{100});
@@ -292,12 +303,18 @@ Task<void> Fetching::read(std::size_t place, Pass& pass) {
             read = nullptr;
         }
     }
-    if (!read) {
+    const bool may_start = pass.reads < reads_max_ && (request.bytes_max > 0 || request.first_whole);
+    if (!read && is_in_prelude(place)) {
+        if (may_start)
+            read = loop.watched.start_read(key, container, topic_of(place), pass.reads == 0, &shared_.preludes);
+    } else if (!read) {
         request.waker = &pass.wakers.emplace_back(pass.visit);
         Part part{loop.partitions.fetch_now(*container, one.partition->name, request), {}};
         // A slow consumer that always finds other records would never get these. Another loop's answer must not end
         // this wait, so it does not use the visit.
-        if (part.fetched.is_loading && request.bytes_max > 0 && std::exchange(pass.may_await_load, false)) {
+        if (part.fetched.is_loading && request.bytes_max > 0 && pass.may_await_load &&
+            std::ranges::count(overdue_, hash_of(place)) > 0) {
+            pass.may_await_load = false;
             while (part.fetched.is_loading && !pass.deadline.passed(pass.visit.clock())) {
                 co_await sleep_for(pass.visit.clock(), std::chrono::milliseconds{5});
                 if (!request.waker->is_linked())
@@ -305,9 +322,10 @@ Task<void> Fetching::read(std::size_t place, Pass& pass) {
             }
         }
         request.waker = nullptr;
+        one.is_loading = part.fetched.is_loading;
         if (part.fetched.status != topics::Status::kNotCached)
             co_return co_await take_cached(place, request, std::move(part), pass);
-        if (!part.fetched.is_loading && pass.reads < reads_max_ && (request.bytes_max > 0 || request.first_whole))
+        if (!part.fetched.is_loading && may_start)
             read = loop.watched.start_read(key, container, topic_of(place), pass.reads == 0);
     }
     one.waiter.unlink();
@@ -352,6 +370,7 @@ void Fetching::take_read(std::size_t place, const WatchedPartitions::ReadKey& ke
     // Another Fetch may have been faster.
     if (!fits || read.is_dropped || watched.find_read(key).get() != &read) return;
     watched.forget_read(key);
+    if (fetched.error && is_in_prelude(place)) return fail(place, prelude_failure(*fetched.error), pass);
     Part part{std::move(*read.fetched), std::move(read.grant)};
     if (part.fetched.bytes > 0) has_sought_memory_ = true;
     if (auto grant = shared_.cached_memory.try_take(part.fetched.bytes)) part.grant = std::move(grant);
@@ -361,23 +380,15 @@ void Fetching::take_read(std::size_t place, const WatchedPartitions::ReadKey& ke
     take(place, std::move(part), pass);
 }
 
-// The container still gives the partition's end, and says whether this node leads it.
-void Fetching::take_prelude(std::size_t place, Pass& pass) {
+// A prelude's segments lie in any containers, but that of the partition says whether this node leads it.
+Failure Fetching::check_prelude(std::size_t place, Pass& pass) const {
+    if (!is_in_prelude(place)) return {};
     const Topic::Partition& partition = *places_[place].partition;
-    Result<PreludeBatches>& prelude = preludes_.at(place);
-    Part part;
-    topics::Fetched& fetched = part.fetched;
-    static_cast<topics::Answer&>(fetched) =
-        topics::Partitions::describe(*pass.containers[partition.container.number()], partition.name);
-    if (fetched.status == topics::Status::kOk) {
-        if (partition.start(fetched.start_offset) > session_.partitions[place].offset)
-            return fail(place, {Code::kOffsetOutOfRange}, pass);
-        if (!prelude) return fail(place, prelude_failure(prelude.error()), pass);
-        fetched.bytes = prelude->bytes.size();
-        fetched.pieces = {std::exchange(prelude->bytes, {})};
-        part.grant = std::move(prelude->grant);
-    }
-    take(place, std::move(part), pass);
+    const auto described = topics::Partitions::describe(*pass.containers[partition.container.number()], partition.name);
+    if (described.status == topics::Status::kOk &&
+        partition.start(described.start_offset) > session_.partitions[place].offset)
+        return {Code::kOffsetOutOfRange};
+    return failure_of(described, pass.visit.loop());
 }
 
 void Fetching::take(std::size_t place, Part part, Pass& pass) {
@@ -480,7 +491,8 @@ FetchResponse Fetching::reply() {
 Task<FetchResponse> serve(Exchange& exchange, FetchRequest request) {
     const auto refusal = [&](Code code) { return FetchResponse{.error_code = exchange.note({code})}; };
     FetchSession& kept = exchange.fetch_session();
-    const bool is_slow = kept.answered < exchange.clock().now() - kSlowConsumerPause;
+    std::vector<std::size_t> overdue = std::exchange(kept.passed_over, {});
+    if (kept.answered >= exchange.clock().now() - kSlowConsumerPause) overdue.clear();
     const bool continues = request.session_epoch != -1 && request.session_epoch != 0;
     if (continues && (kept.id == 0 || kept.id != request.session_id)) co_return refusal(Code::kFetchSessionIdNotFound);
     if (continues && kept.epoch != request.session_epoch) co_return refusal(Code::kInvalidFetchSessionEpoch);
@@ -501,7 +513,7 @@ Task<FetchResponse> serve(Exchange& exchange, FetchRequest request) {
     }
     request.topics.clear();
     request.forgotten_topics_data.clear();
-    Fetching fetching{exchange, request, *session, is_slow};
+    Fetching fetching{exchange, request, *session, std::move(overdue)};
     FetchResponse response = co_await fetching.run();
     kept.answered = exchange.clock().now();
     co_return response;

@@ -44,6 +44,7 @@ struct FetchSession {
     std::vector<Wanted> partitions;  // in the order of their turns
     MemoryBudget::Grant grant;
     MonotonicTime answered = MonotonicTime::max();  // the connection's last Fetch, with or without a session
+    std::vector<std::size_t> passed_over;           // hashes of some places that it left to the storage
 };
 
 }  // namespace millrace::kafka::port

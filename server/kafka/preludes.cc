@@ -142,7 +142,7 @@ Task<bool> Preludes::Reading::reserve(std::size_t window) {
     if (first_whole)
         grant = co_await take_memory(budget, bytes, clock_, steps_by);
     else
-        grant = budget.try_take(bytes);
+        grant = budget.try_take(bytes, budget.bytes_max() / 4 * 3);
     co_return static_cast<bool>(grant);
 }
 
@@ -314,7 +314,7 @@ Task<Result<PreludeBatches>> Preludes::fetch(Asked asked, std::size_t bytes_max,
     reading->steps_by = Deadline::after(shared_.main.clock, kPreludeStepsFor);
     MR_CO_TRY_VOID(co_await run(reading, Deadline::after(shared_.main.clock, kPreludeFetchLimit)));
     if (reading->batches.empty()) co_return PreludeBatches{};
-    MemoryBudget::Grant exact = shared_.cached_memory.try_take(reading->batches.size());
+    MemoryBudget::Grant exact = shared_.read_back_memory.try_take(reading->batches.size());
     co_return PreludeBatches{Bytes{std::move(reading->batches)}, exact ? std::move(exact) : std::move(reading->grant)};
 }
 

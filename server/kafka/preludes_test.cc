@@ -223,6 +223,29 @@ TEST_P(PreludeTest, IsReadFromEveryOffsetAndLeadsToTheNewRecords) {
     EXPECT_EQ(read_from(start), expected_from(start));
 }
 
+TEST_P(PreludeTest, NeitherDelaysAFreshPartitionNorStarves) {
+    append(0, "old");
+    FetchRequest request = fetch_request("t", 0, convert());
+    for (std::uint32_t number = 0; number < kContainers; ++number) store().shorten_log(ContainerId{number});
+    world_.run_for(10s);
+    stop();
+    start();
+    client_ = &connect();
+    create(*client_, "fresh");
+    produce(*client_, "fresh", batch_of({"new"}));
+    request.topics.push_back(fetch_request("fresh", 0, 0).topics[0]);
+    node_.disk().stall(3s);
+    // The port keeps the records over the short pause, and reads them again after the long one.
+    for (const auto& [pause, old] : {std::pair{0s, 0u}, {4s, 1u}, {0s, 0u}, {60s, 1u}}) {
+        world_.run_for(pause);
+        const MonotonicTime began = world_.now();
+        const auto reply = call<FetchResponse>(*client_, request);
+        EXPECT_LT(world_.now() - began, 200ms);
+        EXPECT_EQ(records_of(reply.responses.at(0).partitions.at(0))->size(), old);
+        EXPECT_EQ(records_of(reply.responses.at(1).partitions.at(0))->size(), 1u);
+    }
+}
+
 TEST_P(PreludeTest, ShowsEachPlantedMistake) {
     append(0, "one");
     append(0, "two");

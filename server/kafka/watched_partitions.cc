@@ -6,6 +6,7 @@
 
 #include "segmentstore/state/partitions.h"
 #include "segmentstore/topics/partition_view.h"
+#include "server/kafka/preludes.h"
 #include "server/kafka/visit.h"
 
 namespace millrace::kafka::port {
@@ -19,6 +20,29 @@ constexpr int kDroppedReadSweeps = 300;
 
 void wake_fetches(WatchedPartitions::Waiters& waiters) {
     waiters.clear_and_dispose([](WatchedPartitions::Waiter* one) { one->visit->wake(); });
+}
+
+// The container still gives the partition's ends.
+Task<topics::Fetched> fetch_prelude(Preludes& preludes, container::Container& container,
+                                    const Topic::Partition& partition, topics::FetchRequest request,
+                                    WatchedPartitions::Read& read) {
+    topics::Fetched fetched;
+    static_cast<topics::Answer&>(fetched) = topics::Partitions::describe(container, partition.name);
+    if (fetched.status != topics::Status::kOk) co_return fetched;
+    const Preludes::Asked asked{read.topic, static_cast<std::int32_t>(&partition - read.topic->partitions.data()),
+                                request.offset};
+    read.grant = {};  // the reading takes its own memory
+    Result<PreludeBatches> batches = co_await preludes.fetch(asked, request.bytes_max, request.first_whole);
+    if (!batches) {
+        fetched.status = topics::Status::kFailed;
+        fetched.error = batches.error();
+        co_return fetched;
+    }
+    fetched.has_more = true;
+    fetched.bytes = batches->bytes.size();
+    fetched.pieces.push_back(std::move(batches->bytes));
+    read.grant = std::move(batches->grant);
+    co_return fetched;
 }
 
 }  // namespace
@@ -53,7 +77,8 @@ std::shared_ptr<WatchedPartitions::Read> WatchedPartitions::find_read(const Read
 
 std::shared_ptr<WatchedPartitions::Read> WatchedPartitions::start_read(const ReadKey& key,
                                                                        topics::ContainerHandle container,
-                                                                       TopicHandle topic, bool is_first) {
+                                                                       TopicHandle topic, bool is_first,
+                                                                       Preludes* preludes) {
     const auto& [partition, offset, bytes_max, committed] = key;
     const topics::FetchRequest request{offset, bytes_max, is_first, committed};
     const std::size_t bytes = bytes_max + kReadExtraBytes;
@@ -64,21 +89,26 @@ std::shared_ptr<WatchedPartitions::Read> WatchedPartitions::start_read(const Rea
     read->is_whole = is_first;
     read->topic = std::move(topic);
     read->container = container;
-    gate_.spawn(runtime_.executor, [this, read, container, request, bytes, name = partition->name]() -> Task<void> {
-        Clock& clock = runtime_.clock;
-        if (!read->grant)
-            read->grant = co_await take_memory(read_memory_, bytes, clock, Deadline::after(clock, kReadMemoryLimit));
-        topics::Fetched fetched;
-        fetched.status = topics::Status::kNotCached;
-        if (read->grant) fetched = co_await partitions_.fetch(container, name, request);
-        if (fetched.bytes == 0)
-            read->grant = {};
-        else if (auto exact = read_memory_.try_take(fetched.bytes))
-            read->grant = std::move(exact);
-        read->fetched = std::move(fetched);
-        read->ended.notify_all();
-        wake_fetches(read->waiters);
-    });
+    gate_.spawn(runtime_.executor,
+                [this, read, container, request, bytes, preludes, asked = partition]() -> Task<void> {
+                    Clock& clock = runtime_.clock;
+                    if (!read->grant && preludes == nullptr)
+                        read->grant =
+                            co_await take_memory(read_memory_, bytes, clock, Deadline::after(clock, kReadMemoryLimit));
+                    topics::Fetched fetched;
+                    fetched.status = topics::Status::kNotCached;
+                    if (preludes != nullptr)
+                        fetched = co_await fetch_prelude(*preludes, *container, *asked, request, *read);
+                    else if (read->grant)
+                        fetched = co_await partitions_.fetch(container, asked->name, request);
+                    if (fetched.bytes == 0)
+                        read->grant = {};
+                    else if (auto exact = read_memory_.try_take(fetched.bytes))
+                        read->grant = std::move(exact);
+                    read->fetched = std::move(fetched);
+                    read->ended.notify_all();
+                    wake_fetches(read->waiters);
+                });
     start_sweeps();
     return reads_[key] = read;
 }

@@ -19,6 +19,7 @@
 
 namespace millrace::kafka::port {
 
+class Preludes;
 class Visit;
 
 class WatchedPartitions {
@@ -65,8 +66,9 @@ public:
 
     std::shared_ptr<Read> find_read(const ReadKey& key) const;
     // Only the first read of a Fetch waits for memory, and takes a batch of any size. Without memory, another is null.
+    // An offset in a prelude needs `preludes`, and the result's error is then one of theirs.
     std::shared_ptr<Read> start_read(const ReadKey& key, topics::ContainerHandle container, TopicHandle topic,
-                                     bool is_first);
+                                     bool is_first, Preludes* preludes = nullptr);
     void forget_read(const ReadKey& key) { reads_.erase(key); }
 
 private:
