@@ -20,8 +20,9 @@ namespace millrace::tiering {
 class LogGatherer {
 public:
     // `first` is the oldest entry that the container needs.
-    LogGatherer(TieredContainer& container, Turns& turns, log::Index first, std::size_t bytes_max)
-        : container_{container}, turns_{turns}, first_{first}, buffer_{new std::byte[bytes_max]}, size_{bytes_max} {}
+    LogGatherer(TieredContainer& container, Turns& turns, log::Index first, std::shared_ptr<std::byte[]> buffer,
+                std::size_t bytes_max)
+        : container_{container}, turns_{turns}, first_{first}, buffer_{std::move(buffer)}, size_{bytes_max} {}
 
     std::size_t room() const { return size_ - used_; }
     // Returns the place for the segment's bytes from `begin` to `end`, which holds them after read(). The places of

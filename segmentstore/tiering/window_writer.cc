@@ -108,7 +108,11 @@ Task<Result<void>> WindowWriter::write(DataObjectWriter& object, bool side) {
         Range& range = ranges[i];
         if (i + container::kPrefetchAhead < ranges.size())
             prefetch(ranges[i + container::kPrefetchAhead].segment.get());
-        if (!collect(range, object)) MR_CO_TRY_VOID(co_await gather(std::span{ranges}.subspan(i), side));
+        if (!collect(range, object)) {
+            // The collected bytes still use the last part's buffer.
+            if (part_buffer_ && object.collected_bytes() > 0) MR_CO_TRY_VOID(co_await write_collected(object));
+            MR_CO_TRY_VOID(co_await gather(std::span{ranges}.subspan(i), side));
+        }
         if (range.begin >= range.end) {
             range.segment.reset();  // now, while the segment is in the processor's cache
             ++i;
@@ -120,6 +124,7 @@ Task<Result<void>> WindowWriter::write(DataObjectWriter& object, bool side) {
         }
     }
     if (parts_.container.stopped()) co_return Error{ErrorCode::kClosed, "the container stopped"};
+    part_buffer_.reset();
     const std::size_t bytes = object.collected_bytes();
     MR_CO_TRY_VOID(co_await object.flush());
     parts_.on_moved(bytes);
@@ -160,7 +165,10 @@ Task<Result<void>> WindowWriter::gather(std::span<Range> ranges, bool side) {
     bytes = std::min(MR_RARE("tiering.gathers_half") ? (bytes + 1) / 2 : bytes, limit);
     if (!has_parts()) MR_CO_TRY_VOID(co_await borrow(bytes, limit));
 
-    LogGatherer gatherer{parts_.container, parts_.turns, parts_.table.cursor().index, bytes};
+    // The kernel takes longer to provide fresh memory than the gatherer takes to fill it.
+    if (part_buffer_.use_count() != 1) part_buffer_.reset(new std::byte[has_parts() ? limit : bytes]);
+    LogGatherer gatherer{parts_.container, parts_.turns, parts_.table.cursor().index,
+                         has_parts() ? part_buffer_ : std::exchange(part_buffer_, nullptr), bytes};
     parts_.turns.begin();
     for (Range* range : wanted) {
         if (gatherer.room() == 0) break;

@@ -78,6 +78,7 @@ private:
     const std::vector<log::Index> later_parts_;
     std::optional<GatherMemory::Loan> loan_;
     std::size_t part_bytes_ = 0;  // the loan of a window with parts
+    std::shared_ptr<std::byte[]> part_buffer_;
     bool has_written_ = false;
     std::vector<Range> main_;
     std::vector<Range> side_;

@@ -90,6 +90,14 @@ Task<Result<void>> S3ObjectWriter::append(std::vector<Bytes> pieces) {
 
 Task<void> S3ObjectWriter::begin_part() {
     part_permit_.emplace(co_await progress_->memory->take());
+    auto& spare = progress_->spare;
+    spare = storage_.spare_parts_.lock();
+    if (!spare) storage_.spare_parts_ = spare = std::make_shared<std::vector<ByteBuffer>>();
+    if (!spare->empty()) {
+        spare->back().append(part_.view());
+        part_ = std::move(spare->back());
+        spare->pop_back();
+    }
     part_.reserve(storage_.bucket_.client().options().part_bytes);
 }
 
@@ -101,13 +109,15 @@ void S3ObjectWriter::send_part() {
     storage_.writes_.submit([executor = storage_.runtime_.executor, upload = upload_, progress = progress_,
                              number = progress_->etags.size(), part = std::exchange(part_, {})]() mutable {
         Result<std::string> etag = upload->put_part(number, part.view());
-        part = ByteBuffer{};
-        post(executor, [progress = std::move(progress), number, etag = std::move(etag)] {
-            if (etag) progress->etags[number - 1] = *etag;
-            if (!etag && !progress->error) progress->error = etag.error();
-            progress->sending.pop_front();
-            progress->changed.notify_all();
-        });
+        part.clear();
+        post(executor,
+             [progress = std::move(progress), number, etag = std::move(etag), part = std::move(part)]() mutable {
+                 progress->spare->push_back(std::move(part));
+                 if (etag) progress->etags[number - 1] = *etag;
+                 if (!etag && !progress->error) progress->error = etag.error();
+                 progress->sending.pop_front();
+                 progress->changed.notify_all();
+             });
         upload.reset();
     });
 }

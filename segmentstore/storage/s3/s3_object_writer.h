@@ -34,6 +34,7 @@ private:
     // The parts that are under way keep this alive, also beyond the writer and the storage.
     struct Progress {
         std::shared_ptr<Permits> memory;
+        std::shared_ptr<std::vector<ByteBuffer>> spare{};
         std::list<Permits::Permit> sending{};
         std::vector<std::string> etags{};
         std::optional<Error> error{};

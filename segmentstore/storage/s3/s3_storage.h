@@ -12,6 +12,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "common/runtime/asio/thread_pool.h"
 #include "common/runtime/permits.h"
@@ -107,6 +108,8 @@ private:
     std::unique_ptr<ServerClaim> claim_;  // set before the first write of a standalone server
     std::optional<Permits> large_writers_{std::in_place, kLargeWriters};
     std::shared_ptr<Permits> parts_ = std::make_shared<Permits>(kParts);
+    // The buffers of sent parts, while any large writer exists. Fresh memory costs more time than filling it.
+    std::weak_ptr<std::vector<ByteBuffer>> spare_parts_;
     // Objects that certainly have no open upload, which spares their removal a listing.
     std::set<std::string> without_upload_;
     std::atomic<std::size_t> abandoned_uploads_{0};  // those that no abort has ended yet
