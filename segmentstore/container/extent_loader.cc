@@ -37,7 +37,7 @@ Task<Result<Bytes>> ExtentLoader::load(TieredExtent extent) {
     co_return *load->result;
 }
 
-Task<std::vector<Bytes>> ExtentLoader::load_together(std::vector<TieredExtent> extents) {
+Task<std::vector<Bytes>> ExtentLoader::load_together(std::vector<TieredExtent> extents, Clock& clock) {
     std::vector<Bytes> bodies(extents.size());
     const TieredExtent& first = extents.front();
     if (storage_ == nullptr || (extents.size() == 1 && has(first))) {
@@ -46,13 +46,21 @@ Task<std::vector<Bytes>> ExtentLoader::load_together(std::vector<TieredExtent> e
     }
     const storage::ObjectName object{container_, first.object.epoch, first.object.sequence};
     const std::size_t length = extents.back().position + extents.back().length - first.position;
-    const Result<Bytes> all = co_await storage_->read(object, first.position, length);
+    Result<Bytes> all = co_await storage_->read(object, first.position, length);
+    const MonotonicTime arrived = clock.now();
     for (std::size_t i = 0; all && i < extents.size(); ++i) {
         const std::size_t begin = extents[i].position - first.position;
         if (begin + extents[i].length > all->size()) break;
         const Bytes body = all->slice(begin, extents[i].length);
         if (crc32c(body.view()) != extents[i].crc) continue;
         bodies[i] = extents.size() > 1 || body.size() < kCopiedBelow ? Bytes::copy_of(body.view()) : body;
+    }
+    // The reader of one segment asks for too little at a time to crowd anybody out.
+    if (cache_.replay_room().tracks > 1) {
+        all = Bytes{};  // only the copies are counted in the room
+        const MonotonicTime now = clock.now();
+        const MonotonicTime turn = cache_.pace().book_replay(now, length, now - arrived);
+        if (turn > now) co_await sleep_until(clock, turn);
     }
     co_return bodies;
 }

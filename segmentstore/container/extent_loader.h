@@ -36,7 +36,8 @@ public:
     }
     // Loads extents of one object with one request, and leaves it to the caller to keep them. An extent that cannot be
     // read or is damaged gets no bytes. REQUIRES: they are sorted by position.
-    Task<std::vector<Bytes>> load_together(std::vector<TieredExtent> extents);
+    // The call ends at its turn in the loop's Pace.
+    Task<std::vector<Bytes>> load_together(std::vector<TieredExtent> extents, Clock& clock);
 
     DataCache::ReadKey key_of(const TieredExtent& extent) const {
         return {container_, extent.object.epoch, extent.object.sequence, extent.position};

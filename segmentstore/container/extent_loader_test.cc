@@ -86,7 +86,7 @@ TEST_F(ExtentLoaderTest, DamageAheadHarmsOnlyWhoReadsIt) {
         damaged.add(each);
     }
     map = damaged;
-    const std::vector<Bytes> together = world.run([&] { return loader.load_together(map.extents()); });
+    const std::vector<Bytes> together = world.run([&] { return loader.load_together(map.extents(), world.clock()); });
     EXPECT_EQ(storage.reads(), 1u);
     EXPECT_TRUE(together[2].empty());
     EXPECT_EQ(together[3], load(3));

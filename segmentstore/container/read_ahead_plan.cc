@@ -219,7 +219,7 @@ Task<void> ReadAhead::load(std::vector<SlotHandle> slots) {
     extents.reserve(slots.size());
     for (const SlotHandle& slot : slots) extents.push_back(slot->extent);
     std::vector<Bytes> loaded(slots.size());
-    if (!stopped_) loaded = co_await loader_.load_together(std::move(extents));
+    if (!stopped_) loaded = co_await loader_.load_together(std::move(extents), clock_);
     for (std::size_t i = 0; i < slots.size(); ++i) {
         slots[i]->failed = loaded[i].empty();
         slots[i]->bytes = std::move(loaded[i]);

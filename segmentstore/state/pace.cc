@@ -7,6 +7,35 @@
 
 namespace millrace::tiering {
 
+namespace {
+
+constexpr std::chrono::milliseconds kReplaysYieldFor{100};
+// The checksum measures the machine's speed. Serving a byte takes the loop about a third of this many checksums.
+constexpr int kReplayIntervalInChecks = 20;
+// However slow the machine is, the replays of a loop may take 250 MB/s.
+constexpr std::chrono::nanoseconds kReplayIntervalPerByteMax{4};
+constexpr std::uint64_t kReplayCreditMax = 16 * 1024 * 1024;
+
+}  // namespace
+
+// The credit lets a reader catch up with a writer of any speed.
+void Pace::note_commit(MonotonicTime now, std::uint64_t bytes) {
+    replays_yield_until_ = now + kReplaysYieldFor;
+    replay_credit_ = std::min(replay_credit_ + 2 * bytes, kReplayCreditMax);
+}
+
+MonotonicTime Pace::book_replay(MonotonicTime now, std::size_t bytes, std::chrono::nanoseconds checked_in) {
+    if (now >= replays_yield_until_) return now;
+    if (replay_credit_ >= bytes) {
+        replay_credit_ -= bytes;
+        return now;
+    }
+    const MonotonicTime begin = std::max(now, replays_booked_until_);
+    replays_booked_until_ = begin + std::min(kReplayIntervalInChecks * checked_in,
+                                             static_cast<std::int64_t>(bytes) * kReplayIntervalPerByteMax);
+    return begin;
+}
+
 void Pace::change_untiered(std::uint64_t before, std::uint64_t now) {
     MR_CHECK(untiered_bytes_ >= before && untiered_containers_ >= (before > 0 ? 1u : 0u));
     untiered_bytes_ = untiered_bytes_ - before + now;

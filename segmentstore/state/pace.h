@@ -65,6 +65,11 @@ public:
         return compaction_booked_until_ = std::max(now, compaction_booked_until_) + (urgent_ ? 4 * work : work);
     }
 
+    // Replays that fill the loop would delay each step of an append. So while commits go on, loaded bytes reach their
+    // readers at intervals. Returns when these may. `checked_in` is the time that their checksums took.
+    MonotonicTime book_replay(MonotonicTime now, std::size_t bytes, std::chrono::nanoseconds checked_in);
+    void note_commit(MonotonicTime now, std::uint64_t bytes);
+
     // A place in the queue of large compaction jobs. They run one at a time, because each holds buffers, and on S3 one
     // of the few uploads that tiering needs too.
     class CompactionPlace {
@@ -125,6 +130,9 @@ private:
     MonotonicTime progress_at_;
     MonotonicTime turns_booked_until_;
     MonotonicTime compaction_booked_until_;
+    MonotonicTime replays_booked_until_;
+    MonotonicTime replays_yield_until_;
+    std::uint64_t replay_credit_ = 0;  // bytes that pass without an interval
     std::vector<const CompactionPlace*> compactions_;
     GatherMemory gather_memory_;
 };

@@ -70,5 +70,20 @@ TEST(Pace, GivesOutTurnsOneAfterAnotherWithRestsThatShrinkAsTheBacklogGrows) {
     pace.change_untiered(8 << 20, 0);
 }
 
+TEST(Pace, SpacesReplaysOnlyBesideWritersAndLetsThemCatchUp) {
+    constexpr std::size_t kMB = 1'000'000;
+    Pace pace{16 << 20};
+    const MonotonicTime now{1s};
+    for (int i = 0; i < 2; ++i) EXPECT_EQ(pace.book_replay(now, kMB, 100us), now);
+    pace.note_commit(now, 100);
+    EXPECT_EQ(pace.book_replay(now, kMB, 100us), now);
+    EXPECT_EQ(pace.book_replay(now, kMB, 1s), now + 2ms);
+    EXPECT_EQ(pace.book_replay(now, kMB, 100us), now + 6ms) << "a thread that lost its core stalls no replay";
+    pace.note_commit(now, kMB);
+    for (int i = 0; i < 2; ++i) EXPECT_EQ(pace.book_replay(now, kMB, 100us), now);
+    EXPECT_EQ(pace.book_replay(now, kMB, 100us), now + 8ms);
+    for (int i = 0; i < 2; ++i) EXPECT_EQ(pace.book_replay(now + 100ms, kMB, 100us), now + 100ms);
+}
+
 }  // namespace
 }  // namespace millrace::tiering
