@@ -189,6 +189,7 @@ protected:
 // The cache of 16 MiB is one loop's share among 15. The parts of an upload go side by side, so a window of 10 MiB takes
 // as long as one of the default size, for which the rate holds.
 TEST_F(DistantBacklog, DrainsFasterThanOneConnection) {
+    options.tiering.storage_has_reserve = true;  // joined windows would flatter the rate
     const std::uint64_t default_bytes = std::exchange(options.tiering.window_bytes, 10 * kMiB);
     for (int i = 0; i < 6 * 35; ++i) {
         write("s" + std::to_string(i % 16), kMiB / 4);
@@ -204,6 +205,25 @@ TEST_F(DistantBacklog, DrainsFasterThanOneConnection) {
     EXPECT_GE(static_cast<double>(6 * default_bytes) / seconds_since(began), 150e6);
     EXPECT_LE(container->counts().windows, 6u);
     EXPECT_LE(container->counts().snapshots, 3u);
+}
+
+TEST_F(DistantBacklog, JoinsWindowsUnlessCompactionMustFitIntoAReserve) {
+    options.tiering.window_bytes = 8 * kMiB;
+    for (const bool has_reserve : {false, true}) {
+        options.tiering.storage_has_reserve = has_reserve;
+        storage.away(true);
+        for (int i = 0; i < 4 * 28; ++i) write("s" + std::to_string(i % 3), kMiB / 4);
+        ASSERT_TRUE(commits(container->admitted()));
+        storage.away(false);
+        ASSERT_TRUE(crash().ok());
+        drain();
+        // The first window's snapshot shows that the storage is distant.
+        if (has_reserve)
+            EXPECT_GE(container->counts().windows, 4u);
+        else
+            EXPECT_LE(container->counts().windows, 3u);
+    }
+    expect_all_in_storage();
 }
 
 TEST_F(DistantBacklog, DeadObjectsGoSideBySide) {

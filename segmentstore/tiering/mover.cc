@@ -26,7 +26,10 @@ constexpr int kNoSpaceRetryFactorMax = 10;
 constexpr std::uint64_t kWindowBytesPerSnapshotByte = 4;
 // The most runs that fit into one operation.
 constexpr std::size_t kMaxRuns = (container::kMaxOperationBytes - 1024) / 33;
-constexpr std::size_t kWindowPartsMax = 32;
+constexpr std::size_t kWindowPartsMax = 64;
+constexpr std::uint64_t kJoinedWindowsMax = 4;
+// A smaller window means that room is scarce, so it keeps its size.
+constexpr std::uint64_t kJoinedFromBytes = 8 * 1024 * 1024;
 // After a slow snapshot, a backlog gets this many times as long for its windows.
 constexpr std::chrono::milliseconds kSlowSnapshot{100};
 constexpr int kBacklogTimePerSnapshot = 12;
@@ -101,6 +104,7 @@ void Mover::on_committed(std::optional<LogPosition> end, MonotonicTime now) {
     if (!end || !windows_.add_end(*end, parts_.table.bytes(), now)) return;
     // An idle mover sleeps for max_age at a time. That sleep must begin again with the first byte that waits.
     const bool is_first = untiered_bytes_ == 0;
+    parts_.pace.note_commit(now, parts_.table.bytes() - windows_.cursor_bytes() - untiered_bytes_);
     update_untiered();
     if (is_first || windows_.due(tier_now_, now)) wake_.notify_all();
 }
@@ -266,7 +270,7 @@ Task<Result<bool>> Mover::do_next() {
         MR_CO_TRY_VOID(co_await take_snapshot());
         co_return true;
     }
-    if (const auto end = windows_.due(tier_now_, parts_.clock.now(), window_parts_max());
+    if (const auto end = windows_.due(tier_now_, parts_.clock.now(), window_parts_max(), joined_windows_max());
         end && !parts_.container.full() && !yields(*end)) {
         urgent_window_ = std::exchange(tier_now_, false);
         turns_.set_hurry(urgent_window_ || space_short_);
@@ -305,6 +309,19 @@ void Mover::report_stored_bytes() {
 std::size_t Mover::window_parts_max() const {
     if (needs_space() || !options_.level || !allows(options_.level(), feature::kDistantStorage)) return 1;
     return std::clamp<std::size_t>(kMaxRuns / 8 / (parts_.table.untiered().size() + 1), 1, kWindowPartsMax);
+}
+
+// On a distant storage, the first and last requests of an object take as long as all bytes of a window.
+// A storage's reserve has room for the copy of only one window.
+std::uint64_t Mover::joined_windows_max() const {
+    if (snapshot_took_ < kSlowSnapshot || options_.storage_has_reserve || options_.window_bytes < kJoinedFromBytes ||
+        !trouble_.empty())
+        return 1;
+    const std::uint64_t most = std::min<std::uint64_t>(kJoinedWindowsMax, window_parts_max());
+    // An object must stay far below its limit, and writers that wait for room get it before the backlog runs out.
+    std::uint64_t bytes = storage::ObjectStorage::kMaxObjectBytes / 16;
+    if (tier_now_ && !is_flushing()) bytes = std::min(bytes, untiered_bytes_ / 2);
+    return std::clamp<std::uint64_t>(bytes / options_.window_bytes, 1, most);
 }
 
 bool Mover::backlog_goes_first() const {

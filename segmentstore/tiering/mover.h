@@ -116,6 +116,7 @@ private:
     // Whether a snapshot now would take too much time from a backlog.
     bool backlog_goes_first() const;
     std::size_t window_parts_max() const;
+    std::uint64_t joined_windows_max() const;
     Task<Result<void>> take_snapshot();
     Task<Result<void>> move_window(Windows::End end);
     Task<Result<void>> write_and_commit(WindowWriter& window, container::WindowTiered& tiered);

@@ -68,8 +68,9 @@ std::vector<log::Index> Windows::later_parts(const End& end) const {
     return begins;
 }
 
-std::optional<Windows::End> Windows::due(bool room_needed, MonotonicTime now, std::size_t parts_max) const {
-    const std::optional<End> whole = whole_window(room_needed, now);
+std::optional<Windows::End> Windows::due(bool room_needed, MonotonicTime now, std::size_t parts_max,
+                                         std::uint64_t joined_max) const {
+    const std::optional<End> whole = whole_window(room_needed, now, joined_max);
     if (!whole || is_cached()) return whole;
     const auto beyond = end_beyond(parts_max * pace_.uncached_window_bytes());
     if (beyond == ends_.end() || beyond->bytes > whole->bytes || MR_MUTANT("tiering.never_shorten")) return whole;
@@ -78,14 +79,14 @@ std::optional<Windows::End> Windows::due(bool room_needed, MonotonicTime now, st
     return part;
 }
 
-std::optional<Windows::End> Windows::whole_window(bool room_needed, MonotonicTime now) const {
+std::optional<Windows::End> Windows::whole_window(bool room_needed, MonotonicTime now, std::uint64_t joined_max) const {
     const std::uint64_t waiting = ends_.empty() ? 0 : ends_.back().bytes - cursor_bytes_;
     // Close a window even if it holds only tiering's own operations, because they too prevent log truncation.
     if (room_needed && waiting < options_.window_bytes && newest_.position.index > cursor_.index) return newest_;
     if (ends_.empty()) return std::nullopt;
     const bool is_late = now >= waiting_since_ + options_.max_age || cursor_bytes_ < owed_bytes_;
     if (waiting < options_.window_bytes && !pace_.should_move(waiting) && !is_late) return std::nullopt;
-    const auto beyond = end_beyond(options_.window_bytes);
+    const auto beyond = end_beyond(joined_max * options_.window_bytes);
     if (beyond == ends_.begin()) return *beyond;
     const End& last = *std::prev(beyond);
     const bool small = beyond != ends_.end() && last.bytes - cursor_bytes_ < options_.window_bytes / 2;

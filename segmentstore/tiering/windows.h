@@ -43,7 +43,9 @@ public:
 
     // Returns the end of the next window, if one is due. With `room_needed` (the log needs space), any window is due.
     // A window that has left the cache is gathered in parts, and ends after about `parts_max` of them.
-    std::optional<End> due(bool room_needed, MonotonicTime now, std::size_t parts_max = 1) const;
+    // It takes the bytes of up to `joined_max` ordinary windows.
+    std::optional<End> due(bool room_needed, MonotonicTime now, std::size_t parts_max = 1,
+                           std::uint64_t joined_max = 1) const;
     // The entries at which the second and later parts of this window begin.
     std::vector<log::Index> later_parts(const End& end) const;
     // Pins this end until the cursor reaches it.
@@ -59,7 +61,7 @@ public:
 
 private:
     bool is_cached() const;
-    std::optional<End> whole_window(bool room_needed, MonotonicTime now) const;
+    std::optional<End> whole_window(bool room_needed, MonotonicTime now, std::uint64_t joined_max) const;
     // The first end after more than this many bytes.
     std::deque<End>::const_iterator end_beyond(std::uint64_t bytes) const;
 
