@@ -234,6 +234,11 @@ class StopTest(TwoSides):
         Path(self.path("backup")).rename(self.path("target"))
         self.target_server.start()
         self.wait_for_copy(mirror, "orders")
+        # The restore may also have undone a finish, with the records that followed it.
+        mirror.close()
+        self.done(self.run_mirror("--finish"))
+        described = self.done(run("stream", "describe", "shop/orders", "--output", "json", controller=self.controller))
+        self.assertGreater(json.loads(described.out)["topic"]["partitions"][0]["end_offset"], 2**32)
 
     def test_dropped_records_of_an_added_partition(self):
         self.copy_orders().close()

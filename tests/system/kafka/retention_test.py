@@ -14,6 +14,7 @@ from confluent_kafka import OFFSET_BEGINNING, Producer, TopicPartition
 from lib import tiers
 from lib.erasure import files_with
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
+from lib.raw_frames import Connection, Refused
 from lib.topic_mirror import Side, TopicMirrorCase, drain
 
 LIMIT = 200_000
@@ -248,6 +249,22 @@ class DeletionTest(RetentionCase):
             self.assert_holds(topic, [])
         self.cli("storage", "erase")
         self.assertEqual(files_with([b"secret-"], self.running.directory), set())
+
+    @tiers.second
+    def test_a_deletion_reaches_the_records_that_retention_leaves_to_pravegas_readers(self) -> None:
+        self.side.create("t", 1)
+        overlap(self.side, "t")
+        self.side.change("t", "retention.bytes", str(LIMIT))
+        start = 240 - len(shrunk(self.side, "t", 215))
+        port = Connection(self.running.segmentstore)
+        self.addCleanup(port.close)
+        segment = "shop/t/0.#epoch.0"
+        _, end, head = port.info(segment)
+        self.assertIn(b"<10>", port.read_all(segment, end - head, head))
+        self.side.truncate("t", 0, start)
+        with self.assertRaisesRegex(Refused, "are deleted"):
+            port.read_all(segment, end - head, head)
+        self.assert_holds("t", values(range(start, 240)))
 
     def test_a_cut_inside_a_transaction_is_exact_for_all_readers(self) -> None:
         self.side.create("t", 1)

@@ -119,6 +119,9 @@ class RecoveryTest(RemedyCase, ClusterCase):
         self.stop()
         return tiered
 
+    def old_disks(self):
+        return " ".join(f"--node-dir {node.directory}" for node in self.lost.nodes.values())
+
     def end_offsets(self):
         return sum(one["end_offset"] for one in self.json("stream", "describe", STREAM)["topic"]["partitions"])
 
@@ -132,10 +135,18 @@ class RecoveryTest(RemedyCase, ClusterCase):
     @tiers.night
     def test_a_topic_keeps_its_offsets_with_the_old_disks(self):
         self.lose_a_topic()
-        self.recover(recover_options=" ".join(f"--node-dir {node.directory}" for node in self.lost.nodes.values()))
+        self.assertIn("--skip-offsets", self.recover(recover_options=self.old_disks()))
         self.write()
         self.count()
         self.assertEqual(self.end_offsets(), 600)
+
+    @tiers.night
+    def test_a_topic_skips_offsets_with_the_old_disks_on_request(self):
+        self.lose_a_topic()
+        self.recover(recover_options=self.old_disks() + " --skip-offsets")
+        self.write()
+        self.count()
+        self.expect_gaps(STREAM, 200)
 
     @tiers.night
     def test_a_cut_inside_a_batch_that_only_the_metadata_has_is_erased(self):

@@ -88,13 +88,14 @@ class RestoreTest(RestoreCase):
 
         self.back_up(server)
         server.terminate()
-        # The move of a stopped server leaves no gap.
-        shutil.copytree(shutil.move(server.directory, self.path("stopped")), server.directory)
+        stopped = shutil.move(server.directory, self.path("stopped"))
+        shutil.copytree(stopped, server.directory)
+        self.shell(commands_of("backup.md", "Move a server"), server.directory, stopped)
         server.start()
         offsets = [next_offset()]
         for restore in (
-            lambda: self.restore(server, self.path("stopped")),
-            lambda: self.restore(server, self.path("stopped")),
+            lambda: self.restore(server, stopped),
+            lambda: shutil.copytree(stopped, server.directory),
             lambda: shutil.copytree(self.path("backup"), server.directory),
         ):
             server.kill()
@@ -102,6 +103,15 @@ class RestoreTest(RestoreCase):
             restore()
             server.start()
             offsets.append(next_offset())
+        server.terminate()
+        shutil.copytree(server.directory, self.path("newer"))
+        for _ in range(2):
+            server.start()
+            offsets.append(next_offset())
+            server.terminate()
+            subprocess.run(["rsync", "-ac", "--delete", self.path("newer") + "/", server.directory], check=True)
+        server.start()
+        offsets.append(next_offset())
         self.assertEqual(offsets, sorted({0, *offsets}))
         server.kill()
         server.start()

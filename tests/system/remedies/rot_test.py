@@ -152,7 +152,7 @@ class StandaloneTest(RotCase):
     def test_each_object_in_turn(self) -> None:
         server = self.running
         server.terminate()
-        sound = shutil.copytree(server.directory, self.path("sound"))
+        sound = shutil.copytree(server.directory, self.path("sound"), ignore=shutil.ignore_patterns("origin-*"))
         cases: list[tuple[Path, bytes | int | None]] = []
         for path in self.objects():
             extents = re.findall(rb"(?:stream|topic)-\d-0", path.read_bytes())

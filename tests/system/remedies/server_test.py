@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """docs/operate/backup.md: the recovery of a standalone server, with a stream and a topic."""
 
+import copy
 import itertools
 import json
 import os
 import shutil
 import subprocess
 import unittest
+from collections.abc import Callable
 from pathlib import Path
 
 from lib import tiers
@@ -53,9 +55,9 @@ class ServerCase(RemedyCase):
         shutil.rmtree(f"{server.directory}.broken" if has_directory else server.directory, ignore_errors=True)
         if not has_directory:
             commands = "\n".join(commands.splitlines()[-2:]).replace('--node-dir "$data.broken"', "")
-        report: str = run_commands(commands, {"data": server.directory, "storage": self.storage})
+        self.report: str = run_commands(commands, {"data": server.directory, "storage": self.storage})
         server.start()
-        return report
+        return self.report
 
     def end_offset(self) -> int:
         return int(self.json("stream", "describe", TOPIC)["topic"]["partitions"][0]["end_offset"])
@@ -285,6 +287,106 @@ class SweepTest(ServerCase):
 
 
 @tiers.night
+class OldStorageSweepTest(ServerCase):
+    """The objects that only a longer life brings, below a server that starts again and below a recovery."""
+
+    def objects(self, kind: str) -> list[Path]:
+        listed = self.attempt("admin", "objects", self.path("data"), "--storage-dir", self.storage, "--output", "json")
+        # The command can fail while the server replaces its snapshot.
+        rows = json.loads(listed.out) if listed.code == 0 else []
+        return [self.storage / row["object"] for row in rows if (row["kind"], row["state"]) == (kind, "in use")]
+
+    def grow(self, kind: str, step: Callable[[str], object]) -> Server:
+        options = ("--tiering-age-max-seconds", "1", "--compaction-grace-seconds", "0")
+        server = self.start(*options, "--tiering-window-bytes", "1MiB")
+
+        def has_grown() -> list[Path]:
+            for stream in (STREAM, TOPIC):
+                step(stream)
+            self.cli("storage", "flush")
+            return self.objects(kind)
+
+        wait_for(has_grown, f"an object of the kind {kind}")
+        self.cli("storage", "erase")
+        server.terminate()
+        return server
+
+    def sweep(self, server: Server, paths: list[Path], remedy: Callable[[bool], None] = lambda _: None) -> None:
+        self.assertTrue(paths)
+        places, skipped = (server.directory, self.storage), shutil.ignore_patterns("reserve")
+        for place in places:
+            shutil.copytree(place, f"{place}.sound", ignore=skipped)
+        sound = copy.deepcopy(self.acknowledged)
+        for path, is_lost, recovers in itertools.product(paths, (False, True), (False, True)):
+            with self.subTest(object=path.name, is_lost=is_lost, recovers=recovers):
+                for place in places:
+                    shutil.rmtree(place)
+                    shutil.copytree(f"{place}.sound", place)
+                self.acknowledged = copy.deepcopy(sound)
+                path.unlink() if is_lost else flip(path, 70)
+                self.recover(server, has_directory=False) if recovers else server.start()
+                self.attempt("storage", "verify")
+                self.count_both()
+                remedy(recovers)
+                self.write_both()
+                for command in ("flush", "verify"):
+                    self.cli("storage", command, "--timeout-seconds", "30")
+                server.kill()
+                server.start()
+                self.count_both()
+            server.close()
+
+    def test_indexes(self) -> None:
+        server = self.grow("index", lambda stream: self.write(5, 60_000, stream))
+        self.sweep(server, self.objects("index"))
+
+    def scale(self, stream: str, segments: int) -> None:
+        self.cli("stream", "scale", stream, "--segments", str(segments))
+
+    def test_shelves(self) -> None:
+        def step(stream: str) -> None:
+            for segments in (13, 11):
+                self.scale(stream, segments)
+                self.write(40, stream=stream)
+
+        server = self.grow("shelf", step)
+        self.sweep(server, self.objects("shelf"))
+
+    def test_past_writers(self) -> None:
+        def remedy(_: bool) -> None:
+            for stream in (STREAM, TOPIC):
+                self.scale(stream, 2)
+                self.write(stream=stream)
+                self.count(stream)
+                self.cli("stream", "truncate", stream, "--at", "tail")
+            self.acknowledged.clear()
+
+        server = self.grow("past", lambda stream: [self.write(1, stream=stream) for _ in range(10)])
+        self.sweep(server, self.objects("past"), remedy)
+
+    def test_tables(self) -> None:
+        server = self.start()
+        earlier = self.objects("data")
+        self.cli("table", "create", "s/table")
+        for key in ("a", "b"):
+            self.cli("table", "put", "s/table", key, "value")
+            self.cli("storage", "flush")
+        rows = self.cli("table", "list", "s/table")
+        server.terminate()
+
+        def remedy(recovers: bool) -> None:
+            listed = self.attempt("table", "list", "s/table")
+            if listed.out == rows:
+                return
+            self.assertTrue(recovers, listed)
+            if listed.code == 0:
+                self.assertIn("keys are lost", self.report)
+            self.cli("table", "delete", "s/table")
+
+        self.sweep(server, [path for path in self.objects("data") if path not in earlier], remedy)
+
+
+@tiers.night
 class ImportTest(ServerCase, ClusterCase):
     def test_a_recovered_server_grows_into_a_cluster(self) -> None:
         server = self.start(inside=True)
@@ -294,7 +396,11 @@ class ImportTest(ServerCase, ClusterCase):
         self.write_both()
         server.terminate()
         nodes = self.cluster("--containers", "1", count=2, log="built-in")
-        self.cli("cluster", "import", server.directory, "--zookeeper", nodes.zookeeper, "--storage", nodes.storage)
+        command = ("cluster", "import", server.directory, "--zookeeper", nodes.zookeeper, "--storage", nodes.storage)
+        Path(server.directory, "restored").touch()
+        self.refused(self.attempt(*command), 1, "Start its server once")
+        server.start().terminate()
+        self.cli(*command)
         self.controller = nodes.start().controllers
         self.write_both()
         self.cli("storage", "flush")
