@@ -372,9 +372,9 @@ private:
         });
         if (!read) return false;
         const std::int64_t stamp_ms = cleaned_ms.value_or(now_ms_);
-        // A piece names the first offset of its whole batch, which may lie before the front.
-        if (head.type == TopicFrame::kBatch && kept == head.records && kept > 0 &&
-            (!replaced_ || *head.offset >= start_.offset)) {
+        // A piece names the first offset of its whole batch, which may lie before the front. It may also have lz4.
+        if (head.type == TopicFrame::kBatch && head.piece == container::Piece::kWhole && kept == head.records &&
+            kept > 0 && (!replaced_ || *head.offset >= start_.offset)) {
             ByteView frame;
             if (!frames.view(place.stored, static_cast<std::size_t>(head.stored_bytes), frame)) return false;
             writer_->add(frame.subspan(container::kBatchBeginsAt), head.event_bytes + head.pending_bytes,

@@ -58,6 +58,9 @@ bool RecordReader::keep(StoredFrames& frames, const TopicPlace& place, const Fra
             header.last_offset_delta = first_delta;
             if (header.base_sequence >= 0) header.base_sequence = header.last_sequence();
             header.last_offset_delta = -1;
+            // The server has chosen a piece's compression, and only gzip is part of every consumer.
+            if (head.piece != container::Piece::kWhole && header.compression != kafka::Compression::kNone)
+                header.compression = kafka::Compression::kGzip;
             builder.emplace(out, header);
         }
         kafka::Record moved = record;

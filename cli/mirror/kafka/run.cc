@@ -129,8 +129,13 @@ void RunPacker::finish_batch() {
     const std::size_t begin = run_.batches.size();
     run_.batches.resize(begin + kafka::kBatchHeaderBytes);
     kafka::compress(kafka::Compression::kLz4, records, run_.batches);
+    // Only gzip is part of every client. The quick lz4 spares it the records that do not shrink.
     if (run_.batches.size() - begin < plain_.size()) {
-        header.compression = kafka::Compression::kLz4;
+        run_.batches.resize(begin + kafka::kBatchHeaderBytes);
+        kafka::compress(kafka::Compression::kGzip, records, run_.batches);
+    }
+    if (run_.batches.size() - begin < plain_.size()) {
+        header.compression = kafka::Compression::kGzip;
         kafka::write_batch_header(header, run_.batches.view().subspan(begin + kafka::kBatchHeaderBytes),
                                   run_.batches.mutable_view().subspan(begin));
     } else {

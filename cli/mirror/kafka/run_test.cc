@@ -40,6 +40,7 @@ TEST(RunPacker, KeepsOffsetsAndTimesAcrossAnyGap) {
         const mirror::Run run = packer.take();
         EXPECT_EQ(unpacked(run), records);
         EXPECT_LT(run.batches.size(), value.size());
+        EXPECT_EQ(kafka::read_batch_header(run.batches.view()).value().compression, kafka::Compression::kGzip);
         EXPECT_TRUE(run.has_gap);
         EXPECT_EQ(run.last, Anchor::of(records.back().first, {.timestamp = 7, .value = as_bytes(value)}));
 
