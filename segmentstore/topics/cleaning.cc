@@ -9,6 +9,7 @@
 
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
+#include "common/telemetry/log.h"
 #include "segmentstore/tiering/turns.h"
 #include "segmentstore/topics/cuts.h"
 #include "segmentstore/topics/front_positions.h"
@@ -356,8 +357,11 @@ private:
             const auto bytes =
                 static_cast<std::int64_t>(container::kFramePrefixBytes + record.value.value_or(ByteView{}).size());
             const bool is_truncated = std::exchange(position, position + bytes) < start_.event;
-            if (replaced_ ? replaced_->is_marked(number++) || !keeps(offset, record, cleaned_ms) : is_truncated)
+            if (replaced_ ? replaced_->is_marked(number++) || !keeps(offset, record, cleaned_ms) : is_truncated) {
+                if (replaced_ && !record.value && offset >= start_.offset && offset + 1 == partition_end_)
+                    warn_of_last_tombstone();
                 return true;
+            }
             if (parts.empty() || parts.back().bytes + record.size > kRebuiltBytes) parts.emplace_back();
             parts.back().offsets.push_back(offset);
             placed_.push_back({EventPosition{position - place.event - bytes}, offset, bytes});
@@ -399,6 +403,11 @@ private:
         return true;
     }
 
+    void warn_of_last_tombstone() const {
+        MR_LOG_WARN("the tombstone at the end of a partition is erased", {"segment", segment_->name},
+                    {"advice", "if a program such as Faust waits for that offset, write another record"});
+    }
+
     FrontSwitch switch_to(const TopicCut& cut, EventPosition skipped_until) {
         return {std::move(writer_), start_, cut, skipped_until, dropped_};
     }
@@ -408,6 +417,7 @@ private:
     const SegmentHandle segment_;
     const CleaningHooks hooks_;
     const RecordOffset deleted_before_ = frames_of(*segment_).front_times.hidden.deleted_before;
+    const RecordOffset partition_end_ = partition_of(container_, *segment_).end;
     const TopicCut start_ = frames_of(*segment_).start;
     const SegmentHandle front_ = front_of(container_, *segment_);
     const bool front_is_clean_ = has_clean_front(container_, *segment_);
