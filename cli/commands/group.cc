@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// millrace group create|list|describe|checkpoint|reset|remove-reader|delete
+// millrace group create|update|list|describe|checkpoint|reset|remove-reader|delete
 #include <algorithm>
 #include <optional>
 
@@ -27,12 +27,15 @@ struct GroupArguments {
     std::string group;
     ListWords list;
     std::vector<std::string> streams;
+    std::vector<std::string> named_streams;
     std::string from = "head";
     std::string reset_to;
     std::string checkpoint_interval = "30s";
     std::optional<std::string> checkpoint_file;
     std::string name;  // the name of a reader or a checkpoint
     bool subscriber = false;
+    bool is_shared = false;
+    ShareGroupWords share;
     bool is_kafka = false;
     bool if_not_exists = false;
 };
@@ -231,8 +234,29 @@ int list_groups(const CommandLine& line, const std::string& scope, GroupManager&
     return text.empty() || print_line(line, text) ? kDone : kFailed;
 }
 
+std::vector<CLI::Option*> add_share_options(CLI::App& command, ShareGroupWords& share) {
+    return {command
+                .add_option("--order", share.order,
+                            "With key, a record waits until the earlier ones of its key are finished")
+                ->check(CLI::IsMember({"key", "none"}))
+                ->type_name("ORDER"),
+            add_text_option(command, "--dead-letters", share.dead_letters,
+                            "Copy rejected and ever failing records to this topic, which is created if it is missing")
+                ->type_name("TOPIC"),
+            command
+                .add_option("--set", share.settings,
+                            "Give the group one of Kafka's settings; an empty value means Kafka's default")
+                ->type_name("NAME=VALUE")
+                ->allow_extra_args(false)};
+}
+
 // Without an action, lists the groups of a scope.
 int run_group_command(const CommandLine& line, const GroupArguments& arguments, GroupAction action) {
+    if (arguments.is_shared) {
+        return create_share_group(
+            line, {records::KafkaGroupsRequest::CREATE_SHARE, arguments.group, arguments.from, arguments.streams},
+            arguments.share, arguments.if_not_exists);
+    }
     const std::optional<records::KafkaGroupsRequest::Action> kafka_action = kafka_action_of(action);
     if (arguments.is_kafka && !kafka_action)
         return print_kafka_groups(line, arguments.list.scope.value_or(""), arguments.list.wants_details(line));
@@ -252,7 +276,8 @@ int run_group_command(const CommandLine& line, const GroupArguments& arguments, 
 }  // namespace
 
 void add_group_commands(CLI::App& root, CommandLine& line) {
-    CLI::App* group = root.add_subcommand("group", "Create, inspect, checkpoint, reset and delete reader groups");
+    CLI::App* group =
+        root.add_subcommand("group", "Create, inspect, checkpoint, reset and delete reader groups and share groups");
     group->require_subcommand(1);
     const auto arguments = std::make_shared<GroupArguments>();
     const auto add = [&](const char* name, GroupAction action, const char* about, const char* footer) {
@@ -265,16 +290,24 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
         }
         add_client_options(*command, line);
         return command->callback([&line, arguments, action] {
+            arguments->streams.insert(arguments->streams.end(), arguments->named_streams.begin(),
+                                      arguments->named_streams.end());
+            if (action == &GroupCommand::create && arguments->streams.empty()) throw CLI::RequiredError{"STREAM"};
             line.action = [&line, arguments, action] { return run_group_command(line, *arguments, action); };
         });
     };
 
-    CLI::App* create = add("create", &GroupCommand::create, "Create a reader group over one or more streams",
-                           "'millrace read --group' creates a missing group automatically, with default options.\n"
-                           "Examples:\n"
-                           "  millrace group create logs/indexer web dpkg --from tail\n"
-                           "  millrace group create logs/archive logs/web --subscriber");
-    create->add_option("STREAM", arguments->streams, "Streams in the group's scope, or SCOPE/STREAM")->required();
+    CLI::App* create =
+        add("create", &GroupCommand::create, "Create a reader group over streams, or a share group over topics",
+            "'millrace read --group' creates a missing group automatically, with default options.\n"
+            "Examples:\n"
+            "  millrace group create logs/indexer web dpkg --from tail\n"
+            "  millrace group create logs/archive logs/web --subscriber\n"
+            "  millrace group create shop/mail --stream orders --share --order key --dead-letters failed");
+    create->add_option("STREAM", arguments->streams, "Streams in the group's scope, or SCOPE/STREAM");
+    create->add_option("--stream", arguments->named_streams, "The same as STREAM; repeat it for each")
+        ->type_name("STREAM")
+        ->allow_extra_args(false);
     create->add_option("--from", arguments->from, "Where to start; a position applies only to its own stream")
         ->type_name("head|tail|TIME|POSITION|@FILE")
         ->capture_default_str();
@@ -288,6 +321,21 @@ void add_group_commands(CLI::App& root, CommandLine& line) {
         ->capture_default_str();
     create->add_flag("--if-not-exists", arguments->if_not_exists,
                      "Succeed if the group already exists, and leave it unchanged");
+    CLI::Option* share =
+        create->add_flag("--share", arguments->is_shared, "Make a share group, whose workers take single records")
+            ->excludes("--subscriber")
+            ->excludes("--checkpoint-interval");
+    for (CLI::Option* option : add_share_options(*create, arguments->share)) option->needs(share);
+
+    CLI::App* update =
+        group->add_subcommand("update", "Change the settings of a share group, or of another Kafka group");
+    update->footer("Examples:\n  millrace group update shop/mail --set share.delivery.count.limit=20");
+    update->add_option("SCOPE/GROUP", arguments->group, "The group")->required();
+    add_share_options(*update, arguments->share);
+    add_client_options(*update, line);
+    update->callback([&line, arguments] {
+        line.action = [&line, arguments] { return update_kafka_group(line, arguments->group, arguments->share); };
+    });
 
     CLI::App* list = add("list", nullptr, "List reader groups with their readers and their lag",
                          "Examples:\n  millrace group list\n  millrace group list logs");

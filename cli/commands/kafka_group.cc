@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/kafka_group.h"
 
+#include <algorithm>
 #include <utility>
 
 #include <nlohmann/json.hpp>
@@ -37,7 +38,36 @@ std::string kafka_lag(const records::KafkaGroup& group) {
     return group.lag_unknown() ? "unknown" : kafka_number(group.lag());
 }
 
-std::string kafka_group_as_tables(const records::KafkaGroup& group) {
+std::string queues_as_tables(const records::KafkaGroup& group) {
+    std::vector<std::vector<std::string>> rows{
+        {"TOPIC", "PARTITION", "OFFSET", "WAITING", "LOCKED", "DEAD", "WORKABLE", "OLDEST"}};
+    std::string notes;
+    for (const auto& topic : group.topics()) {
+        for (const auto& one : topic.partitions()) {
+            const records::KafkaQueue& queue = one.queue();
+            auto& row = rows.emplace_back(std::vector{topic.name(), std::to_string(one.index())});
+            for (const std::int64_t number :
+                 {one.offset(), queue.waiting(), queue.locked(), queue.dead(), queue.workable()})
+                row.push_back(kafka_number(one.has_queue() ? number : -1));
+            row.push_back(queue.oldest_age_ms() > 0 ? kafka_number(queue.oldest_age_ms() / 1000) + " s" : "-");
+            const std::string place = "\n" + topic.name() + "-" + std::to_string(one.index()) + ": ";
+            if (const std::string holder = server::blocking_holder(one); queue.blocked() > 0) {
+                notes += place + "offset " + std::to_string(queue.blocking_offset()) + " holds up " +
+                         counted(static_cast<std::uint64_t>(queue.blocked()), "record") + " of its key; " +
+                         (holder.empty() ? "no worker" : "worker " + kafka_text(holder)) + " has it";
+            }
+            if (queue.dying() > 0)
+                notes += place + counted(static_cast<std::uint64_t>(queue.dying()), "dead letter") + " not written yet";
+            if (!queue.trouble().empty()) notes += place + kafka_text(queue.trouble());
+        }
+    }
+    return format_table({{"share group", kafka_name(group)},
+                         {"unfinished records", kafka_lag(group)},
+                         {"workers that could be busy", kafka_number(group.queue().workable())}}) +
+           "\n\n" + format_table(rows) + (notes.empty() ? "" : "\n" + notes);
+}
+
+std::string offsets_as_tables(const records::KafkaGroup& group) {
     std::string text =
         format_table({{"Kafka group", kafka_name(group)},
                       {"state", group.state()},
@@ -51,6 +81,14 @@ std::string kafka_group_as_tables(const records::KafkaGroup& group) {
                             kafka_number(one.end()), kafka_number(one.lag()), kafka_text(one.member())});
         }
     }
+    return rows.size() > 1 ? text + "\n\n" + format_table(rows) : text;
+}
+
+std::string kafka_group_as_tables(const records::KafkaGroup& group) {
+    std::string text = group.type() == "share" ? queues_as_tables(group) : offsets_as_tables(group);
+    std::vector<std::vector<std::string>> rows{{"SETTING", "VALUE"}};
+    for (const auto& [name, value] : group.settings()) rows.push_back({kafka_text(name), kafka_text(value)});
+    std::sort(rows.begin() + 1, rows.end());
     if (rows.size() > 1) text += "\n\n" + format_table(rows);
     rows = {{"MEMBER", "INSTANCE", "CLIENT", "HOST"}};
     for (const auto& one : group.members())
@@ -59,36 +97,146 @@ std::string kafka_group_as_tables(const records::KafkaGroup& group) {
     return rows.size() > 1 ? text + "\n\n" + format_table(rows) : text;
 }
 
+Result<std::string> topic_in_scope(const std::string& scope, const std::string& text) {
+    std::string topic = text.substr(text.starts_with(scope + "/") ? scope.size() + 1 : 0);
+    if (topic.find('/') != topic.npos)
+        return Error{ErrorCode::kInvalidArgument,
+                     "topic " + kafka_text(text) + " must lie in the group's scope, " + scope};
+    MR_TRY_VOID(check_topic_name(topic));
+    return topic;
+}
+
 Result<void> add_reset(const CommandLine& line, const KafkaGroupWords& words, KafkaRequest& request) {
-    const Error unfit{ErrorCode::kInvalidArgument, "a Kafka group continues with --to head, --to tail or --to TIME"};
+    const bool creates = words.action == KafkaRequest::CREATE_SHARE;
+    const Error unfit{ErrorCode::kInvalidArgument,
+                      creates ? "a share group starts with --from head, --from tail or --from TIME"
+                              : "a Kafka group continues with --to head, --to tail or --to TIME"};
     if (words.to.empty() || words.to == "current" || words.to == "checkpoint") return unfit;
-    MR_TRY(const StreamPlace place, parse_place(line, "--to", words.to, std::nullopt));
+    MR_TRY(const StreamPlace place, parse_place(line, creates ? "--from" : "--to", words.to, std::nullopt));
     if (place.position) return unfit;
     request.set_to(place.tail ? KafkaRequest::TAIL : place.time ? KafkaRequest::TIME : KafkaRequest::HEAD);
     if (place.time)
         request.set_time_ms(std::chrono::floor<std::chrono::milliseconds>(place.time->time_since_epoch()).count());
     for (const std::string& text : words.topics) {
-        const std::string topic = text.substr(text.starts_with(request.scope() + "/") ? request.scope().size() + 1 : 0);
-        MR_TRY_VOID(check_topic_name(topic));
+        MR_TRY(const std::string topic, topic_in_scope(request.scope(), text));
         request.add_topics()->set_name(topic);
     }
     return ok();
 }
 
+constexpr const char* kDeadLetterSetting = "errors.deadletterqueue.topic.name";
+
+// Returns a request that describes the group, and has the settings for a later change.
+Result<KafkaRequest> request_about(const std::string& group, const ShareGroupWords& share) {
+    MR_TRY(const GroupName name, parse_kafka_group(group));
+    KafkaRequest request;
+    request.set_action(KafkaRequest::DESCRIBE);
+    request.set_scope(name.scope);
+    request.set_group(name.group);
+    auto& settings = *request.mutable_settings();
+    if (!share.order.empty()) settings["millrace.share.order"] = share.order;
+    if (share.dead_letters) {
+        MR_TRY(settings[kDeadLetterSetting], topic_in_scope(name.scope, *share.dead_letters));
+    }
+    for (std::string_view text : share.settings) {
+        if (text.find('=') == text.npos || !std::ranges::all_of(text, [](char c) { return c >= ' ' && c <= '~'; }))
+            return Error{ErrorCode::kInvalidArgument, "--set takes NAME=VALUE"};
+        const std::string setting{take_until(text, '=')};
+        if (!settings.insert({setting, std::string{text}}).second)
+            return Error{ErrorCode::kInvalidArgument, "the setting " + setting + " is named twice"};
+    }
+    if (share.dead_letters) settings.insert({"errors.deadletterqueue.copy.record.enable", "true"});
+    return request;
+}
+
+// Checks that the group's sources are topics. Then makes the topic of --dead-letters, or lets it take them.
+Result<void> prepare_topics(const CommandLine& line, const KafkaRequest& request, const ShareGroupWords& share) {
+    const std::string target = share.dead_letters ? request.settings().at(kDeadLetterSetting) : "";
+    MR_TRY(const auto client, connect(line));
+    StreamManager& streams = client->streams();
+    for (const auto& source : request.topics()) {
+        if (source.name() == target)
+            return Error{ErrorCode::kInvalidArgument, "--dead-letters must not name a topic that the group reads"};
+        const StreamName stream{request.scope(), stream_of_topic(source.name())};
+        MR_TRY(const std::string topic, streams.topic_name(stream));
+        if (!topic.empty()) continue;
+        return Error{ErrorCode::kFailedPrecondition,
+                     "a share group needs a topic. Make the stream one with 'millrace stream update " +
+                         stream.to_string() + " --partitions 1'"};
+    }
+    if (target.empty()) return ok();
+    MR_TRY_VOID(streams.create_topic(request.scope(), target, {.partitions = 1}));
+    return streams.change_topic_settings({request.scope(), stream_of_topic(target)},
+                                         {{"errors.deadletterqueue.group.enable", "true"}});
+}
+
+int report_group_change(const CommandLine& line, const KafkaRequest& request, const char* change, bool has_changed) {
+    const nlohmann::ordered_json json{
+        {"scope", request.scope()}, {"group", request.group()}, {"kind", "kafka"}, {change, has_changed}};
+    return report_done(line, line.json() ? server::json_text(json)
+                                         : "group " + kafka_text(request.scope() + "/" + request.group()) + " " +
+                                               (has_changed ? change : "exists already"));
+}
+
 }  // namespace
 
-int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::optional<Error> if_missing) {
-    const std::size_t slash = words.group.find('/');
+Result<GroupName> parse_kafka_group(const std::string& text) {
+    const std::size_t slash = text.find('/');
     if (slash == std::string::npos)
-        return fail_usage(line, {ErrorCode::kInvalidArgument,
-                                 "write the group as SCOPE/GROUP, such as kafka/" + kafka_text(words.group)});
-    KafkaRequest request;
-    if (const auto legal = check_internal_name("scope", words.group.substr(0, slash)); !legal)
-        return fail_usage(line, legal.error());
-    request.set_scope(words.group.substr(0, slash));
-    request.set_group(words.group.substr(slash + 1));
+        return Error{ErrorCode::kInvalidArgument, "write the group as SCOPE/GROUP, such as kafka/" + kafka_text(text)};
+    MR_TRY_VOID(check_internal_name("scope", text.substr(0, slash)));
+    return GroupName{text.substr(0, slash), text.substr(slash + 1)};
+}
+
+int create_share_group(const CommandLine& line, const KafkaGroupWords& words, const ShareGroupWords& share,
+                       bool if_not_exists) {
+    Result<KafkaRequest> request = request_about(words.group, share);
+    if (!request) return fail_usage(line, request.error());
+    if (const Result<void> parsed = add_reset(line, words, *request); !parsed) return fail_usage(line, parsed.error());
+    const auto refuse = [&](const Error& error) {
+        request->set_action(KafkaRequest::DESCRIBE);
+        const auto found =
+            if_not_exists && error.is(ErrorCode::kAlreadyExists) ? call_kafka_groups(line, *request) : error;
+        const bool is_there = found && found->groups(0).type() == "share";
+        return is_there ? report_group_change(line, *request, "created", false) : fail(line, error);
+    };
+    // A group that exists must not get a topic for dead letters.
+    if (const auto found = call_kafka_groups(line, *request); found && found->groups(0).type() == "share")
+        return refuse({ErrorCode::kAlreadyExists, "group '" + kafka_text(words.group) + "' exists already"});
+    if (const Result<void> prepared = prepare_topics(line, *request, share); !prepared)
+        return fail(line, prepared.error());
+    // Kafka's defaults would skip old records, hand out aborted ones, and use up all deliveries at once.
+    request->mutable_settings()->insert({{"share.auto.offset.reset", "earliest"},
+                                         {"share.isolation.level", "read_committed"},
+                                         {"millrace.share.retry.ms", "1000"}});
+    request->set_action(KafkaRequest::CREATE_SHARE);
+    if (const auto reply = call_kafka_groups(line, *request); !reply) return refuse(reply.error());
+    return report_group_change(line, *request, "created", true);
+}
+
+int update_kafka_group(const CommandLine& line, const std::string& group, const ShareGroupWords& share) {
+    Result<KafkaRequest> request = request_about(group, share);
+    if (!request) return fail_usage(line, request.error());
+    if (request->settings().empty())
+        return fail_usage(line,
+                          {ErrorCode::kInvalidArgument, "say what changes, with --order, --dead-letters or --set"});
+    // Settings may precede their group, so a misspelt name would go unnoticed.
+    const auto found = call_kafka_groups(line, *request);
+    if (!found) return fail(line, found.error());
+    *request->mutable_topics() = found->groups(0).topics();
+    if (const Result<void> prepared = prepare_topics(line, *request, share); !prepared)
+        return fail(line, prepared.error());
+    request->clear_topics();
+    request->set_action(KafkaRequest::CONFIGURE);
+    const auto reply = call_kafka_groups(line, *request);
+    return reply ? report_group_change(line, *request, "updated", true) : fail(line, reply.error());
+}
+
+int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::optional<Error> if_missing) {
+    Result<KafkaRequest> parsed_name = request_about(words.group, {});
+    if (!parsed_name) return fail_usage(line, parsed_name.error());
+    KafkaRequest& request = *parsed_name;
     if (if_missing) {
-        request.set_action(KafkaRequest::DESCRIBE);
         const auto found = call_kafka_groups(line, request);
         if (!found)
             return fail(line,
@@ -130,7 +278,10 @@ std::string kafka_groups_as_table(const records::KafkaGroups& list) {
     for (const records::KafkaGroup& group : list.groups()) {
         std::vector<std::string> topics;
         for (const auto& topic : group.topics()) topics.push_back(topic.name());
-        rows.push_back({kafka_name(group), group.state(), kafka_number(group.member_count()), kafka_lag(group),
+        // Workers that are no members leave a share group in the state Empty.
+        const std::string state =
+            group.type() == "share" ? "Share, " + kafka_number(group.queue().locked()) + " locked" : group.state();
+        rows.push_back({kafka_name(group), state, kafka_number(group.member_count()), kafka_lag(group),
                         kafka_text(join(topics, ","))});
     }
     return format_table(rows);

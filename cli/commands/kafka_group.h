@@ -19,6 +19,19 @@ struct KafkaGroupWords {
     std::vector<std::string> topics{};  // likewise; empty means all of the group
 };
 
+struct ShareGroupWords {
+    std::string order{};
+    std::optional<std::string> dead_letters{};
+    std::vector<std::string> settings{};  // NAME=VALUE
+};
+
+// Parses SCOPE/ID. The id may be any text.
+Result<GroupName> parse_kafka_group(const std::string& text);
+// Both return the exit code.
+int create_share_group(const CommandLine& line, const KafkaGroupWords& words, const ShareGroupWords& share,
+                       bool if_not_exists);
+int update_kafka_group(const CommandLine& line, const std::string& group, const ShareGroupWords& share);
+
 // Returns the exit code. With `if_missing`, the user may have meant a reader group, and gets that error unless the
 // Kafka group exists.
 int run_kafka_group(const CommandLine& line, const KafkaGroupWords& words, std::optional<Error> if_missing = {});

@@ -7,6 +7,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/text.h"
 #include "proto/controller/kafka_groups.h"
 
 namespace millrace::server {
@@ -19,7 +20,7 @@ Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& co
     records::KafkaGroups reply;
     if (lists && request.scope().starts_with('_')) co_return reply;
     const bool removes = request.action() == Request::DELETE || request.action() == Request::ABORT_TRANSACTION;
-    const bool changes = request.action() == Request::RESET || removes;
+    const bool changes = !lists && request.action() != Request::DESCRIBE && request.action() != Request::COPY;
     client::CallTimeouts timeouts = changes ? controller.for_workflow() : controller.normally();
     // The controller waits up to eight seconds for another node.
     if (!changes) timeouts.reply = std::chrono::seconds{10};
@@ -31,7 +32,9 @@ Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& co
                         "the server has no Kafka groups or transactions, because its kafka-port is off"};
     }
     if (!answer) co_return answer.error();
-    if (reply.ParseFromString(answer->body) && (lists || removes || reply.groups_size() == 1)) co_return reply;
+    if (reply.ParseFromString(answer->body) &&
+        (lists || removes || request.action() == Request::CONFIGURE || reply.groups_size() == 1))
+        co_return reply;
     co_return Error{ErrorCode::kBadRequest, "the controller's description of Kafka's groups is malformed",
                     Fate::kUnknown};
 }
@@ -40,9 +43,16 @@ nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, boo
     using Json = nlohmann::ordered_json;
     const auto number = [](std::int64_t value) { return value < 0 ? Json{} : Json(value); };
     const auto text = [](const std::string& value) { return value.empty() ? Json{} : Json(value); };
+    const auto queue = [&](const records::KafkaQueue& one) {
+        return Json{{"waiting_records", one.waiting()},   {"locked_records", one.locked()},
+                    {"dying_records", one.dying()},       {"dead_records", one.dead()},
+                    {"workable_records", one.workable()}, {"oldest_age_ms", one.oldest_age_ms()},
+                    {"trouble", text(one.trouble())}};
+    };
     Json json{{"scope", group.scope()},
               {"group", group.id()},
               {"kind", "kafka"},
+              {"type", group.type().empty() ? "classic" : group.type()},
               {"state", group.state()},
               {"protocol_type", text(group.protocol_type())},
               {"protocol", text(group.protocol())},
@@ -51,7 +61,9 @@ nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, boo
               {"lag_unknown", group.lag_unknown()},
               {"topics", Json::array()}};
     for (const auto& topic : group.topics()) json["topics"].push_back(topic.name());
+    if (group.has_queue()) json["queue"] = queue(group.queue());
     if (!in_detail) return json;
+    json["settings"] = std::map<std::string, std::string>{group.settings().begin(), group.settings().end()};
     Json members = Json::array();
     for (const auto& one : group.members())
         members.push_back({{"id", one.id()},
@@ -67,6 +79,11 @@ nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, boo
                                   {"end_offset", number(one.end())},
                                   {"lag_records", number(one.lag())},
                                   {"member", text(one.member())}});
+            if (!one.has_queue()) continue;
+            Json& own = partitions.back()["queue"] = queue(one.queue());
+            own["blocked_records"] = one.queue().blocked();
+            own["blocking_offset"] = number(one.queue().blocked() > 0 ? one.queue().blocking_offset() : -1);
+            own["blocking_holder"] = text(blocking_holder(one));
         }
     }
     json["members"] = std::move(members);
@@ -93,6 +110,11 @@ std::string kafka_transaction_status(const records::KafkaTransaction& transactio
     return transaction.state() == "Ongoing"         ? "open"
            : transaction.state() == "PrepareCommit" ? "committing"
                                                     : "aborting";
+}
+
+std::string blocking_holder(const records::KafkaGroup::Partition& partition) {
+    const std::uint64_t holder = partition.queue().blocking_holder();
+    return holder == 0 ? "" : partition.member().empty() ? hex_digits(holder >> 32, 8) : partition.member();
 }
 
 void sort_by_lag(records::KafkaGroups& list) {

@@ -21,6 +21,8 @@ nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, boo
 // Both are pure. The status has the words of our own transactions.
 nlohmann::ordered_json kafka_transaction_as_json(const records::KafkaTransaction& transaction);
 std::string kafka_transaction_status(const records::KafkaTransaction& transaction);
+// Pure. Names the member that holds up a queue, or else gives too little of its holder to make a receipt.
+std::string blocking_holder(const records::KafkaGroup::Partition& partition);
 // Pure. The greatest lag comes first, and an unknown one before all.
 void sort_by_lag(records::KafkaGroups& list);
 
