@@ -17,7 +17,8 @@ millrace_library(cli
     commands/stream_epochs.cc commands/stream_heatmap.cc commands/stream_policy.cc commands/stream_scale.cc
     commands/stream_topic.cc commands/stream_truncate.cc
     commands/table.cc commands/top_command.cc commands/transaction.cc commands/user_command.cc
-    commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc commands/write.cc completion.cc
+    commands/user_command_io.cc commands/version_command.cc commands/wire_check.cc
+    commands/work.cc commands/write.cc completion.cc
     controller_call.cc flink/flink_rest.cc flink/follower.cc help_format.cc
     input/arguments.cc input/json_record.cc input/key_rule.cc input/length_reader.cc input/line_reader.cc input/row_reader.cc
     input/secret_file.cc input/stored_key.cc input/stream_place.cc input/table_input.cc input/table_text.cc input/wire_capture.cc
@@ -26,7 +27,8 @@ millrace_library(cli
     render/event_printer.cc render/group_description.cc render/heatmap_svg.cc render/heatmap_text.cc
     render/heatmap_view.cc render/recovery_report.cc render/saved_file.cc render/table_entries.cc render/text_table.cc
     render/top_view.cc render/write_progress.cc run.cc settings_options.cc terminal.cc transfer/acknowledgements.cc
-    transfer/atomic_write.cc transfer/group_read.cc transfer/last_events.cc transfer/stream_read.cc
+    transfer/atomic_write.cc transfer/group_read.cc transfer/last_events.cc
+    transfer/queue_work.cc transfer/stream_read.cc
     transfer/stream_write.cc transfer/write_run.cc
   USES access auth base bookie client cluster config controller events frontend http http_client inspect keyvalue_rocksdb limits load log
     migrate mirror mirror_kafka mirror_registry model node node_process os process proto rest rpc rpc_grpc runtime runtime_asio schema security settings store

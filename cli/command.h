@@ -32,6 +32,7 @@ namespace millrace::cli {
 struct CommandLine {
     std::string command;  // "stream create", for messages
     std::function<int()> action;
+    std::vector<std::string> program;  // the words after "--", for the command that runs them
 
     // The names and values of this command's settings that were given as flags.
     std::vector<std::pair<std::string, std::string>> flags;

@@ -60,7 +60,7 @@ TEST_F(CommandTree, HasAnExampleOfEveryCommandThatNamesWhatThereIs) {
                 called = called->get_subcommand(call[i++]);  // throws for an unknown command
             of_itself = of_itself || called == &command;
             const std::vector<std::string> options = option_names(*called);
-            for (; i < call.size(); ++i) {
+            for (; i < call.size() && call[i] != "--"; ++i) {
                 if (!call[i].starts_with("--")) continue;
                 EXPECT_NE(std::ranges::find(options, call[i]), options.end()) << name << ": " << call[i];
             }

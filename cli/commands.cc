@@ -33,6 +33,7 @@ void add_commands(CLI::App& root, CommandLine& line) {
     add_stream_commands(root, line);
     add_write_command(root, line);
     add_read_command(root, line);
+    add_work_command(root, line);
     add_schema_commands(root, line);
     add_group_commands(root, line);
     add_bookmark_commands(root, line);

@@ -29,6 +29,7 @@ void add_schema_commands(CLI::App& root, CommandLine& line);
 void add_write_command(CLI::App& root, CommandLine& line);
 void add_transaction_commands(CLI::App& root, CommandLine& line);
 void add_read_command(CLI::App& root, CommandLine& line);
+void add_work_command(CLI::App& root, CommandLine& line);
 void add_admin_commands(CLI::App& root, CommandLine& line);
 void add_bench_commands(CLI::App& root, CommandLine& line);
 void add_completion_command(CLI::App& root, CommandLine& line);

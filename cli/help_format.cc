@@ -17,7 +17,7 @@ namespace millrace::cli {
 namespace {
 
 constexpr auto kCommandHeadings = std::to_array<std::pair<std::string_view, std::string_view>>({
-    {"Write and read", "write read transaction table"},
+    {"Write and read", "write read work transaction table"},
     {"Manage", "scope stream group bookmark schema flink"},
     {"Run a server", "standalone node controller segmentstore"},
     {"Operate", "top cluster storage mirror user secrets settings metrics"},

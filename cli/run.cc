@@ -118,6 +118,11 @@ int run(const std::vector<std::string>& given) {
     CommandLine line;
     add_commands(app, line);
 
+    // CLI11 would take a program's argument in brackets for a list.
+    if (const auto end = std::ranges::find(arguments, "--"); end != arguments.end() && arguments.front() == "work") {
+        line.program.assign(end + 1, arguments.end());
+        arguments.erase(end, arguments.end());
+    }
     if (auto problem = check_command_words(app, arguments, line.command)) return complain(line.command, *problem);
     try {
         std::vector<std::string> reversed{arguments.rbegin(), arguments.rend()};

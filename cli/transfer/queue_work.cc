@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/transfer/queue_work.h"
+
+#include <atomic>
+
+#include "client/segment/retry.h"
+#include "common/runtime/asio/asio_runtime.h"
+#include "common/runtime/at_once.h"
+#include "server/events/record_json.h"
+#include "server/os/child.h"
+#include "server/os/clocks.h"
+#include "server/os/signals.h"
+
+namespace millrace::cli {
+namespace {
+
+constexpr int kRejectStatus = 65;  // EX_DATAERR
+// The kernel takes 128 KiB for a variable, and a byte can take six in JSON.
+constexpr std::size_t kRecordVariableBytes = 16 * 1024;
+// A worker notices a stop signal after at most this time.
+constexpr std::chrono::milliseconds kTakeWait{400};
+constexpr std::chrono::milliseconds kProgramCheckEvery{50};
+constexpr std::chrono::seconds kTroubleRemarkEvery{10};
+
+Child::Variables variables_of(const QueueRecord& record) {
+    const std::optional<std::string>& key = record.event.key;
+    std::string json = "{\"size\":" + std::to_string(record.event.payload.size());
+    server::events::append_record_fields(json, record.event, kRecordVariableBytes);
+    const bool key_fits = key && key->size() <= kRecordVariableBytes && key->find('\0') == key->npos;
+    return {{"RECORD_TOPIC", record.topic},
+            {"RECORD_PARTITION", std::to_string(record.partition)},
+            {"RECORD_OFFSET", std::to_string(record.offset)},
+            {"RECORD_DELIVERIES", std::to_string(record.deliveries)},
+            {"RECORD_KEY", key_fits ? key : std::nullopt},
+            {"RECORD_FIELDS", json + "}"}};
+}
+
+// Each worker calls work() on a thread of its own.
+class Workers {
+public:
+    Workers(const CommandLine& line, Queue& queue, const WorkOptions& options)
+        : line_{line}, queue_{queue}, options_{options} {}
+
+    Result<void> work() {
+        Result<void> result = ok();
+        while (result && !ends_ && !stop_requested()) result = take_one();
+        ends_ = true;
+        return result;
+    }
+
+private:
+    using Time = std::chrono::nanoseconds;
+    static Time now() { return Time{now_ns()}; }
+
+    Result<void> take_one() {
+        const auto taken = queue_.take(1, kTakeWait);
+        if (!taken && !client::is_worth_retry(taken.error())) return taken.error();
+        if (!taken) {
+            active_at_ = now();
+            if (Time due = remark_at_;
+                due <= now() && remark_at_.compare_exchange_strong(due, now() + kTroubleRemarkEvery))
+                remark(line_, taken.error().detail() + "; still trying");
+        } else if (!taken->empty()) {
+            ++busy_;
+            MR_TRY_VOID(handle(taken->front()));
+            active_at_ = now();
+            --busy_;
+        } else if (options_.until_idle && busy_ == 0 && now() - active_at_.load() >= *options_.until_idle) {
+            ends_ = true;
+        }
+        return ok();
+    }
+
+    bool settle(const QueueRecord& record, Queue::Verdict verdict, Time timeout) {
+        const auto outcomes =
+            queue_.settle({{record.receipt, verdict}}, std::chrono::floor<std::chrono::milliseconds>(timeout));
+        return outcomes && outcomes->front() == Queue::Outcome::kDone;
+    }
+
+    // Returns the program's status. Kills it if the lock may end, because another worker would then get its key.
+    Result<std::optional<int>> run(const QueueRecord& record) {
+        Time locked_at = now();
+        Child child;
+        MR_TRY_VOID(child.start(options_.path, line_.program, variables_of(record), as_text(record.event.payload)));
+        while (true) {
+            if (const std::optional<int> status = child.wait(kProgramCheckEvery)) return status;
+            const Time asked_at = now();
+            if (asked_at < locked_at + record.lock / 4) continue;
+            if (!settle(record, Queue::Verdict::kRenew, locked_at + record.lock * 9 / 10 - asked_at))
+                return child.wait({});
+            locked_at = asked_at;
+        }
+    }
+
+    Result<void> handle(const QueueRecord& record) {
+        using enum Queue::Verdict;
+        const Result<std::optional<int>> ran = run(record);
+        const std::optional<int> status = ran ? *ran : std::nullopt;
+        const Queue::Verdict verdict = status == 0 ? kAccept : status == kRejectStatus ? kReject : kRelease;
+        const bool is_settled = settle(record, verdict, std::max<Time>(record.lock, *line_.client.timeout));
+        MR_TRY_VOID(ran);
+        if (verdict == kAccept && is_settled) return ok();
+        remark(line_, "offset " + std::to_string(record.offset) + " of " + record.topic + "-" +
+                          std::to_string(record.partition) + ", delivery " + std::to_string(record.deliveries) + ": " +
+                          (status ? "status " + std::to_string(*status) : "killed, because the lock was not renewed") +
+                          (!is_settled          ? "; the server has not confirmed that, so the record may come again"
+                           : verdict == kReject ? "; rejected"
+                                                : "; released"));
+        return ok();
+    }
+
+    const CommandLine& line_;
+    Queue& queue_;
+    const WorkOptions& options_;
+    std::atomic<bool> ends_ = false;
+    std::atomic<int> busy_ = 0;
+    std::atomic<Time> active_at_ = now();
+    std::atomic<Time> remark_at_ = now();
+};
+
+}  // namespace
+
+int work_on_queue(const CommandLine& line, Queue& queue, const WorkOptions& options) {
+    catch_stop_signals();
+    Workers workers{line, queue, options};
+    AsioRuntime runtime{{.disk_threads = 1, .blocking_threads = options.parallel, .seed = std::nullopt}};
+    const auto work = [&](std::size_t) {
+        return run_blocking(runtime.bundle().blocking, [&] { return workers.work(); });
+    };
+    return runtime.run_main([&]() -> Task<int> {
+        const Result<void> done =
+            co_await for_each_at_once(runtime.executor(), options.parallel, work, options.parallel);
+        co_return done ? kDone : fail(line, done.error());
+    });
+}
+
+}  // namespace millrace::cli

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/os/child.h"
+
+#include <poll.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <csignal>
+#include <cstdlib>
+#include <filesystem>
+#include <system_error>
+
+#include "common/base/text.h"
+
+namespace millrace {
+namespace {
+
+std::vector<char*> pointers_to(std::vector<std::string>& texts) {
+    std::vector<char*> pointers(texts.size() + 1);
+    for (std::size_t i = 0; i < texts.size(); ++i) pointers[i] = texts[i].data();
+    return pointers;
+}
+
+}  // namespace
+
+Result<std::string> find_program(const std::string& name) {
+    const char* const folders = std::getenv("PATH");
+    const bool is_path = name.find('/') != name.npos;
+    for (const std::string_view folder : split(is_path || folders == nullptr ? "/usr/bin:/bin" : folders, ":")) {
+        std::string path = is_path ? name : std::string{folder} + "/" + name;
+        std::error_code ignored;
+        if (std::filesystem::is_regular_file(path, ignored) && ::access(path.c_str(), X_OK) == 0) return path;
+    }
+    return Error{ErrorCode::kNotFound, "'" + name + "' is no executable file" + (is_path ? "" : " in PATH")};
+}
+
+Result<void> Child::start(const std::string& path, std::vector<std::string> arguments, const Variables& variables,
+                          std::string_view input) {
+    const auto failure = [&](int code) {
+        return Error{ErrorCode::kIo, "cannot run '" + path + "': " + std::generic_category().message(code)};
+    };
+    // Unlike a pipe, a file never makes this thread wait for the program.
+    const Descriptor file{::memfd_create("input", MFD_CLOEXEC)};
+    if (file.number() < 0 || ::pwrite(file.number(), input.data(), input.size(), 0) != std::ssize(input))
+        return failure(errno);
+    std::vector<std::string> environment;
+    for (char* const* entry = environ; *entry != nullptr; ++entry) {
+        if (std::string_view rest = *entry; !variables.contains(std::string{take_until(rest, '=')}))
+            environment.emplace_back(*entry);
+    }
+    for (const auto& [name, value] : variables) {
+        if (value) environment.push_back(name + "=" + *value);
+    }
+    const std::vector<char*> argv = pointers_to(arguments);
+    const std::vector<char*> envp = pointers_to(environment);
+    sigset_t none;
+    ::sigemptyset(&none);
+    // If the parent has left this signal ignored, the kernel discards exit statuses.
+    std::signal(SIGCHLD, SIG_DFL);
+    const pid_t parent = ::getpid();
+    volatile int code = 0;
+    // posix_spawn() cannot ask for a signal at the parent's death, and fork() runs the handlers of all libraries.
+    // NOLINTBEGIN(clang-analyzer-security.insecureAPI.vfork,clang-analyzer-unix.Vfork)
+    const pid_t id = ::vfork();
+    if (id == 0) {
+        std::signal(SIGPIPE, SIG_DFL);
+        ::pthread_sigmask(SIG_SETMASK, &none, nullptr);
+        if (::setpgid(0, 0) == 0 && ::prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && ::getppid() == parent &&
+            ::dup2(file.number(), STDIN_FILENO) >= 0) {
+            ::syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, 0);
+            ::execve(path.c_str(), argv.data(), envp.data());
+        }
+        code = errno;
+        ::_exit(127);
+    }
+    // NOLINTEND(clang-analyzer-security.insecureAPI.vfork,clang-analyzer-unix.Vfork)
+    id_ = id;
+    if (id < 0 || code != 0) return failure(id < 0 ? errno : code);
+    // Without this descriptor, wait() only notices the end later.
+    ended_ = Descriptor{static_cast<int>(::syscall(SYS_pidfd_open, id, 0))};
+    return ok();
+}
+
+std::optional<int> Child::wait(std::chrono::milliseconds at_most) {
+    pollfd ended{ended_.number(), POLLIN, 0};
+    ::poll(&ended, 1, static_cast<int>(at_most.count()));
+    int status = 0;
+    if (::waitpid(id_, &status, WNOHANG) != id_) return std::nullopt;
+    id_ = -1;
+    return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+}
+
+Child::~Child() {
+    if (id_ <= 0) return;
+    ::kill(-id_, SIGKILL);
+    ::kill(id_, SIGKILL);  // it may have left its group
+    while (::waitpid(id_, nullptr, 0) < 0 && errno == EINTR) {
+    }
+}
+
+}  // namespace millrace

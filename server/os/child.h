@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// Runs another program, without a shell. It has a process group of its own, so a terminal's Ctrl-C does not reach it.
+// Thread rule: the thread that has started it. The kernel kills the program when that thread ends.
+#pragma once
+
+#include <chrono>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/os/files.h"
+
+namespace millrace {
+
+// Searches PATH unless the name has a slash. Errors: kNotFound.
+Result<std::string> find_program(const std::string& name);
+
+class Child {
+public:
+    // A variable without a value is removed from the environment.
+    using Variables = std::map<std::string, std::optional<std::string>>;
+
+    Child() = default;
+    Child(const Child&) = delete;
+    Child& operator=(const Child&) = delete;
+    // Kills the program's process group, unless wait() has seen its end.
+    ~Child();
+
+    // Call it once. `arguments` begin with the program's name. Errors: kIo.
+    Result<void> start(const std::string& path, std::vector<std::string> arguments, const Variables& variables,
+                       std::string_view input);
+    // Returns the exit status, or 128 plus the number of a signal. Returns nothing while the program runs.
+    std::optional<int> wait(std::chrono::milliseconds at_most);
+
+private:
+    int id_ = -1;
+    Descriptor ended_;
+};
+
+}  // namespace millrace
