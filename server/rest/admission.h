@@ -48,6 +48,11 @@ public:
         // Holds this much memory for a reply in the making, or the whole pool if that is less. Without `wait_until`,
         // it succeeds only if the memory is free now. kNoSpace names the limit.
         Task<Result<void>> hold_reply(std::size_t bytes, std::optional<MonotonicTime> wait_until);
+        // Gives back its admission and its reply's memory, for a request that counts as a follower from now on.
+        void step_aside() {
+            admitted_.shrink(0);
+            reply_.reset();
+        }
         // Lets a slow client take a large reply at this owner's cost. The request keeps its place while it waits.
         Task<void> account_for(HttpResponse& response, MonotonicTime until);
 

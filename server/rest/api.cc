@@ -24,8 +24,9 @@ namespace millrace::server::rest {
 namespace {
 
 Lane lane_of(const Match& match) {
-    if (match.handle == append_events || match.handle == create_writer) return Lane::kAppends;
-    return match.handle == follow_stream ? Lane::kFollowers : Lane::kOther;
+    if (match.handle == append_events || match.handle == create_writer || match.handle == settle_records)
+        return Lane::kAppends;
+    return match.handle == follow_stream || match.handle == take_records ? Lane::kFollowers : Lane::kOther;
 }
 
 bool moves_events(const Match& match) {
@@ -126,7 +127,7 @@ std::string scope_to_charge(const Job& job) {
 Result<void> decode_target(Job& job, const std::string& query) {
     for (const auto& [name, encoded] : job.match.names) {
         MR_TRY(job.path[name], percent_decoded(encoded));
-        // The registry has rules and error codes of its own for these.
+        // The registry has rules and error codes of its own for these. A share group's id may be any text.
         if (name == "subject" || name == "version" || name == "id") continue;
         if (name == "stream" && may_name_topic(job.path[name])) continue;
         MR_TRY_VOID(check_internal_name(name, job.path[name]));
@@ -289,6 +290,9 @@ private:
         job->content_type = header_of(call.headers, "content-type");
         job->last_event_id = header_of(call.headers, "last-event-id");
         job->reply_by = runtime_.clock.now() + call.time;
+        if (job->match.handle == take_records) {
+            if (const auto wait = wait_in(job->query)) job->reply_by += *wait;
+        }
         jobs_.insert(job);
         gate_.spawn(runtime_.executor, [this, job]() -> Task<void> {
             co_await (moves_events(job->match) ? supervise(*job, nullptr) : run(*job));

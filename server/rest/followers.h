@@ -51,6 +51,7 @@ public:
 
     // Ends all responses.
     void close();
+    bool closed() const { return closed_; }
 
 private:
     using Weights = std::map<std::string, std::size_t>;

@@ -41,24 +41,6 @@ constexpr std::chrono::seconds kHeartbeat{15};
 constexpr std::chrono::seconds kLoginCheckEvery{5};
 constexpr std::string_view kEndId = "end";
 
-Result<EventView> view_of(const Call& call) {
-    using enum EventView::Format;
-    MR_TRY(const std::size_t format, choice_in(call, "format", {"text", "json", "base64"}));
-    MR_TRY(const std::int64_t bytes_max, call.number("max_bytes", 0, EventView::kBytesMax, EventView::kBytesMax));
-    MR_TRY(const bool decodes, flag_in(call, "decode"));
-    MR_TRY(const schema::Dialect dialect, dialect_in(call, decodes, "decode=true"));
-    MR_TRY(const bool strips_length, strips_length_in(call, decodes));
-    MR_TRY(auto where, events::FieldFilter::parse(call.text("where")));
-    MR_TRY(std::string key, key_in(call));
-    return EventView{std::array{kText, kJson, kBase64}.at(format),
-                     static_cast<std::size_t>(bytes_max),
-                     decodes,
-                     call.text("contains"),
-                     {dialect, strips_length},
-                     std::move(where),
-                     std::move(key)};
-}
-
 struct Start {
     std::string from;    // as a cursor takes it
     std::string remark;  // names the zone of a time that had none
@@ -99,24 +81,6 @@ void append_text(std::string& to, std::string text) {
     }
     text.insert(0, to);
     to = std::move(text);
-}
-
-Task<Result<std::string>> shown(Call& call, const EventView& view, const StoredEvent& event) {
-    DecodedEvent decoded;
-    if (view.decodes_this(event) && event.data.size() < event.size) {
-        decoded.fault = "it is too large; use millrace read --decode";
-    } else if (view.decodes_this(event)) {
-        events::Session& session = call.transfer->lease.session;
-        const Permits::Permit turn = co_await session.decoding.take();
-        std::shared_ptr<schema::EventDecoder> decoder = session.decoders[view.decoding];
-        if (!decoder)
-            session.decoders[view.decoding] = decoder = std::make_shared<schema::EventDecoder>(nullptr, view.decoding);
-        MR_CO_TRY(decoded, co_await decode_event(call, *decoder, as_text(event.data)));
-    }
-    const auto show = [&] { return view.show(event, decoded.json, decoded.fault); };
-    if (event.head_size + event.data.size() + decoded.json.size() <= kShownInlineBytes) co_return show();
-    const Permits::Permit permit = co_await call.schema_work.take();
-    co_return co_await run_blocking(call.client.runtime.blocking, show);
 }
 
 class Follower {
@@ -429,6 +393,42 @@ private:
 };
 
 }  // namespace
+
+Result<EventView> view_of(const Call& call) {
+    using enum EventView::Format;
+    MR_TRY(const std::size_t format, choice_in(call, "format", {"text", "json", "base64"}));
+    MR_TRY(const std::int64_t bytes_max, call.number("max_bytes", 0, EventView::kBytesMax, EventView::kBytesMax));
+    MR_TRY(const bool decodes, flag_in(call, "decode"));
+    MR_TRY(const schema::Dialect dialect, dialect_in(call, decodes, "decode=true"));
+    MR_TRY(const bool strips_length, strips_length_in(call, decodes));
+    MR_TRY(auto where, events::FieldFilter::parse(call.text("where")));
+    MR_TRY(std::string key, key_in(call));
+    return EventView{std::array{kText, kJson, kBase64}.at(format),
+                     static_cast<std::size_t>(bytes_max),
+                     decodes,
+                     call.text("contains"),
+                     {dialect, strips_length},
+                     std::move(where),
+                     std::move(key)};
+}
+
+Task<Result<std::string>> shown(Call& call, const EventView& view, const StoredEvent& event) {
+    DecodedEvent decoded;
+    if (view.decodes_this(event) && event.data.size() < event.size) {
+        decoded.fault = "it is too large; use millrace read --decode";
+    } else if (view.decodes_this(event)) {
+        events::Session& session = call.transfer->lease.session;
+        const Permits::Permit turn = co_await session.decoding.take();
+        std::shared_ptr<schema::EventDecoder> decoder = session.decoders[view.decoding];
+        if (!decoder)
+            session.decoders[view.decoding] = decoder = std::make_shared<schema::EventDecoder>(nullptr, view.decoding);
+        MR_CO_TRY(decoded, co_await decode_event(call, *decoder, as_text(event.data)));
+    }
+    const auto show = [&] { return view.show(event, decoded.json, decoded.fault); };
+    if (event.head_size + event.data.size() + decoded.json.size() <= kShownInlineBytes) co_return show();
+    const Permits::Permit permit = co_await call.schema_work.take();
+    co_return co_await run_blocking(call.client.runtime.blocking, show);
+}
 
 Answer read_page(Call& call) {
     MR_CO_TRY_VOID(check_transfer(call, Permission::kRead,

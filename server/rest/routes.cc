@@ -63,6 +63,8 @@ constexpr Route kRoutes[] = {
     {"POST", "/api/v1/kafka-groups/{scope}/reset", reset_kafka_group},
     {"GET", "/api/v1/kafka-transactions", list_kafka_transactions},
     {"POST", "/api/v1/kafka-transactions/{scope}/abort", abort_kafka_transaction},
+    {"POST", "/api/v1/queues/{scope}/{id}/take", take_records},
+    {"POST", "/api/v1/queues/{scope}/{id}/settle", settle_records},
     {"GET", "/api/v1/subjects", search_subjects},
     {"GET", "/api/v1/tables", search_tables},
     {"GET", "/api/v1/tables/{scope}/{table}", describe_table},

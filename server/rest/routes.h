@@ -69,6 +69,10 @@ Answer reset_kafka_group(Call& call);
 Answer list_kafka_transactions(Call& call);
 Answer abort_kafka_transaction(Call& call);
 
+// queue_routes.cc
+Answer take_records(Call& call);
+Answer settle_records(Call& call);
+
 // bookmark_routes.cc
 Answer search_bookmarks(Call& call);
 Answer get_bookmark(Call& call);

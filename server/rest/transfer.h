@@ -6,6 +6,7 @@
 
 #include <initializer_list>
 
+#include "server/events/event_json.h"
 #include "server/events/sessions.h"
 #include "server/rest/admission.h"
 #include "server/rest/call.h"
@@ -32,8 +33,9 @@ inline constexpr std::chrono::seconds kRetryTime{5};
 
 inline constexpr std::string_view kEventStreamType = "text/event-stream; charset=utf-8";
 
-// Refuses other parameters, because a misspelt one could switch a guarantee off. Also checks the permission, which a
-// session's token may outlast.
+// Refuses other parameters, because a misspelt one could switch a guarantee off.
+Result<void> check_query(const Call& call, std::initializer_list<std::string_view> known);
+// Also checks the permission, which a session's token may outlast.
 Result<void> check_transfer(const Call& call, Permission permission, std::initializer_list<std::string_view> known);
 // Returns the index of the parameter's value among `words`, or 0 if the query lacks it.
 Result<std::size_t> choice_in(const Call& call, const std::string& name, std::initializer_list<std::string_view> words);
@@ -47,6 +49,11 @@ Result<std::string> key_in(const Call& call);
 Result<schema::Dialect> dialect_in(const Call& call, bool applies, const std::string& needs);
 // The parameter `strip_length`, which only a request that decodes may have.
 Result<bool> strips_length_in(const Call& call, bool decodes);
+// How long a take may wait for records.
+Result<std::chrono::nanoseconds> wait_in(const std::map<std::string, std::string>& query);
+// The form in which the request wants its events, and an event's JSON in that form.
+Result<events::EventView> view_of(const Call& call);
+Task<Result<std::string>> shown(Call& call, const events::EventView& view, const events::StoredEvent& event);
 
 // An EventSource gives up for good at any status but 200. So this turns a refusal that will pass into a short stream.
 HttpResponse keep_event_source_trying(HttpResponse response, const std::string& last_event_id);
