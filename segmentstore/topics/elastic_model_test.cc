@@ -17,6 +17,7 @@
 #include "common/telemetry/log.h"
 #include "segmentstore/state/frame_walks.h"
 #include "segmentstore/topics/cut_queries.h"
+#include "segmentstore/topics/record_places.h"
 #include "segmentstore/topics/testing/elastic_rig.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
@@ -75,6 +76,10 @@ public:
     std::string run_with_offset_cuts() {
         cuts_at_offsets_ = true;
         return run();
+    }
+    ElasticModel& with_lookups() {
+        looks_up_ = !upgrades_;
+        return *this;
     }
     // Returns the first violation, or nothing.
     std::string run() {
@@ -674,8 +679,22 @@ private:
             const bool has_come =
                 !seen.extract({upgrades_ ? 0 : event.end, record.key.value_or("") + record.value.value_or("")}).empty();
             expect(has_come || !must_come, "a stream reader lacks a record", event.offset);
+            if (has_come && looks_up_ && one_in(4))
+                check_lookups(segment, event.end - 8 - std::ssize(record.value.value_or("")), event.offset);
         }
         if (!seen.empty()) expect(false, "only a stream reader gets " + seen.begin()->second, seen.begin()->first);
+    }
+
+    void check_lookups(const SegmentHandle& segment, std::int64_t position, std::int64_t offset) {
+        const auto ask = [&](RecordLookup lookup) {
+            return rig_.world.run([&] { return look_up(rig_.container, segment, lookup); }).value();
+        };
+        expect(ask({true, position}) == offset, "a record's position has another offset", offset);
+        expect(ask({true, position + 1}) == -1, "the middle of a record has an offset", offset);
+        expect(ask({false, between(0, offset)}) <= position, "a jump passes a later record", offset);
+        const std::int64_t found = ask({false, offset});
+        expect(found == position || (found < position && frames_of(*segment).has_transactions),
+               "a jump misses its record", offset);
     }
 
     void check_events(const Part& part, bool everywhere) {
@@ -728,6 +747,7 @@ private:
     std::set<std::int64_t> cut_commits_;      // the cleaner drops a commit that a truncation has cut into
     std::vector<std::function<void()>> mix_;  // has each kind of step as often as its weight
     bool cuts_at_offsets_ = false;
+    bool looks_up_ = false;
     std::vector<std::pair<std::int64_t, std::int64_t>> ends_at_;  // the wall time and the end before each step
     std::int32_t epoch_ = 0;
     std::int64_t start_ = 0;
@@ -741,6 +761,10 @@ class ElasticModelTest : public sim::SeededTest {};
 TEST_P(ElasticModelTest, AgreesWithPlainLists) { EXPECT_EQ(ElasticModel{seed()}.run(), ""); }
 
 TEST_P(ElasticModelTest, AgreesWithThemInAnyMix) { EXPECT_EQ(ElasticModel{seed()}.mixed().run(), ""); }
+
+TEST_P(ElasticModelTest, TranslatesPositionsAndOffsets) {
+    EXPECT_EQ(ElasticModel{seed()}.with_lookups().run_with_offset_cuts(), "");
+}
 
 TEST(ElasticModelSeeds, DeleteRecordsTakesTheRestOfACutCommit) {
     for (const std::uint64_t seed : {2486, 5076}) EXPECT_EQ(ElasticModel{seed}.mixed().run(), "") << seed;

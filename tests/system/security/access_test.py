@@ -16,7 +16,16 @@ from lib.access_tables import RESOURCES, SCOPE, WRITER, calls, frames, routes, s
 from lib.harness import PATIENCE_S, connect, run, spawn, wait_for
 from lib.nodes import LEDGER_PORT, needs_zookeeper
 from lib.raw_calls import OK, PERMISSION_DENIED, UNAUTHENTICATED, UNAVAILABLE, Http2, field, fields
-from lib.raw_frames import AUTH_TOKEN_CHECK_FAILED, DATA_APPENDED, Connection, append_block, conditional_append, event
+from lib.raw_frames import (
+    AUTH_TOKEN_CHECK_FAILED,
+    GET_SEGMENT_ATTRIBUTE,
+    DATA_APPENDED,
+    Connection,
+    append_block,
+    conditional_append,
+    event,
+    utf,
+)
 from lib.rest_client import KAFKA_OPERATIONS, KAFKA_TRANSACTION_OPERATIONS, OPERATIONS, Rest
 from lib.secure import READ, Authority, SecureTest, basic, claims_of, hmac_jwt, jwt, openssl, owner_of
 
@@ -408,6 +417,14 @@ class FramesTest(AccessCase):
             if row.resource == "Merge":
                 own, token = f"{SCOPE}/own/0.#epoch.0", signed("own", "READ_UPDATE")
                 self.assertEqual(self.answer(connection, sample_frame(row, own, token, source=SEGMENT)), FAILED)
+
+        # A writer may read other attributes, but these show the sizes of records.
+        for tag in (b"mr-offs@", b"mr-posn@"):
+            connection = self.connect()
+            connection.send(
+                GET_SEGMENT_ATTRIBUTE, bytes(8) + utf(SEGMENT) + tag + bytes(8) + utf(signed("orders", "APPEND"))
+            )
+            self.assertEqual(self.code_of(*connection.next()), FAILED)
 
         for row in frames():
             if row.resource == "Store":
