@@ -116,6 +116,16 @@ class OperationsTest(RestCase):
         self.assertEqual(described, self.json("stream", "describe", "k/a_b"))
         self.assertEqual(described["topic"]["settings"], {"retention.ms": "5000000"})
         self.assertCountEqual([one["end_offset"] for one in described["topic"]["partitions"]], [0, 0, 1])
+        details = self.rest("describeTopic", **topic)
+        self.assertEqual((len(details["nodes"]), details["defaults"]["cleanup.policy"]), (3, "delete"))
+        filled = [one["end_offset"] for one in described["topic"]["partitions"]].index(1)
+        (event,) = self.rest("readPage", partition=filled, **topic)["events"]
+        for partition, first in ((filled, 1), ((filled + 1) % 3, 0)):
+            self.assertEqual(self.rest("readPage", partition=partition, record=first, **topic)["events"], [])
+        found = self.rest("findRecords", at=f"{event['segment']}:0,{event['segment']}:1,99:0", **topic)["records"]
+        self.assertEqual(found, [{"partition": filled, "offset": 0}, None, None])
+        self.assertIn("partition", self.refusal(400, "readPage", record=1, **topic))
+        self.assertIn("only a topic", self.refusal(400, "readPage", partition=0, **ORDERS))
         self.cli("scope", "delete", "k", "--recursive")
 
     def check_configurations(self):
