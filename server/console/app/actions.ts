@@ -7,6 +7,7 @@ import { confirmChange, field, INT_MAX, numberInput, select, showField, textInpu
 import { h, render } from "./dom";
 import { counted, keyRange } from "./format";
 import { scopeLink, streamLink } from "./route";
+import { PARTITIONS_MAX } from "./topic_panels";
 
 const NAME_HINT = "Letters, digits, dots and hyphens.";
 
@@ -95,6 +96,33 @@ export function createStream(inScope: string, scopes: string[]): void {
       await api.createStream(scope.value, request);
       location.hash = streamLink(scope.value, name.value);
       return `Created the stream ${scope.value}/${name.value}.`;
+    },
+  });
+}
+
+export function createTopic(inScope: string, scopes: string[]): void {
+  const scope = nameInput("scope", inScope || (scopes.length === 1 ? scopes[0] : ""));
+  const name = textInput("topic", { maxlength: 249, autofocus: scope.value !== "" });
+  const partitions = numberInput("partitions", 1, PARTITIONS_MAX);
+  const cleanup = select("cleanup", { delete: "Every record", compact: "The newest record of each key" });
+  confirmChange({
+    title: "Create a topic",
+    content: [
+      h("p", {}, "A topic is a stream that Kafka's clients can use too."),
+      h("div", { class: "pair" }, field("Scope", scope), field("Name", name, "Letters, digits and . _ -")),
+      field("Partitions", partitions, "You can add some later, but never remove one."),
+      field("Keep", cleanup),
+    ],
+    verb: "Create topic",
+    async apply() {
+      const settings = { "cleanup.policy": cleanup.value };
+      const made = await api.createTopic(scope.value, {
+        name: name.value,
+        partitions: partitions.valueAsNumber,
+        settings,
+      });
+      location.hash = streamLink(made.scope, made.stream);
+      return `Created the topic ${scope.value}/${name.value}.`;
     },
   });
 }

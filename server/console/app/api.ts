@@ -61,6 +61,7 @@ export interface Rates {
 export interface StreamName {
   scope: string;
   stream: string;
+  topic?: { name: string };
 }
 
 export interface StreamSummary extends StreamName, Rates {
@@ -68,6 +69,8 @@ export interface StreamSummary extends StreamName, Rates {
   segment_count: number;
   stored_bytes?: number | null;
   tags?: string[];
+  topic_name?: string;
+  copy_of?: string;
 }
 
 export interface StreamList extends Rates {
@@ -115,7 +118,19 @@ export interface Stream extends StreamName {
     keep_at_most_bytes?: number | null;
   };
   segments: Segment[];
-  topic?: { name: string; settings: Record<string, string>; partitions: Partition[]; scale_waits: boolean };
+  topic?: {
+    name: string;
+    settings: Record<string, string>;
+    without_effect: string[];
+    partitions: Partition[];
+    scale_waits: boolean;
+  };
+  copy_of?: string;
+}
+
+export interface TopicDetails {
+  nodes: (string | null)[];
+  defaults: Record<string, string>;
 }
 
 export interface Partition extends Keys {
@@ -160,6 +175,7 @@ export interface StoredEvent {
   time_ms?: number | null | undefined;
   /** Only a topic's events have the following fields. Bytes that are not UTF-8 come in Base64. */
   timestamp?: number;
+  record?: { partition: number; offset: number } | null;
   key?: string;
   key_base64?: string;
   headers?: { name?: string; name_base64?: string; value?: string | null; value_base64?: string }[];
@@ -219,7 +235,19 @@ export interface Bookmark {
   streams: { stream: string }[];
 }
 
+export interface Queue {
+  waiting_records: number;
+  locked_records: number;
+  dying_records: number;
+  dead_records: number;
+  workable_records: number;
+  oldest_age_ms: number | null;
+  trouble: string | null;
+}
+
 export interface KafkaGroup extends GroupName {
+  type: "classic" | "consumer" | "share";
+  queue?: Queue;
   state: string;
   protocol_type: string | null;
   protocol: string | null;
@@ -238,7 +266,9 @@ export interface KafkaGroupDetails extends KafkaGroup {
     end_offset: number | null;
     lag_records: number | null;
     member: string | null;
+    queue?: Queue & { blocking_offset: number | null; blocked_records: number; blocking_holder: string | null };
   }[];
+  settings?: Record<string, string>;
 }
 
 export interface GroupSegment {
@@ -285,7 +315,7 @@ export interface StreamRequest {
   retentionPolicy?: { type: string; value: number };
 }
 
-export const fullName = (name: StreamName) => `${name.scope}/${name.stream}`;
+export const fullName = (name: StreamName) => `${name.scope}/${name.topic?.name ?? name.stream}`;
 /** EPOCH.NUMBER, as the command line shows it. */
 export const segmentName = (id: number) => `${Math.floor(id / 2 ** 32)}.${id % 2 ** 32}`;
 
@@ -306,6 +336,8 @@ function inPath(name: string): string {
 }
 
 const own = (name: StreamName) => `api/v1/streams/${inPath(name.scope)}/${inPath(name.stream)}`;
+const ofTopic = (name: StreamName) => `api/v1/topics/${inPath(name.scope)}/${inPath(name.stream)}`;
+const placesOf = (events: StoredEvent[]) => events.map((event) => `${event.segment}:${event.offset}`).join();
 const ofTable = (name: TableName) => `api/v1/tables/${inPath(name.scope)}/${inPath(name.table)}`;
 const pravega = (name: StreamName) => `v1/scopes/${inPath(name.scope)}/streams/${inPath(name.stream)}`;
 const ofGroup = (name: GroupName) => `api/v1/groups/${inPath(name.scope)}/${inPath(name.group)}`;
@@ -344,9 +376,12 @@ export const api = {
   eventPage: (name: StreamName, query: Query) =>
     get<EventPage>(`${own(name)}/page`, { ...query, format: "base64", decode: "true", max_bytes: 4096 }),
   async eventTimes(name: StreamName, events: StoredEvent[]) {
-    const at = events.map((event) => `${event.segment}:${event.offset}`).join();
+    const at = placesOf(events);
     return (await get<{ times_ms: (number | null)[] }>(`${own(name)}/event-times`, { at })).times_ms;
   },
+  topic: (name: StreamName) => get<TopicDetails>(ofTopic(name)),
+  records: async (name: StreamName, events: StoredEvent[]) =>
+    (await get<{ records: StoredEvent["record"][] }>(`${ofTopic(name)}/offsets`, { at: placesOf(events) })).records,
   wholeEvent: (name: StreamName, { segment, offset }: StoredEvent, decoded: boolean, stripsLength: boolean) =>
     download(
       withQuery(`${own(name)}/event`, {
@@ -380,6 +415,9 @@ export const api = {
   createScope: (scopeName: string) => call("POST", "v1/scopes", { scopeName }),
   deleteScope: (scope: string) => call("DELETE", `v1/scopes/${inPath(scope)}`),
   createStream: (scope: string, request: StreamRequest) => call("POST", `v1/scopes/${inPath(scope)}/streams`, request),
+  createTopic: (scope: string, topic: object) => call<StreamName>("POST", `api/v1/topics/${inPath(scope)}`, topic),
+  setPartitions: (name: StreamName, partitions: number) => call("POST", `${ofTopic(name)}/partitions`, { partitions }),
+  changeSettings: (name: StreamName, settings: object) => call("POST", `${ofTopic(name)}/settings`, { settings }),
   append: (name: StreamName, event: string, query: Query) =>
     call("POST", withQuery(`${own(name)}/events`, { ...query, format: "raw" }), new Blob([event])),
   scale: (name: StreamName, seal: number[], ranges: number[][]) => call("POST", `${own(name)}/scale`, { seal, ranges }),

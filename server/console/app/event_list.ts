@@ -27,7 +27,22 @@ export class EventLoader {
   constructor(
     private readonly name: StreamName,
     private readonly filter: Filter,
+    /** Narrows forward() to one partition of a topic, from an offset on. */
+    private readonly jump?: { partition: number; record: number },
   ) {}
+
+  /** Adds Kafka's partitions and offsets. Those in `known` need no second search. */
+  async withRecords(list: EventList, known: EventList): Promise<EventList> {
+    const records = new Map(known.events.map((event) => [keyOfEvent(event), event.record]));
+    const missing = list.events.filter((event) => event.timestamp !== undefined && !records.has(keyOfEvent(event)));
+    const found = missing.length > 0 ? await api.records(this.name, missing) : [];
+    for (const [at, event] of missing.entries()) records.set(keyOfEvent(event), found[at]);
+    const events = list.events.map((event) => ({ ...event, record: records.get(keyOfEvent(event)) }));
+    // Segments and transactions interleave.
+    if (this.jump && events.every((event) => event.record))
+      events.sort((a, b) => (a.record?.offset ?? 0) - (b.record?.offset ?? 0));
+    return { ...list, events };
+  }
 
   /** Adds older events. */
   async backward(list: EventList): Promise<EventList> {
@@ -71,7 +86,7 @@ export class EventLoader {
   }
 
   private async after(from: string, limit: number) {
-    const page = await api.eventPage(this.name, { from, ...this.filter, limit });
+    const page = await api.eventPage(this.name, { from, ...this.filter, ...this.jump, limit });
     const times = page.events.length > 0 ? await api.eventTimes(this.name, page.events) : [];
     return { ...page, events: page.events.map((event, at) => ({ ...event, time_ms: times[at] })) };
   }

@@ -4,6 +4,7 @@
 
 import { writeEvent } from "./actions";
 import { api, fullName, type StoredEvent, type StreamName, segmentName } from "./api";
+import { textInput } from "./dialog";
 import { h, render } from "./dom";
 import { type EventList, EventLoader, keyOfEvent, listFrom } from "./event_list";
 import { bytes, count, counted, dateTime } from "./format";
@@ -32,16 +33,25 @@ const STARTS: [string, string][] = [
   ["before", "Up to a time"],
 ];
 
-export function eventsPanel(
-  signal: AbortSignal,
-  name: StreamName,
-  segment: SegmentChoice,
-  isTopic: () => boolean,
-): HTMLElement {
+export function eventsPanel(signal: AbortSignal, name: StreamName, segment: SegmentChoice): HTMLElement {
   const content = h("div", { class: "events" });
   const footer = h("div", { class: "pager" });
   const payloads = new Payloads(() => show());
-  const start = choice("Events", "start", STARTS, "newest", () => go([]));
+  const start = choice(
+    "Events",
+    "start",
+    name.topic ? [...STARTS, ["offset", "From an offset on"]] : STARTS,
+    "newest",
+    () => go([]),
+  );
+  const number = (field: string) => textInput(field, { type: "number", min: 0, value: remembered(field) || 0 });
+  const [partition, offset] = [number("partition"), number("offset")];
+  const jump = h(
+    "div",
+    { class: "tools" },
+    h("label", { class: "choice" }, "Partition", partition),
+    h("label", { class: "choice" }, "Offset", offset),
+  );
   const time = h("input", {
     type: "datetime-local",
     name: "time",
@@ -71,7 +81,7 @@ export function eventsPanel(
   let list = listFrom("");
   let loads: AbortController | undefined;
   let hasSchema = false;
-  const isForward = () => start.value() === "oldest" || start.value() === "after";
+  const isForward = () => ["oldest", "after", "offset"].includes(start.value());
   const isNewest = () => start.value() === "newest" && trail.length === 0;
   const follows = () => follow.checked && (isNewest() || (isForward() && list.events.length < PAGE_ROWS));
 
@@ -90,8 +100,14 @@ export function eventsPanel(
       class: "wide",
     },
   ];
-  const keyColumn: Column<StoredEvent> = { title: "Key", cell: (event) => keyCell(event, findKey) };
-  const topicColumns = [...columns.slice(0, -1), keyColumn, ...columns.slice(-1)];
+  const topicColumns: Column<StoredEvent>[] = [
+    ...columns.slice(0, 1),
+    { title: "Partition", cell: ({ record }) => String(record?.partition ?? "–"), class: "number minor" },
+    { title: "Offset", cell: ({ record }) => (record ? count(record.offset) : "–"), class: "number minor" },
+    ...columns.slice(3, -1),
+    { title: "Key", cell: (event) => keyCell(event, findKey) },
+    ...columns.slice(-1),
+  ];
 
   function findKey(typed: string): void {
     key.value = typed;
@@ -111,7 +127,7 @@ export function eventsPanel(
   function nothing(): HTMLElement {
     if (!list.isComplete) return empty("", searches() ? "Searching…" : "Loading…");
     if (searches()) return empty("No event matches", "Only ~ ignores upper and lower case.");
-    if (trail.length > 0 || !time.hidden || segment.value) return empty("No events here");
+    if (trail.length > 0 || !time.hidden || !jump.hidden || segment.value) return empty("No events here");
     return empty("No events", "Write some with ", h("code", {}, `millrace write ${fullName(name)}`), ".");
   }
 
@@ -125,7 +141,7 @@ export function eventsPanel(
 
   function show(): void {
     const { events, next, skipped = 0 } = list;
-    keyHint.hidden = isTopic() || events.some((event) => event.timestamp !== undefined);
+    keyHint.hidden = !!name.topic || events.some((event) => event.timestamp !== undefined);
     if (events.some(mayBeBytes)) stripChoice.hidden = false;
     key.hidden = !keyHint.hidden && key.value === "";
     render(
@@ -151,18 +167,21 @@ export function eventsPanel(
     loads?.abort();
     const own = new AbortController();
     loads = own;
-    const loader = new EventLoader(name, {
+    const from = { partition: partition.valueAsNumber || 0, record: offset.valueAsNumber || 0 };
+    const chosen = {
       contains: filter.value,
       where: where.value.trim(),
       ...keyFilter(key.value),
       segment: segment.value,
       strip_length: String(strip.checked),
-    });
+    };
+    const loader = new EventLoader(name, chosen, jump.hidden ? undefined : from);
+    const step = () => (isNewest() ? loader.newest(list) : isForward() ? loader.forward(list) : loader.backward(list));
     poll(own.signal, {
       get everyMs() {
         return list.isComplete || isOffline() ? 1000 : 0;
       },
-      load: () => (isNewest() ? loader.newest(list) : isForward() ? loader.forward(list) : loader.backward(list)),
+      load: async () => loader.withRecords(await step(), list),
       show(loaded) {
         if (list.isComplete && payloads.opened.size > 0) return;
         list = loaded;
@@ -180,7 +199,9 @@ export function eventsPanel(
 
   function firstList(): EventList {
     const ms = Math.max(0, new Date(time.value).getTime() || 0);
-    const first = { oldest: "head", after: String(ms), before: String(Math.floor(ms / 1000)) }[start.value()];
+    const first = { oldest: "head", offset: "head", after: String(ms), before: String(Math.floor(ms / 1000)) }[
+      start.value()
+    ];
     return listFrom(trail.at(-1) ?? first ?? "");
   }
 
@@ -188,6 +209,8 @@ export function eventsPanel(
     trail = to;
     time.hidden = start.value() !== "after" && start.value() !== "before";
     remember("time", time.hidden ? "" : (new Date(time.value).toJSON() ?? ""));
+    jump.hidden = start.value() !== "offset";
+    for (const input of [partition, offset]) remember(input.name, jump.hidden ? "" : input.value);
     remember("contains", filter.value);
     remember("where", where.value);
     remember("key", key.value);
@@ -204,6 +227,7 @@ export function eventsPanel(
   filter.oninput =
     where.oninput =
     key.oninput =
+    jump.oninput =
     time.oninput =
       () => {
         clearTimeout(typing);
@@ -232,6 +256,7 @@ export function eventsPanel(
   const tools = [
     start.element,
     time,
+    jump,
     segment.element,
     key,
     filter,

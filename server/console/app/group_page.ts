@@ -15,7 +15,7 @@ import { type Page, remember, remembered } from "./route";
 import { badge, button, type Column, card, empty, loading, pagedTable, problem, searchInput, tile } from "./widgets";
 
 export function groupsPage(signal: AbortSignal): Page {
-  const title = "Reader groups";
+  const title = "Groups";
   const search = searchInput("search", "Search groups");
   search.value = remembered("search");
   search.addEventListener("input", () => remember("search", search.value));

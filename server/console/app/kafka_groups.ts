@@ -2,11 +2,12 @@
 //
 // Kafka's groups: their list, and one group with its members and its lag in each partition.
 
-import { api, type GroupName, type KafkaGroup, type KafkaGroupDetails } from "./api";
+import { api, type GroupName, type KafkaGroup, type KafkaGroupDetails, type Queue, type Stream } from "./api";
 import { confirmChange } from "./dialog";
-import { h, render } from "./dom";
-import { count, counted } from "./format";
+import { type Child, h, render } from "./dom";
+import { count, counted, duration } from "./format";
 import { placeChoice } from "./group_actions";
+import { sum } from "./heat";
 import { statusOf } from "./http";
 import { optionalList } from "./optional_list";
 import { poll } from "./poll";
@@ -20,8 +21,16 @@ const nameOf = (group: GroupName) => `${group.scope}/${group.group}`;
 const linkTo = (group: GroupName) => `#/kafka-groups/${group.scope}?group=${encodeURIComponent(group.group)}`;
 const topicLink = (scope: string, topic: string) =>
   h("a", { href: `#/streams/${scope}/${topic.replaceAll("_", ".")}` }, topic);
-const orDash = (value: number | null) => (value === null ? "–" : count(value));
+const orDash = (value?: number | null) => (typeof value === "number" ? count(value) : "–");
 const text = (value: string | null) => h("bdi", {}, value || "–");
+
+const age = (queue?: Queue) => (queue?.oldest_age_ms ? duration(queue.oldest_age_ms) : "–");
+/** Workers over HTTP are no members, so Kafka's state says little about a queue. */
+const queueState = ({ queue }: KafkaGroup) => [
+  badge("queue"),
+  !!queue?.trouble && badge("trouble", "bad"),
+  queue && ` ${count(queue.locked_records)} locked, ${count(queue.dead_records)} dead`,
+];
 
 const GROUP_COLUMNS: Column<KafkaGroup>[] = [
   { title: "Group", cell: (group) => h("a", { href: linkTo(group) }, h("bdi", {}, nameOf(group))) },
@@ -33,7 +42,7 @@ const GROUP_COLUMNS: Column<KafkaGroup>[] = [
     ],
     class: "minor",
   },
-  { title: "State", cell: (group) => group.state },
+  { title: "State", cell: (group) => (group.type === "share" ? queueState(group) : group.state) },
   { title: "Members", cell: (group) => count(group.member_count), class: "number minor" },
   {
     title: "Lag",
@@ -52,13 +61,67 @@ const MEMBER_COLUMNS: Column<Member>[] = [
 /** The groups that read `stream`, or all if it is empty. */
 export const kafkaGroupsCard = (signal: AbortSignal, stream: string, search?: HTMLInputElement) =>
   optionalList(signal, "Kafka groups", search, async (query) => {
-    const { total, groups, troubles } = await api.kafkaGroups({ stream, ...query });
+    const { total, groups, troubles } = await api.kafkaGroups({ stream, sort: search ? "name" : "lag", ...query });
     const rows = [
       groups.length > 0 && table("Kafka groups", GROUP_COLUMNS, groups, nameOf),
       troubles.map((one) => h("p", { class: "problem" }, `Groups may be missing: ${one}`)),
     ];
     return { total, isShown: total > 0 || troubles.length > 0, rows };
   });
+
+export interface KafkaLag {
+  groups: number;
+  /** Missing if it is unknown. */
+  records?: number;
+}
+
+export async function worstKafkaLag({ scope, stream, topic }: Stream): Promise<KafkaLag> {
+  const { total, groups, troubles } = await api.kafkaGroups({ stream: `${scope}/${stream}`, sort: "lag" });
+  if (troubles.length > 0 || groups[0]?.lag_unknown) return { groups: total };
+  let records = 0;
+  // A listed lag covers all topics of its group, so it bounds the lag in this one.
+  for (const group of groups) {
+    if (group.lag_records <= records) break;
+    const parts =
+      group.topics.length > 1
+        ? (await api.kafkaGroup(group)).partitions.filter((one) => one.topic === topic?.name)
+        : [group];
+    records = Math.max(
+      records,
+      sum<{ lag_records: number | null }>(parts, (one) => one.lag_records ?? 0),
+    );
+  }
+  return { groups: total, records };
+}
+
+function queueTiles({ scope, queue, settings = {}, lag_unknown }: KafkaGroupDetails): HTMLElement[] {
+  const letters = settings["errors.deadletterqueue.topic.name"];
+  const dying = !!queue?.dying_records && `${count(queue.dying_records)} more are dying`;
+  const order = settings["millrace.share.order"] === "key" ? "each key in order" : "in any order";
+  return [
+    tile("Waiting", orDash(queue?.waiting_records), lag_unknown ? "at least" : "records"),
+    tile("Locked", orDash(queue?.locked_records), "by workers"),
+    tile(
+      "Dead",
+      orDash(queue?.dead_records),
+      letters ? ["letters go to ", topicLink(scope, letters)] : "without letters",
+      dying,
+    ),
+    tile("Oldest unfinished", age(queue)),
+    tile("Workers that could be busy", orDash(queue?.workable_records), order),
+  ];
+}
+
+function blockage(scope: string, { topic, partition, queue }: Partition): Child {
+  if (!queue || queue.blocking_offset === null) return "–";
+  const href = `${topicLink(scope, topic).hash}?tab=events&start=offset&partition=${partition}&offset=${queue.blocking_offset}`;
+  const holder = !!queue.blocking_holder && [", held by ", text(queue.blocking_holder)];
+  return [
+    `${count(queue.blocked_records)} behind `,
+    h("a", { href }, `offset ${count(queue.blocking_offset)}`),
+    holder,
+  ];
+}
 
 function resetKafkaGroup(group: KafkaGroup): void {
   const place = placeChoice("In this browser's zone. The group continues at the first record with such a timestamp.");
@@ -101,16 +164,26 @@ export function kafkaGroupPage(signal: AbortSignal, name: GroupName): Page {
     { title: "End", cell: (row) => orDash(row.end_offset), class: "number minor" },
     { title: "Lag", cell: (row) => orDash(row.lag_records), class: "number" },
   ];
+  const queueColumns: Column<Partition>[] = [
+    ...columns.slice(0, 2),
+    { title: "Waiting", cell: (row) => orDash(row.queue?.waiting_records), class: "number" },
+    { title: "Locked", cell: (row) => orDash(row.queue?.locked_records), class: "number minor" },
+    { title: "Dead", cell: (row) => orDash(row.queue?.dead_records), class: "number minor" },
+    { title: "Oldest", cell: (row) => age(row.queue), class: "number minor" },
+    { title: "Blocked", cell: (row) => blockage(name.scope, row) },
+  ];
+  const kind = h("span");
   const actions = h("div", { class: "tools" });
   const tiles = h("dl", { class: "tiles" });
   const [trouble, partitions, members] = [loading(), h("div"), h("div")];
   const showPartitions = pagedTable(partitions, "Lag by partition", columns, (row) => `${row.topic} ${row.partition}`);
+  const showQueues = pagedTable(partitions, "Queues", queueColumns, (row) => `${row.topic} ${row.partition}`);
   const showMembers = pagedTable(members, "Members", MEMBER_COLUMNS, (member) => member.id);
   const body = h(
     "div",
     { class: "page", hidden: true },
     tiles,
-    card("Lag by partition", h("small", {}, "in records, from the committed offsets"), partitions),
+    card("Lag by partition", h("small", {}, "in records"), partitions),
     card("Members", "", members),
   );
   poll(signal, {
@@ -118,7 +191,9 @@ export function kafkaGroupPage(signal: AbortSignal, name: GroupName): Page {
     load: () => api.kafkaGroup(name),
     show(group) {
       body.hidden = false;
-      render(trouble);
+      const isQueue = group.type === "share";
+      render(kind, badge(isQueue ? "queue" : "Kafka group"));
+      render(trouble, !!group.queue?.trouble && problem(group.queue.trouble));
       render(
         actions,
         button("Reset", () => resetKafkaGroup(group)),
@@ -127,13 +202,21 @@ export function kafkaGroupPage(signal: AbortSignal, name: GroupName): Page {
       const where = group.lag_unknown ? "at least" : `in ${counted(group.topics.length, "topic")}`;
       render(
         tiles,
-        tile("Lag", counted(group.lag_records, "record"), where),
-        tile("Members", count(group.member_count), group.protocol_type ?? ""),
-        tile("State", group.state, group.protocol ?? ""),
+        isQueue
+          ? queueTiles(group)
+          : [
+              tile("Lag", counted(group.lag_records, "record"), where),
+              tile("Members", count(group.member_count), group.protocol_type ?? ""),
+              tile("State", group.state, group.protocol ?? ""),
+            ],
       );
-      showPartitions(group.partitions);
+      (isQueue ? showQueues : showPartitions)(group.partitions);
       if (group.members.length > 0) showMembers(group.members);
-      else render(members, empty("No members"));
+      else
+        render(
+          members,
+          empty("No members", isQueue && "Only Kafka's share consumers join the group; other workers need not."),
+        );
     },
     fail(error) {
       body.hidden = true;
@@ -143,6 +226,6 @@ export function kafkaGroupPage(signal: AbortSignal, name: GroupName): Page {
     },
   });
   const heading = h("h1", {}, h("a", { href: "#/groups" }, name.scope), "/", h("bdi", {}, name.group));
-  const top = h("div", { class: "bar" }, h("div", { class: "tools" }, heading, badge("Kafka group")), actions);
+  const top = h("div", { class: "bar" }, h("div", { class: "tools" }, heading, kind), actions);
   return { title, element: h("div", { class: "page" }, top, trouble, body) };
 }

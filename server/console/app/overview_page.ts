@@ -5,6 +5,7 @@
 import { api, type Cluster, type ClusterNode, type Disk, type StreamList } from "./api";
 import { type Child, h, render } from "./dom";
 import { byteRate, bytes, count, counted, short } from "./format";
+import { kafkaGroupsCard } from "./kafka_groups";
 import { bytesOrDash, groupsPanel, latencyCard, pollSizes, type Sizes, streamTable, throughputChart } from "./panels";
 import { isAdministrator, noListedStreams } from "./permissions";
 import { poll } from "./poll";
@@ -150,6 +151,7 @@ export function overviewPage(signal: AbortSignal): Page {
     tiles,
     h("div", { class: "columns" }, card("Throughput", "", throughput.element), latencyCard(signal)),
     card("Busiest streams", h("a", { href: "#/streams?sort=rate" }, "All streams"), busiest),
+    kafkaGroupsCard(signal, ""),
     card("Nodes", "", nodes),
     card("Reader groups", "", groupsPanel(signal, "")),
   );

@@ -92,7 +92,10 @@ export function latencyCard(signal: AbortSignal): HTMLElement {
   return card("Write latency", h("small", {}, "all streams on this node"), chart.element, trouble);
 }
 
-export const stateBadge = (state: string) => badge(state, state === "active" ? "good" : "plain");
+export const stateBadge = (state: string, copyOf?: string) =>
+  copyOf
+    ? badge(state === "sealed" ? "sealed copy" : "copy", "warn")
+    : badge(state, state === "active" ? "good" : "plain");
 
 /** The sizes and tags of streams, by their names. */
 export type Sizes = Map<string, StreamSummary>;
@@ -118,15 +121,17 @@ export function pollSizes(signal: AbortSignal, query: () => Query, show: (sizes:
 export const bytesOrDash = (size: number | null | undefined) => (typeof size === "number" ? bytes(size) : "–");
 
 export function streamTable(name: string, list: StreamList, sizes: Sizes): Child {
+  const topicOf = (one: StreamSummary) => sizes.get(fullName(one))?.topic_name;
   const columns: Column<StreamList["streams"][number]>[] = [
     {
       title: "Stream",
       cell: (one) => [
-        h("a", { href: streamLink(one.scope, one.stream) }, fullName(one)),
+        h("a", { href: streamLink(one.scope, one.stream) }, `${one.scope}/${topicOf(one) ?? one.stream}`),
+        topicOf(one) && [" ", badge("topic")],
         tagList(sizes.get(fullName(one))?.tags),
       ],
     },
-    { title: "State", cell: (one) => stateBadge(one.state), class: "minor" },
+    { title: "State", cell: (one) => stateBadge(one.state, sizes.get(fullName(one))?.copy_of), class: "minor" },
     { title: "Segments", cell: (one) => count(one.segment_count), class: "number minor" },
     { title: "Stored", cell: (one) => bytesOrDash(sizes.get(fullName(one))?.stored_bytes), class: "number" },
     { title: "Events/s", cell: (one) => short(one.events_per_second), class: "number minor" },

@@ -7,7 +7,6 @@ import {
   api,
   fullName,
   type GroupList,
-  type Partition,
   type Rates,
   type Segment,
   type Storage,
@@ -16,12 +15,13 @@ import {
   segmentName,
 } from "./api";
 import { bookmarksCard } from "./bookmarks";
+import { Chart } from "./chart";
 import { h, render } from "./dom";
 import { eventsPanel } from "./events_panel";
 import { byteRate, bytes, count, counted, duration, keyRange, short } from "./format";
-import { heatLoader, totalOf } from "./heat";
+import { heatLoader, sum, totalOf } from "./heat";
 import { statusOf } from "./http";
-import { kafkaGroupsCard } from "./kafka_groups";
+import { type KafkaLag, kafkaGroupsCard, worstKafkaLag } from "./kafka_groups";
 import { groupsPanel, lagChart, lagOf, lagSamples, stateBadge, throughputChart } from "./panels";
 import { changeRetention, changeScaling } from "./policy_actions";
 import { poll } from "./poll";
@@ -29,7 +29,8 @@ import { type Page, remember, remembered, scopeLink } from "./route";
 import { schemaPanel } from "./schema_panel";
 import { SegmentChoice } from "./segment_choice";
 import { SegmentMap } from "./segment_map";
-import { button, type Column, card, empty, loading, pagedTable, problem, tagList, tile } from "./widgets";
+import { topicPanels } from "./topic_panels";
+import { badge, button, type Column, card, empty, loading, pagedTable, problem, tagList, tile } from "./widgets";
 
 const SEGMENT_COLUMNS: Column<Segment>[] = [
   { title: "Segment", cell: (one) => segmentName(one.id) },
@@ -37,15 +38,6 @@ const SEGMENT_COLUMNS: Column<Segment>[] = [
   { title: "Start offset", cell: (one) => count(one.start_offset), class: "number minor" },
   { title: "End offset", cell: (one) => count(one.length), class: "number minor" },
   { title: "Size", cell: (one) => bytes(one.length - one.start_offset), class: "number" },
-];
-
-const offsetText = (offset: number | null) => (offset === null ? "–" : count(offset));
-const PARTITION_COLUMNS: Column<Partition>[] = [
-  { title: "Partition", cell: (one) => String(one.partition) },
-  { title: "Keys", cell: (one) => keyRange(one.min_key, one.max_key) },
-  { title: "First record", cell: (one) => offsetText(one.start_offset), class: "number" },
-  { title: "Next record", cell: (one) => offsetText(one.end_offset), class: "number" },
-  { title: "Older events", cell: (one) => (one.prelude_bytes > 0 ? bytes(one.prelude_bytes) : "–"), class: "number" },
 ];
 
 const changeButton = (stream: Stream, label: string, change: (stream: Stream) => void) =>
@@ -62,6 +54,16 @@ function scalingTile(stream: Stream): HTMLElement {
 
 function retentionTile(stream: Stream): HTMLElement {
   const { retention } = stream;
+  const cleanup = stream.topic?.settings["cleanup.policy"];
+  if (cleanup?.includes("compact"))
+    return tile(
+      "Retention",
+      "Compact",
+      cleanup.includes("delete") ? "with limits: see Settings" : "the newest of each key",
+    );
+  // A stream's policy has only one of a topic's two limits.
+  const [ms = -1, size = -1] = ["ms", "bytes"].map((unit) => Number(stream.topic?.settings[`retention.${unit}`]));
+  if (ms >= 0 && size >= 0) return tile("Retention", duration(ms), `or ${bytes(size)} in a partition`);
   const change = changeButton(stream, "Change retention", changeRetention);
   if (retention.type === "none") return tile("Retention", "Unlimited", "", change);
   const spell = retention.type === "time" ? duration : bytes;
@@ -71,6 +73,20 @@ function retentionTile(stream: Stream): HTMLElement {
   return tile("Retention", spell(least), most ? `at least, and ${spell(most)} at most` : "at least", change);
 }
 
+function sizeTile({ topic, state, segments, epoch, min_segments }: Stream): HTMLElement {
+  const least = `epoch ${count(epoch)}, minimum ${count(min_segments)}`;
+  if (!topic) return tile("Segments", state === "sealed" ? "–" : count(segments.length), least);
+  // Cleaned records and the ends of transactions take offsets too, and older events one for each byte.
+  const offsets = sum(topic.partitions, (one) => (one.end_offset ?? Number.NaN) - (one.start_offset ?? 0));
+  const isKnown = offsets >= 0 && topic.partitions.every((one) => one.prelude_bytes === 0);
+  const where = `${isKnown ? "at most, " : ""}in ${counted(topic.partitions.length, "partition")}`;
+  return tile(
+    "Records",
+    isKnown ? count(offsets) : "–",
+    topic.scale_waits ? "a scale waits for a Kafka transaction" : where,
+  );
+}
+
 /** The server counts dead bytes for whole containers, which other streams share. */
 function storageTile(storage: Storage | undefined): HTMLElement {
   if (!storage) return tile("Stored", "–");
@@ -78,8 +94,10 @@ function storageTile(storage: Storage | undefined): HTMLElement {
   return tile("Stored", bytes(storage.live_bytes), dead > 0 && `up to ${bytes(dead)} more to be freed`);
 }
 
+type Tab = [name: string, label: string, open: (signal: AbortSignal) => Node];
+
 /** Tabs as WAI-ARIA describes them. A panel's signal aborts when the user leaves it. */
-function tabs(signal: AbortSignal, panels: [name: string, label: string, open: (signal: AbortSignal) => Node][]) {
+function tabs(signal: AbortSignal, panels: Tab[]) {
   const panel = h("div", { id: "tab-panel", role: "tabpanel" });
   let shown: AbortController | undefined;
   signal.addEventListener("abort", () => shown?.abort());
@@ -119,10 +137,8 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
   const tiles = h("dl", { class: "tiles" });
   const [trouble, mapTrouble, segments] = [loading(), h("div"), h("div")];
   const showSegments = pagedTable(segments, "Current segments", SEGMENT_COLUMNS, (one) => String(one.id));
-  const partitions = h("div");
-  const showPartitions = pagedTable(partitions, "Partitions", PARTITION_COLUMNS, (one) => String(one.partition));
-  const topicName = h("span");
-  const partitionCard = h("div", { hidden: true }, card("Partitions", topicName, partitions));
+  const ownName = h("span", {}, name.stream);
+  let kafka: KafkaLag | undefined;
   let stream: Stream | undefined;
   let rates: Rates | undefined;
   let groups: GroupList | undefined;
@@ -134,20 +150,27 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
   function showTiles(): void {
     if (!stream) return;
     const worst = worstLag();
-    const { topic } = stream;
-    const least = topic
-      ? `in ${counted(topic.partitions.length, "partition")}`
-      : `minimum ${count(stream.min_segments)}`;
-    const detail = topic?.scale_waits
-      ? "a scale waits for a Kafka transaction"
-      : `epoch ${count(stream.epoch)}, ${least}`;
     const readers =
-      groups && (worst === undefined ? "no reader groups" : `worst of ${counted(groups.groups.length, "group")}`);
+      groups && (worst === undefined ? "no groups" : `worst of ${counted(groups.groups.length, "group")}`);
+    const lagTile = kafka?.groups
+      ? tile(
+          "Lag in records",
+          kafka.records === undefined ? "unknown" : count(kafka.records),
+          `worst of ${counted(kafka.groups, "Kafka group")}`,
+          worst !== undefined && `${bytes(worst)} in a reader group`,
+        )
+      : tile(
+          "Reader lag",
+          worst === undefined ? "–" : bytes(worst),
+          !kafka || kafka.records === 0 ? readers : "unknown for Kafka",
+        );
+    kafkaLagCard.hidden = !kafka?.groups;
+    lagCard.hidden = !kafkaLagCard.hidden && worst === undefined;
     render(
       tiles,
-      tile("Segments", stream.state === "sealed" ? "–" : count(stream.segments.length), detail),
+      sizeTile(stream),
       tile("Events/s", short(rates?.events_per_second ?? 0), byteRate(rates?.bytes_per_second ?? 0)),
-      tile("Reader lag", worst === undefined ? "–" : bytes(worst), readers),
+      lagTile,
       scalingTile(stream),
       retentionTile(stream),
       storageTile(storage),
@@ -183,30 +206,56 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     },
   };
   const schemaAdvice = () => ["Add one with ", h("code", {}, `millrace schema register ${title} FILE`), "."];
-  const charts = h(
-    "div",
-    { class: "columns" },
-    card("Throughput", "", throughput.element),
-    card("Reader lag", "", lag.element),
-  );
+  const kafkaLag = new Chart(signal, {
+    name: "Lag in records",
+    series: ["Slowest Kafka group"],
+    format: short,
+    emptyText: "Unknown",
+  });
+  const [lagCard, kafkaLagCard] = [card("Reader lag", "", lag.element), card("Lag in records", "", kafkaLag.element)];
+  const charts = h("div", { class: "columns" }, card("Throughput", "", throughput.element), lagCard, kafkaLagCard);
   const framed = (content: Node) => h("section", { class: "card" }, content);
-  const body = h(
-    "div",
-    { class: "page", hidden: true },
-    tiles,
-    tabs(signal, [
+  const body = h("div", { class: "page", hidden: true });
+  let topic: ReturnType<typeof topicPanels> | undefined;
+  let tabsShown: AbortController | undefined;
+  signal.addEventListener("abort", () => tabsShown?.abort());
+  /** A stream can become a topic while its page is open. */
+  function showTabs(now: Stream): void {
+    tabsShown?.abort();
+    tabsShown = new AbortController();
+    const own = now.topic && topicPanels(tabsShown.signal, now);
+    const groupCards = (shown: AbortSignal) => [
+      kafkaGroupsCard(shown, title),
+      framed(groupList),
+      bookmarksCard(shown, title),
+    ];
+    const all: (Tab | undefined)[] = [
+      own && ["partitions", "Partitions", () => framed(own.partitions())],
       ["load", "Load", () => h("div", { class: "page" }, map.element, charts)],
-      ["events", "Events", (shown) => framed(eventsPanel(shown, name, segmentChoice, () => !partitionCard.hidden))],
-      ["segments", "Segments", () => h("div", { class: "page" }, partitionCard, framed(segments))],
-      [
-        "groups",
-        "Reader groups",
-        (shown) =>
-          h("div", { class: "page" }, framed(groupList), kafkaGroupsCard(shown, title), bookmarksCard(shown, title)),
-      ],
+      ["events", "Events", (shown) => framed(eventsPanel(shown, now, segmentChoice))],
+      ["segments", "Segments", () => framed(segments)],
+      ["groups", own ? "Groups" : "Reader groups", (shown) => h("div", { class: "page" }, groupCards(shown))],
+      own && ["settings", "Settings", () => framed(own.settings())],
       ["schema", "Schema", (shown) => framed(schemaPanel(shown, subject, schemaAdvice()))],
-    ]),
-  );
+    ];
+    body.replaceChildren(
+      tiles,
+      tabs(
+        tabsShown.signal,
+        all.filter((tab): tab is Tab => !!tab),
+      ),
+    );
+    render(ownName, now.topic?.name ?? now.stream);
+    document.title = `${fullName(now)} · Millrace`;
+    [topic, kafka] = [own, undefined];
+    const show = (worst: KafkaLag) => {
+      kafka = worst;
+      kafkaLag.add([worst.records]);
+      showTiles();
+    };
+    if (own)
+      poll(tabsShown.signal, { everyMs: 3000, load: () => worstKafkaLag(now), show, fail: () => show({ groups: 0 }) });
+  }
   map.element.append(mapTrouble);
 
   poll(signal, {
@@ -225,23 +274,26 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
       return reply;
     },
     show(reply) {
+      const isNew = !stream || stream.topic?.name !== reply.topic?.name;
       stream = reply;
+      if (isNew) showTabs(reply);
+      topic?.show(reply);
       body.hidden = false;
       const isActive = reply.state === "active";
-      render(trouble);
-      render(state, stateBadge(reply.state));
+      const copy = ["A mirror's copy of ", h("bdi", {}, reply.copy_of), ". It refuses writers until "];
+      render(
+        trouble,
+        reply.copy_of && h("p", { class: "problem mild" }, copy, h("code", {}, "millrace mirror --finish"), "."),
+      );
+      render(state, reply.topic && badge("topic"), stateBadge(reply.state, reply.copy_of));
       render(
         actions,
         isActive && button("Scale", () => scaleStream(reply)),
-        button("Truncate", () => truncateStream(name)),
-        isActive && button("Seal", () => sealStream(name)),
+        button("Truncate", () => truncateStream(reply)),
+        isActive && button("Seal", () => sealStream(reply)),
         button("Delete", () => deleteStream(reply)),
       );
       showTiles();
-      partitionCard.hidden = !reply.topic;
-      render(topicName, reply.topic && `topic ${reply.topic.name}`);
-      if (reply.topic) showPartitions(reply.topic.partitions);
-      else render(partitions);
       if (isActive) showSegments(reply.segments);
       else render(segments, empty("A sealed stream has no current segments", "Its events stay readable."));
     },
@@ -293,7 +345,7 @@ export function streamPage(signal: AbortSignal, name: StreamName): Page {
     fail: () => render(tags),
   });
 
-  const heading = h("h1", {}, h("a", { href: scopeLink(name.scope) }, name.scope), "/", name.stream);
+  const heading = h("h1", {}, h("a", { href: scopeLink(name.scope) }, name.scope), "/", ownName);
   const top = h("div", { class: "bar" }, h("div", { class: "tools" }, heading, state, tags), actions);
   return { title, element: h("div", { class: "page" }, top, trouble, body) };
 }

@@ -2,7 +2,7 @@
 //
 // Scopes and their streams. The server searches, sorts and cuts the list, so the page stays small with any number.
 
-import { createScope, createStream, deleteScope } from "./actions";
+import { createScope, createStream, createTopic, deleteScope } from "./actions";
 import { api, type StreamList } from "./api";
 import { h, render } from "./dom";
 import { count, counted } from "./format";
@@ -99,6 +99,7 @@ export function streamsPage(signal: AbortSignal, scope: string): Page {
     { class: "tools" },
     scope && button("Delete scope", () => deleteScope(scope)),
     button("Create scope", createScope),
+    button("Create topic", () => createTopic(scope, scopes)),
     button("Create stream", () => createStream(scope, scopes), "primary"),
   );
   const element = h(

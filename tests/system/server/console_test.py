@@ -19,6 +19,7 @@ from lib import tiers
 from lib.bookies import new_address
 from lib.browser import DESKTOP, PHONE, Browser
 from lib.harness import SystemTest, wait_for
+from lib.kafka import NO_DELAY, KafkaCase, kcat
 from lib.nodes import ClusterCase, needs_zookeeper
 from lib.raw_calls import OK, Http2, field
 from lib.rest_client import Rest
@@ -112,9 +113,9 @@ class ConsoleTest(InBrowser, ShellTest):
     def test_a_topic_shows_its_partitions_and_its_schema(self):
         self.lines("stream", "create", "s/a_b", "--partitions", "2")
         self.lines("write", "s/a_b", "--key", "k", stdin=b"event\n" * 77)
-        self.visit("console/#/streams/s/a.b?tab=segments")
+        self.visit("console/#/streams/s/a.b")
         browser.see("in 2 partitions", ".tiles")
-        browser.see("topic a_b", "[role=tabpanel]")
+        browser.see("s/a_b", "h1")
         browser.see("0\t77", "[role=tabpanel]")
         self.check_accessibility()
         self.lines("schema", "register", "s/a_b", "-", "--type", "avro", stdin=b'"long"')
@@ -528,6 +529,127 @@ class ConsoleTest(InBrowser, ShellTest):
         timed("list of 10,000 segments", lambda: browser.click("Segments"), "1 \u2013 50 of 10,000")
         browser.click("Scale")
         browser.see("go from 1 segment to 2", "dialog")
+
+
+class TopicsTest(InBrowser, KafkaCase):
+    def setUp(self):
+        super().setUp()
+        self.running = self.kafka_server(*NO_DELAY)
+        self.create_topic("web_orders", 2)
+        self.visit(f"http://{self.running.http}/console/#/streams/kafka")
+
+    def produce(self, topic, partition, numbers):
+        lines = "".join(f"key{number % 30}:value {number}\n" for number in numbers)
+        kcat(self.brokers, "-P", "-t", topic, "-p", str(partition), "-K:", "-z", "lz4", stdin=lines.encode())
+
+    def see_first_record(self, partition, offset):
+        row = rf":\d\d\t{partition}\t{offset}\t.*\s+key{offset % 30}\s+value {offset}\b"
+        browser.wait(lambda: re.search(row, browser.text(".events tbody tr")), f"offset {offset} in the first row")
+
+    def look(self, name):
+        self.assertIsNone(browser.script("return window.injected"))
+        if tiers.AT_NIGHT:
+            browser.screenshot(name)
+            self.check_accessibility()
+            self.check_phone(f"{name}-phone")
+
+    @tiers.second
+    def test_a_topic_has_its_name_its_offsets_and_the_lag_of_its_groups(self):
+        for topic in ("web_orders", "other"):
+            self.produce(topic, 0, range(7))
+        self.produce("web_orders", 1, range(120))
+        self.cli("stream", "update", "kafka/web_orders", "--set=retention.ms=86400000", "--set=retention.bytes=1048576")
+        self.cli("group", "reset", f"kafka/{MARKUP}", "--stream=web_orders", "--stream=other", "--kafka", "--to=head")
+        browser.click("Overview")
+        browser.see(f"kafka/{MARKUP}")
+        browser.see("134 records")
+        self.look("topic-overview")
+        browser.click("Streams")
+        browser.fill(search="web_orders")
+        browser.see("1 stream")
+        browser.click("kafka/web_orders")
+        browser.see("Lag in records\n127\n", ".tiles")
+        browser.see(f"Partition 1\t{self.running.segmentstore}\t0\t120")
+        self.assertEqual(browser.text("h1"), "kafka/web_orders")
+        browser.see("or 1 MiB in a partition", ".tiles")
+        self.look("topic")
+        browser.click("Load")
+        browser.see("Slowest Kafka group")
+        self.look("topic-load")
+        browser.click("Partitions")
+        browser.click("Partition 1")
+        self.see_first_record(1, 0)
+        browser.fill(offset="43")
+        self.see_first_record(1, 43)
+        self.look("topic-events")
+        browser.click("Newer")
+        self.see_first_record(1, 93)
+
+    @tiers.second
+    def test_a_compacted_topic_is_created_and_changed_and_shows_its_cleaned_records(self):
+        browser.click("Create topic")
+        browser.fill(topic="last_seen", partitions="3", cleanup="The newest record of each key")
+        self.look("topic-create")
+        browser.click("Create topic")
+        browser.see("Compact", ".tiles")
+        self.produce("last_seen", 2, range(90))
+        self.cli("storage", "erase")
+        self.assertEqual({one["length"] - one["start_offset"] for one in self.described()["segments"]}, {0})
+        browser.driver.refresh()
+        browser.wait(lambda: re.search(r"Stored\n[1-9]", browser.text(".tiles")), "the size of the cleaned records")
+        browser.click("Events")
+        self.see_first_record(2, 89)
+        browser.fill(start="From an offset on", partition="2", offset="70")
+        self.see_first_record(2, 70)
+
+        browser.click("Settings")
+        browser.wait(lambda: browser.find("//tr[td='delete.retention.ms']//button").click() or True, "the setting")
+        browser.fill(value="<b>", confirmation="kafka/last_seen" + Keys.ENTER)
+        browser.see("'<b>'", "dialog [role=alert]")
+        self.look("topic-setting")
+        browser.fill(value="7200000" + Keys.ENTER)
+        browser.see("2\u00a0h", "[role=tabpanel]")
+        self.look("topic-settings")
+        self.assertEqual(
+            self.described()["topic"]["settings"], {"cleanup.policy": "compact", "delete.retention.ms": "7200000"}
+        )
+        browser.click("Partitions")
+        browser.click("Add partitions")
+        browser.fill(confirmation="kafka/last_seen" + Keys.ENTER)
+        browser.see("Partition 3")
+
+    def described(self):
+        return self.cli_json("stream", "describe", "kafka/last_seen")
+
+    @tiers.night
+    def test_a_copy_says_so(self):
+        calls = Http2(self.controller)
+        self.addCleanup(calls.close)
+        request = field(1, "kafka") + field(2, "from_afar") + field(6, 1) + field(40, "far_away")
+        self.assertEqual(calls.call("/millrace.Cluster/createTopic", request).status, OK)
+        browser.driver.refresh()
+        browser.see("kafka/from_afar topic\tcopy")
+        self.look("topic-list")
+        browser.click("kafka/from_afar")
+        browser.see("A mirror's copy of far_away.")
+        self.look("topic-copy")
+
+    @tiers.second
+    def test_a_queue_shows_its_records_and_what_blocks(self):
+        self.produce("web_orders", 1, [0, 30, 60])
+        self.cli("group", "create", "kafka/mail", "--stream", "kafka/web_orders", "--share", "--order", "key")
+        taken = Rest(self.running.http).send("POST", "/api/v1/queues/kafka/mail/take?wait=20s", b"")
+        self.assertIn(b"value 0", taken.body)
+        browser.click("Groups")
+        browser.see("1 locked, 0 dead")
+        self.look("queue-list")
+        browser.click("kafka/mail")
+        for shown in ("Waiting\n2\n", "Locked\n1\n", "Dead\n0\n", "could be busy\n1\neach key in order"):
+            browser.see(shown, ".tiles")
+        browser.see("2 behind offset 0")
+        self.look("queue")
+        browser.click("offset 0")
+        self.see_first_record(1, 0)
 
 
 @tiers.second

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The parts of a stream's page that only a topic has: its partitions and its settings.
+
+import { api, fullName, type Partition, type Stream, type TopicDetails } from "./api";
+import { confirmChange, field, numberInput, textInput } from "./dialog";
+import { h, render } from "./dom";
+import { bytes, count, counted, duration } from "./format";
+import { poll } from "./poll";
+import { streamLink } from "./route";
+import { badge, button, type Column, pagedTable, problem, table } from "./widgets";
+
+export const PARTITIONS_MAX = 4096;
+
+function addPartitions(stream: Stream, present: number): void {
+  const total = numberInput("partitions", present + 1, PARTITIONS_MAX);
+  confirmChange({
+    title: `Add partitions to ${fullName(stream)}?`,
+    content: field("New total", total, "It can never fall. Keys move to other partitions, which breaks their order."),
+    verb: "Add partitions",
+    typeToConfirm: fullName(stream),
+    async apply() {
+      await api.setPartitions(stream, total.valueAsNumber);
+      return `${fullName(stream)} has ${counted(total.valueAsNumber, "partition")}.`;
+    },
+  });
+}
+
+function changeSetting(stream: Stream, setting: string): void {
+  const value = textInput("value", { value: stream.topic?.settings[setting] ?? "", required: false });
+  const deletes = /retention|cleanup|compaction/.test(setting);
+  confirmChange({
+    title: `Change a setting of ${fullName(stream)}`,
+    content: [
+      deletes && h("p", {}, "This setting can make the server delete records permanently."),
+      field(setting, value, "Leave it empty for the default."),
+    ],
+    verb: "Save setting",
+    typeToConfirm: deletes ? fullName(stream) : undefined,
+    async apply() {
+      await api.changeSettings(stream, { [setting]: value.value.trim() || null });
+      return `Changed ${setting}.`;
+    },
+  });
+}
+
+function inWords(setting: string, value: number): string {
+  const spell = setting.endsWith(".ms") ? duration : setting.endsWith(".bytes") ? bytes : undefined;
+  return !spell ? "" : value < 0 || value > Number.MAX_SAFE_INTEGER ? "no limit" : spell(value);
+}
+
+export function topicPanels(signal: AbortSignal, first: Stream) {
+  let stream = first;
+  let details: TopicDetails = { nodes: [], defaults: {} };
+  const [list, tools, settings, trouble] = [h("div"), h("div", { class: "bar" }), h("div"), h("div")];
+  const offset = (value: number | null) => (value === null ? "–" : count(value));
+  const events = `${streamLink(stream.scope, stream.stream)}?tab=events&start=offset&partition=`;
+  const columns: Column<Partition>[] = [
+    { title: "Partition", cell: (one) => h("a", { href: events + one.partition }, `Partition ${one.partition}`) },
+    { title: "Node", cell: (one) => details.nodes[one.partition] ?? "–", class: "minor" },
+    { title: "First offset", cell: (one) => offset(one.start_offset), class: "number" },
+    { title: "Next offset", cell: (one) => offset(one.end_offset), class: "number" },
+  ];
+  if (stream.topic?.partitions.some((one) => one.prelude_bytes > 0))
+    columns.push({ title: "Older events", cell: (one) => bytes(one.prelude_bytes), class: "number" });
+  const showPartitions = pagedTable(list, "Partitions", columns, (one) => String(one.partition));
+
+  function show(now: Stream): void {
+    stream = now;
+    const { topic } = now;
+    if (!topic) return;
+    const isActive = now.state === "active";
+    const total = topic.partitions.length;
+    showPartitions(topic.partitions);
+    render(
+      tools,
+      h("span", { class: "hint" }, `${counted(total, "partition")} in ${counted(now.segments.length, "segment")}`),
+      isActive && button("Add partitions", () => addPartitions(now, total)),
+    );
+    const values = { ...details.defaults, ...topic.settings };
+    const note = (name: string) =>
+      topic.without_effect.includes(name)
+        ? badge("without effect", "warn")
+        : !(name in topic.settings) && badge("default");
+    const rows: Column<string>[] = [
+      { title: "Setting", cell: (name) => h("bdi", {}, name) },
+      { title: "Value", cell: (name) => [h("bdi", {}, values[name]), " ", note(name)] },
+      { title: "Meaning", cell: (name) => inWords(name, Number(values[name])), class: "minor" },
+      {
+        title: "Action",
+        cell: (name) => isActive && button("Change", () => changeSetting(now, name)),
+        class: "number",
+      },
+    ];
+    render(settings, table("Settings", rows, Object.keys(values).sort(), String));
+  }
+
+  poll(signal, {
+    everyMs: 5000,
+    load: () => api.topic(stream),
+    show(reply) {
+      details = reply;
+      render(trouble);
+      show(stream);
+    },
+    fail(error) {
+      details.nodes = [];
+      render(trouble, problem(error));
+    },
+  });
+  return {
+    show,
+    partitions: () => h("div", {}, tools, trouble, list),
+    settings: () => h("div", {}, trouble, settings),
+  };
+}
