@@ -154,6 +154,7 @@ class SecurityTest(ClientCase):
         self.user(
             "grant", "eve", "--prefix", "kafka/a_", "--append", "kafka", "--rule", "prn::/scope:*/stream:pay,NONE"
         )
+        self.user("grant", "bob", "--rule", "prn::/scope:kafka/*pay,NONE")
         self.kafka_server()
         eve, root = (self.admin(self.password("confluent", name)) for name in ("eve", "admin"))
 
@@ -174,6 +175,8 @@ class SecurityTest(ClientCase):
         self.assertEqual(
             {row.split()[0] for row in listed(root, "GROUP", "a_b")}, {"User:admin", "User:bob", "User:eve"}
         )
+        self.assertIn("User:bob DENY ALL GROUP LITERAL *pay", listed(root, "GROUP"))
+        self.assertNotIn("DENY", str(listed(root, "TRANSACTIONAL_ID")))
         rule = ("TOPIC", "t", "LITERAL", "User:eve", "*", "READ", "ALLOW")
         for command, futures in (
             ("grant", root.create_acls([AclBinding(*rule)])),
@@ -188,6 +191,9 @@ class SecurityTest(ClientCase):
         acked = self.produce("confluent", "orders", range(20), bob)
         self.create_topic("salaries", 1)
         self.check_records(self.consume("confluent", "orders", "audit", 20, eve), acked)
+        self.assertIn(
+            "add --kafka", self.secrets.run(self.controller, "group", "delete", "kafka/audit", user="eve").err
+        )
 
         producer = self.producer("confluent", "orders", eve)
         feed(producer, [20])
