@@ -4,6 +4,8 @@
 #include <gtest/gtest.h>
 
 #include "common/model/copy.h"
+#include "common/model/routing_hash.h"
+#include "common/telemetry/log.h"
 #include "common/wire/partition_query.h"
 #include "segmentstore/topics/testing/elastic_rig.h"
 #include "tests/sim/scoped_mutant.h"
@@ -213,6 +215,43 @@ TEST(ElasticPartition, CostsTheSameAfterTenTimesTheScales) {
         if (epoch == 100) few.make_cold();
     }
     EXPECT_TRUE(few.container->partitions().all().empty());
+}
+
+TEST(ElasticPartition, GivesAConsumerNoLz4OfItsOwnAfterACleaning) {
+    ElasticRig rig;
+    rig.settings.compacts = true;
+    rig.start_with(2);
+    TestRecords records = keyed_records(20, 1000);
+    // Each piece then covers offsets that the other lacks, so a fetch can send it as it is.
+    std::ranges::sort(records, {}, [](const TestRecord& one) { return record_key_position(as_bytes(*one.key)); });
+    rig.commit(rig.offer(ElasticRig::batch_of(records, {.compression = kafka::Compression::kGzip})));
+    rig.clean();
+    for (const std::int64_t offset : {0, 19}) {
+        const Fetched fetched = rig.fetch(offset);
+        EXPECT_EQ(kafka::read_batch_header(fetched.pieces.at(0).view()).value().compression, kafka::Compression::kGzip);
+    }
+}
+
+TEST(ElasticPartition, WarnsOfAWriterThatIgnoresItsHash) {
+    const auto warnings = [](bool kafka_hash, KeyRange keys) {
+        ElasticRig rig;
+        rig.settings.kafka_hash = kafka_hash;
+        rig.keys = keys;
+        rig.open();
+        rig.commit(rig.create(kPartition, keys));
+        int count = 0;
+        log_line::set_level(log_line::Level::kWarn);
+        log_line::set_log_observer([&count](log_line::Level, std::string_view line) {
+            count += line.find("ignores the topic's hash") != std::string_view::npos ? 1 : 0;
+        });
+        rig.commit(rig.append(as_record_frames(keyed_records(3))));
+        log_line::set_log_observer({});
+        log_line::set_level(log_line::Level::kError);
+        return count;
+    };
+    EXPECT_EQ(warnings(true, {0, 0.5}), 1);
+    EXPECT_EQ(warnings(true, {0, 1}), 0);
+    EXPECT_EQ(warnings(false, {0, 0.5}), 0);
 }
 
 class KafkaTransactions : public ::testing::Test, public ElasticRig {

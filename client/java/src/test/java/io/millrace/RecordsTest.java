@@ -13,6 +13,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.UUID;
 import org.junit.Test;
 
 public class RecordsTest {
@@ -25,6 +26,17 @@ public class RecordsTest {
 
     static SegmentReader.Events eventsOf(EventCutter.Run run, long begin) {
         return new SegmentReader.Events(StreamName.parse("s/t"), new SegmentId(0), begin, run);
+    }
+
+    @Test
+    public void aTopicsNameStandsForItsStream() {
+        assertEquals("kafka/.web.orders", StreamName.parse("kafka/_web_orders").toString());
+        assertEquals("_RGbilling", new StreamName("kafka", "_RGbilling").stream());
+    }
+
+    @Test
+    public void aWritersIdHasTheTagOfThePage() {
+        assertEquals(new UUID(0xffffffff4d524b48L, 7), TopicKeys.withHashTag(new UUID(-1, 7)));
     }
 
     @Test
