@@ -6,6 +6,9 @@
 
 #include "segmentstore/container/topic_outcomes.h"
 
+#include "common/kafka/batch_builder.h"
+#include "common/telemetry/log.h"
+
 namespace millrace::topics {
 
 namespace {
@@ -178,6 +181,9 @@ Task<Result<void>> FrontWriter::finish(TopicCut expected, TopicCut cut, EventPos
     const container::Outcome switched =
         container_.topics().switch_front(*segment_, front_.get(), expected, cut, times_, !is_stored);
     if (switched.status == container::Status::kOk) front_ = nullptr;
+    if (!front_ && !is_stored)
+        MR_LOG_WARN("only the log has a topic's cleaned records until the storage has room",
+                    {"segment", segment_->name});
     co_return co_await settle(switched.status, switched.depends_on);
 }
 
