@@ -8,6 +8,7 @@ import struct
 import unittest
 
 from confluent_kafka import Producer
+from confluent_kafka.admin import ConfigResource, ConfigSource
 
 from lib import tiers
 from lib.harness import PATIENCE_S, run
@@ -157,6 +158,26 @@ class OlderSideTest(AccountCase):
         self.copy_orders({"retention.ms": "86400000"}).close()
         self.refused(self.run_mirror("--finish"), 1, "would age from their arrival: the source is below")
         self.done(self.run_mirror("--finish", "--accept", "settings"))
+
+
+@tiers.second
+class DefaultsTest(TwoSides):
+    source_options = ("--kafka-topic-defaults", "retention.ms=7000000 max.message.bytes=2000000")
+
+    def own_settings(self) -> list[str]:
+        (described,) = self.target.admin.describe_configs([ConfigResource("topic", "orders")]).values()
+        own = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
+        return sorted(name for name, one in described.result().items() if one.source == own)
+
+    def test_a_copy_inherits_what_its_source_inherits(self) -> None:
+        self.copy_orders({"segment.ms": "5"}).close()
+        self.assertEqual(self.own_settings(), ["segment.ms"])
+        self.source.change("orders", "max.message.bytes", "2000000")
+        self.done(self.run_mirror("--finish"))
+        self.assertEqual(self.own_settings(), ["max.message.bytes", "segment.ms"])
+        for result in self.target.admin.alter_configs([ConfigResource("topic", "orders", {})]).values():
+            result.result()
+        self.assertEqual((self.own_settings(), self.target.setting("orders", "retention.ms")), ([], "7000000"))
 
 
 if __name__ == "__main__":

@@ -2,8 +2,10 @@
 """Stream clients get the same records as Kafka's: through cleanings, deletions, transactions and new partitions."""
 
 import json
+import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Producer, TopicPartition
@@ -101,6 +103,26 @@ class WholeTopicsTest(ClientCase):
         self.cli("storage", "erase")
         self.assertCountEqual(self.consumed("%k %p"), places)
         self.assertCountEqual(self.read(), self.consumed())
+        self.assertNotIn("ignores the topic's hash", Path(self.running.log_path).read_text())
+
+    def test_only_a_reader_that_has_missed_deleted_cleaned_records_is_told(self) -> None:
+        self.create_topic("t", 1, "--set", "cleanup.policy=compact,delete")
+        values = [str(number) for number in range(9000)]
+        self.send([(value, value) for value in values])
+        for count in (4999, 5000):
+            self.read("-n", str(count), "--save-position", self.path(str(count)))
+        self.cli("storage", "erase")
+        admin = self.admin()
+        for result in admin.delete_records([TopicPartition("t", 0, 5000)]).values():
+            result.result(PATIENCE_S)
+        for _ in range(2):
+            for start, is_told in (("head", False), ("@" + self.path("5000"), False), ("@" + self.path("4999"), True)):
+                command = [MILLRACE, "read", "kafka/t", "--from", start, "--controller", self.controller]
+                done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S)
+                self.assertEqual(done.stdout.split(), values[5000:])
+                self.assertEqual("truncated" in done.stderr, is_told, done.stderr)
+            self.cli("storage", "erase")
+        self.check_readers(values[5000:])
 
     @tiers.second
     def test_a_key_that_stays_in_its_partition_keeps_its_order(self) -> None:
@@ -175,6 +197,32 @@ class WholeTopicsTest(ClientCase):
                 wait_for(lambda: len(set(self.read())) == 3, "commits of all producers")
                 self.cli("stream", "scale", "kafka/t", "--segments", 6)
                 self.cli("stream", "update", "kafka/t", "--partitions", 4)
+            finally:
+                stop.set()
+        self.assertEqual(len(self.read()), sum(one.result() for one in counts))
+
+    @tiers.night
+    def test_a_topic_splits_and_grows_under_long_overlaps(self) -> None:
+        self.create_topic("t", 1)
+        stop = threading.Event()
+
+        def work(index: int) -> int:
+            producer, count = self.transactor(f"p{index}"), 0
+            stop.wait(7 * index)
+            while not stop.is_set():
+                producer.begin_transaction()
+                producer.produce("t", key=str(count), value=str(index))
+                stop.wait(14)
+                producer.commit_transaction(PATIENCE_S)
+                count += 1
+            return count
+
+        with ThreadPoolExecutor(2) as pool:
+            counts = [pool.submit(work, index) for index in range(2)]
+            try:
+                wait_for(self.read, "a commit", pause_s=1)
+                self.cli("stream", "scale", "kafka/t", "--segments", 2)
+                self.cli("stream", "update", "kafka/t", "--partitions", 2)
             finally:
                 stop.set()
         self.assertEqual(len(self.read()), sum(one.result() for one in counts))
