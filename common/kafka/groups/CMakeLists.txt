@@ -3,7 +3,8 @@
 # groups: Kafka's consumer groups and transactional ids as pure state machines, and the bytes of their changes.
 set(MILLRACE_OPTIMIZE size)
 millrace_library(kafka_groups
-  SOURCES change.cc group.cc group_settings.cc group_transactions.cc membership.cc transactional_id.cc
+  SOURCES assignors.cc change.cc group.cc group_protocols.cc group_settings.cc group_transactions.cc membership.cc
+    roster.cc roster_classic.cc transactional_id.cc
     queue.cc queue_change.cc window.cc window_locks.cc
   USES base kafka kafka_batch model runtime)
 millrace_test(kafka_groups

@@ -61,7 +61,9 @@ void Group::pack(const Change& change) {
 
 Code Group::commit(const Claim& claim, std::span<OffsetEdit> edits, const Context& context) {
     if (!exists() && claim.generation >= 0) return Code::kIllegalGeneration;
-    if (const Code code = members_.allow_commit(claim, context.now); code != Code::kNone) return code;
+    const Code code =
+        type() == GroupType::kClassic ? members_.allow_commit(claim, context.now) : allow_in_roster(claim, edits);
+    if (code != Code::kNone) return code;
     const std::size_t before = offsets_weight_;
     for (OffsetEdit& edit : edits) {
         if (edit.code == Code::kNone && edit.value.metadata.size() > kMetadataBytesMax)
@@ -89,9 +91,9 @@ Code Group::commit(const Claim& claim, std::span<OffsetEdit> edits, const Contex
 }
 
 Code Group::remove_offsets(std::span<OffsetEdit> edits) {
-    if (!exists()) return Code::kGroupIdNotFound;
+    if (!exists() || type() == GroupType::kShare) return Code::kGroupIdNotFound;
     if (members_.size() > 0 && members_.head().protocol_type != kConsumerType) return Code::kNonEmptyGroup;
-    const auto read = members_.subscriptions();
+    const auto read = subscriptions();
     for (OffsetEdit& edit : edits) {
         if (edit.code == Code::kNone && (!read || read->contains(edit.topic)))
             edit.code = Code::kGroupSubscribedToTopic;
@@ -103,7 +105,7 @@ Code Group::remove_offsets(std::span<OffsetEdit> edits) {
 
 Code Group::remove() {
     if (!exists()) return Code::kGroupIdNotFound;
-    if (members_.head().phase != Phase::kEmpty || has_open_transaction()) return Code::kNonEmptyGroup;
+    if (head().phase != Phase::kEmpty || has_open_transaction()) return Code::kNonEmptyGroup;
     const bool was_stored = is_stored_;
     *this = {};
     is_removed_ = was_stored;
@@ -111,24 +113,30 @@ Code Group::remove() {
 }
 
 void Group::forget_topic(std::uint64_t topic_id) {
+    if (starts_.erase(topic_id) > 0) {
+        change_.removed_offsets.push_back({topic_id, 0});
+        weigh_terms();
+    }
     if (!offsets_.contains(topic_id)) return;
     while (offsets_.contains(topic_id)) erase({topic_id, offsets_.at(topic_id).partitions.rbegin()->first});
-    if (offsets_.empty() && pending_.empty() && members_.is_vacant()) (void)remove();
+    if (is_unused() && settings_.empty()) (void)remove();
 }
 
 void Group::tick(const Context& context) {
     members_.tick(context);
+    roster_.tick(context);
+    return_to_classic(context);
     if (context.now < check_at_) return;
     check_at_ = context.now + kExpiryCheckEvery;
     expire_pending(context);
     // A transaction's reader has begun at these offsets, and needs them again after an abort.
     if (!has_open_transaction()) expire_offsets(context);
-    const bool has_rested = context.now >= members_.head().empty_since + kExpiryCheckEvery;
-    if (offsets_.empty() && pending_.empty() && members_.is_vacant() && has_rested) (void)remove();
+    const bool has_rested = context.now >= head().empty_since + kExpiryCheckEvery;
+    if (is_unused() && settings_.empty() && has_rested) (void)remove();
 }
 
 void Group::expire_offsets(const Context& context) {
-    const Head& head = members_.head();
+    const Head head = this->head();
     const bool is_empty = head.phase == Phase::kEmpty;
     if (!is_empty && head.phase != Phase::kStable) return;
     const Time limit = context.now - context.rules.offset_retention - repeat_after(context.rules);
@@ -139,7 +147,7 @@ void Group::expire_offsets(const Context& context) {
             if (offset.committed_at <= limit) old.push_back({topic_id, index});
         }
     }
-    const auto read = old.empty() ? std::nullopt : members_.subscriptions();
+    const auto read = old.empty() ? std::nullopt : subscriptions();
     if (!read) return;
     std::ranges::reverse(old);  // so that no erasure moves the next ones
     for (const PartitionKey& partition : old) {
@@ -148,26 +156,49 @@ void Group::expire_offsets(const Context& context) {
 }
 
 Change Group::take_change() {
-    Change change = std::exchange(change_, {});
+    Unstored own = std::exchange(change_, {});
+    Change change{.removed_offsets = std::move(own.removed_offsets),
+                  .offsets = std::move(own.offsets),
+                  .removed_pending = std::move(own.removed_pending),
+                  .pending = std::move(own.pending),
+                  .settings = std::move(own.settings),
+                  .starts = std::move(own.starts)};
     pack(change);
     members_.take_change(change);
+    roster_.take_change(change);
     if (std::exchange(is_removed_, false)) return {.replaces = true};
-    if (change.is_empty() || std::exchange(is_stored_, true)) return change;
+    if (!std::exchange(is_converted_, false) && (change.is_empty() || is_stored_)) return change;
+    is_stored_ = true;
     return whole();
 }
 
 Change Group::whole() const {
     if (!is_stored_) return {};
-    Change change{.replaces = true, .offsets = offsets_, .pending = pending_};
+    Change change{.replaces = true, .offsets = offsets_, .pending = pending_, .starts = starts_};
+    if (!settings_.empty()) change.settings = settings_;
     members_.save(change);
+    roster_.save(change);
     return change;
 }
 
 void Group::apply(Change change) {
     if (change.replaces) *this = {};
     is_stored_ = true;
-    members_.apply(change);
-    for (const PartitionKey& partition : change.removed_offsets) erase(partition);
+    // The change that has converted the group may be lost.
+    if (change.roster) {
+        members_ = {};
+        roster_.apply(change);
+    } else {
+        if (change.head || !change.members.empty()) roster_ = {};
+        members_.apply(change);
+    }
+    if (change.settings) settings_ = std::move(*change.settings);
+    for (const PartitionKey& partition : change.removed_offsets) {
+        erase(partition);
+        starts_.erase(partition.topic_id);
+    }
+    for (auto& [topic_id, topic] : change.starts) starts_[topic_id] = std::move(topic);
+    if (type() != GroupType::kShare) starts_.clear();
     for (auto& [topic_id, topic] : change.offsets) {
         for (auto& [index, offset] : topic.partitions) put(topic_id, topic.name, index, std::move(offset));
     }

@@ -4,6 +4,7 @@
 // does not exist. Pure; the caller must store take_change() after each step, before a client sees any answer.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -14,6 +15,7 @@
 
 #include "common/kafka/groups/change.h"
 #include "common/kafka/groups/membership.h"
+#include "common/kafka/groups/roster.h"
 
 namespace millrace::kafka::groups {
 
@@ -33,24 +35,64 @@ struct OffsetEdit {
     Code code = Code::kNone;
 };
 
+struct Refusal {
+    explicit operator bool() const { return code != Code::kNone; }
+
+    Code code = Code::kNone;
+    const char* why = "";  // empty if the code says it
+};
+
 class Group {
 public:
+    // The type says which of members() and roster() has the members.
+    GroupType type() const { return roster_.head().type; }
+    const Roster& roster() const { return roster_; }
     Membership& members() { return members_; }
     const Membership& members() const { return members_; }
     const Offsets& offsets() const { return offsets_; }
     const Offset* find(PartitionKey partition) const;
-    bool exists() const { return is_stored_ || !members_.is_vacant(); }
+    bool exists() const { return is_stored_ || is_converted_ || !members_.is_vacant() || !settings_.empty(); }
+    // Whether it has nothing but settings, and so can take any type.
+    bool is_unused() const {
+        return type() != GroupType::kShare && size() == 0 && members_.is_vacant() && offsets_.empty() &&
+               pending_.empty();
+    }
     std::size_t weight() const {
-        return exists() ? kGroupWeight + members_.weight() + offsets_weight_ + pending_weight_ : 0;
+        return exists() ? kGroupWeight + members_.weight() + roster_.weight() + terms_weight_ + offsets_weight_ +
+                              pending_weight_
+                        : 0;
     }
     // The part of weight() that stays when all clients have gone.
-    std::size_t lasting_weight() const { return exists() && !offsets_.empty() ? kGroupWeight + offsets_weight_ : 0; }
+    std::size_t lasting_weight() const {
+        const std::size_t kept = offsets_weight_ + terms_weight_;
+        return exists() && (kept > 0 || type() == GroupType::kShare) ? kGroupWeight + kept : 0;
+    }
+
+    // These serve every type; Membership explains them. join() and sync() answer through members().take_replies().
+    std::size_t size() const { return members_.size() + roster_.size(); }
+    Head head() const;
+    std::string_view state() const;
+    DescribeGroupsResponse::Group describe() const;
+    void join(const JoinGroupRequest& request, const Origin& origin, Survey& survey, const Context& context);
+    void sync(SyncGroupRequest request, Ticket ticket, const Context& context);
+    Code heartbeat(const Claim& claim, Survey& survey, const Context& context);
+    Code leave(const Claim& claim, const Context& context);
+    // A join gives the group the wanted type, if that is possible. REQUIRES: the beat has a member id.
+    BeatReply heartbeat(GroupType wanted, const Beat& beat, const Origin& origin, Survey& survey,
+                        const Context& context);
+
+    const GroupSettings& settings() const { return settings_; }
+    // An empty value restores the default. REQUIRES: the others have passed checked_group_setting().
+    Refusal configure(const GroupSettings& changes, const Context& context);
+    const Starts& starts() const { return starts_; }
+    // Moves the given partitions of a share group, which it creates if need be. It chooses the numbers itself.
+    Refusal reset_starts(const Starts& starts, const Context& context);
 
     // These return the error of the whole request, which then has changed nothing.
     Code commit(const Claim& claim, std::span<OffsetEdit> edits, const Context& context);
     Code remove_offsets(std::span<OffsetEdit> edits);
     Code remove();
-    // Drops the offsets of a deleted topic, and the group too if it has nothing else.
+    // Drops the offsets or the starts of a topic, and the group too if it has nothing else.
     void forget_topic(std::uint64_t topic_id);
 
     // Begins or ends a transaction here. An older number changes nothing; a begin then gets kInvalidTxnState.
@@ -64,7 +106,7 @@ public:
     const std::map<std::int64_t, Pending>& pending() const { return pending_; }
 
     // Nothing expires before due(). Call tick() then.
-    Time due() const { return std::min(members_.due(), check_at_); }
+    Time due() const { return std::min({members_.due(), roster_.due(), check_at_}); }
     void tick(const Context& context);
 
     // Neither sets the change's key or time. The first change of a group replaces all earlier state.
@@ -75,6 +117,26 @@ public:
     void resume(const Context& context, std::int64_t connection = 0);
 
 private:
+    // The parts of the next change that the members do not supply.
+    struct Unstored {
+        std::vector<PartitionKey> removed_offsets;
+        Offsets offsets;
+        std::vector<std::int64_t> removed_pending;
+        std::map<std::int64_t, Pending> pending;
+        std::optional<GroupSettings> settings;
+        Starts starts;
+    };
+
+    std::optional<std::set<std::string>> subscriptions() const;
+    void convert(Membership members, Roster roster);
+    void return_to_classic(const Context& context);
+    BeatReply found_roster(GroupType wanted, const Beat& beat, const Origin& origin, Survey& survey,
+                           const Context& context);
+    Code allow_in_roster(const Claim& claim, std::span<const OffsetEdit> edits) const;
+    Refusal check_starts(const Starts& starts, const Context& context) const;
+    void put_starts(const Starts& starts, const Context& context);
+    void weigh_terms();
+
     void put(std::uint64_t topic_id, const std::string& topic, std::int32_t index, Offset offset);
     // Like put(), and adds the offset to the change.
     void store(std::uint64_t topic_id, const std::string& topic, std::int32_t index, const Offset& offset);
@@ -88,6 +150,10 @@ private:
     void expire_pending(const Context& context);
 
     Membership members_;
+    Roster roster_;
+    GroupSettings settings_;
+    Starts starts_;
+    std::size_t terms_weight_ = 0;  // of those two
     Offsets offsets_;
     std::size_t offsets_weight_ = 0;
     std::map<std::int64_t, Pending> pending_;           // by producer id
@@ -97,7 +163,9 @@ private:
     Time check_at_{0};
     bool is_stored_ = false;
     bool is_removed_ = false;
-    Change change_;  // the offsets that have changed since take_change()
+    bool is_converted_ = false;  // the next change replaces
+    Unstored change_;
 };
+static_assert(sizeof(Group) < kGroupWeight * 7 / 8);
 
 }  // namespace millrace::kafka::groups

@@ -68,7 +68,12 @@ Code Group::commit_later(Producer producer, std::int64_t connection, const Claim
         return Code::kInvalidProducerEpoch;
     if (found == pending_.end() || !found->second.is_open || producer.epoch > found->second.epoch)
         return Code::kInvalidTxnState;
-    if (const Code code = members_.allow_pending(claim); code != Code::kNone) return code;
+    Code code = members_.allow_pending(claim);
+    const bool names_member = claim.generation >= 0 || !claim.member.empty() || claim.instance;
+    if (type() == GroupType::kShare || (type() == GroupType::kConsumer && names_member))
+        code = allow_in_roster(claim, edits);
+    // Producers know only the classic codes.
+    if (code != Code::kNone) return code == Code::kStaleMemberEpoch ? Code::kIllegalGeneration : code;
     std::int64_t& newest = connections_[producer.id];
     if (connection < newest && !MR_MUTANT("transactions.group_ignores_connection")) return Code::kNetworkException;
     newest = connection;
@@ -127,6 +132,9 @@ void Group::supersede(std::span<const OffsetEdit> edits) {
 
 void Group::resume(const Context& context, std::int64_t connection) {
     members_.resume(context);
+    if (type() != GroupType::kClassic) roster_.set_pace(pace_of(settings_, type()));
+    roster_.resume(context);
+    weigh_terms();
     resumed_at_ = context.now;
     for (const auto& [producer, pending] : pending_) {
         if (pending.is_open) connections_[producer] = connection;

@@ -11,21 +11,11 @@
 namespace millrace::kafka::groups {
 namespace {
 
-constexpr Version kFirstWithRequiredId = 4;
 constexpr Version kFirstWithSkipAssignment = 9;
 // With a shorter time, no member could ever finish a rebalance.
 constexpr Time kRebalanceTimeoutMin = std::chrono::seconds{1};
 constexpr std::size_t kNameBytesMax = 255;
 constexpr std::size_t kInvitationWeight = 128 + kNameBytesMax;
-
-// A name is never cut, because a client would not repeat half a character.
-std::string new_member_id(const std::string& name, Random& random) {
-    std::array<std::byte, 16> nonce{};
-    random.fill(nonce);
-    std::string text = to_hex(nonce);
-    for (const std::size_t place : {20, 16, 12, 8, 0}) text.insert(place, "-");
-    return (name.size() <= kNameBytesMax ? name : "member") + text;
-}
 
 const Protocol* find_protocol(const Member& member, const std::string& name) {
     const auto found = std::ranges::find(member.protocols, name, &Protocol::name);
@@ -51,6 +41,24 @@ bool grows_beyond(std::size_t before, std::size_t after, std::size_t room) {
 std::string_view to_string(Phase phase) {
     constexpr std::array<std::string_view, 4> kNames{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"};
     return kNames.at(static_cast<std::size_t>(phase));
+}
+
+// A name is never cut, because a client would not repeat half a character.
+std::string new_member_id(const std::string& name, Random& random) {
+    std::array<std::byte, 16> nonce{};
+    random.fill(nonce);
+    std::string text = to_hex(nonce);
+    for (const std::size_t place : {20, 16, 12, 8, 0}) text.insert(place, "-");
+    return (name.size() <= kNameBytesMax ? name : "member") + text;
+}
+
+Member member_of(const JoinGroupRequest& request, const Origin& origin) {
+    const Time session{request.session_timeout_ms};
+    Member member{request.member_id, request.group_instance_id,
+                  origin.client_id,  origin.host,
+                  session,           request.rebalance_timeout_ms < 0 ? session : Time{request.rebalance_timeout_ms}};
+    for (const auto& one : request.protocols) member.protocols.push_back({one.name, one.metadata});
+    return member;
 }
 
 Code Membership::check(const std::string& member, const std::optional<std::string>& instance) const {
@@ -102,12 +110,9 @@ Time Membership::longest_rebalance() const {
     return longest;
 }
 
-void Membership::join(JoinGroupRequest request, const Origin& origin, const Context& context) {
-    const Time session{request.session_timeout_ms};
-    Member member{request.member_id, std::move(request.group_instance_id),
-                  origin.client_id,  origin.host,
-                  session,           request.rebalance_timeout_ms < 0 ? session : Time{request.rebalance_timeout_ms}};
-    for (auto& one : request.protocols) member.protocols.push_back({std::move(one.name), std::move(one.metadata)});
+void Membership::join(const JoinGroupRequest& request, const Origin& origin, const Context& context) {
+    Member member = member_of(request, origin);
+    const Time session = member.session_timeout;
     const auto holder = member.instance ? instances_.find(*member.instance) : instances_.end();
     const bool is_invited = !member.instance && invited_.contains(member.id);
 
@@ -205,6 +210,9 @@ Code Membership::replace_static(Member member, const Origin& origin, const Conte
 
 void Membership::sync(SyncGroupRequest request, Ticket ticket, const Context& context) {
     Code code = check({request.member_id, request.group_instance_id, request.generation_id});
+    // A group that has just come back from a roster has no protocol yet.
+    if (code == Code::kNone && head_.protocol.empty() && head_.phase == Phase::kJoining)
+        code = Code::kRebalanceInProgress;
     if (code == Code::kNone && (request.protocol_type.value_or(head_.protocol_type) != head_.protocol_type ||
                                 request.protocol_name.value_or(head_.protocol) != head_.protocol))
         code = Code::kInconsistentGroupProtocol;

@@ -26,6 +26,7 @@ inline constexpr std::string_view kConsumerType = "consumer";
 // A join takes time in proportion to the product of these two.
 inline constexpr std::size_t kMembersMax = 4096;
 inline constexpr std::size_t kProtocolsMax = 32;
+inline constexpr Version kFirstWithRequiredId = 4;  // of JoinGroup
 
 struct Rules {
     // An empty group waits this long after each new member for more, so that they share one rebalance.
@@ -73,11 +74,13 @@ struct Claim {
 
 // Returns Kafka's name, such as "PreparingRebalance".
 std::string_view to_string(Phase phase);
+std::string new_member_id(const std::string& name, Random& random);
+Member member_of(const JoinGroupRequest& request, const Origin& origin);
 
 class Membership {
 public:
     // Each ticket gets exactly one reply, from take_replies() after this or a later step.
-    void join(JoinGroupRequest request, const Origin& origin, const Context& context);
+    void join(const JoinGroupRequest& request, const Origin& origin, const Context& context);
     void sync(SyncGroupRequest request, Ticket ticket, const Context& context);
     Code heartbeat(const Claim& claim, Time now);
     // Ignores the generation. An instance without a member id names the instance's present member.
@@ -90,6 +93,8 @@ public:
     // No timeout passes before due(). Call tick() then.
     Time due() const { return due_; }
     void tick(const Context& context);
+    // A roster answers its classic members through this queue too.
+    void add_reply(Reply reply) { replies_.push_back(std::move(reply)); }
     std::vector<Reply> take_replies() { return std::exchange(replies_, {}); }
 
     const Head& head() const { return head_; }
