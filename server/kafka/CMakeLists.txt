@@ -7,10 +7,11 @@ millrace_library(kafka_port
     group_offsets.cc local_groups.cc local_transactions.cc
     local_work.cc login.cc metadata.cc mirror_answers.cc node_client.cc offsets.cc
     preludes.cc produce.cc replicas.cc session.cc targets.cc topic_cache.cc topic_changes.cc topic_ends.cc
+    group_configs.cc roster_calls.cc share_admin.cc share_offsets.cc surveys.cc
     transactions.cc visit.cc watched_partitions.cc work_calls.cc
   USES auth base client container controller coordinator frontend kafka kafka_batch kafka_groups limits model proto rpc runtime store telemetry tls topics transport wire
   LIBRARIES ${MILLRACE_RE2}
-  UNOPTIMIZED acls configs group_admin mirror_answers topic_changes)
+  UNOPTIMIZED acls configs group_admin group_configs share_admin share_offsets mirror_answers topic_changes)
 add_subdirectory(testing)
 millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc groups_test.cc produce_test.cc records_test.cc session_test.cc
     callers_test.cc transactions_test.cc

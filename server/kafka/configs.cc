@@ -45,7 +45,8 @@ Described describe_node(const Options& options, const ClusterMap& cluster) {
     };
     add("auto.create.topics.enable", ConfigType::kBoolean, options.creates_topics ? "true" : "false");
     add("delete.topic.enable", ConfigType::kBoolean, "true");
-    add("group.coordinator.rebalance.protocols", ConfigType::kList, "classic");
+    add("group.coordinator.rebalance.protocols", ConfigType::kList, "classic,consumer,share");
+    add("group.consumer.assignors", ConfigType::kList, "uniform,range");
     const std::pair<const char*, std::int64_t> numbers[] = {
         {"broker.id", cluster.self},
         {"default.replication.factor", Replicas{cluster}.factor(0)},
@@ -117,8 +118,10 @@ Task<DescribeConfigsResponse> serve(Exchange& exchange, DescribeConfigsRequest r
             failure = found.failure;
             if (found.topic) configs = describe_topic(*found.topic, request.include_synonyms);
             if (found.topic && is_mirror(exchange)) add_identity(*found.topic, configs);
+        } else if (resource.resource_type == ResourceType::kGroup) {
+            failure = co_await describe_group_settings(exchange, name, request.include_synonyms, configs);
         } else if (resource.resource_type != ResourceType::kBroker) {
-            failure = {Code::kInvalidRequest, "only topics and brokers have settings"};
+            failure = {Code::kInvalidRequest, "only topics, groups and brokers have settings"};
         } else if (name == std::to_string(self)) {
             configs = describe_node(shared.options, cluster);
         } else if (!name.empty()) {  // the empty name asks for the settings that were changed for all brokers

@@ -70,10 +70,10 @@ bool may_read_topic(const Caller& caller, const std::string& scope, const std::s
     return !caller.identity || caller.may(Permission::kRead, auth::stream_resource(scope, stream_of_topic(topic)));
 }
 
-bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::Offsets& offsets) {
+bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::Group& group) {
+    const auto may_read = [&](const auto& one) { return may_read_topic(caller, key.scope, one.second.name); };
     return !caller.identity || caller.may(Permission::kReadUpdate, group_resource(key.scope, key.id)) ||
-           std::ranges::all_of(offsets,
-                               [&](const auto& one) { return may_read_topic(caller, key.scope, one.second.name); });
+           (std::ranges::all_of(group.offsets(), may_read) && std::ranges::all_of(group.starts(), may_read));
 }
 
 // The message must not name the topics.
@@ -196,7 +196,7 @@ Task<Failure> run_on_group(Exchange& exchange, std::string id, GroupUse use, Gro
                 });
             }
             return one.run(key, use.sees_offsets, [&](groups::Group& group, const groups::Context& context) {
-                is_shared = !use.checks_topics || may_share(caller, key, group.offsets());
+                is_shared = !use.checks_topics || may_share(caller, key, group);
                 if (is_shared) step(group, context, ticket);
             });
         });
@@ -262,8 +262,33 @@ void refuse_old_connection(Exchange& exchange) {
     exchange.close_afterwards();
 }
 
-Failure group_failure(Code code, const std::string& id) {
+Result<void> check_share_level(const Shared& shared) {
+    if (shared.loops.empty()) return Error{ErrorCode::kUnavailable, "the server is starting; try again"};
+    if (allows(shared.loops.front()->shard.commons().options.level(), feature::kShareGroups)) return ok();
+    return Error{ErrorCode::kUnsupported,
+                 "the cluster's feature level has only classic groups without settings. Upgrade all nodes, and then "
+                 "run 'millrace cluster finish-upgrade'"};
+}
+
+Failure failure_in_group(const Error& error) {
+    switch (error.code()) {
+        case ErrorCode::kUnsupported:
+            return {Code::kUnsupportedVersion, error.detail()};
+        case ErrorCode::kPermissionDenied:
+            return {Code::kGroupAuthorizationFailed, error.detail()};
+        case ErrorCode::kBadRequest:
+            return {Code::kInvalidRequest, error.detail()};
+        case ErrorCode::kInvalidArgument:
+        case ErrorCode::kFailedPrecondition:
+            return {Code::kInvalidConfig, error.detail()};
+        default:
+            return {Code::kCoordinatorLoadInProgress, error.detail()};
+    }
+}
+
+Failure group_failure(Code code, const std::string& id, const std::string& why) {
     const auto with = [&](const char* cause) { return Failure{code, "group " + escaped_group_id(id) + ": " + cause}; };
+    if (!why.empty()) return with(why.c_str());
     switch (code) {
         case Code::kGroupMaxSizeReached:
         case Code::kInvalidCommitOffsetSize:
@@ -275,6 +300,8 @@ Failure group_failure(Code code, const std::string& id) {
             return with("session.timeout.ms must lie between 6 seconds and 30 minutes");
         case Code::kInconsistentGroupProtocol:
             return with("the client has no protocol or assignor in common with the members; use another group.id");
+        case Code::kUnreleasedInstanceId:
+            return with("another client has this group.instance.id; stop it, or wait until its session has ended");
         case Code::kFencedInstanceId:
             return with("a newer client has taken over this group.instance.id");
         default:

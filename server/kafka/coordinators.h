@@ -19,7 +19,7 @@ std::string escaped_group_id(std::string_view id);
 std::string group_resource(std::string_view scope, std::string_view id);
 bool may_read_topic(const Caller& caller, const std::string& scope, const std::string& topic);
 // As with a reader group, a user needs READ_UPDATE on the group or else READ on all topics that it has offsets for.
-bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::Offsets& offsets);
+bool may_share(const Caller& caller, const groups::GroupKey& key, const groups::Group& group);
 std::string why_not_shared(const Caller& caller, const groups::GroupKey& key);
 // A transactional id shows itself to its owner, and to those who manage its scope.
 bool may_see_id(const Caller& caller, const std::string& scope, const std::string& id, const std::string& owner);
@@ -54,6 +54,12 @@ using GroupStep = std::function<void(groups::Group&, const groups::Context&, gro
 Failure check_group(const Exchange& exchange, const std::string& id, bool only_reads);
 // Checks the id, and that the caller may write to some stream of its scope.
 Failure check_transactional_id(const Exchange& exchange, const std::string& id);
+// The bits of the operations in Kafka's access rules that the caller may use on a group that it sees.
+std::int32_t group_operations(const Exchange& exchange, const std::string& id);
+// kUnsupported below the feature level of share groups. Thread rule for both: any loop.
+Result<void> check_share_level(const Shared& shared);
+// True only after a definite answer. The port creates its own scope on demand, so that one is never missing.
+Task<bool> is_missing_scope(Shared& shared, std::string scope);
 // With security on, refuses a scope that does not exist.
 Task<Failure> check_scope_of_group(Exchange& exchange);
 // Checks the id and the permission too, and runs the step on the group's loop. With `reply`, it then waits for the
@@ -65,6 +71,8 @@ Task<Failure> delete_in_group(Exchange& exchange, std::string id, std::function<
 // Ends the connection without a reply, because the request may have been delayed into a later transaction.
 void refuse_old_connection(Exchange& exchange);
 // Adds the cause and the remedy to a group's code, for the server's log.
-Failure group_failure(Code code, const std::string& id);
+Failure group_failure(Code code, const std::string& id, const std::string& why = {});
+// Translates an error of the call kafkaGroups.
+Failure failure_in_group(const Error& error);
 
 }  // namespace millrace::kafka::port

@@ -46,7 +46,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::store_copied(records::KafkaGroup
         kept.clear();
         std::vector<groups::OffsetEdit> edits;
         for (const auto& topic : request.topics()) {
-            if (group.members().size() > 0 || has_own_offsets(group, topic.id())) {
+            if (group.size() > 0 || group.type() == groups::GroupType::kShare || has_own_offsets(group, topic.id())) {
                 kept.push_back(topic.name());
                 continue;
             }

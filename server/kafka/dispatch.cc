@@ -71,7 +71,14 @@ constexpr auto kServices = std::to_array<Service>({
     service<DescribeProducersRequest>(),
     service<DescribeTransactionsRequest>(),
     service<ListTransactionsRequest>(),
+    service<ConsumerGroupHeartbeatRequest>(),
+    service<ConsumerGroupDescribeRequest>(),
     service<DescribeTopicPartitionsRequest>(),
+    service<ShareGroupHeartbeatRequest>(),
+    service<ShareGroupDescribeRequest>(),
+    service<DescribeShareGroupOffsetsRequest>(),
+    service<AlterShareGroupOffsetsRequest>(),
+    service<DeleteShareGroupOffsetsRequest>(),
 });
 
 }  // namespace

@@ -117,7 +117,8 @@ Task<std::optional<segmentstore::Permit>> Exchange::pay(RequestKind kind, limits
     const Call call = header_.call;
     permit.is_state = call == Call::kJoinGroup || call == Call::kSyncGroup || call == Call::kOffsetCommit ||
                       call == Call::kTxnOffsetCommit || call == Call::kInitProducerId ||
-                      call == Call::kAddPartitionsToTxn || call == Call::kAddOffsetsToTxn;
+                      call == Call::kAddPartitionsToTxn || call == Call::kAddOffsetsToTxn || call == Call::kHeartbeat ||
+                      call == Call::kConsumerGroupHeartbeat || call == Call::kShareGroupHeartbeat;
     const auto note_debt = [&] {
         const auto debt =
             std::chrono::ceil<std::chrono::milliseconds>(permit.budget().ready_at(cost).first - clock().now());

@@ -10,6 +10,7 @@
 #include "common/runtime/at_once.h"
 #include "common/telemetry/audit.h"
 #include "proto/controller/kafka_groups.h"
+#include "server/kafka/queues.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -46,7 +47,8 @@ void hide_unreadable_parts(const Caller& caller, records::KafkaTransaction& tran
          [&](const std::string& id) { return caller.may(Permission::kRead, group_resource(transaction.scope(), id)); });
 }
 
-// `resource` is empty if the call concerns no single group or topic.
+}  // namespace
+
 Error refuse_group_call(const Caller& caller, const std::string& resource, std::string why) {
     const std::string object = caller.scope + (resource.empty() ? "" : "/" + resource.substr(resource.rfind(':') + 1));
     audit::refused({.user = std::string{caller.name()},
@@ -64,8 +66,6 @@ Result<void> need_for_group_call(const Caller& caller, Permission permission, co
                                  std::string{auth::permission_name(permission)} + " on " + resource);
 }
 
-}  // namespace
-
 Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
     Caller caller{"", {call.metadata["authorization"], call.certificate_name, call.peer, call.certificate_is_own}};
     if (auth::Authenticator* const authenticator = shared_.options.authenticator) {
@@ -77,13 +77,15 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a KafkaGroupsRequest"};
     const bool lists = request.action() == Request::LIST || request.action() == Request::LIST_TRANSACTIONS ||
                        request.action() == Request::FIND_UNENDED;
-    const bool finds_ends = request.action() == Request::FIND_ENDS;
-    if (!(lists || finds_ends) || !request.scope().empty()) MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
+    const bool asks_partitions = request.action() == Request::FIND_ENDS || request.action() == Request::QUEUES ||
+                                 request.action() == Request::REFRESH_QUEUES;
+    if (!(lists || asks_partitions) || !request.scope().empty())
+        MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
     if (request.group().size() > groups::kGroupIdBytesMax)
         co_return Error{ErrorCode::kInvalidArgument, "a Kafka group's id has at most 1,024 bytes"};
     caller.scope = request.scope();
-    const bool is_internal = request.forwarded() || finds_ends || request.action() == Request::FIND_TIME ||
-                             request.action() == Request::FIND_UNENDED;
+    const bool is_internal = request.forwarded() || asks_partitions || request.action() == Request::TERMS ||
+                             request.action() == Request::FIND_TIME || request.action() == Request::FIND_UNENDED;
     if (is_internal && caller.identity && !caller.identity->node)
         co_return refuse_group_call(caller, "", "only a node may forward a call");
     const auto serve = request.action() == Request::LIST_TRANSACTIONS   ? &GroupAdmin::list_transactions
@@ -99,7 +101,8 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
 GroupAdmin::Answer GroupAdmin::ask_node(const ClusterMap& cluster, const ClusterMap::Node& node, Request request) {
     if (node.id == cluster.self) co_return co_await local_.answer(std::move(request));
     request.set_forwarded(true);
-    const bool only_shows = request.action() == Request::LIST || request.action() == Request::DESCRIBE ||
+    const bool only_shows = request.action() == Request::TERMS || request.action() == Request::QUEUES ||
+                            request.action() == Request::LIST || request.action() == Request::DESCRIBE ||
                             request.action() == Request::LIST_TRANSACTIONS || request.action() == Request::FIND_UNENDED;
     const std::unique_ptr<rpc::Channel> channel = shared_.options.channel(node.controller);
     Result<std::string> bytes =
@@ -110,7 +113,9 @@ GroupAdmin::Answer GroupAdmin::ask_node(const ClusterMap& cluster, const Cluster
     if (bytes && reply.ParseFromString(*bytes)) co_return reply;
     if (bytes) co_return Error{ErrorCode::kInternal, "another node's reply is malformed", Fate::kUnknown};
     const Error& error = bytes.error();
-    if (error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kFailedPrecondition)) co_return error;
+    if (error.is(ErrorCode::kNotFound) || error.is(ErrorCode::kAlreadyExists) ||
+        error.is(ErrorCode::kFailedPrecondition))
+        co_return error;
     // The other errors are not the user's fault.
     co_return Error{ErrorCode::kUnavailable, "node " + std::to_string(node.id) + ": " + error.detail(), error.fate()};
 }
@@ -155,6 +160,7 @@ GroupAdmin::Answer GroupAdmin::list(const Caller& caller, Request request) {
     found.erase(
         std::unique(found.begin(), found.end(), [&](const auto& a, const auto& b) { return name_of(a) == name_of(b); }),
         found.end());
+    co_await add_queue_statuses(shared_, all, false);
     fit_into_message(all);
     co_return all;
 }
@@ -228,8 +234,13 @@ Task<Result<void>> GroupAdmin::locate(Request& request) {
 GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request) {
     const Request::Action action = request.action();
     const std::string resource = group_resource(request.scope(), request.group());
-    MR_CO_TRY_VOID(need_for_group_call(
-        caller, action == Request::DESCRIBE ? Permission::kRead : shared_.options.to_use_groups, resource));
+    const bool only_shows = action == Request::DESCRIBE || action == Request::TERMS;
+    const bool configures = action == Request::CONFIGURE || action == Request::CREATE_SHARE;
+    const bool moves = action == Request::RESET || action == Request::CREATE_SHARE;
+    MR_CO_TRY_VOID(
+        need_for_group_call(caller, only_shows ? Permission::kRead : shared_.options.to_use_groups, resource));
+    const bool needs_terms = configures || action == Request::TERMS;
+    if (needs_terms) MR_CO_TRY_VOID(check_share_level(shared_));
     if (action == Request::COPY) {
         for (const auto& topic : request.topics()) {
             MR_CO_TRY_VOID(check_topic_name(topic.name()));
@@ -241,15 +252,17 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
     std::set<std::string> topics;
     for (const auto& topic : request.topics()) topics.insert(topic.name());
     auto given = std::exchange(*request.mutable_topics(), {});
-    request.set_action(Request::DESCRIBE);
+    request.set_action(needs_terms ? Request::TERMS : Request::DESCRIBE);
     Result<records::KafkaGroups> before = co_await ask_owner(request);
     // A copy, or a reset that names its topics, prepares a new group.
     const bool may_create = action == Request::COPY || (action == Request::RESET && !topics.empty());
     const bool creates = may_create && !before && before.error().is(ErrorCode::kNotFound);
     if (!before && !creates) co_return before;
-    if (before && (before->groups_size() != 1 || !may_see(caller, before->groups(0))))
+    const records::KafkaGroup group = before && !before->groups().empty() ? before->groups(0) : records::KafkaGroup{};
+    if (!group.scope().empty() && !may_see(caller, group))
         co_return refuse_group_call(caller, resource, why_not_shared(caller, {request.scope(), request.group()}));
-    if (action == Request::DESCRIBE) co_return before;
+    if (action == Request::DESCRIBE) co_await add_queue_statuses(shared_, *before, true);
+    if (only_shows) co_return before;
 
     request.set_action(action);
     if (action == Request::COPY) {
@@ -257,11 +270,11 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
         co_return co_await copy_offsets(std::move(request));
     }
     std::string detail;
-    if (action == Request::RESET) {
+    if (moves) {
         detail = Request::Place_Name(request.to());
         if (request.to() == Request::TIME) detail += " " + std::to_string(request.time_ms());
         if (topics.empty()) {
-            for (const auto& topic : before->groups(0).topics()) {
+            for (const auto& topic : group.topics()) {
                 // The message must not name the topic.
                 if (!may_read_topic(caller, request.scope(), topic.name()))
                     co_return refuse_group_call(
@@ -282,14 +295,28 @@ GroupAdmin::Answer GroupAdmin::serve_group(const Caller& caller, Request request
         }
         MR_CO_TRY_VOID(co_await locate(request));
     }
-    const std::string user{caller.name()};
-    const std::string object = request.scope() + "/" + escaped_group_id(request.group());
-    co_return co_await audit::change({.user = user,
-                                      .peer = caller.credentials.peer,
-                                      .action = action == Request::RESET ? "resetKafkaGroup" : "deleteKafkaGroup",
-                                      .object = object,
-                                      .detail = detail},
-                                     ask_owner(request));
+    if (configures) {
+        MR_CO_TRY_VOID(co_await check_settings(caller, request, group));
+        for (const auto& [name, value] : groups::GroupSettings{request.settings().begin(), request.settings().end()})
+            detail.append(detail.empty() ? "" : " ").append(name).append("=").append(value);
+    }
+    const audit::Entry entry{.user = std::string{caller.name()},
+                             .peer = caller.credentials.peer,
+                             .action = action == Request::RESET          ? "resetKafkaGroup"
+                                       : action == Request::CREATE_SHARE ? "createShareGroup"
+                                       : action == Request::CONFIGURE    ? "configureKafkaGroup"
+                                                                         : "deleteKafkaGroup",
+                             .object = request.scope() + "/" + escaped_group_id(request.group()),
+                             .detail = detail};
+    const bool changes = action != Request::CONFIGURE || (!request.only_checks() && !request.settings().empty());
+    MR_CO_TRY(records::KafkaGroups reply,
+              co_await (changes ? audit::change(entry, ask_owner(request)) : ask_owner(request)));
+    if (group.nonce() == 0 && action != Request::CREATE_SHARE) co_return reply;
+    const Result<void> known = co_await refresh_queues(shared_, request.scope(), request.group());
+    // A node that has missed this finds out by itself. The caller can repeat only these two actions.
+    if (!known && (action == Request::RESET || action == Request::CONFIGURE)) co_return known.error();
+    co_await add_queue_statuses(shared_, reply, true);
+    co_return reply;
 }
 
 }  // namespace millrace::kafka::port

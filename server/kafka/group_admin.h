@@ -14,28 +14,49 @@ namespace millrace::kafka::port {
 
 class GroupAdmin {
 public:
+    using Request = records::KafkaGroupsRequest;
+    using Answer = Task<Result<records::KafkaGroups>>;
+
     GroupAdmin(Shared& shared, LocalGroups& local) : shared_{shared}, local_{local} {}
 
     Task<Result<std::string>> handle(rpc::Request request);
     // Joins the answers of all nodes. A failure becomes a trouble.
     Task<records::KafkaGroups> ask_all(records::KafkaGroupsRequest request);
+    // Asks the group's coordinator, and checks no permission.
+    Answer ask_owner(Request request);
+    // Performs an action on one group, if the caller may.
+    Answer serve_group(const Caller& caller, Request request);
+    // Finds where a share group with these settings would begin in these topics.
+    Task<Result<groups::Starts>> find_starts(std::string scope, std::vector<std::string> names,
+                                             groups::ShareSettings settings);
 
 private:
-    using Request = records::KafkaGroupsRequest;
-    using Answer = Task<Result<records::KafkaGroups>>;
-
     Answer ask_node(const ClusterMap& cluster, const ClusterMap::Node& node, Request request);
-    Answer ask_owner(Request request);
     Answer list(const Caller& caller, Request request);
-    Answer serve_group(const Caller& caller, Request request);
     Answer copy_offsets(Request request);
     Answer list_transactions(const Caller& caller, Request request);
     Answer abort_transaction(const Caller& caller, Request request);
+    // Checks the values and the permissions, and leaves only the settings that change.
+    Task<Result<void>> check_settings(const Caller& caller, Request& request, const records::KafkaGroup& group);
     // Fills in the offsets of the request's topics.
     Task<Result<void>> locate(Request& request);
 
     Shared& shared_;
     LocalGroups& local_;
 };
+
+// Both write a refusal to the audit log. `resource` is empty if the call concerns no single group or topic.
+Error refuse_group_call(const Caller& caller, const std::string& resource, std::string why);
+Result<void> need_for_group_call(const Caller& caller, Permission permission, const std::string& resource);
+
+// Adds the progress of their queues to the share groups of a list or a description.
+Task<void> add_queue_statuses(Shared& shared, records::KafkaGroups& reply, bool is_described);
+// Returns once the group's queues on all nodes have asked for its terms again.
+Task<Result<void>> refresh_queues(Shared& shared, std::string scope, std::string group);
+
+// Calls serve_group() for one of Kafka's clients. Thread rule: the session's loop.
+Task<Result<records::KafkaGroup>> administer(Exchange& exchange, records::KafkaGroupsRequest::Action action,
+                                             std::string id, groups::GroupSettings settings = {},
+                                             bool only_checks = false);
 
 }  // namespace millrace::kafka::port

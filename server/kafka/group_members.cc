@@ -3,21 +3,21 @@
 // The calls about groups and their members.
 #include <algorithm>
 #include <atomic>
-#include <cctype>
 #include <set>
 #include <utility>
 
+#include "common/base/text.h"
 #include "common/runtime/at_once.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
 #include "server/kafka/coordinators.h"
 #include "server/kafka/handlers.h"
+#include "server/kafka/surveys.h"
 
 namespace millrace::kafka::port {
 namespace {
 
 constexpr Version kFirstLeaveWithMembers = 3;
-constexpr const char* kClassicType = "classic";
 // The bits of READ, DELETE and DESCRIBE in Kafka's access rules.
 constexpr std::int32_t kGroupUseOperations = 1 << 3 | 1 << 6;
 constexpr std::int32_t kGroupDescribeOperation = 1 << 8;
@@ -40,11 +40,10 @@ std::vector<std::string> without_repeats(std::vector<std::string> ids) {
     return ids;
 }
 
-bool passes_filter(const std::vector<std::string>& wanted, std::string_view word) {
-    const auto lower = [](unsigned char c) { return std::tolower(c); };
-    return wanted.empty() || std::ranges::any_of(wanted, [&](const std::string& one) {
-               return std::ranges::equal(one, word, {}, lower, lower);
-           });
+auto filter_of(const std::vector<std::string>& words) {
+    std::set<std::string> wanted;
+    for (const std::string& word : words) wanted.insert(lower_case(word));
+    return [wanted](const std::string& word) { return wanted.empty() || wanted.contains(lower_case(word)); };
 }
 
 FindCoordinatorResponse::Coordinator locate_coordinator(Exchange& exchange, const ClusterMap& cluster, KeyType type,
@@ -67,18 +66,28 @@ FindCoordinatorResponse::Coordinator locate_coordinator(Exchange& exchange, cons
 
 }  // namespace
 
-// Each scope has its own limits and its own part of the groups' memory, so a user whose rule has a wildcard must not
-// invent scopes. A group goes on without the metadata store, so only a definite answer refuses.
-Task<Failure> check_scope_of_group(Exchange& exchange) {
+std::int32_t group_operations(const Exchange& exchange, const std::string& id) {
+    const Caller& caller = exchange.caller();
+    const bool may_use = caller.may(exchange.shared().options.to_use_groups, group_resource(caller.scope, id));
+    return kGroupDescribeOperation | (may_use ? kGroupUseOperations : 0);
+}
+
+Task<bool> is_missing_scope(Shared& shared, std::string scope) {
     namespace pravega = io::pravega::controller::stream::api::grpc::v1;
-    const std::string& scope = exchange.caller().scope;
-    if (!exchange.caller().identity || scope == exchange.shared().options.scope) co_return Failure{};
+    if (scope == shared.options.scope) co_return false;
     pravega::ScopeInfo request;
     request.set_scope(scope);
     const std::string method = proto::controller_method("checkScopeExists");
-    const auto reply = co_await exchange.shared().control.call<pravega::ExistsResponse>(
-        method, request.SerializeAsString(), Deadline::after(exchange.clock(), std::chrono::seconds{2}));
-    if (!reply || reply->exists()) co_return Failure{};
+    const auto reply = co_await shared.control.call<pravega::ExistsResponse>(
+        method, request.SerializeAsString(), Deadline::after(shared.main.clock, std::chrono::seconds{2}));
+    co_return reply && !reply->exists();
+}
+
+// Each scope has its own limits and its own part of the groups' memory, so a user whose rule has a wildcard must not
+// invent scopes. A group goes on without the metadata store, so only a definite answer refuses.
+Task<Failure> check_scope_of_group(Exchange& exchange) {
+    const std::string& scope = exchange.caller().scope;
+    if (!exchange.caller().identity || !co_await is_missing_scope(exchange.shared(), scope)) co_return Failure{};
     co_return Failure{Code::kCoordinatorNotAvailable,
                       "the scope " + scope + " does not exist. Run 'millrace scope create " + scope + "'"};
 }
@@ -100,20 +109,20 @@ Task<FindCoordinatorResponse> serve(Exchange& exchange, FindCoordinatorRequest r
 Task<JoinGroupResponse> serve(Exchange& exchange, JoinGroupRequest request) {
     const std::string id = request.group_id;
     const std::string member = request.member_id;
-    const std::string& peer = exchange.caller().credentials.peer;
-    groups::Origin origin{0, exchange.version(), exchange.header().client_id.value_or(""),
-                          "/" + peer.substr(0, peer.rfind(':'))};
+    groups::Origin origin = origin_of(exchange);
     GroupUse use{.kind = RequestKind::kAdds};
     for (const auto& protocol : request.protocols) use.bytes += protocol.metadata.size();
-    const auto join = [&](groups::Group& group, const groups::Context& context, groups::Ticket ticket) {
+    const auto join = [&](groups::Group& group, groups::Survey& survey, const groups::Context& context,
+                          groups::Ticket ticket) {
         origin.ticket = ticket;
-        group.members().join(std::move(request), origin, context);
+        group.join(request, origin, survey, context);
+        if (!survey.has_need()) request = {};  // the reply may take minutes
     };
     std::optional<groups::Reply> reply;
     Failure failure = check_membership_id(id);
     if (!failure) failure = check_group(exchange, id, false);
     if (!failure && member.empty()) failure = co_await check_scope_of_group(exchange);
-    if (!failure) failure = co_await run_on_group(exchange, id, use, join, &reply);
+    if (!failure) failure = co_await run_as_member(exchange, id, use, join, &reply);
     if (failure) co_return JoinGroupResponse{.error_code = exchange.note(failure), .member_id = member};
     auto& response = std::get<JoinGroupResponse>(reply->message);
     exchange.note(group_failure(response.error_code, id));
@@ -126,7 +135,7 @@ Task<SyncGroupResponse> serve(Exchange& exchange, SyncGroupRequest request) {
     use.kind = RequestKind::kAdds;
     for (const auto& share : request.assignments) use.bytes += share.assignment.size();
     const auto sync = [&](groups::Group& group, const groups::Context& context, groups::Ticket ticket) {
-        group.members().sync(std::move(request), ticket, context);
+        group.sync(std::move(request), ticket, context);
     };
     std::optional<groups::Reply> reply;
     Failure failure = check_membership_id(id);
@@ -139,12 +148,12 @@ Task<SyncGroupResponse> serve(Exchange& exchange, SyncGroupRequest request) {
 
 Task<HeartbeatResponse> serve(Exchange& exchange, HeartbeatRequest request) {
     Code code = Code::kNone;
-    const auto beat = [&](groups::Group& group, const groups::Context& context, groups::Ticket) {
-        code = group.members().heartbeat({request.member_id, request.group_instance_id, request.generation_id},
-                                         context.now);
+    const auto beat = [&](groups::Group& group, groups::Survey& survey, const groups::Context& context,
+                          groups::Ticket) {
+        code = group.heartbeat({request.member_id, request.group_instance_id, request.generation_id}, survey, context);
     };
     Failure failure = check_membership_id(request.group_id);
-    if (!failure) failure = for_member(co_await run_on_group(exchange, request.group_id, kAsMember, beat));
+    if (!failure) failure = for_member(co_await run_as_member(exchange, request.group_id, kAsMember, beat));
     co_return HeartbeatResponse{.error_code = exchange.note(failure ? failure : group_failure(code, request.group_id))};
 }
 
@@ -154,7 +163,7 @@ Task<LeaveGroupResponse> serve(Exchange& exchange, LeaveGroupRequest request) {
     LeaveGroupResponse response;
     const auto leave = [&](groups::Group& group, const groups::Context& context, groups::Ticket) {
         for (auto& one : request.members) {
-            const Code code = group.members().leave({one.member_id, one.group_instance_id}, context);
+            const Code code = group.leave({one.member_id, one.group_instance_id}, context);
             response.members.push_back({std::move(one.member_id), std::move(one.group_instance_id), code});
         }
     };
@@ -177,22 +186,25 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
         if (has_memory && is_left[index] == 0) co_return ok();
         auto& answer = response.groups[index];
         const auto look = [&](groups::Group& group, const groups::Context&, groups::Ticket) {
+            // As in Kafka, so that no tool takes it for a group with offsets.
+            if (group.type() == groups::GroupType::kShare) {
+                answer.group_state = "Dead";
+                return;
+            }
             // The encoded reply has the bytes again.
-            if (!has_memory && (bytes += 2 * group.members().weight()) > Exchange::kFreeBytes) {
+            if (!has_memory &&
+                (bytes += 2 * (group.members().weight() + group.roster().weight())) > Exchange::kFreeBytes) {
                 is_left[index] = 1;
                 return;
             }
-            answer = group.members().describe();
+            answer = group.describe();
             if (!group.exists()) answer.group_state = "Dead";
         };
         const Failure failure = co_await run_on_group(exchange, ids[index], {.only_reads = true}, look);
         if (failure) answer = {.error_code = exchange.note(failure)};
         answer.group_id = ids[index];
-        if (failure || !request.include_authorized_operations) co_return ok();
-        const Caller& caller = exchange.caller();
-        const bool may_use =
-            caller.may(exchange.shared().options.to_use_groups, group_resource(caller.scope, ids[index]));
-        answer.authorized_operations = kGroupDescribeOperation | (may_use ? kGroupUseOperations : 0);
+        if (!failure && request.include_authorized_operations)
+            answer.authorized_operations = group_operations(exchange, ids[index]);
         co_return ok();
     };
     (void)co_await for_each_at_once(exchange.loop().runtime.executor, ids.size(), describe);
@@ -206,13 +218,12 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
 Task<ListGroupsResponse> serve(Exchange& exchange, ListGroupsRequest request) {
     const Caller& caller = exchange.caller();
     ListGroupsResponse response;
-    if (!passes_filter(request.types_filter, kClassicType)) co_return response;
     // A group's line in the reply is a fraction of its weight.
     if (!co_await exchange.reserve_for_list(exchange.shared().group_budget.used() / 8)) co_return response;
     const auto list = [&](const groups::GroupKey& key, const groups::Group& group) {
-        const groups::Head& head = group.members().head();
-        if (caller.may(Permission::kRead, group_resource(key.scope, key.id)) && may_share(caller, key, group.offsets()))
-            response.groups.push_back({key.id, head.protocol_type, std::string{to_string(head.phase)}, kClassicType});
+        if (caller.may(Permission::kRead, group_resource(key.scope, key.id)) && may_share(caller, key, group))
+            response.groups.push_back(
+                {key.id, group.head().protocol_type, std::string{group.state()}, std::string{to_string(group.type())}});
     };
     for (Loop* const loop : exchange.shared().loops) {
         Failure failure;
@@ -221,12 +232,10 @@ Task<ListGroupsResponse> serve(Exchange& exchange, ListGroupsRequest request) {
         });
         if (failure) co_return ListGroupsResponse{.error_code = exchange.note(failure)};
     }
-    std::set<std::string> left_out;
-    for (const groups::Phase phase :
-         {groups::Phase::kEmpty, groups::Phase::kJoining, groups::Phase::kSyncing, groups::Phase::kStable}) {
-        if (!passes_filter(request.states_filter, to_string(phase))) left_out.emplace(to_string(phase));
-    }
-    std::erase_if(response.groups, [&](const auto& one) { return left_out.contains(one.group_state); });
+    const auto is_state = filter_of(request.states_filter);
+    const auto is_type = filter_of(request.types_filter);
+    std::erase_if(response.groups,
+                  [&](const auto& one) { return !is_state(one.group_state) || !is_type(one.group_type); });
     co_return response;
 }
 
@@ -236,7 +245,14 @@ Task<DeleteGroupsResponse> serve(Exchange& exchange, DeleteGroupsRequest request
         response.results.push_back({std::move(id)});
     const auto remove = [&](std::size_t index) -> Task<Result<void>> {
         auto& result = response.results[index];
-        result.error_code = exchange.note(co_await delete_in_group(exchange, result.group_id, &groups::Group::remove));
+        bool has_queues = false;
+        const auto step = [&has_queues](groups::Group& group) {
+            has_queues = !group.starts().empty();
+            return group.remove();
+        };
+        result.error_code = exchange.note(co_await delete_in_group(exchange, result.group_id, step));
+        // A node that misses this finds out by itself.
+        if (has_queues && result.error_code == Code::kNone) (void)co_await notify_queues(exchange, result.group_id);
         co_return ok();
     };
     (void)co_await for_each_at_once(exchange.loop().runtime.executor, response.results.size(), remove);

@@ -68,6 +68,25 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
 Task<ListGroupsResponse> serve(Exchange& exchange, ListGroupsRequest request);
 Task<DeleteGroupsResponse> serve(Exchange& exchange, DeleteGroupsRequest request);
 
+// roster_calls.cc
+Task<ConsumerGroupHeartbeatResponse> serve(Exchange& exchange, ConsumerGroupHeartbeatRequest request);
+Task<ConsumerGroupDescribeResponse> serve(Exchange& exchange, ConsumerGroupDescribeRequest request);
+Task<ShareGroupHeartbeatResponse> serve(Exchange& exchange, ShareGroupHeartbeatRequest request);
+Task<ShareGroupDescribeResponse> serve(Exchange& exchange, ShareGroupDescribeRequest request);
+
+// share_offsets.cc
+Task<DescribeShareGroupOffsetsResponse> serve(Exchange& exchange, DescribeShareGroupOffsetsRequest request);
+Task<AlterShareGroupOffsetsResponse> serve(Exchange& exchange, AlterShareGroupOffsetsRequest request);
+Task<DeleteShareGroupOffsetsResponse> serve(Exchange& exchange, DeleteShareGroupOffsetsRequest request);
+// Returns once the share group's queues on all nodes know its present state.
+Task<Failure> notify_queues(Exchange& exchange, std::string id);
+
+// group_configs.cc
+Task<Failure> describe_group_settings(Exchange& exchange, std::string id, bool with_synonyms,
+                                      std::vector<DescribeConfigsResponse::Config>& all);
+Task<Failure> alter_group_settings(Exchange& exchange, std::string id,
+                                   std::vector<IncrementalAlterConfigsRequest::Config> changes, bool only_checks);
+
 // group_offsets.cc
 Task<OffsetCommitResponse> serve(Exchange& exchange, OffsetCommitRequest request);
 Task<OffsetFetchResponse> serve(Exchange& exchange, OffsetFetchRequest request);

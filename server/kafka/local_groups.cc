@@ -9,6 +9,7 @@
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
 #include "proto/controller/topic_calls.h"
+#include "server/kafka/queues.h"
 #include "server/kafka/targets.h"
 #include "server/kafka/topic_ends.h"
 
@@ -47,22 +48,64 @@ records::KafkaGroup::Partition& add_partition(records::KafkaGroup::Topic& topic,
 }
 
 records::KafkaGroup to_summary(const groups::GroupKey& key, const groups::Group& group) {
-    const groups::Head& head = group.members().head();
+    const groups::Head head = group.head();
     records::KafkaGroup record;
     record.set_scope(key.scope);
     record.set_id(key.id);
-    record.set_state(std::string{to_string(head.phase)});
+    record.set_state(std::string{group.state()});
+    record.set_type(std::string{to_string(group.type())});
+    if (group.type() == groups::GroupType::kShare) record.set_nonce(group.roster().head().nonce);
     record.set_protocol_type(head.protocol_type);
     record.set_protocol(head.protocol);
-    record.set_member_count(static_cast<std::int32_t>(group.members().size()));
+    record.set_member_count(static_cast<std::int32_t>(group.size()));
     return record;
 }
 
-records::KafkaGroup to_record(const groups::GroupKey& key, const groups::Group& group) {
-    const groups::Head& head = group.members().head();
+records::KafkaGroup::Topic& add_named(records::KafkaGroup& record, std::uint64_t id, const std::string& name) {
+    auto& topic = *record.add_topics();
+    topic.set_name(name);
+    topic.set_id(id);
+    return topic;
+}
+
+records::KafkaGroup to_terms(const groups::GroupKey& key, const groups::Group& group) {
     records::KafkaGroup record = to_summary(key, group);
+    record.mutable_settings()->insert(group.settings().begin(), group.settings().end());
+    for (const auto& [id, starts] : group.starts()) {
+        auto& topic = add_named(record, id, starts.name);
+        for (const auto& [index, reset] : starts.partitions)
+            add_partition(topic, index, reset.offset).set_reset(reset.number);
+    }
+    return record;
+}
+
+// The caller passes a copy of the group, because a refusal may come halfway.
+groups::Refusal change_group(groups::Group& group, const GroupsRequest& request, const groups::Context& context) {
+    if (request.action() != GroupsRequest::RESET) {
+        const groups::Refusal refusal =
+            group.configure({request.settings().begin(), request.settings().end()}, context);
+        if (refusal || request.action() == GroupsRequest::CONFIGURE) return refusal;
+    }
+    if (request.action() == GroupsRequest::CREATE_SHARE || group.type() == groups::GroupType::kShare)
+        return group.reset_starts(to_starts(request.topics()), context);
+    std::vector<groups::OffsetEdit> edits;
+    for (const auto& topic : request.topics()) {
+        for (const auto& one : topic.partitions()) {
+            if (one.index() >= 0) edits.push_back({topic.name(), {topic.id(), one.index()}, {one.offset()}});
+        }
+    }
+    if (group.commit({}, edits, context) != Code::kNone) return {Code::kNonEmptyGroup};
+    for (const groups::OffsetEdit& edit : edits) {
+        if (edit.code != Code::kNone) return {edit.code};
+    }
+    return {edits.empty() && !group.exists() ? Code::kGroupIdNotFound : Code::kNone};
+}
+
+records::KafkaGroup to_record(const groups::GroupKey& key, const groups::Group& group) {
+    const groups::Head head = group.head();
+    records::KafkaGroup record = to_terms(key, group);
     std::map<std::string, std::map<std::int32_t, std::string>> readers;
-    const DescribeGroupsResponse::Group described = group.members().describe();
+    const DescribeGroupsResponse::Group described = group.describe();
     for (const auto& member : described.members) {
         auto& one = *record.add_members();
         one.set_id(member.member_id);
@@ -79,9 +122,7 @@ records::KafkaGroup to_record(const groups::GroupKey& key, const groups::Group& 
         }
     }
     const auto add_topic = [&](std::uint64_t id, groups::TopicOffsets offsets) {
-        auto& topic = *record.add_topics();
-        topic.set_name(offsets.name);
-        topic.set_id(id);
+        auto& topic = add_named(record, id, offsets.name);
         std::map<std::int32_t, std::string>& members = readers[offsets.name];
         for (const auto& [index, member] : members) offsets.partitions.try_emplace(index);
         for (const auto& [index, offset] : offsets.partitions) {
@@ -200,9 +241,17 @@ Task<void> LocalGroups::add_lags(records::KafkaGroup& group) {
     for (auto& topic : std::exchange(*group.mutable_topics(), {})) {
         const TopicEnds::Found& found = ends.find({group.scope(), topic.name(), topic.id()});
         if (found.is_deleted) continue;
+        // A share group also has the partitions that were added later, and only its queues know the lag.
+        if (group.nonce() != 0) {
+            std::set<std::int32_t> known;
+            for (const auto& one : topic.partitions()) known.insert(one.index());
+            for (std::int32_t index = 0; index < std::ssize(found.partitions); ++index) {
+                if (!known.contains(index)) add_partition(topic, index, 0);
+            }
+        }
         for (auto& one : *topic.mutable_partitions()) {
             one.set_end(found.end(one.index()));
-            one.set_lag(add_lag(group, found, one.index(), one.offset()));
+            if (group.nonce() == 0) one.set_lag(add_lag(group, found, one.index(), one.offset()));
         }
         group.add_topics()->Swap(&topic);
     }
@@ -215,6 +264,7 @@ Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::sec
     TopicEnds ends{shared_, *this};
     const auto want = [&](const groups::GroupKey& key, const groups::Group& group) {
         for (const auto& [id, offsets] : group.offsets()) ends.want({key.scope, offsets.name, id});
+        for (const auto& [id, starts] : group.starts()) ends.want({key.scope, starts.name, id});
     };
     // Only the second visit waits for proofs, and reports failures.
     const MonotonicTime loaded_by = shared_.main.clock.now() + std::chrono::seconds{1};
@@ -229,15 +279,19 @@ Task<records::KafkaGroups> LocalGroups::list(std::string scope, std::chrono::sec
     co_await ends.load(Deadline::after(shared_.main.clock, limit));
     const auto add = [&](const groups::GroupKey& key, const groups::Group& group) {
         records::KafkaGroup& record = *all.add_groups() = to_summary(key, group);
+        for (const auto& [id, starts] : group.starts()) {
+            if (ends.find({key.scope, starts.name, id}).is_deleted)
+                orphans.emplace(key.scope, key.id, id);
+            else
+                add_named(record, id, starts.name);
+        }
         for (const auto& [id, offsets] : group.offsets()) {
             const TopicEnds::Found& found = ends.find({key.scope, offsets.name, id});
             if (found.is_deleted) {
                 orphans.emplace(key.scope, key.id, id);
                 continue;
             }
-            auto& topic = *record.add_topics();
-            topic.set_name(offsets.name);
-            topic.set_id(id);
+            add_named(record, id, offsets.name);
             for (const auto& [index, offset] : offsets.partitions) add_lag(record, found, index, offset.offset);
         }
     };
@@ -295,6 +349,8 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
     if (request.action() == GroupsRequest::FIND_UNENDED) co_return co_await find_unended();
     if (request.action() == GroupsRequest::ABORT_TRANSACTION)
         co_return co_await abort_transaction({request.scope(), request.group(), true});
+    if (request.action() == GroupsRequest::QUEUES || request.action() == GroupsRequest::REFRESH_QUEUES)
+        co_return co_await describe_queues(shared_, *this, std::move(request));
     std::set<Orphan> orphans;
     records::KafkaGroups reply;
     if (request.action() == GroupsRequest::LIST) {
@@ -309,29 +365,38 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
                                     [](groups::Group& group, const groups::Context&) { return group.remove(); }));
         co_return reply;
     }
-    std::vector<groups::OffsetEdit> edits;
-    for (const auto& topic : request.topics()) {
-        MR_CO_TRY_VOID(check_topic_name(topic.name()));
-        for (const auto& one : topic.partitions()) {
-            if (one.index() >= 0) edits.push_back({topic.name(), {topic.id(), one.index()}, {one.offset()}});
-        }
+    if (request.action() == GroupsRequest::TERMS) {
+        const auto look = [&](groups::Group& group, const groups::Context&) {
+            if (group.exists()) *reply.add_groups() = to_terms(key, group);
+            // The permissions depend on these too.
+            for (const auto& [id, offsets] : group.offsets()) add_named(*reply.mutable_groups(0), id, offsets.name);
+            return Code::kNone;
+        };
+        MR_CO_TRY_VOID(co_await run(key, RequestKind::kOther, look));
+        co_return reply;
     }
-    const bool resets = request.action() == GroupsRequest::RESET;
+    for (const auto& topic : request.topics()) MR_CO_TRY_VOID(check_topic_name(topic.name()));
+    const bool changes = request.action() != GroupsRequest::DESCRIBE;
+    const bool only_configures = request.action() == GroupsRequest::CONFIGURE;
+    bool is_taken = false;
+    groups::Refusal refusal;
     const auto step = [&](groups::Group& group, const groups::Context& context) {
-        if (resets) {
-            // A trial on a copy keeps a reset from ending halfway.
+        is_taken = request.action() == GroupsRequest::CREATE_SHARE && !group.is_unused();
+        if (changes && !is_taken) {
             groups::Group trial = group;
-            if (trial.commit({}, edits, context) != Code::kNone) return Code::kNonEmptyGroup;
-            for (const groups::OffsetEdit& edit : edits) {
-                if (edit.code != Code::kNone) return edit.code;
-            }
-            group = std::move(trial);
+            refusal = change_group(trial, request, context);
+            if (refusal) return *refusal.why == 0 ? refusal.code : Code::kNone;
+            if (!only_configures || !request.only_checks()) group = std::move(trial);
         }
-        *reply.add_groups() = to_record(key, group);
-        return group.exists() || (resets && !edits.empty()) ? Code::kNone : Code::kGroupIdNotFound;
+        if (!only_configures) *reply.add_groups() = to_record(key, group);
+        return group.exists() || changes ? Code::kNone : Code::kGroupIdNotFound;
     };
-    MR_CO_TRY_VOID(co_await run(key, resets ? RequestKind::kAdds : RequestKind::kOther, step));
-    co_await add_lags(*reply.mutable_groups(0));
+    MR_CO_TRY_VOID(co_await run(key, changes ? RequestKind::kAdds : RequestKind::kOther, step));
+    if (is_taken)
+        co_return Error{ErrorCode::kAlreadyExists,
+                        "Kafka group '" + key.scope + "/" + escaped_group_id(key.id) + "' exists already"};
+    if (refusal) co_return Error{ErrorCode::kFailedPrecondition, refusal.why};
+    if (!only_configures) co_await add_lags(*reply.mutable_groups(0));
     co_return reply;
 }
 
@@ -362,11 +427,21 @@ Task<void> LocalGroups::sweep() {
         std::string damage;
         if (!all.troubles().empty()) damage = co_await find_damage();
         damage_ = std::move(damage);
+        // Share groups and settings do not expire, and a later scope of the same name must not inherit them.
+        std::map<std::string, bool> is_gone;
+        for (const records::KafkaGroup& group : all.groups()) {
+            if (!group.topics().empty() || group.member_count() > 0) continue;
+            if (!is_gone.contains(group.scope()) && clock.now() < began + kSweepLagLimit)
+                is_gone[group.scope()] = co_await is_missing_scope(shared_, group.scope());
+            if (is_gone[group.scope()]) orphans.emplace(group.scope(), group.id(), 0);
+        }
         // Two sweeps must agree, because this node may read the metadata from a server that lags.
         for (const auto& [scope, id, topic_id] : orphans) {
             if (!suspects.contains({scope, id, topic_id})) continue;
             const auto forget = [topic = topic_id](groups::Group& group, const groups::Context&) {
                 group.forget_topic(topic);
+                if (topic == 0 && group.offsets().empty() && group.starts().empty() && group.pending().empty())
+                    (void)group.remove();
                 return Code::kNone;
             };
             if (!co_await run({scope, id}, RequestKind::kFrees, forget)) break;
@@ -375,7 +450,7 @@ Task<void> LocalGroups::sweep() {
 
         std::vector<std::pair<telemetry::Labels, double>> series;
         for (const records::KafkaGroup& group : all.groups()) {
-            if (group.lag_unknown() || group.topics().empty()) continue;
+            if (group.lag_unknown() || group.topics().empty() || group.nonce() != 0) continue;
             series.push_back({{{"group", group.scope() + "/" + escaped_group_id(group.id())}, {"kind", "kafka"}},
                               static_cast<double>(group.lag())});
         }

@@ -44,7 +44,7 @@ public:
     static void describe_metrics();
 
 private:
-    // The scope, the group and the id of a deleted topic.
+    // The scope, the group and the id of a deleted topic, or 0 if the scope is deleted.
     using Orphan = std::tuple<std::string, std::string, std::uint64_t>;
 
     // `step` returns the group's answer.
@@ -70,6 +70,8 @@ private:
     Signal closing_;
     Gate gate_;
 };
+
+groups::Starts to_starts(const google::protobuf::RepeatedPtrField<records::KafkaGroup::Topic>& topics);
 
 // Drops groups from the end until the reply fits into a message, and says so.
 void fit_into_message(records::KafkaGroups& reply);

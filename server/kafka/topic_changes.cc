@@ -185,15 +185,29 @@ ConfigOperation operation_of(const IncrementalAlterConfigsRequest::Config& confi
 template <class Alteration>
 Task<std::vector<ResourceOutcome>> alter_configs(Exchange& exchange, Alteration alteration) {
     const Deadline deadline = exchange.deadline_of(0);
-    const auto counts = count_names(alteration.resources, &Alteration::Resource::resource_name);
+    std::map<std::pair<ResourceType, std::string>, std::size_t> counts;
+    for (const auto& resource : alteration.resources) ++counts[{resource.resource_type, resource.resource_name}];
     std::vector<ResourceOutcome> outcomes;
     for (const auto& resource : alteration.resources) {
+        const bool is_repeated = counts.at({resource.resource_type, resource.resource_name}) > 1;
+        if (resource.resource_type == ResourceType::kGroup) {
+            std::vector<IncrementalAlterConfigsRequest::Config> changes;
+            for (const auto& one : resource.configs)
+                changes.push_back({.name = one.name, .config_operation = operation_of(one), .value = one.value});
+            Failure failure{Code::kInvalidRequest, "the request names the group more than once"};
+            if (!is_repeated)
+                failure =
+                    co_await alter_group_settings(exchange, resource.resource_name, changes, alteration.validate_only);
+            outcomes.push_back({exchange.note(failure), failure ? failure.message : NullableString{},
+                                resource.resource_type, resource.resource_name});
+            continue;
+        }
         Failure failure = check_name(resource.resource_name);
         if (resource.resource_type != ResourceType::kTopic)
             failure = {Code::kInvalidRequest,
-                       "only a topic's settings can change; a server reads its own, such as kafka-topic-defaults, at "
-                       "its start"};
-        if (!failure && counts.at(resource.resource_name) > 1) failure = repeated_topic();
+                       "only the settings of topics and groups can change; a server reads its own, such as "
+                       "kafka-topic-defaults, at its start"};
+        if (!failure && is_repeated) failure = repeated_topic();
         records::TopicRequest request = request_for(exchange, resource.resource_name, alteration.validate_only);
         request.set_replace_settings(Alteration::kCall == Call::kAlterConfigs);
         for (const auto& config : resource.configs) {

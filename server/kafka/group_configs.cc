@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// The settings of groups in Kafka's calls. Clients send these to any node, which passes them to the coordinator.
+#include <utility>
+
+#include "common/runtime/crossing.h"
+#include "server/kafka/group_admin.h"
+#include "server/kafka/handlers.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+// These calls have no coordinator in Kafka, so clients do not expect its codes.
+Failure settings_failure(const Error& error) {
+    Failure failure = failure_in_group(error);
+    if (failure.code == Code::kCoordinatorLoadInProgress) failure.code = Code::kRequestTimedOut;
+    return failure;
+}
+
+}  // namespace
+
+Task<Result<records::KafkaGroup>> administer(Exchange& exchange, records::KafkaGroupsRequest::Action action,
+                                             std::string id, groups::GroupSettings settings, bool only_checks) {
+    Shared& shared = exchange.shared();
+    if (id.empty() || id.size() > groups::kGroupIdBytesMax)
+        co_return Error{ErrorCode::kBadRequest, "a group's id has between 1 and 1,024 bytes"};
+    records::KafkaGroupsRequest request;
+    request.set_action(action);
+    request.set_scope(exchange.caller().scope);
+    request.set_group(std::move(id));
+    request.mutable_settings()->insert(settings.begin(), settings.end());
+    request.set_only_checks(only_checks);
+    const auto call = [&] { return shared.admin->serve_group(exchange.caller(), request); };
+    MR_CO_TRY(const records::KafkaGroups reply, co_await on(shared.main.executor, call));
+    co_return reply.groups().empty() ? records::KafkaGroup{} : reply.groups(0);
+}
+
+Task<Failure> describe_group_settings(Exchange& exchange, std::string id, bool with_synonyms,
+                                      std::vector<DescribeConfigsResponse::Config>& all) {
+    const auto group = co_await administer(exchange, records::KafkaGroupsRequest::TERMS, std::move(id));
+    if (!group) co_return settings_failure(group.error());
+    for (const TopicSetting& setting : groups::group_settings()) {
+        const std::string name{setting.name};
+        const bool is_given = group->settings().contains(name);
+        const std::string value = is_given ? group->settings().at(name) : std::string{setting.initial};
+        all.push_back({.name = name,
+                       .value = value,
+                       .config_source = is_given ? ConfigSource::kGroup : ConfigSource::kDefault,
+                       .config_type = static_cast<ConfigType>(setting.type),
+                       .is_default = !is_given});
+        if (with_synonyms && is_given) all.back().synonyms.push_back({name, value, ConfigSource::kGroup});
+        if (with_synonyms) all.back().synonyms.push_back({name, std::string{setting.initial}, ConfigSource::kDefault});
+    }
+    co_return Failure{};
+}
+
+Task<Failure> alter_group_settings(Exchange& exchange, std::string id,
+                                   std::vector<IncrementalAlterConfigsRequest::Config> changes, bool only_checks) {
+    groups::GroupSettings settings;
+    for (const auto& change : changes) {
+        const bool sets = change.config_operation == ConfigOperation::kSet;
+        if (sets ? !change.value : change.config_operation != ConfigOperation::kDelete)
+            co_return Failure{Code::kInvalidConfig, "a group's setting can only be set to a value, or deleted"};
+        // The check comes first because protobuf takes only UTF-8.
+        const Result<std::string> value =
+            groups::checked_group_setting(change.name, sets ? change.value : std::nullopt);
+        if (!value) co_return settings_failure(value.error());
+        if (!settings.emplace(change.name, *value).second)
+            co_return Failure{Code::kInvalidRequest, "the request names the setting " + change.name + " twice"};
+    }
+    if (exchange.header().call == Call::kAlterConfigs) {
+        for (const TopicSetting& setting : groups::group_settings()) settings.emplace(setting.name, "");
+    }
+    const auto done =
+        co_await administer(exchange, records::KafkaGroupsRequest::CONFIGURE, std::move(id), settings, only_checks);
+    co_return done ? Failure{} : settings_failure(done.error());
+}
+
+}  // namespace millrace::kafka::port
