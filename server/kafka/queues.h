@@ -80,7 +80,18 @@ Task<Taken> take_from_queue(Visit& visit, QueueName name, Holder holder, std::si
 // Returns once the settlements are durable. After a failure, their results mean nothing.
 Task<Failure> settle_in_queue(Visit& visit, QueueName name, std::span<Settlement> settlements);
 
-// Answers the actions QUEUES and REFRESH_QUEUES. Thread rule: the main loop.
+// Thread rule for the rest: the main loop.
+
+// Answers the actions QUEUES and REFRESH_QUEUES. It begins the missing queues of the request's topics.
 Task<records::KafkaGroups> describe_queues(Shared& shared, LocalGroups& local, records::KafkaGroupsRequest request);
+// Asks all nodes, and gives each share group its lag and status. With `is_described`, also each of its partitions.
+Task<void> add_queue_statuses(Shared& shared, records::KafkaGroups& reply, bool is_described);
+// Returns once the group's queues on all nodes follow its present terms. Errors: kUnavailable.
+Task<Result<void>> refresh_queues(Shared& shared, std::string scope, std::string group);
+// Starts this node's stored queues, which then remove themselves if their group or topic is gone.
+Task<void> sweep_queues(Shared& shared, LocalGroups& local);
+// Sets the gauges of the groups that have a status.
+void publish_queues(const records::KafkaGroups& groups);
+void describe_queue_metrics();
 
 }  // namespace millrace::kafka::port
