@@ -81,6 +81,7 @@ class TourTest(SystemTest):
         # The shell also prints the commands, so look for whole lines.
         self.assertIn("\nevery order came back\n", said)
         self.assertIn("\nthe group read each event once\n", said)
+        self.assertIn("\npacked customer-7 order 7\npacked customer-7 order 107\n", said)
         self.assertRegex(said, r"tour/busy: active, epoch [1-9]")
         self.assertIn('{"status":"serving"}', said)
         self.assertIn("no damage", said)
