@@ -1,0 +1,257 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Share groups through HTTP and the command line, and the commands and the program of docs/use/queues.md."""
+
+import base64
+import json
+import os
+import random
+import re
+import signal
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+from lib import ROOT, tiers
+from lib.bookies import new_address
+from lib.harness import MILLRACE, THREE_LOOPS, Result, run, wait_for
+from lib.kafka import Program, output_of
+from lib.nodes import needs_zookeeper
+from lib.queues import QueueCase
+from lib.rest_client import Rest
+from lib.secure import Secrets
+
+NO_PAUSE = ("--set", "millrace.share.retry.ms=0")
+LONG_LOCKS = ("--set", "share.record.lock.duration.ms=3600000")
+GROUP = {"scope": "kafka", "id": "g_1"}
+
+
+class WorkersCase(QueueCase):
+    def start(self, *options: str, partitions: int = 1) -> None:
+        self.node = self.kafka_server(*THREE_LOOPS)
+        self.rest = Rest(self.node.http)
+        self.create_topic("jobs", partitions)
+        self.create_queue("g_1", "--order", "key", "--dead-letters", "failed", *NO_PAUSE, *(options or LONG_LOCKS))
+
+    def write(self, *lines: str) -> None:
+        self.cli("write", "kafka/jobs", "--key-field", 1, stdin="\n".join(lines).encode())
+
+    def take(self, limit: int = 10, wait: int = 60, **query: object) -> list[dict[str, Any]]:
+        return self.rest("takeRecords", **GROUP, limit=limit, wait=wait, **query)["records"]
+
+    def settle(self, verdict: str, record: dict[str, Any]) -> str:
+        reply = self.rest("settleRecords", {verdict: [record["receipt"]]}, **GROUP)
+        (outcome,) = (name for name, receipts in reply.items() if receipts == [record["receipt"]])
+        return outcome
+
+    def attempt(self, *words: str) -> Result:
+        return run(*words, controller=self.controller)
+
+    def work(self, script: str, *arguments: str) -> Program:
+        command = [MILLRACE, "work", "kafka/g_1", "--controller", self.controller, "--parallel", "2"]
+        return self.program(f"work-{next(self.names)}", [*command, "--", "sh", "-c", script, "sh", *arguments])
+
+
+class HttpTest(WorkersCase):
+    def test_each_verdict_and_a_reset(self) -> None:
+        self.start()
+        self.write("a 1", "b 1", "a 2")
+        a, b = self.take()
+        self.assertEqual(
+            [(one["key"], one["text"], one["offset"]) for one in (a, b)], [("a", "a 1", 0), ("b", "b 1", 1)]
+        )
+        self.assertEqual(self.take(wait=0), [])
+        queue = self.rest("getKafkaGroup", scope="kafka", group="g_1")["partitions"][0]["queue"]
+        wanted = {"waiting_records": 1, "locked_records": 2, "workable_records": 2, "blocking_offset": 0}
+        self.assertEqual({name: queue[name] for name in wanted}, wanted)
+        self.assertIn(b"offset 0 holds up 1 record", self.cli("group", "describe", "kafka/g_1", "--kafka"))
+
+        self.node.kill()
+        self.node.start()
+        self.assertEqual([self.settle(each, a) for each in ("renew", "release", "accept")], ["done", "done", "lost"])
+        (again,) = self.take()
+        self.assertEqual((again["text"], again["deliveries"], self.settle("accept", a)), ("a 1", 2, "lost"))
+        with ThreadPoolExecutor(1) as pool:
+            waiting = pool.submit(self.take)
+            self.assertEqual([self.settle("reject", b), self.settle("accept", again)], ["done", "done"])
+            (last,) = waiting.result()
+        self.assertEqual(last["text"], "a 2")
+        self.wait_for_queue("g_1", dead=1, locked=1)
+        self.assertEqual(self.cli("read", "kafka/failed"), b"b 1\n")
+
+        self.rest("resetKafkaGroup", {"to": "head"}, scope="kafka", group="g_1")
+        self.assertEqual(self.settle("accept", last), "lost")
+        self.assertEqual([(one["offset"], one["deliveries"]) for one in self.take()], [(0, 1), (1, 1)])
+        self.rest("deleteKafkaGroup", scope="kafka", group="g_1")
+        self.assertIn("group create --share", self.rest("takeRecords", None, 404, **GROUP)["message"])
+
+    @tiers.second
+    def test_bad_input_settles_nothing(self) -> None:
+        self.start()
+        self.write("a")
+        for name, value in (("limit", 0), ("limit", 1001), ("wait", "61s"), ("wait", "-1"), ("where", "a=b")):
+            self.assertIn(name, self.rest("takeRecords", None, 400, **GROUP, **{name: value})["message"])
+        (record,) = self.take()
+        good = record["receipt"]
+        many = [f"1:jobs:0:{offset}:{1:016x}" for offset in range(1000)]
+        for more in (
+            {"reject": ["x"]},
+            {"reject": [good]},
+            {"renew": good},
+            {"renew": [1]},
+            {"ok": []},
+            {"renew": many},
+        ):
+            self.rest("settleRecords", {"accept": [good], **more}, 400, **GROUP)
+        for body in (b"", b"[]", b"{"):
+            self.rest("settleRecords", body, 400, **GROUP)
+        dice = random.Random(1)
+        for _ in range(300):
+            at, text = dice.randrange(len(good)), dice.choice(["", ":", "-", "0", "7", "9" * 18, "9" * 20, "\0", "é"])
+            if (changed := good[:at] + text + good[at + dice.randrange(3) :]) != good:
+                reply = self.rest.ask("settleRecords", {"accept": [changed]}, **GROUP)
+                self.assertTrue(reply.status == 400 or reply.body["lost"] == [changed], (changed, reply))
+        self.assertEqual(self.settle("accept", record), "done")
+
+    @tiers.second
+    def test_a_worker_needs_the_group_and_its_topics(self) -> None:
+        self.secrets = Secrets(self.path("secrets"))
+        group, topic = "prn::/scope:kafka/reader-group:g_1,READ", "prn::/scope:kafka/stream:jobs,READ"
+        for user, rules in (("both", f"{group};{topic}"), ("group", group), ("topic", topic)):
+            self.secrets.add_user(user, rules)
+        self.start()
+        self.write("a")
+        self.rest = Rest(self.node.http, self.secrets.tls(), self.secrets.basic("both"))
+        (record,) = self.take()
+        for user, status in ((None, 401), ("group", 403), ("topic", 403)):
+            rest = Rest(self.node.http, self.secrets.tls(), user and self.secrets.basic(user))
+            self.assertNotIn("jobs", rest("takeRecords", None, status, **GROUP)["message"])
+            rest("settleRecords", {"accept": [record["receipt"]]}, status, **GROUP)
+        self.assertEqual(self.settle("accept", record), "done")
+
+    @tiers.second
+    @needs_zookeeper
+    def test_any_node_serves_a_worker_and_the_largest_record(self) -> None:
+        nodes = self.kafka_cluster("--containers", "3")
+        self.create_topic("jobs", 1, "--set", "max.message.bytes=9000000")
+        self.create_queue("g_1", *NO_PAUSE, *LONG_LOCKS)
+        value = random.Random(1).randbytes(8_000_000)
+        self.cli("write", "kafka/jobs", "--framing", "length", stdin=len(value).to_bytes(4, "big") + value)
+        self.rest = Rest(nodes[3].http)
+        for number in (1, 2, 3):
+            (record,) = self.take(format="base64")
+            self.assertTrue(base64.b64decode(record["data"]) == value)
+            self.rest = Rest(nodes[number].http)
+            self.assertEqual((record["deliveries"], self.settle("release", record)), (number, "done"))
+
+
+@tiers.second
+class CommandTest(WorkersCase):
+    @tiers.first
+    def test_a_status_is_a_verdict_and_no_shell_sees_the_record(self) -> None:
+        self.start(*LONG_LOCKS, "--set", "share.delivery.count.limit=2", partitions=3)
+        key = "$(touch>x);'`"
+        work = self.work('read -r _ code; echo "$RECORD_KEY $code $RECORD_DELIVERIES $# $1"; exit $code', "[a,b]", "")
+        self.write(f"{key} 1", f"{key} 65", f"{key} 0")
+        self.wait_for_queue("g_1", waiting=0, locked=0, dead=2)
+        work.process.terminate()
+        work.finish()
+        tries = [f"{key} {each} 2 [a,b]" for each in ("1 1", "1 2", "65 1", "0 1")]
+        self.assertEqual(work.out.read_text().splitlines(), tries)
+        self.assertIn("status 65; rejected", work.err.read_text())
+        self.assertEqual(self.cli("read", "kafka/failed").decode(), f"{key} 1\n{key} 65\n")
+
+    def test_a_program_ends_with_its_lock_and_with_its_worker_but_not_with_a_stop_signal(self) -> None:
+        def program(number: int) -> int:
+            return work.wait_for(lambda: work.events()[number:], "a program")[0]["pid"]
+
+        def await_end(pid: int) -> None:
+            wait_for(lambda: not os.path.exists(f"/proc/{pid}/cwd"), "the program's end")
+
+        self.start("--set", "share.record.lock.duration.ms=2000")
+        self.write("a")
+        script = """echo '{"pid":' $$ '}'; until [ -e enough ]; do sleep 0.1; done"""
+        work = self.work(script)
+        first = program(0)
+        self.node.freeze()
+        await_end(first)
+        self.node.thaw()
+        second = program(1)
+        work.close()
+        await_end(second)
+        self.cli("group", "update", "kafka/g_1", *LONG_LOCKS)
+        self.cli("group", "reset", "kafka/g_1", "--kafka", "--to", "head")
+        work = self.work(script)
+        program(0)
+        work.process.send_signal(signal.SIGINT)
+        Path(self.path("enough")).touch()
+        work.finish()
+        self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
+
+    @tiers.night
+    def test_a_long_program_keeps_its_lock(self) -> None:
+        self.start("--set", "share.record.lock.duration.ms=5000")
+        self.write("a")
+        work = self.work("echo $RECORD_DELIVERIES; sleep 12")
+        self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
+        self.assertEqual(work.out.read_text(), "1\n")
+
+    def test_odd_keys_and_headers_arrive_as_json(self) -> None:
+        self.start()
+        headers = [{"name": "a", "value": "b"}]
+        records = ({"key": "a\0b", "headers": headers, "text": ""}, {"key": "\1" * 200_000, "text": ""})
+        self.cli("write", "kafka/jobs", "--framing", "json", stdin="\n".join(map(json.dumps, records)).encode())
+        self.work('printf %s "$RECORD_KEY$RECORD_FIELDS" > $RECORD_OFFSET')
+        self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
+        odd, long = (json.loads(Path(self.path(name)).read_text()) for name in "01")
+        self.assertEqual((odd["key"], odd["headers"], long["fields_cut"]), ("a\0b", headers, True))
+
+    def test_mistakes_are_named(self) -> None:
+        self.start()
+        self.cli("stream", "create", "kafka/plain")
+        create = "group create kafka/new --share "
+        for words, code, part in (
+            (create, 2, "STREAM is required"),
+            (create + "plain", 1, "--partitions 1"),
+            (create + "absent", 1, "absent"),
+            (create + "other/jobs", 2, "the group's scope"),
+            (create + "jobs --dead-letters jobs", 1, "a topic that the group reads"),
+            (create + "jobs --set share.delivery.count.limit=x", 1, "share.delivery.count.limit"),
+            (create + "jobs --set share.limit=1", 1, "share.limit"),
+            ("group create kafka/new jobs --order key", 2, "--share"),
+            ("group create kafka/g_1 jobs --share", 1, "exists already"),
+            ("group create kafka/g_1 jobs --share --if-not-exists", 0, ""),
+            ("group update kafka/new --order key", 1, "does not exist"),
+            ("work kafka/new -- true", 1, "group create --share"),
+            ("work kafka/g_1", 2, "after --"),
+            ("work kafka/g_1 -- ./absent", 2, "no executable file"),
+        ):
+            with self.subTest(words):
+                self.refused(self.attempt(*words.split()), code, part)
+        self.write("a")
+        Path(self.path("empty")).touch(0o755)
+        self.refused(self.attempt("work", "kafka/g_1", "--", self.path("empty")), 1, "Exec format error")
+        self.wait_for_queue("g_1", waiting=1, locked=0)
+
+
+@tiers.second
+class PageTest(QueueCase):
+    def test_the_commands_and_the_program_work(self) -> None:
+        host = new_address()
+        page = (ROOT / "docs/use/queues.md").read_text().replace("127.0.0.1", host)
+        server, script = "".join(re.findall(r"```sh\n(.*?)```", page, re.DOTALL)).split(" &\n", 1)
+        variables = os.environ | {"PATH": f"{Path(MILLRACE).resolve().parent}:{os.environ['PATH']}"}
+        self.program("server", ["sh", "-c", f"exec {server} --bind {host}"], env=variables)
+        variables["MILLRACE_CONTROLLER"] = f"{host}:9090"
+        said = output_of(["bash", "-e", "-o", "pipefail", "-c", script], cwd=self.directory, env=variables).decode()
+        self.assertRegex(said, r"(?s)mail to ann: ann ordered\n.*mail to ann: ann paid\n")
+        self.assertIn('"done":["1:orders:0:4:', said)
+        self.assertIn("\nnobody ordered\n", said)
+        self.assertRegex(said, r"orders +0 +5 +0 +0 +1 +0\b")
+        source = re.search(r"```python\n(.*?)```", page, re.DOTALL)[1]
+        program = self.program("python", [sys.executable, "-u", "-c", source])
+        program.wait_for(lambda: "bob paid" in program.out.read_text(), "the last record")
+
+
+if __name__ == "__main__":
+    tiers.main()
