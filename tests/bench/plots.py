@@ -86,3 +86,33 @@ def plot_year(path: os.PathLike | str, curves: dict[str, list]) -> bool:
         script += block("curve", points) + f"set title {quoted(title)} noenhanced\n"
         script += f'plot $curve with lines lw 2 lc rgb "{COLOURS[0]}"\n'
     return gnuplot(path, script + "unset multiplot\n", width=1000, height=660)
+
+
+def plot_queue(path: os.PathLike | str, points: list) -> bool:
+    """A point has the second, two rates, the backlog, the workers and the nodes. False when there is no gnuplot."""
+    kill = next(point[0] for point in points if point[5] < points[0][5])
+    blue, red, green, *_, grey = (f'lw 2 lc rgb "{colour}"' for colour in COLOURS)
+    script = f"""{block("run", points)}
+set multiplot layout 3,1 margins 0.09, 0.98, 0.1, 0.94 spacing 0, 0.05
+set xrange [0:{points[-1][0]}]
+set yrange [0:*]
+set format x ""
+set key top left reverse Left
+set arrow from {kill}, graph 0 to {kill}, graph 1 nohead dt 2
+set label 1 "kill -9 of the partition's node" at {kill}, graph 1.1 center
+set ylabel "records/s"
+set ytics 200
+plot $run using 1:2 with lines {grey} title "written", $run using 1:3 with lines {blue} title "finished"
+unset label 1
+unset key
+set ylabel "backlog"
+set ytics 500
+plot $run using 1:4 with lines {red}
+set ylabel "workers"
+set ytics 10
+set format x "%g"
+set xlabel "seconds"
+plot $run using 1:5 with steps {green}
+unset multiplot
+"""
+    return gnuplot(path, script, height=480)

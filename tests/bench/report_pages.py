@@ -26,6 +26,7 @@ PAGES = (
     "README.md",
     "docs/performance.md",
     "docs/peers.md",
+    "docs/use/queues.md",
     "docs/internals/benchmarks.md",
     "docs/internals/targets.md",
 )
@@ -66,6 +67,11 @@ PLOTS = {
         "Storage, memory, ZooKeeper and takeovers over a year",
         [year(figure.title) for figure in YEAR_FIGURES if figure.plotted],
         draw_year,
+    ),
+    "queue.svg": Plot(
+        "The load rises, workers join, the backlog falls, and a node dies",
+        [Figure("queues", "story", "seconds, load, finished, backlog, workers and nodes")],
+        lambda path, records: plots.plot_queue(path, *(record["points"] for record in records.values())),
     ),
     "flink.svg": Plot(
         "The load, the stream's segments and the job's parallelism rise and fall together",

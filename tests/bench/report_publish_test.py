@@ -80,8 +80,8 @@ class PublishTest(unittest.TestCase):
     def setUp(self):
         self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.root = self.directory / "tree"
-        (self.root / "docs/internals").mkdir(parents=True)
         for page in report_pages.PAGES:
+            (self.root / page).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / page, self.root / page)
         git(self.root, "init")
         self.first = self.commit("server.cc")

@@ -155,6 +155,13 @@ def costs() -> dict[str, Table]:
             ),
             ("48 plain GETs at once, without Millrace", of("replay")("MB/s of plain GETs"), None),
         ),
+        "queues": Table(
+            ("on one partition", "records/s"),
+            ("10 ms of work, one ordinary consumer", of("queues", "order")("records/s of one ordinary consumer")),
+            ("10 ms of work, 32 workers, 200 keys in order", of("queues", "order")("records/s of 32 workers")),
+            ("no work and no order, 4 workers", of("queues", "rate")("records/s, Millrace")),
+            ("the same on Kafka 4.4, which does not sync", of("queues", "rate")("records/s, Kafka")),
+        ),
         "slow": Table(
             ("case", "result"),
             (
