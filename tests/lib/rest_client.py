@@ -46,6 +46,9 @@ OPERATIONS = operations(OPENAPI.read_text())
 KAFKA_OPERATIONS = {name for name, each in OPERATIONS.items() if "kafka-groups" in each.path}
 # Likewise tests/system/kafka/transactions_test.py.
 KAFKA_TRANSACTION_OPERATIONS = {name for name, each in OPERATIONS.items() if "kafka-transactions" in each.path}
+# Likewise tests/system/kafka/queues_test.py.
+QUEUE_OPERATIONS = {name for name, each in OPERATIONS.items() if "/queues/" in each.path}
+KAFKA_PORT_OPERATIONS = KAFKA_OPERATIONS | KAFKA_TRANSACTION_OPERATIONS | QUEUE_OPERATIONS
 
 
 class Rest:

@@ -26,7 +26,7 @@ from lib.raw_frames import (
     event,
     utf,
 )
-from lib.rest_client import KAFKA_OPERATIONS, KAFKA_TRANSACTION_OPERATIONS, OPERATIONS, Rest
+from lib.rest_client import KAFKA_PORT_OPERATIONS, OPERATIONS, Rest
 from lib.secure import READ, Authority, SecureTest, basic, claims_of, hmac_jwt, jwt, openssl, owner_of
 
 SEGMENT = f"{SCOPE}/orders/0.#epoch.0"
@@ -265,9 +265,7 @@ class RoutesTest(AccessCase):
     def test_every_route(self):
         secrets = self.secrets
         names = {
-            (each.method, each.path): name
-            for name, each in OPERATIONS.items()
-            if name not in KAFKA_OPERATIONS | KAFKA_TRANSACTION_OPERATIONS
+            (each.method, each.path): name for name, each in OPERATIONS.items() if name not in KAFKA_PORT_OPERATIONS
         }
         rows = {names[method, path]: needs for method, path, needs in routes()}
         self.assertCountEqual(rows, [name for (_, path), name in names.items() if path.startswith(("/v1/sc", "/api"))])

@@ -17,7 +17,7 @@ from pathlib import Path
 from lib.harness import StoreNode, SystemTest, connect, run, wait_for
 from lib.nodes import needs_zookeeper
 from lib.raw_frames import Connection
-from lib.rest_client import KAFKA_OPERATIONS, KAFKA_TRANSACTION_OPERATIONS, OPENAPI, OPERATIONS, Rest
+from lib.rest_client import KAFKA_PORT_OPERATIONS, OPENAPI, OPERATIONS, Rest
 from lib.schemas import use_every_route
 from lib.secure import SecureTest, owner_of
 
@@ -83,7 +83,7 @@ class OperationsTest(RestCase):
         self.check_topics()
         use_every_route(self.rest, "shop")
         self.check_the_end()
-        self.assertEqual(self.rest.succeeded, set(OPERATIONS) - KAFKA_OPERATIONS - KAFKA_TRANSACTION_OPERATIONS)
+        self.assertEqual(self.rest.succeeded, set(OPERATIONS) - KAFKA_PORT_OPERATIONS)
         self.assertEqual(self.running.terminate(), 0)
 
     def check_the_file(self):
