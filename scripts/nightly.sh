@@ -30,6 +30,7 @@
 #   java_client our Java client: ten kills, groups with C++ and Pravega, a failing cluster, 10,000 segments, a million fuzzed inputs
 #   flink       our Flink connector on both versions: kills, a secure cluster, the quick start, 30,000 seeds, Flink's suites and distribution
 #   kafka       Kafka's clients for Java, Python, Go and Node.js under kill -9 and with logins; its tools; a real broker as the oracle (needs Go)
+#   queues      three share consumers and HTTP workers under kills, moves and scales; a distant S3, 1,000 workers, 1,000 queues
 #   estate      2,000 topics, 1,000 clients and 5,000 groups while three nodes restart in turn; then 800 topics in 512 MiB
 #   kafka_programs  Kafka Streams, Connect with Debezium, Spark, Flink and LogCompactionTester while nodes die; five programs with transactions; moves from a real broker (needs micromamba)
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
@@ -57,7 +58,7 @@ set -euo pipefail
 shopt -s inherit_errexit
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-all=(tests dear_tests tidy sanitizers loops ports model workloads cluster_seeds images fuzz arm kills cluster partitions remedies zones failover calm memory soak large java java_client flink kafka estate kafka_programs s3 erasure epochs security console http schemas mirror upgrade compose kubernetes machines)
+all=(tests dear_tests tidy sanitizers loops ports model workloads cluster_seeds images fuzz arm kills cluster partitions remedies zones failover calm memory soak large java java_client flink kafka queues estate kafka_programs s3 erasure epochs security console http schemas mirror upgrade compose kubernetes machines)
 options=()
 parts=()
 while (($# > 0)); do
@@ -297,6 +298,12 @@ night_kafka() {
 night_s3() {
     prepare scripts/build.sh release millrace millrace_check_history
     for server in swift moto; do S3_SERVER=$server S3_MIB=256 check python3 -B tests/system/server/s3_test.py; done
+}
+night_queues() {
+    command -v go >/dev/null || prepare say "queues: skipped: franz-go needs Go 1.26 or later"
+    prepare scripts/build.sh release millrace
+    CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_share -o "$root/build/kafka-clients/franz-share"
+    for test in queues share_clients; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
 }
 night_estate() {
     prepare scripts/build.sh release millrace
