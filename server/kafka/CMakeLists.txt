@@ -9,9 +9,10 @@ millrace_library(kafka_port
     preludes.cc produce.cc replicas.cc session.cc targets.cc topic_cache.cc topic_changes.cc topic_ends.cc
     group_configs.cc roster_calls.cc share_admin.cc share_offsets.cc surveys.cc
     transactions.cc visit.cc watched_partitions.cc work_calls.cc
+    live_queue.cc live_queue_chores.cc queue_commons.cc queue_status.cc queues.cc share_fetch.cc
   USES auth base client container controller coordinator frontend kafka kafka_batch kafka_groups limits model proto rpc runtime store telemetry tls topics transport wire
   LIBRARIES ${MILLRACE_RE2}
-  UNOPTIMIZED acls configs group_admin group_configs share_admin share_offsets mirror_answers topic_changes)
+  UNOPTIMIZED acls configs group_admin group_configs share_admin share_offsets mirror_answers queue_status topic_changes)
 add_subdirectory(testing)
 millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc groups_test.cc produce_test.cc records_test.cc session_test.cc
     callers_test.cc transactions_test.cc

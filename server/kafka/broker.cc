@@ -8,6 +8,7 @@
 #include "server/kafka/errands.h"
 #include "server/kafka/forgotten_transactions.h"
 #include "server/kafka/group_admin.h"
+#include "server/kafka/live_queue.h"
 #include "server/kafka/session.h"
 #include "server/kafka/shared.h"
 #include "server/kafka/work_calls.h"
@@ -39,7 +40,8 @@ Shared::Shared(Runtime main_runtime, Options its_options)
       options{std::move(its_options)},
       cached_memory{options.memory_bytes / 8},
       read_back_memory{options.memory_bytes / 6},
-      expansion_memory{std::min(options.memory_bytes / 15, kExpansionsMax * kExpansionBytes)} {}
+      expansion_memory{std::min(options.memory_bytes / 15, kExpansionsMax * kExpansionBytes)},
+      queues{std::make_shared<QueueCommons>(*this)} {}
 
 Task<MemoryBudget::Grant> take_memory(MemoryBudget& budget, std::size_t bytes, Clock& clock, Deadline deadline) {
     MemoryBudget::Wait wait;
@@ -78,6 +80,7 @@ segmentstore::Port Broker::port(Endpoint listen) {
                 for (segmentstore::Shard& shard : shards) {
                     auto loop = std::make_unique<Loop>(shared, shard);
                     loop->errands = std::make_shared<Errands>(*loop);
+                    loop->queues = std::make_shared<LiveQueues>(*loop);
                     shared.loops.push_back(loop.get());
                     factories.push_back(std::move(loop));
                 }
@@ -116,6 +119,7 @@ Task<void> Broker::close() {
     co_await work_calls_->close();
     co_await forgotten_->close();
     co_await local_groups_->close();
+    co_await shared_->queues->close();
     co_await shared_->preludes.close();
     co_await shared_->topics.close();
     co_await shared_->control.close();
@@ -125,6 +129,7 @@ void describe_metrics() {
     const PortMetrics metrics;
     PortMetrics::count_error(Call::kProduce, Code::kUnknownServerError);
     LocalGroups::describe_metrics();
+    describe_queue_metrics();
     Errands::describe_metrics();
     topics::describe_metrics();
 }

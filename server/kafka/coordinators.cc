@@ -6,6 +6,7 @@
 
 #include "common/telemetry/audit.h"
 #include "server/kafka/errands.h"
+#include "server/kafka/live_queue.h"
 
 namespace millrace::kafka::port {
 namespace {
@@ -16,6 +17,15 @@ constexpr std::chrono::seconds kGroupLoadLimit{2};
 constexpr std::chrono::seconds kGroupWaitLimit{10};
 // For the parts of a transaction. Clients then repeat the request.
 constexpr std::chrono::seconds kTransactionWaitLimit{5};
+
+Task<Failure> settle_group(Visit& visit, ContainerHandle container, container::Dependency on) {
+    Failure failure = co_await visit.settle(container, on, Deadline::after(visit.clock(), kGroupWaitLimit));
+    if (container->stopped() && failure) co_return Failure{Code::kNotCoordinator};
+    if (failure) failure.code = Code::kCoordinatorNotAvailable;
+    co_return failure;
+}
+
+}  // namespace
 
 std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerHandle& container) {
     std::shared_ptr<groups::Coordinator>& slot = loop.coordinators[container->id()];
@@ -29,17 +39,9 @@ std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerH
     return slot;
 }
 
-Task<Failure> settle_group(Visit& visit, ContainerHandle container, container::Dependency on) {
-    Failure failure = co_await visit.settle(container, on, Deadline::after(visit.clock(), kGroupWaitLimit));
-    if (container->stopped() && failure) co_return Failure{Code::kNotCoordinator};
-    if (failure) failure.code = Code::kCoordinatorNotAvailable;
-    co_return failure;
-}
-
-}  // namespace
-
 void Loop::forget(const container::Container& closed) {
     if (auto slot = coordinators.extract(closed.id())) slot.mapped()->stop();
+    queues->review();
 }
 
 void Loop::welcome(const ContainerHandle& container) {
@@ -47,6 +49,7 @@ void Loop::welcome(const ContainerHandle& container) {
 }
 
 Task<void> Loop::close() {
+    co_await queues->close();
     co_await errands->close();
     co_await watched.close();
 }

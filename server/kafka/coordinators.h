@@ -24,6 +24,9 @@ std::string why_not_shared(const Caller& caller, const groups::GroupKey& key);
 // A transactional id shows itself to its owner, and to those who manage its scope.
 bool may_see_id(const Caller& caller, const std::string& scope, const std::string& id, const std::string& owner);
 
+// Starts it if necessary. Thread rule: `loop`, which runs the container.
+std::shared_ptr<groups::Coordinator> coordinator_of(Loop& loop, const ContainerHandle& container);
+
 // Calls `ask` once the container's coordinator has loaded and has room, and waits until a client may see the result.
 // Thread rule: the visit's loop, which runs the container.
 using Ask = std::function<container::Dependency(groups::Coordinator&)>;

@@ -76,6 +76,8 @@ constexpr auto kServices = std::to_array<Service>({
     service<DescribeTopicPartitionsRequest>(),
     service<ShareGroupHeartbeatRequest>(),
     service<ShareGroupDescribeRequest>(),
+    service<ShareFetchRequest>(),
+    service<ShareAcknowledgeRequest>(),
     service<DescribeShareGroupOffsetsRequest>(),
     service<AlterShareGroupOffsetsRequest>(),
     service<DeleteShareGroupOffsetsRequest>(),

@@ -22,6 +22,8 @@
 
 namespace millrace::kafka::port {
 
+struct ShareSession;
+
 struct FoundTopic {
     TopicHandle topic{};  // null after a failure
     Failure failure{};
@@ -40,6 +42,7 @@ public:
         RefusedBatches& refused;
         Backlog& backlog;
         FetchSession& fetch_session;
+        ShareSession& share_session;
         MonotonicTime opened;         // the connection
         const std::string& listener;  // empty: the first
     };
@@ -57,6 +60,7 @@ public:
     Login& login() const { return home_.login; }
     RefusedBatches& refused_batches() const { return home_.refused; }
     FetchSession& fetch_session() const { return home_.fetch_session; }
+    ShareSession& share_session() const { return home_.share_session; }
     MonotonicTime connected_at() const { return home_.opened; }
     MonotonicTime received_at() const { return received_at_; }
     // The client may have sent the request as early as this.

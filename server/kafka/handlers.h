@@ -43,6 +43,10 @@ Task<InitProducerIdResponse> serve(Exchange& exchange, InitProducerIdRequest req
 // fetch.cc
 Task<FetchResponse> serve(Exchange& exchange, FetchRequest request);
 
+// share_fetch.cc
+Task<ShareFetchResponse> serve(Exchange& exchange, ShareFetchRequest request);
+Task<ShareAcknowledgeResponse> serve(Exchange& exchange, ShareAcknowledgeRequest request);
+
 // offsets.cc
 Task<ListOffsetsResponse> serve(Exchange& exchange, ListOffsetsRequest request);
 Task<DeleteRecordsResponse> serve(Exchange& exchange, DeleteRecordsRequest request);

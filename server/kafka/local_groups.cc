@@ -9,6 +9,7 @@
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
 #include "proto/controller/topic_calls.h"
+#include "server/kafka/group_admin.h"
 #include "server/kafka/queues.h"
 #include "server/kafka/targets.h"
 #include "server/kafka/topic_ends.h"
@@ -423,7 +424,8 @@ Task<void> LocalGroups::sweep() {
         if (gate_.closed()) co_return;
         const MonotonicTime began = clock.now();
         std::set<Orphan> orphans;
-        const records::KafkaGroups all = co_await list("", kSweepLagLimit, orphans);
+        co_await sweep_queues(shared_, *this);
+        records::KafkaGroups all = co_await list("", kSweepLagLimit, orphans);
         std::string damage;
         if (!all.troubles().empty()) damage = co_await find_damage();
         damage_ = std::move(damage);
@@ -447,10 +449,13 @@ Task<void> LocalGroups::sweep() {
             if (!co_await run({scope, id}, RequestKind::kFrees, forget)) break;
         }
         suspects = std::move(orphans);
+        if (gate_.closed()) co_return;
+        co_await add_queue_statuses(shared_, all, false);
+        publish_queues(all);
 
         std::vector<std::pair<telemetry::Labels, double>> series;
         for (const records::KafkaGroup& group : all.groups()) {
-            if (group.lag_unknown() || group.topics().empty() || group.nonce() != 0) continue;
+            if (group.lag_unknown() || group.topics().empty()) continue;
             series.push_back({{{"group", group.scope() + "/" + escaped_group_id(group.id())}, {"kind", "kafka"}},
                               static_cast<double>(group.lag())});
         }

@@ -84,10 +84,6 @@ Task<Failure> settle_in_queue(Visit& visit, QueueName name, std::span<Settlement
 
 // Answers the actions QUEUES and REFRESH_QUEUES. It begins the missing queues of the request's topics.
 Task<records::KafkaGroups> describe_queues(Shared& shared, LocalGroups& local, records::KafkaGroupsRequest request);
-// Asks all nodes, and gives each share group its lag and status. With `is_described`, also each of its partitions.
-Task<void> add_queue_statuses(Shared& shared, records::KafkaGroups& reply, bool is_described);
-// Returns once the group's queues on all nodes follow its present terms. Errors: kUnavailable.
-Task<Result<void>> refresh_queues(Shared& shared, std::string scope, std::string group);
 // Starts this node's stored queues, which then remove themselves if their group or topic is gone.
 Task<void> sweep_queues(Shared& shared, LocalGroups& local);
 // Sets the gauges of the groups that have a status.

@@ -61,6 +61,7 @@ Task<void> Session::run() {
     if (const Result<void> served = co_await serve_frames(); !served) report(served.error());
     end_after_drain();
     co_await gate_.close();
+    co_await end_share_session(loop_, share_session_);
     co_await connection_.close();
 }
 
@@ -112,9 +113,9 @@ Task<Result<void>> Session::begin(Bytes frame) {
     const std::size_t ahead = !exchanges_.empty() && exchanges_.back().has_turn_ ? frame.size() : 0;
     bytes_ahead_ += ahead;
     loop_.shard.pressure().delayed_bytes += ahead;
-    Exchange& exchange = exchanges_.emplace_back(
-        Exchange::Home{loop_, login_, limits_, changed_, refused_, backlog_, fetch_session_, opened_, listener_},
-        std::move(request->header), std::move(caller));
+    Exchange& exchange = exchanges_.emplace_back(Exchange::Home{loop_, login_, limits_, changed_, refused_, backlog_,
+                                                                fetch_session_, share_session_, opened_, listener_},
+                                                 std::move(request->header), std::move(caller));
     if (MR_MUTANT("kafka.produce_out_of_turn")) exchange.has_turn_ = false;
     gate_.spawn(loop_.runtime.executor, [this, &exchange, service, ahead, body = std::move(request->body)]() mutable {
         return answer(exchange, *service, std::move(body), ahead);

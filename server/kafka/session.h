@@ -12,6 +12,7 @@
 
 #include "server/kafka/dispatch.h"
 #include "server/kafka/exchange.h"
+#include "server/kafka/share_session.h"
 
 namespace millrace::kafka::port {
 
@@ -53,6 +54,7 @@ private:
     Backlog backlog_{connection_};
     std::size_t bytes_ahead_ = 0;  // of the Produce requests that wait for the turn
     FetchSession fetch_session_;
+    ShareSession share_session_;
     std::deque<Exchange> exchanges_;  // whose replies are not queued yet, oldest first
     bool is_stopped_ = false;
     bool is_ending_ = false;

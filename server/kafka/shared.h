@@ -31,6 +31,8 @@ namespace millrace::kafka::port {
 
 class Errands;
 class GroupAdmin;
+class LiveQueues;
+class QueueCommons;
 struct Loop;
 
 // Any thread.
@@ -62,6 +64,7 @@ struct Shared {
     // Large replies to Metadata without their correlation ids. A key has everything that its reply depends on.
     Mutex encoded_mutex;
     Recent<std::string, Bytes> encoded_metadata MR_GUARDED_BY(encoded_mutex){options.memory_bytes / 64};
+    std::shared_ptr<QueueCommons> queues;
     GroupAdmin* admin = nullptr;  // for the main loop
     std::vector<Loop*> loops;     // the store owns them; fixed before the first session
 };
@@ -96,6 +99,7 @@ struct Loop final : segmentstore::SessionFactory {
     Decompressor decompressor;                    // use its result before you suspend
     std::list<transport::Connection*> strangers;  // the connections without a login, oldest first
     std::shared_ptr<Errands> errands;
+    std::shared_ptr<LiveQueues> queues;
     RateLimit refusals = kPeerLogLimit;
 };
 

@@ -64,6 +64,8 @@ using Version = std::int16_t;
     X(DescribeTopicPartitions, 75, 0, 0, 0)      \
     X(ShareGroupHeartbeat, 76, 1, 1, 0)          \
     X(ShareGroupDescribe, 77, 1, 1, 0)           \
+    X(ShareFetch, 78, 1, 2, 0)                   \
+    X(ShareAcknowledge, 79, 1, 2, 0)             \
     X(DescribeShareGroupOffsets, 90, 0, 1, 0)    \
     X(AlterShareGroupOffsets, 91, 0, 0, 0)       \
     X(DeleteShareGroupOffsets, 92, 0, 0, 0)

@@ -11,5 +11,6 @@
 #include "common/kafka/messages/replicas.h"
 #include "common/kafka/messages/rosters.h"
 #include "common/kafka/messages/share_offsets.h"
+#include "common/kafka/messages/share_records.h"
 #include "common/kafka/messages/topics.h"
 #include "common/kafka/messages/transactions.h"

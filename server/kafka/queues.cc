@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server/kafka/queues.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/model/routing_hash.h"
+#include "server/kafka/live_queue.h"
+#include "server/kafka/targets.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+Task<Failure> step_in_queue(Visit& visit, QueueName name, bool takes, std::function<void(LiveQueue&)> step) {
+    const Deadline deadline = Deadline::after(visit.clock(), LiveQueue::kStepLimit);
+    (void)co_await visit.enter(name.topic->partitions[static_cast<std::size_t>(name.index)].container, deadline);
+    Failure failure;
+    const QueueHandle queue = visit.loop().queues->open(name, failure);
+    if (!queue) co_return failure;
+    queue->use();
+    if (takes && queue->ready() == 0) {
+        queue->poke();
+        co_await queue->wait_for(visit, visit.clock().now() + std::chrono::seconds{1},
+                                 [&] { return queue->ready() > 0 || queue->is_current(); });
+        if (queue->ready() == 0) co_return queue->failure();
+    }
+    container::Dependency on;
+    failure = co_await queue->step(visit, deadline, on, [&] { step(*queue); });
+    if (failure) co_return failure;
+    co_return co_await settle_step(visit, queue->container(), on, Deadline::after(visit.clock(), kProofLimit));
+}
+
+}  // namespace
+
+Holder holder_of(std::string_view member_id) { return std::max<Holder>(murmur3_x64_128(as_bytes(member_id), 0), 1); }
+
+Task<std::vector<Readiness>> wait_for_queues(Visit& visit, std::vector<QueueName> names, MonotonicTime until) {
+    // Even a caller that will not wait must see the stored records.
+    const MonotonicTime read_by = std::max(until, visit.clock().now() + std::chrono::seconds{1});
+    for (;;) {
+        std::vector<Readiness> all(names.size());
+        std::vector<LiveQueue::Waiter> waiters(names.size());
+        const bool is_late = visit.clock().now() >= until;
+        QueueHandle behind;
+        for (std::size_t i = 0; i < names.size(); ++i) {
+            const QueueHandle queue = visit.loop().queues->open(names[i], all[i].failure);
+            if (!queue) continue;
+            queue->use();
+            if (is_late && !behind && !queue->is_current()) behind = queue;
+            all[i] = {queue->failure(), queue->ready()};
+            waiters[i].visit = &visit;
+            queue->enlist(waiters[i]);
+        }
+        if (visit.is_cancelled() || (is_late && (!behind || visit.clock().now() >= read_by)) ||
+            std::ranges::any_of(all, [](const Readiness& one) { return one.failure || one.ready > 0; }))
+            co_return all;
+        if (behind) {
+            behind->poke();
+            co_await behind->wait_for(visit, read_by, [&] { return behind->ready() > 0 || behind->is_current(); });
+        } else {
+            co_await visit.wait_until(until);
+        }
+    }
+}
+
+Task<Taken> take_from_queue(Visit& visit, QueueName name, Holder holder, std::size_t records_max,
+                            std::size_t bytes_max) {
+    Taken taken;
+    Failure failure = co_await step_in_queue(visit, std::move(name), true, [&](LiveQueue& queue) {
+        taken = queue.take({holder, 0, visit.is_cancelled() ? 0 : records_max, bytes_max});
+    });
+    if (failure) co_return Taken{std::move(failure)};
+    co_return taken;
+}
+
+Task<Failure> settle_in_queue(Visit& visit, QueueName name, std::span<Settlement> settlements) {
+    return step_in_queue(visit, std::move(name), false, [settlements](LiveQueue& queue) {
+        for (Settlement& one : settlements) {
+            one.was_held = one.offset < INT64_MAX && queue.settle(one.holder, one.offset, one.offset + 1,
+                                                                  static_cast<LiveQueue::Outcome>(one.kind)) > 0;
+        }
+    });
+}
+
+}  // namespace millrace::kafka::port

@@ -1,0 +1,463 @@
+// SPDX-License-Identifier: Apache-2.0
+//
+// ShareFetch and ShareAcknowledge. A request visits the loops of its partitions one after the other, acknowledges and
+// locks there, and then waits for all syncs together. Without records it waits on all loops at once, and locks nothing.
+#include <algorithm>
+#include <atomic>
+#include <map>
+#include <utility>
+
+#include "common/runtime/at_once.h"
+#include "common/runtime/crossing.h"
+#include "server/kafka/coordinators.h"
+#include "server/kafka/handlers.h"
+#include "server/kafka/live_queue.h"
+#include "server/kafka/share_session.h"
+#include "server/kafka/targets.h"
+
+namespace millrace::kafka::port {
+namespace {
+
+constexpr std::chrono::milliseconds kShareWaitMax{60'000};
+constexpr std::chrono::milliseconds kLargeShareWaitMax{500};
+// Clients ask again at once after an error.
+constexpr std::chrono::milliseconds kShareErrorPause{50};
+constexpr std::chrono::milliseconds kHolderWaitMin{2};
+constexpr std::size_t kShareBytesMax = 8 << 20;
+// With its seat in the queue.
+constexpr std::size_t kSharedPartitionBytes = 192;
+
+Failure check_acknowledgements(const std::vector<AcknowledgementBatch>& batches, bool may_renew) {
+    std::int64_t next = 0;
+    for (const auto& [first, last, types] : batches) {
+        if (first < next || last < first || last == INT64_MAX)
+            return {Code::kInvalidRequest, "the ranges of acknowledgements must ascend, and not overlap"};
+        if (types.size() != 1 && std::ssize(types) != last - first + 1)
+            return {Code::kInvalidRequest, "a range of acknowledgements needs one type, or one for each offset"};
+        if (std::ranges::min(types) < 0 || std::ranges::max(types) > (may_renew ? 4 : 3))
+            return {Code::kInvalidRequest, "an acknowledgement has an unknown type, or renews without IsRenewAck"};
+        next = last + 1;
+    }
+    return {};
+}
+
+// Both calls have this form. A ShareAcknowledge asks for no records.
+class Sharing {
+public:
+    Sharing(Exchange& exchange, ShareFetchRequest request) : exchange_{exchange}, request_{std::move(request)} {}
+
+    Task<ShareFetchResponse> run();
+
+private:
+    struct Part {
+        QueueName name{};
+        bool is_named = false;  // by this request
+        bool is_fetched = false;
+        std::vector<AcknowledgementBatch> batches{};
+        bool must_step = false;  // for those, or to close the session
+        Failure acknowledged{};
+        Taken taken{};
+        // Set between a step and its sync, which both run on the queue's loop.
+        QueueHandle queue{};
+        container::Dependency depends_on{};
+    };
+    struct Stop {
+        Loop* loop;
+        std::vector<Part*> parts{};
+        bool has_steps = false;
+    };
+
+    bool closes() const { return request_.share_session_epoch == -1; }
+    bool wants_more() const { return records_left_ > 0 && (bytes_ == 0 || bytes_ < bytes_max_); }
+    Task<Failure> enter_session();
+    Task<FoundTopic> find_topic(TopicId id);
+    Task<Failure> find_parts();
+    Task<void> set_limits();
+    Task<void> pass(Visit& visit, Stop& stop);
+    void acknowledge(Part& part);
+    void take(Part& part);
+    Task<void> wait(MonotonicTime until);
+    Task<void> sync(Visit& visit, Stop& stop);
+    void fail(Part& part, Failure failure);
+    ShareFetchResponse reply();
+
+    Exchange& exchange_;
+    ShareFetchRequest request_;
+    ShareSession& session_ = exchange_.share_session();
+    const bool is_fetch_ = exchange_.header().call == Call::kShareFetch;
+    const Holder holder_ = holder_of(request_.member_id.value_or(""));
+    std::map<std::pair<TopicId, std::int32_t>, Part> parts_;
+    std::vector<Stop> stops_;
+    std::optional<segmentstore::Permit> permit_;
+    std::size_t records_left_ = 0;
+    std::size_t bytes_max_ = 0;
+    std::size_t bytes_ = 0;
+    int misses_left_ = 8;  // each unknown id costs a question to the metadata store
+    bool holds_locks_ = false;
+    bool has_failure_ = false;
+    bool is_cancelled_ = false;
+};
+
+Task<Failure> Sharing::enter_session() {
+    const std::string group = request_.group_id.value_or("");
+    const std::string member = request_.member_id.value_or("");
+    if (group.empty() || member.empty() || member.size() > groups::kGroupIdBytesMax)
+        co_return Failure{Code::kInvalidRequest,
+                          "the request needs a group's id, and a member's of at most 1,024 bytes"};
+    if (Failure refused = check_group(exchange_, group, false)) co_return refused;
+    const std::int32_t epoch = request_.share_session_epoch;
+    if (epoch < -1 || (epoch == 0 && !is_fetch_)) co_return Failure{Code::kInvalidShareSessionEpoch};
+    if (epoch == 0) {
+        for (const ShareTopic& topic : request_.topics) {
+            if (std::ranges::any_of(topic.partitions,
+                                    [](const auto& one) { return !one.acknowledgement_batches.empty(); }))
+                co_return Failure{Code::kInvalidRequest, "the first request of a session cannot acknowledge"};
+        }
+        co_await end_share_session(exchange_.loop(), session_);
+        session_ = {++exchange_.shared().queues->last_session, exchange_.caller().scope, group, member};
+        session_.served_at = exchange_.clock().now();
+    }
+    if (session_.group != group || session_.member != member || session_.scope != exchange_.caller().scope)
+        co_return Failure{Code::kShareSessionNotFound};
+    if (epoch != session_.epoch && !closes()) co_return Failure{Code::kInvalidShareSessionEpoch};
+    session_.epoch = session_.epoch % INT32_MAX + 1;
+    co_return Failure{};
+}
+
+Task<FoundTopic> Sharing::find_topic(TopicId id) {
+    // The topic that has the request's highest partition has the others too. A queue notices its deletion.
+    const auto known = session_.partitions.find(std::prev(parts_.upper_bound({id, INT32_MAX}))->first);
+    Result<TopicHandle> topic = known != session_.partitions.end() ? known->second.topic : nullptr;
+    if (!*topic && misses_left_ > 0) topic = co_await exchange_.shared().topics.find(session_.scope, id);
+    if (!topic || !*topic) {
+        --misses_left_;
+        const bool is_final = !topic && topic.error().is(ErrorCode::kNotFound);
+        co_return FoundTopic{.failure = {is_final ? Code::kUnknownTopicId : Code::kNotLeaderOrFollower}};
+    }
+    if (!exchange_.caller().identity) co_return FoundTopic{*topic};
+    const std::string resource = auth::stream_resource(session_.scope, stream_of_topic(topic.value()->name));
+    // The refusal's text would name the topic.
+    co_return FoundTopic{*topic, {exchange_.need(Permission::kRead, resource, Code::kTopicAuthorizationFailed).code}};
+}
+
+Task<Failure> Sharing::find_parts() {
+    std::size_t count = session_.partitions.size();
+    for (const ShareTopic& topic : request_.topics) count += topic.partitions.size();
+    if (!co_await exchange_.reserve(count * (sizeof(Part) + session_.group.size() + session_.scope.size())))
+        co_return Failure{Code::kShareSessionLimitReached};
+    for (ShareTopic& topic : request_.topics) {
+        for (ShareTopic::Partition& partition : topic.partitions) {
+            Part& part = parts_[{topic.topic_id, partition.partition_index}];
+            part.is_named = true;
+            std::ranges::move(partition.acknowledgement_batches, std::back_inserter(part.batches));
+            if (is_fetch_) session_.partitions[{topic.topic_id, partition.partition_index}].is_fetched = true;
+        }
+    }
+    for (const ShareFetchRequest::Forgotten& topic : request_.forgotten_topics_data) {
+        for (const std::int32_t index : topic.partitions) {
+            ShareSession::Wanted& wanted = session_.partitions[{topic.topic_id, index}];
+            wanted.is_fetched = false;
+            if (!wanted.topic) session_.partitions.erase({topic.topic_id, index});
+        }
+    }
+    if (const std::size_t bytes = session_.partitions.size() * kSharedPartitionBytes; bytes > session_.grant.bytes()) {
+        session_.grant = {};
+        // The limit on connections bounds the small ones.
+        if (bytes > 4096 && !(session_.grant = exchange_.shared().session_memory.try_take(bytes))) {
+            co_await end_share_session(exchange_.loop(), session_);
+            co_return Failure{Code::kShareSessionLimitReached,
+                              "sessions have no more memory; raise kafka-memory-bytes"};
+        }
+    }
+    for (const auto& [key, wanted] : session_.partitions) {
+        if (closes() || (wanted.is_fetched && request_.max_records > 0)) parts_[key].is_fetched = !closes();
+    }
+
+    FoundTopic found;
+    std::vector<Part*> usable;
+    for (const TopicId* id = nullptr; auto& [key, part] : parts_) {
+        if (id == nullptr || *id != key.first) {
+            id = &key.first;
+            found = co_await find_topic(*id);
+        }
+        Target target{found, key.second};
+        part.name = {session_.scope, session_.group, target.topic, key.second};
+        part.acknowledged = check_acknowledgements(part.batches, request_.is_renew_ack);
+        if (part.acknowledged) part.batches.clear();
+        part.must_step = !part.batches.empty() || closes();
+        if (target.failure) {
+            fail(part, std::move(target.failure));
+            continue;
+        }
+        if (part.is_fetched) session_.partitions.at(key).topic = target.topic;
+        usable.push_back(&part);
+    }
+    // Each partition comes first equally often.
+    if (usable.size() > 1) {
+        const auto first = static_cast<std::ptrdiff_t>(exchange_.loop().runtime.random.between(0, usable.size()));
+        std::ranges::rotate(usable, usable.begin() + first);
+    }
+    for (Part* const part : usable) {
+        const QueueName& name = part->name;
+        Loop* const home =
+            &exchange_.loop().home_of(name.topic->partitions[static_cast<std::size_t>(name.index)].container);
+        auto stop = std::ranges::find(stops_, home, &Stop::loop);
+        if (stop == stops_.end()) stop = stops_.insert(stop, {home});
+        stop->parts.push_back(part);
+    }
+    co_return Failure{};
+}
+
+// A member gets what it finishes in a second, so that slow work does not wait behind one worker while others are idle.
+Task<void> Sharing::set_limits() {
+    const MonotonicTime now = exchange_.clock().now();
+    for (const auto& [key, part] : parts_) {
+        for (const auto& [first, last, types] : part.batches) {
+            if (request_.is_renew_ack) break;
+            session_.settled += std::min(last - first + 1, groups::kWindowRecordsMax);
+            session_.settled_at = now;
+        }
+    }
+    if (request_.max_records <= 0 || stops_.empty()) co_return;
+    const auto asked = static_cast<std::size_t>(request_.max_records);
+    if (const std::int64_t settled = std::exchange(session_.settled, 0); settled > 0) {
+        const std::chrono::duration<double> period = std::min<groups::Time>(std::chrono::seconds{1}, session_.lock / 4);
+        const auto took = session_.settled_at - session_.served_at + std::chrono::microseconds{1};
+        const double paced = static_cast<double>(settled) * (period / took);
+        session_.records_max = static_cast<std::size_t>(
+            std::clamp(paced, 1.0, static_cast<double>(std::min(2 * session_.records_max, asked))));
+    }
+    // The size is not known yet, so the request only waits for earlier debts.
+    permit_ = co_await exchange_.pay(RequestKind::kRead, {.read = 1}, 0, Deadline{now + std::chrono::seconds{1}});
+    if (!permit_) co_return;
+    records_left_ = std::min(asked, session_.records_max);
+    bytes_max_ = std::min(static_cast<std::size_t>(std::max(request_.max_bytes, 0)), kShareBytesMax);
+    if (permit_->tenant) bytes_max_ = std::min<std::uint64_t>(bytes_max_, permit_->budget().read_per_second() / 8);
+}
+
+Task<ShareFetchResponse> Sharing::run() {
+    if (closes() || request_.is_renew_ack) request_.max_records = 0;
+    Failure failure = co_await enter_session();
+    if (!failure) failure = co_await find_parts();
+    if (failure) {
+        co_return ShareFetchResponse{.error_code = exchange_.note(failure),
+                                     .error_message = failure.message.empty() ? NullableString{} : failure.message};
+    }
+    co_await set_limits();
+    const MonotonicTime began = exchange_.received_at();
+    MonotonicTime until =
+        began + std::clamp(std::chrono::milliseconds{request_.max_records > 0 ? request_.max_wait_ms : 0}, {},
+                           exchange_.holds_memory() ? kLargeShareWaitMax : kShareWaitMax);
+    for (;;) {
+        for (Stop& stop : stops_) {
+            if (!wants_more() && std::ranges::none_of(stop.parts, &Part::must_step)) continue;
+            co_await exchange_.visit(*stop.loop, [&](Visit& visit) { return pass(visit, stop); });
+        }
+        // franz-go fetches ahead, and its acknowledgements wait behind this request.
+        if (holds_locks_)
+            until = std::min(
+                until, began + std::max<std::chrono::nanoseconds>((began - session_.served_at) / 4, kHolderWaitMin));
+        if (has_failure_) until = std::min(until, began + kShareErrorPause);
+        if (bytes_ > 0 || is_cancelled_ || exchange_.clock().now() >= until || (!permit_ && !stops_.empty())) break;
+        co_await wait(until);
+        if (stops_.empty()) break;
+    }
+    for (Stop& stop : stops_) {
+        if (stop.has_steps) co_await exchange_.visit(*stop.loop, [&](Visit& visit) { return sync(visit, stop); });
+    }
+    ShareFetchResponse response = reply();
+    if (closes()) co_await end_share_session(exchange_.loop(), session_);
+    co_return response;
+}
+
+Task<void> Sharing::pass(Visit& visit, Stop& stop) {
+    const Deadline deadline = Deadline::after(visit.clock(), LiveQueue::kStepLimit);
+    for (Part* const part : stop.parts) {
+        if (!part->must_step && (!part->is_fetched || part->taken.failure)) continue;
+        Failure failure;
+        const QueueHandle queue = part->queue ? part->queue : visit.loop().queues->open(part->name, failure);
+        if (queue) {
+            queue->use();
+            const bool has_records = part->is_fetched && queue->seat(holder_, session_.number) && wants_more();
+            if (part->must_step || has_records) {
+                failure = co_await queue->step(visit, deadline, part->depends_on, [&] {
+                    part->queue = queue;
+                    stop.has_steps = true;
+                    session_.lock = queue->settings().lock;
+                    if (std::exchange(part->must_step, false)) acknowledge(*part);
+                    if (part->is_fetched && wants_more() && !visit.is_cancelled()) take(*part);
+                });
+            }
+            if (!failure && part->is_fetched && part->taken.ranges.empty()) failure = queue->failure();
+            holds_locks_ = holds_locks_ || queue->has_locks(holder_);
+        }
+        if (failure) fail(*part, std::move(failure));
+    }
+    is_cancelled_ = visit.is_cancelled();
+    // This saves the usual request a second visit.
+    if (&stop == &stops_.back() && (bytes_ > 0 || !wants_more())) co_await sync(visit, stop);
+}
+
+void Sharing::acknowledge(Part& part) {
+    for (const auto& [first, last, types] : part.batches) {
+        for (auto type = types.begin(); type != types.end();) {
+            const auto other = std::find_if(type, types.end(), [&](std::int8_t one) { return one != *type; });
+            const std::int64_t from = first + (type - types.begin());
+            const std::int64_t end = other == types.end() ? last + 1 : first + (other - types.begin());
+            const auto outcome = static_cast<LiveQueue::Outcome>(*std::exchange(type, other));
+            if (part.queue->settle(holder_, from, end, outcome) < end - from && outcome != LiveQueue::Outcome::kGap) {
+                part.acknowledged = {Code::kInvalidRecordState,
+                                     "the member does not hold or may not renew a record; if its lock has expired, "
+                                     "raise the group's share.record.lock.duration.ms"};
+            }
+        }
+    }
+    if (closes()) part.queue->settle(holder_, 0, INT64_MAX, LiveQueue::Outcome::kReturn);
+}
+
+void Sharing::take(Part& part) {
+    bool is_alone = false;
+    part.taken =
+        part.queue->take({holder_, session_.number, records_left_, bytes_max_ - bytes_, bytes_ == 0}, &is_alone);
+    for (const Taken::Range& range : part.taken.ranges)
+        records_left_ -= static_cast<std::size_t>(range.last - range.first + 1);
+    if (is_alone) records_left_ = 0;
+    bytes_ += part.taken.batches.size();
+}
+
+Task<void> Sharing::wait(MonotonicTime until) {
+    if (stops_.empty())
+        co_return co_await exchange_.visit(exchange_.loop(), [until](Visit& visit) { return visit.wait_until(until); });
+    // Only its own loop uses each element.
+    const auto visits = std::make_shared<std::vector<Visit*>>(stops_.size());
+    std::atomic<bool> is_over{false};
+    const auto wait_here = [&](Visit& visit, std::size_t place) -> Task<void> {
+        std::vector<LiveQueue::Waiter> waiters(stops_[place].parts.size());
+        for (auto waiter = waiters.begin(); const Part* const part : stops_[place].parts) {
+            if (!part->is_fetched || part->taken.failure) continue;
+            const QueueHandle queue = visit.loop().queues->find(LiveQueues::key_of(part->name));
+            if (!queue) co_return;
+            // A member's locked records may wait in a queue that is opening.
+            if (!queue->is_open()) {
+                queue->watch(*waiter);
+            } else if (queue->ready() == 0) {
+                queue->enlist(*waiter);
+            } else if (queue->seat(holder_, session_.number)) {
+                co_return;
+            }
+            (waiter++)->visit = &visit;
+        }
+        (*visits)[place] = &visit;
+        if (!is_over) co_await visit.wait_until(until);
+        (*visits)[place] = nullptr;
+    };
+    const auto wait_there = [&](std::size_t place) -> Task<Result<void>> {
+        co_await exchange_.visit(*stops_[place].loop, [&](Visit& visit) { return wait_here(visit, place); });
+        if (is_over.exchange(true)) co_return ok();
+        for (std::size_t other = 0; other < stops_.size(); ++other) {
+            if (other == place) continue;
+            post(stops_[other].loop->runtime.executor, [visits, other] {
+                if ((*visits)[other] != nullptr) (*visits)[other]->wake();
+            });
+        }
+        co_return ok();
+    };
+    (void)co_await for_each_at_once(exchange_.loop().runtime.executor, stops_.size(), wait_there, stops_.size());
+}
+
+Task<void> Sharing::sync(Visit& visit, Stop& stop) {
+    const Deadline deadline = Deadline::after(visit.clock(), kProofLimit);
+    stop.has_steps = false;
+    for (Part* const part : stop.parts) {
+        const QueueHandle queue = std::exchange(part->queue, nullptr);
+        if (!queue) continue;
+        if (Failure failure = co_await settle_step(visit, queue->container(), part->depends_on, deadline)) {
+            queue->owe(holder_, part->taken.ranges);
+            part->must_step = true;
+            fail(*part, std::move(failure));
+        }
+    }
+}
+
+void Sharing::fail(Part& part, Failure failure) {
+    // Java's consumer throws on the codes that a broker never gives a partition.
+    if (failure.code == Code::kGroupIdNotFound) failure.code = Code::kUnknownTopicOrPartition;
+    if (std::exchange(part.must_step, false) && (!part.batches.empty() || !is_fetch_)) part.acknowledged = failure;
+    part.taken = {std::move(failure)};
+    has_failure_ = true;
+}
+
+ShareFetchResponse Sharing::reply() {
+    ShareFetchResponse response{.throttle_time_ms = exchange_.throttle_time_ms(),
+                                .acquisition_lock_timeout_ms = static_cast<std::int32_t>(session_.lock.count())};
+    const auto tell = [this](Failure& failure, Code& code, NullableString& message) {
+        code = exchange_.note(failure);
+        if (!failure.message.empty()) message = std::move(failure.message);
+    };
+    for (auto& [key, part] : parts_) {
+        // Java's consumer may ignore a single error, so each reply repeats it.
+        if (!part.is_named && !(part.is_fetched && part.taken.failure) && part.taken.ranges.empty()) continue;
+        if (response.responses.empty() || response.responses.back().topic_id != key.first)
+            response.responses.push_back({key.first});
+        ShareFetchResponse::Partition& partition = response.responses.back().partitions.emplace_back(key.second);
+        tell(part.acknowledged, partition.acknowledge_error_code, partition.acknowledge_error_message);
+        if (is_fetch_) tell(part.taken.failure, partition.error_code, partition.error_message);
+        if (part.taken.ranges.empty()) continue;
+        for (const Taken::Range& range : part.taken.ranges)
+            partition.acquired_records.push_back({range.first, range.last, range.deliveries});
+        partition.records.parts = {std::move(part.taken.batches)};
+        exchange_.keep(std::move(part.taken.grant));
+    }
+    if (bytes_ > 0) session_.served_at = exchange_.clock().now();
+    if (permit_ && permit_->tenant) permit_->budget().settle_read(1, bytes_, exchange_.clock().now());
+    exchange_.shared().metrics.fetched_bytes.add(bytes_);
+    return response;
+}
+
+}  // namespace
+
+Task<void> end_share_session(Loop& loop, ShareSession& session) {
+    const ShareSession ended = std::exchange(session, {});
+    std::map<Loop*, std::vector<groups::PartitionKey>> by_loop;
+    for (const auto& [key, wanted] : ended.partitions) {
+        if (!wanted.topic) continue;
+        const ContainerId place = wanted.topic->partitions[static_cast<std::size_t>(key.second)].container;
+        by_loop[&loop.home_of(place)].push_back({wanted.topic->id, key.second});
+    }
+    for (Loop* const home : loop.shared.loops) {
+        if (!by_loop.contains(home)) continue;
+        (void)co_await on(home->runtime.executor, [&]() -> Task<bool> {
+            for (const groups::PartitionKey partition : by_loop.at(home)) {
+                if (const QueueHandle queue = home->queues->find({ended.scope, ended.group, false, partition}))
+                    queue->leave(holder_of(ended.member), ended.number);
+            }
+            co_return true;
+        });
+    }
+}
+
+Task<ShareFetchResponse> serve(Exchange& exchange, ShareFetchRequest request) {
+    Sharing sharing{exchange, std::move(request)};
+    co_return co_await sharing.run();
+}
+
+Task<ShareAcknowledgeResponse> serve(Exchange& exchange, ShareAcknowledgeRequest request) {
+    Sharing sharing{exchange,
+                    {.group_id = std::move(request.group_id),
+                     .member_id = std::move(request.member_id),
+                     .share_session_epoch = request.share_session_epoch,
+                     .is_renew_ack = request.is_renew_ack,
+                     .topics = std::move(request.topics)}};
+    ShareFetchResponse all = co_await sharing.run();
+    ShareAcknowledgeResponse response{all.throttle_time_ms, all.error_code, std::move(all.error_message),
+                                      all.acquisition_lock_timeout_ms};
+    for (ShareFetchResponse::Topic& topic : all.responses) {
+        auto& partitions = response.responses.emplace_back(topic.topic_id).partitions;
+        for (ShareFetchResponse::Partition& one : topic.partitions)
+            partitions.push_back(
+                {one.partition_index, one.acknowledge_error_code, std::move(one.acknowledge_error_message)});
+    }
+    co_return response;
+}
+
+}  // namespace millrace::kafka::port
