@@ -42,6 +42,15 @@ COPY --from=bookkeeper /opt/bookkeeper /opt/bookkeeper
 USER 10001:10001
 WORKDIR /data
 
+FROM runtime AS bundled
+COPY scripts/packages.sh scripts/librdkafka.sh /tmp/millrace/scripts/
+ARG LICENCES=/bundled/share/doc/millrace/licences
+RUN /tmp/millrace/scripts/librdkafka.sh /bundled/lib/millrace $LICENCES
+# The executable contains these libraries, which consist of headers. Boost's licence asks for no notice there.
+RUN apt-get install -y --no-install-recommends libcli11-dev nlohmann-json3-dev \
+    && for name in libcli11-dev nlohmann-json3-dev; do cp /usr/share/doc/$name/copyright $LICENCES/$name.txt || exit; done \
+    && cp /usr/share/common-licenses/Apache-2.0 $LICENCES/../LICENSE
+
 FROM ${BASE} AS build
 # binutils has strip.
 RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends binutils
@@ -56,6 +65,9 @@ RUN { [ -n "$EXECUTABLE" ] || { cmake --preset release -DMILLRACE_OPTIMIZE_ALL=O
     && rm -rf build
 
 FROM runtime AS node
+COPY --from=bundled /bundled /usr/local
+# The mirror then prefers the recent librdkafka to Debian's.
+ENV LD_LIBRARY_PATH=/usr/local/lib/millrace
 COPY --from=build /millrace /usr/local/bin/millrace
 USER 10001:10001
 WORKDIR /data
@@ -65,5 +77,7 @@ CMD ["millrace", "help"]
 
 # For Kubernetes overlays that name one image for all pods.
 FROM apache
+COPY --from=bundled /bundled /usr/local
+ENV LD_LIBRARY_PATH=/usr/local/lib/millrace
 COPY --from=node /usr/local/bin/millrace /usr/local/bin/millrace
 CMD ["millrace", "help"]

@@ -9,7 +9,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 build=$root/build/release
 target=${1:-$build/packages}
 [[ -x $build/bin/millrace ]] || die "tarball.sh: nothing is built; run scripts/package.sh first."
-install_packages "packaging tools" install-tarball.log python3-pip xz-utils >&2
+install_packages "packaging tools" install-tarball.log xz-utils >&2
 name=millrace-$(sed -n 's/^CMAKE_PROJECT_VERSION:STATIC=//p' "$build/CMakeCache.txt")-linux-$(uname -m)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -25,10 +25,7 @@ install "$(patchelf --print-interpreter "$build/bin/millrace")" "$tree/libexec/m
 # Not the bundle of this machine, which may trust private authorities.
 cat /usr/share/ca-certificates/mozilla/*.crt >"$tree/libexec/ca-certificates.crt"
 
-# Debian's librdkafka cannot log in to Kafka 4. Its makers' wheel has a recent one, with its own OpenSSL and curl.
-/usr/bin/python3 -m pip install --quiet --no-deps --only-binary :all: --target "$work/wheel" confluent-kafka==2.16.1 >&2
-cp "$work"/wheel/confluent_kafka.libs/librdkafka-* "$tree/libexec/lib/librdkafka.so.1"
-cp "$work"/wheel/confluent_kafka-*/licenses/LICENSE "$licences/librdkafka.txt"
+"$root/scripts/librdkafka.sh" "$tree/libexec/lib" "$licences"
 
 mapfile -t libraries < <(ldd "$tree"/libexec/lib/* | awk '$2 == "=>" { print $3 }' | sort -u)
 cp --dereference "${libraries[@]}" "$tree/libexec/lib/"
