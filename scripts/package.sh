@@ -4,17 +4,20 @@
 # package.sh: makes Debian packages of this tree, for the release of Debian that it runs on, into build/release/packages: millrace
 # (the server and the command line), libmillrace-client and libmillrace-dev. Install them with
 #   apt-get install ./build/release/packages/*.deb
+# With --no-build, it packs the programs that build/release has.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 "$root/scripts/install-build.sh"
 install_packages "packaging tools" install-packaging.log dpkg-dev file
-# The option stays in force for later builds in build/release.
 mkdir -p "$logs"
-cmake --preset release -S "$root" -DMILLRACE_OPTIMIZE_ALL=ON >"$logs/package.log" 2>&1 ||
-    die "package.sh: configuring failed (log: $logs/package.log)."
-"$root/scripts/build.sh" release millrace millrace_client_shared
 log=$logs/package.log
+if [[ ${1:-} != --no-build ]]; then
+    # The option stays in force for later builds in build/release.
+    cmake --preset release -S "$root" -DMILLRACE_OPTIMIZE_ALL=ON >"$log" 2>&1 ||
+        die "package.sh: configuring failed (log: $log)."
+    "$root/scripts/build.sh" release millrace millrace_client_shared
+fi
 rm -rf "$root/build/release/packages"
 (cd "$root/build/release" && cpack) >"$log" 2>&1 || {
     tail -n 20 "$log" >&2
