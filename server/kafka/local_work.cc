@@ -126,8 +126,8 @@ Task<void> LocalWork::wait(const Request& request, Reply& reply) {
         (void)co_await local_.on_loop(*own.loop, [&](Visit& visit) -> Task<Failure> {
             own.waiting = &visit;
             // A cancelled wait still counts its records, or a queue that always fails would hide them.
-            const auto time = own.is_cancelled ? std::chrono::milliseconds{0} : proto::kQueueWaitMax;
-            found = co_await wait_for_queues(visit, own.names, visit.clock().now() + time);
+            if (own.is_cancelled) visit.cancel();
+            found = co_await wait_for_queues(visit, own.names, visit.clock().now() + proto::kQueueWaitMax);
             own.waiting = nullptr;
             co_return Failure{};
         });

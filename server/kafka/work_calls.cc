@@ -119,12 +119,16 @@ Task<Result<void>> WorkCalls::learn_topics(CrewHandle crew, Request request) {
     // The queues work on while the group's coordinator is away.
     if (!terms && !terms.error().is(ErrorCode::kNotFound)) co_return crew->topics.empty() ? terms.error() : ok();
     crew->topics.clear();
+    crew->topic_ids.clear();
     if (!terms) {
         co_return Error{ErrorCode::kNotFound, "share group '" + request.scope() + "/" +
                                                   escaped_group_id(request.group()) +
                                                   "' does not exist; make it with 'millrace group create --share'"};
     }
-    for (const auto& [id, topic] : terms->topics) crew->topics.push_back(topic.name);
+    for (const auto& [id, topic] : terms->topics) {
+        crew->topics.push_back(topic.name);
+        crew->topic_ids.insert(id);
+    }
     co_return ok();
 }
 
@@ -146,6 +150,7 @@ Task<Result<WorkCalls::Topics>> WorkCalls::admit(const Caller& caller, CrewHandl
         const Result<TopicHandle> topic = co_await shared_.topics.find(request.scope(), name);
         if (!topic && (topic.error().is(ErrorCode::kNotFound) || topic.error().is(ErrorCode::kInUse))) continue;
         if (!topic) co_return topic.error();
+        if (!crew->topic_ids.contains((*topic)->id)) continue;
         topics.push_back(*topic);
         request.add_topics(name);
     }

@@ -31,6 +31,7 @@ private:
     // worker.
     struct Crew {
         std::vector<std::string> topics;
+        std::set<std::uint64_t> topic_ids;  // a later topic of the same name is not the group's
         MonotonicTime asked_at = MonotonicTime::min();
         Permits asking{1};
         bool is_asking = false;

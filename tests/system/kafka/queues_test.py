@@ -114,6 +114,17 @@ class HttpTest(WorkersCase):
         self.assertEqual(self.settle("accept", record), "done")
 
     @tiers.second
+    def test_a_recreated_topic_needs_a_reset(self) -> None:
+        self.start()
+        self.assertEqual(self.take(wait=0), [])
+        self.cli("stream", "delete", "kafka/jobs", "--seal")
+        self.create_topic("jobs", 1)
+        self.write("a")
+        self.assertIn("group reset --stream", self.rest("takeRecords", None, 404, **GROUP)["message"])
+        self.cli("group", "reset", "kafka/g_1", "--kafka", "--stream", "jobs", "--to", "head")
+        self.assertEqual([one["text"] for one in self.take()], ["a"])
+
+    @tiers.second
     def test_a_worker_needs_the_group_and_its_topics(self) -> None:
         self.secrets = Secrets(self.path("secrets"))
         group, topic = "prn::/scope:kafka/reader-group:g_1,READ", "prn::/scope:kafka/stream:jobs,READ"
