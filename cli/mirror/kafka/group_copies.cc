@@ -65,7 +65,7 @@ Task<Result<void>> GroupCopies::copy(SourceGroup source, Result<std::vector<Grou
     if (account != nullptr && offsets.empty() && source.is_opaque) {
         account->lacking.emplace(Lack::kGroups, title +
                                                     " shows no offsets. It may be a share group, whose progress "
-                                                    "Millrace cannot keep");
+                                                    "no mirror copies");
     }
     std::vector<std::string> names;
     std::set<std::string> others;
