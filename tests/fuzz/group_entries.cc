@@ -38,10 +38,11 @@ void kafka_group_changes(ByteView input) {
     const Rules rules;
     SeededRandom random{1};
     group.resume({rules, random, now});
-    for (const auto& member : group.members().describe().members) {
+    for (const auto& member : group.describe().members) {
         const kafka::JoinGroupRequest join{"g",        10'000,     10'000, member.member_id, member.group_instance_id,
                                            "consumer", {{"range"}}};
-        group.members().join(join, {1}, {rules, random, now});
+        Survey survey;
+        group.join(join, {1}, survey, {rules, random, now});
     }
     for (int step = 0; step < 4; ++step) group.tick({rules, random, now += std::chrono::days{4}});
     ByteBuffer whole;

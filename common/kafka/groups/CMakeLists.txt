@@ -8,6 +8,7 @@ millrace_library(kafka_groups
     queue.cc queue_change.cc window.cc window_locks.cc
   USES base kafka kafka_batch model runtime)
 millrace_test(kafka_groups
-  SOURCES group_sim_test.cc group_test.cc transaction_sim_test.cc transaction_test.cc
+  SOURCES group_sim_test.cc group_test.cc
+    roster_sim_test.cc roster_test.cc transaction_sim_test.cc transaction_test.cc
   USES kafka_groups sim LABELS sim
   SECOND KafkaTransactionMutants.* KafkaTransactionSteps.*)
