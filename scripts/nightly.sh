@@ -393,6 +393,8 @@ night_upgrade() {
         check build/schemas/bin/python -B tests/system/kafka/retention_test.py -k Upgrade
     OLDER_MILLRACE=$root/build/older-65bf9c0/build/release/bin/millrace TEST_TIER=night \
         check build/schemas/bin/python -B tests/system/kafka/mirror_account_test.py -k OlderSide
+    OLDER_MILLRACE=$root/build/older-65bf9c0/build/release/bin/millrace TEST_TIER=second \
+        check /usr/bin/python3 -B tests/system/kafka/listeners_test.py ClusterTest
     # This is the last release without topics, and without the guard against copies of a cluster.
     export OLDER_MILLRACE=$root/build/older-74d68e0/build/release/bin/millrace
     TEST_TIER=night check python3 -B tests/system/cluster/copies_test.py -k released

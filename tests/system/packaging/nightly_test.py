@@ -160,6 +160,7 @@ class NightlyTest(SystemTest):
             "server/history_test.py",
             "kafka/retention_test.py",
             "kafka/mirror_account_test.py",
+            "kafka/listeners_test.py",
         ):
             self.stand_in(test, "")
         self.stand_in("cluster/moves_test.py", "import os; print(os.environ['OLDER_MILLRACE'], file=open('ran', 'a'))")
