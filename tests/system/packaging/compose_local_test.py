@@ -199,14 +199,18 @@ class LocalComposeTest(SystemTest):
 
         taken = {outside for outside, _ in published("compose.yml")}
         services = self.load(["compose.kafka.yml"], {})
-        ports = [str(services[name]["environment"]["MILLRACE_KAFKA_PORT"]) for name in NODES]
-        self.assertEqual(published("compose.kafka.yml"), [[port, port] for port in ports])
+        ports = [outside for outside, _ in published("compose.kafka.yml")]
+        for name, (outside, inside) in zip(NODES, published("compose.kafka.yml"), strict=True):
+            settings = services[name]["environment"]
+            self.assertEqual(str(settings["MILLRACE_KAFKA_PORT"]), inside)
+            self.assertEqual(settings["MILLRACE_KAFKA_ADVERTISE"], f":{outside}")
+            self.assertEqual(settings["MILLRACE_KAFKA_LISTENERS"], f"containers:{outside}={name}")
         self.assertEqual(len(set(ports) - taken), 3)
 
     @tiers.night
     def test_kafka(self):
         ports = {f"{name.upper()}_KAFKA_PORT": str(reserve_port()) for name in NODES}
-        self.up("compose.kafka.yml", **ports)
+        self.up("compose.kafka.yml", node_variables={"MILLRACE_KAFKA_PORT": "0"}, **ports)
         for name, port in zip(NODES, ports.values(), strict=True):
             self.assertRegex(Path(self.path(f"{name}.log")).read_text(), rf"ready .* kafka=\S+:{port}\b")
 

@@ -146,7 +146,7 @@ class ComposeTest(SystemTest):
         self.addCleanup(succeeds, "docker", "image", "rm", "--no-prune", f"{self.project}-s3")
         self.survive_kills_and_down(services=5, machine=["node1"])
 
-    def test_kcat_on_the_host(self) -> None:
+    def test_kcat_on_the_host_and_in_a_container(self) -> None:
         self.files += ["-f", "docker/compose.kafka.yml"]
         ports = {f"NODE{node}_KAFKA_PORT": str(reserve_port()) for node in (1, 2, 3)}
         self.variables |= ports
@@ -176,7 +176,16 @@ class ComposeTest(SystemTest):
         lines = [f"key{number % 100} {number}" for number in range(2000)]
         self.assertEqual(kcat("-P", lines=lines[:1000]).returncode, 0)
         self.compose("kill", "node1")
-        self.assertEqual(kcat("-P", "-E", lines=lines[1000:]).returncode, 0)
+        recipe = f"FROM {self.variables['CLUSTER_BASE']}\nRUN apt-get update && apt-get install -y kcat\n"
+        image = subprocess.check_output(["docker", "build", "-q", "-"], input=recipe, text=True).strip()
+        place = ("--network", f"{self.project}_default", "--dns", "127.0.0.1", "-v", f"{self.directory}:/test:ro")
+        inside = settings | {
+            "bootstrap.servers": f"node2:{ports['NODE2_KAFKA_PORT']}",
+            "ssl.ca.location": "/test/ca.pem",
+        }
+        produce = ("kcat", "-P", "-E", "-t", "t", "-K", " ", *(f"-X{name}={value}" for name, value in inside.items()))
+        command = ["docker", "run", "--rm", "-i", *place, image, "timeout", "120", *produce]
+        subprocess.run(command, input="\n".join(lines[1000:]), text=True, check=True)
         self.assertEqual(by_key(kcat("-C", "-E", "-e").stdout.splitlines()), by_key(lines))
 
     def survive_kills_and_down(self, services: int, machine: list[str]) -> None:
