@@ -114,6 +114,23 @@ class ManifestsTest(SystemTest):
         clients = objects["NetworkPolicy", "millrace"]["spec"]["ingress"][0]["ports"]
         self.assertLessEqual({9090, 9092}, {each["port"] for each in clients})
 
+    @needs_validate
+    @needs_kustomize
+    def test_each_node_advertises_the_port_of_its_own_service_outside(self):
+        (components,) = re.findall(r"(?m)^    (components: .*kafka-outside.*)", PAGE)
+        (literal,) = re.findall(r"`(KAFKA_HOST=.*?)`", PAGE)
+        text = render_overlay(self.directory, f"{ON_S3}      - {literal}\n{components}\n")
+        self.validate(OLDEST, *(each for each in text.split("\n---\n") if "9094" in each))
+        objects = objects_in(text)
+        for node in (1, 2, 3):
+            service = objects["Service", f"millrace-kafka-{node}"]["spec"]
+            self.assertEqual(list(service["selector"].values()), [f"millrace-{node}"])
+            (port,) = service["ports"]
+            settings = self.done(run("node", "--print-settings", environment=environment_of(objects, "millrace", node)))
+            self.assertIn(f"outside:{port['port']}=kafka.example.org:{port['nodePort']}", settings.out.decode())
+        rules = objects["NetworkPolicy", "millrace"]["spec"]["ingress"]
+        self.assertEqual([rule for rule in rules if "from" not in rule], [{"ports": [{"port": 9094}]}])
+
     @needs_kustomize
     def test_a_pod_passes_its_zone_on(self):
         objects = objects_in(render(MANIFESTS / "base"))
