@@ -27,8 +27,9 @@ from bench_server import BenchServer, new_stream
 from figures import BenchParser, Figures, positive
 from steady_writer import SteadyWriter, p99
 
+from lib.harness import wait_for
 from lib.memory_s3 import MemoryS3
-from lib.replays import ColdServer
+from lib.replays import ColdCluster, ColdServer
 from lib.storage_servers import BUCKET
 
 GET_BYTES = 1 << 20
@@ -53,21 +54,22 @@ def get_in_parallel(port: int, megabytes: int) -> float:
 
 
 def plain_mb_per_s(s3: MemoryS3, megabytes: int) -> float:
-    s3.objects["plain"] = bytes(GET_BYTES), ""
+    s3.objects["plain"] = [bytes(GET_BYTES)], ""
     with multiprocessing.get_context("spawn").Pool(1) as process:
         return process.apply(get_in_parallel, (s3.server_port, megabytes))
 
 
 @contextlib.contextmanager
-def cold_server(parent: str, *options: str) -> Iterator[ColdServer]:
-    with tempfile.TemporaryDirectory(dir=parent) as directory, contextlib.closing(ColdServer(directory)) as cold:
+def cold_server(arguments: argparse.Namespace, *options: str) -> Iterator[ColdServer]:
+    kind = ColdCluster if arguments.cluster else ColdServer
+    with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.closing(kind(directory)) as cold:
         cold.restart(*options)
         yield cold
 
 
 def replay(arguments: argparse.Namespace, figures: Figures) -> None:
     for partitions in arguments.partitions:
-        with cold_server(arguments.directory) as cold:
+        with cold_server(arguments) as cold:
             cold.fill("old", "partitions", partitions, arguments.megabytes)
             plain = plain_mb_per_s(cold.s3, arguments.megabytes)
             figures.add("replay", "MB/s of plain GETs", plain)
@@ -91,7 +93,7 @@ def replay(arguments: argparse.Namespace, figures: Figures) -> None:
 
 def beside(arguments: argparse.Namespace, figures: Figures) -> None:
     names = [f"old{number}" for number in range(10)]
-    with cold_server(arguments.directory) as cold:
+    with cold_server(arguments) as cold:
         for name in names:
             cold.fill(name, "segments", 4, arguments.megabytes // 4)
         cold.restart()
@@ -118,16 +120,22 @@ def beside(arguments: argparse.Namespace, figures: Figures) -> None:
 def drain(arguments: argparse.Namespace, figures: Figures) -> None:
     for loops in arguments.loops:
         for memory in ((), SMALL):
-            with cold_server(arguments.directory, "--event-loops", str(loops), *memory) as cold:
+            with cold_server(arguments, "--event-loops", str(loops), *memory) as cold:
                 cold.command("stream", "create", "kafka/new")
                 cold.s3.add_fault("hang", "PUT")
                 cold.write("new", arguments.megabytes)
                 cold.s3.clear()
                 began = time.monotonic()
-                cold.command("storage", "flush")
-                rate = arguments.megabytes / (time.monotonic() - began)
-            case = f"{loops} loops{', 512 MiB' if memory else ''}"
-            figures.add("drain", f"MB/s until a flush ends, {case}", rate, at_least=50 if memory else 150)
+                with ThreadPoolExecutor(1) as pool:
+                    flush = pool.submit(cold.command, "storage", "flush")
+                    wait_for(lambda: cold.metric("store_untiered_bytes") < 1e6, "the backlog's end", pause_s=0.1)
+                    drained = time.monotonic()
+                    flush.result()
+                flushed = time.monotonic()
+            add = figures.adder("drain", f", {loops} loops{', 512 MiB' if memory else ''}")
+            add("MB/s", arguments.megabytes / (drained - began), at_least=50 if memory else 150)
+            # A flush also takes snapshots, checks the objects and copies the metadata, whatever the backlog's size.
+            add("MB/s until a flush ends", arguments.megabytes / (flushed - began))
 
 
 def main() -> None:
@@ -136,6 +144,7 @@ def main() -> None:
     parser.add_argument("--megabytes", type=positive, default=1000, help="of each topic or backlog; default: 1000")
     parser.add_argument("--partitions", type=positive, nargs="+", default=[1, 16, 100, 1000])
     parser.add_argument("--loops", type=positive, nargs="+", default=[1, 15])
+    parser.add_argument("--cluster", action="store_true", help="use three nodes; a backlog must fit into 512 MiB")
     arguments = parser.parse()
     figures = Figures(arguments.json)
     for _ in range(arguments.rounds):

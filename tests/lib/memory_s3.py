@@ -20,6 +20,15 @@ def xml(status: int, root: str, inner: str = "") -> Reply:
     return status, f"<{root}>{inner}</{root}>".encode(), []
 
 
+def cut(parts: list[bytes], begin: int, end: int) -> bytes | memoryview:
+    pieces = []
+    for part in parts:
+        if begin < len(part) and end > 0:
+            pieces.append(memoryview(part)[max(begin, 0) : end])
+        begin, end = begin - len(part), end - len(part)
+    return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+
+
 class BucketHandler(Handler):
     server: "MemoryS3"
 
@@ -32,7 +41,7 @@ class BucketHandler(Handler):
         if query:
             return self.upload(key, query, body)
         if self.command == "PUT":
-            return self.store(key, body, self.headers.get(WRITER, "")) or (200, b"", [])
+            return self.store(key, [body], self.headers.get(WRITER, "")) or (200, b"", [])
         if self.command == "DELETE":
             self.server.objects.pop(key, None)
             return 204, b"", []
@@ -49,11 +58,11 @@ class BucketHandler(Handler):
                     entries.add(f"<Contents><Key>{key}</Key></Contents>")
         return xml(200, "ListBucketResult", "".join(sorted(entries)))
 
-    def store(self, key: str, body: bytes, writer: str) -> Reply | None:
+    def store(self, key: str, parts: list[bytes], writer: str) -> Reply | None:
         with self.server.lock:
             if "if-none-match" in self.headers and key in self.server.objects:
                 return xml(412, "Error", "<Code>PreconditionFailed</Code>")
-            self.server.objects[key] = body, writer
+            self.server.objects[key] = parts, writer
         return None
 
     def upload(self, key: str, query: dict[str, str], body: bytes) -> Reply:
@@ -70,21 +79,22 @@ class BucketHandler(Handler):
         parts, writer = uploads.pop(query["uploadId"])
         if self.command == "DELETE":
             return 204, b"", []
-        whole = b"".join(parts[number] for number in sorted(parts))
+        whole = [parts[number] for number in sorted(parts)]
         return self.store(key, whole, writer) or xml(200, "CompleteMultipartUploadResult")
 
     def read(self, key: str) -> Reply:
         if not (found := self.server.objects.get(key)):
             return xml(404, "Error", "<Code>NoSuchKey</Code>")
-        body, writer = found
+        parts, writer = found
+        size = sum(map(len, parts))
         if self.command == "HEAD":
-            return 200, b"", [("content-length", str(len(body))), (WRITER, writer)]
+            return 200, b"", [("content-length", str(size)), (WRITER, writer)]
         if "range" not in self.headers:
-            return 200, body, []
+            return 200, cut(parts, 0, size), []
         first, last = map(int, self.headers["range"].removeprefix("bytes=").split("-"))
-        if not (part := memoryview(body)[first : last + 1]):
+        if not (part := cut(parts, first, last + 1)):
             return xml(416, "Error", "<Code>InvalidRange</Code>")
-        return 206, part, [("content-range", f"bytes {first}-{first + len(part) - 1}/{len(body)}")]
+        return 206, part, [("content-range", f"bytes {first}-{first + len(part) - 1}/{size}")]
 
 
 class MemoryHandler(DistantHandler, BucketHandler):
@@ -95,8 +105,8 @@ class MemoryS3(DistantS3):
     HANDLER = MemoryHandler
 
     def __init__(self) -> None:
-        # Each value also has the name of its writer.
-        self.objects: dict[str, tuple[bytes, str]] = {}
+        # Each value also has the name of its writer. Joining an object's parts would take longer than their upload.
+        self.objects: dict[str, tuple[list[bytes], str]] = {}
         self.uploads: dict[str, tuple[dict[int, bytes], str]] = {}
         self.upload_ids = itertools.count()
         super().__init__(behind=0)

@@ -37,6 +37,7 @@ class ReplayTest(SystemTest):
     def test_a_stream(self) -> None:
         self.cold.fill("old", "segments", 100, 30)
         self.fetches_once(self.cold.reader, "--event-loops", "15")
+        self.fetches_once(self.cold.group, "--event-loops", "1")
         self.fetches_once(self.cold.pages, "--event-loops", "15")
         self.waits_side_by_side(lambda: self.cold.reader("old"), 24)
 
