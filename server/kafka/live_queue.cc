@@ -127,11 +127,12 @@ MonotonicTime LiveQueue::tend() {
     MonotonicTime until = is_asking_ ? time + kQueueTendEvery : ask_at_;
     if (!is_open() || !follow_partition()) return until;
 
-    if (container_->refusal()) {
-        was_refused_ = true;
+    if (container_->refusal() || loop_.shard.credits().log_short()) {
+        stalled_since_ = std::min(stalled_since_, time);
     } else {
-        // No worker could renew or settle while the disk was full.
-        if (std::exchange(was_refused_, false)) window_->restart_times(coordinator_->now());
+        // No worker could renew or settle meanwhile.
+        if (std::exchange(stalled_since_, MonotonicTime::max()) < time - 2 * kQueueTendEvery)
+            window_->restart_times(coordinator_->now());
         window_->expire(coordinator_->now());
         if (window_->due() != groups::Time::max())
             until = std::min(until, time + (window_->due() - coordinator_->now()));
@@ -202,6 +203,7 @@ Task<Failure> LiveQueue::step(Visit& visit, Deadline deadline, container::Depend
         if (!has_run) co_await visit.finish_held(deadline);
     }
     if (has_run) co_return Failure{};
+    if (deadline.passed(visit.clock())) stalled_since_ = std::min(stalled_since_, now() - kStepLimit);
     if (loop_.shard.containers().moves_away(container_->id())) co_return not_leader();
     if (Failure why = failure(); why && why.code != Code::kCorruptMessage) co_return why;
     if (loop_.shard.credits().log_short()) co_return full_disk_for_queue();

@@ -161,8 +161,8 @@ private:
     std::size_t promised_ = 0;             // ready records for which waiters were woken
     MonotonicTime promised_until_{};
     MonotonicTime used_until_{};
-    MonotonicTime held_until_{};  // memory was short, so nothing is ready before this time
-    bool was_refused_ = false;    // by a full disk
+    MonotonicTime held_until_{};                          // memory was short, so nothing is ready before this time
+    MonotonicTime stalled_since_ = MonotonicTime::max();  // the log has had no room for steps
 
     Failure refusal_;  // why it is not open, and will end
     Failure terms_failure_;
