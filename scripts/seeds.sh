@@ -21,6 +21,8 @@
 #   topics          a partition among truncations, cleanings and crashes, compared with a plain list
 #   elastic         the same with scales and transactions, and a replay of the whole log
 #   mixed           a server whose topic uses its features in random combinations
+#   windows         a queue against a plain list, with deletions and new owners
+#   queues          share consumers in key order, while their server fails
 #   transactions    all or none, once and in order, on one server and in a cluster
 #   history         streams that drop old epochs, with crashes and a feature level that rises
 #   mirror          two mirrors of a stream that scales, rolls and is truncated, under kills
@@ -31,7 +33,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks merges tables topics elastic mixed transactions history mirror tls ledger)
+workloads=(log container owners ledgers bookies own-bookie endtoend cluster kafka timelines losses old-logs past groups bookmarks merges tables topics elastic mixed windows queues transactions history mirror tls ledger)
 [[ ${1:-} != --list ]] || { say "${workloads[*]}" && exit; }
 count=${1:-2000}
 [[ $count =~ ^[1-9][0-9]*$ ]] || die "seeds.sh: '$count' is not a number of seeds."
@@ -52,6 +54,8 @@ declare -A known=([log]=segmentstore/log/millrace_log_sim_test
     [topics]=segmentstore/topics/millrace_topics_test
     [elastic]=segmentstore/topics/millrace_elastic_topics_test
     [mixed]=server/kafka/millrace_mixed_features_test
+    [windows]=common/kafka/groups/millrace_kafka_window_test
+    [queues]=server/kafka/millrace_kafka_queues_test
     [transactions]=tests/endtoend/sim/millrace_sim_transactions_test
     [history]=controller/millrace_controller_workflow_test
     [timelines]=tests/endtoend/sim/millrace_sim_timelines_test

@@ -14,7 +14,8 @@ endfunction()
 millrace_list(SECOND program.
   container_compaction container_losses container_past container_storage_faults controller_backup keyvalue_rocksdb
   metadata_embedded mirror mixed_features old_log replays rpc_grpc runtime_conformance sim_bookies sim_bookmarks
-  sim_controllers sim_groups sim_kafka sim_moves sim_transactions storage tenants transport_sim writers)
+  sim_controllers sim_groups sim_kafka sim_moves sim_transactions storage tenants transport_sim writers
+  kafka_queues kafka_window)
 millrace_list(SECOND system.
   addresses apache_avro avro_values bookies cluster_log cluster_partitions cluster_script compose compose_local
   controller_kills controllers distant_s3 growth handshakes import kafka_audit kubernetes many_containers monitoring

@@ -19,4 +19,5 @@ millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc gro
   USES kafka_port_testing LABELS sim SECOND *KafkaTransactions.ACrash* *KafkaTransactions.ManyPartitions*)
 millrace_test(kafka_estate SOURCES estate_test.cc USES kafka_port_testing LABELS sim)
 millrace_test(kafka_preludes SOURCES pieces_test.cc preludes_test.cc USES kafka_port_testing LABELS sim)
+millrace_test(kafka_queues SOURCES queues_test.cc USES kafka_port_testing LABELS sim)
 millrace_test(mixed_features SOURCES mixed_features_test.cc USES kafka_port_testing LABELS sim)

@@ -2,7 +2,7 @@
 //
 // Goal: in any mix of features, a topic loses only the records that its user has given up, and loses those for all
 // readers. Method: a seed gives each kind of step a weight, often 0, and applies the steps to a whole server through
-// its ports. A plain list says which records must stay, and which must go.
+// its ports. A plain list says which records must stay, and which must go. A queue in key order is one reader.
 #include <map>
 #include <set>
 #include <thread>
@@ -14,7 +14,7 @@
 #include "common/runtime/crossing.h"
 #include "controller/service/protocol.h"
 #include "proto/controller/methods.h"
-#include "server/kafka/testing/rig/port_fixture.h"
+#include "server/kafka/testing/rig/sharer.h"
 #include "server/kafka/testing/transactor.h"
 #include "tests/sim/rpc/sim_rpc.h"
 #include "tests/sim/seeded_test.h"
@@ -46,10 +46,13 @@ protected:
         draw(1, [this] { lose_storage(); });
         draw(1, [this] { restart(); });
         draw(3, [this] { pass(65s); });
-        for (int step = 0; step < 60 && !HasFailure(); ++step) {
+        draw(12, [this] { work(workers_[below(workers_.size())], false); });
+        for (int step = 0; step < 70 && !HasFailure(); ++step) {
             mix[below(mix.size())]();
             pass(5ms);
             if (random_.one_in(10)) consume();
+            // No lock may expire.
+            for (std::size_t i = 0; i < workers_.size() && step % 25 == 24; ++i) work(workers_[i], true);
         }
         if (!HasFailure()) finish();
     }
@@ -64,6 +67,9 @@ private:
         Fate fate = Fate::kCommitted;
         bool may_go = false;
         bool must_go = false;
+        const Sharer* holder = nullptr;
+        std::int16_t deliveries = 0;
+        bool is_accepted = false;
     };
     struct Sender {
         Transactor transactor;
@@ -82,6 +88,12 @@ private:
         client_ = &connect();
         ASSERT_EQ(create(*client_, "t", partitions_, {{"retention.ms", "-1"}}).error_code, Code::kNone);
         if (random_.one_in(4)) set_policy("compact,delete");
+        const Named terms{{"millrace.share.order", "key"},
+                          {"share.isolation.level", "read_committed"},
+                          {"share.record.lock.duration.ms", "3600000"},
+                          {"share.delivery.count.limit", "1000"}};
+        ASSERT_TRUE(call_controller(group_call(GroupCall::CREATE_SHARE, terms)).ok());
+        for (const char* name : {"ann", "bob"}) workers_.push_back({name, look_up(*client_, "t").topic_id});
         for (const char* id : {"a", "b", "c"}) {
             Transactor& one = senders_.emplace_back(Transactor{id, 900'000}).transactor;
             ASSERT_EQ(one.accept(call<InitProducerIdResponse>(*client_, one.init())), Code::kNone);
@@ -226,6 +238,7 @@ private:
         world_.run_for(time);
         // The port closes a connection that stays idle for long.
         if (time > 1s) look_up(*client_, "t");
+        for (Sharer& worker : workers_) worker.client = time > 1s ? nullptr : worker.client;
         for (Sender& sender : senders_) {
             if (!sender.open.empty() && now_ms() - list_[sender.open.front()].sent_ms > 400'000) end(sender);
         }
@@ -310,6 +323,47 @@ private:
         return seen;
     }
 
+    // Takes records, and settles some of those that the worker holds. Returns whether it had any.
+    bool work(Sharer& worker, bool accepts_all) {
+        if (worker.client == nullptr) worker.reconnect(connect());
+        const auto response = call<ShareFetchResponse>(*worker.client, worker.fetch(partitions_, 1000));
+        give_up_records();
+        for (const Delivery& taken : deliveries_of(response)) {
+            Entry& one = list_.at(std::stoul(taken.value));
+            const std::string what = worker.member + " takes " + one.key + " at " + std::to_string(one.offset);
+            note(what);
+            EXPECT_EQ(std::pair(one.partition, one.offset), std::pair(taken.partition, taken.offset));
+            EXPECT_TRUE(one.fate == Fate::kCommitted && !one.must_go && !one.is_accepted) << what;
+            EXPECT_EQ(taken.count, one.holder == &worker ? one.deliveries : ++one.deliveries) << what;
+            for (const Entry& other : list_) {
+                if (other.key != one.key || other.fate == Fate::kAborted) continue;
+                const bool is_in_order = &other < &one ? other.is_accepted || other.may_go : other.deliveries == 0;
+                EXPECT_TRUE(&other == &one ? !one.holder || one.holder == &worker : !other.holder && is_in_order)
+                    << what << ", despite the one at " << other.offset;
+            }
+            one.holder = &worker;
+        }
+        for (Entry& one : list_) {
+            if (one.holder != &worker || (!accepts_all && random_.one_in(3))) continue;
+            one.holder = nullptr;
+            one.is_accepted = accepts_all || !random_.one_in(4);
+            worker.judge(one.partition, one.offset, one.is_accepted ? kAccept : kRelease);
+        }
+        if (worker.verdicts.empty()) return false;
+        const auto settled = call<ShareAcknowledgeResponse>(*worker.client, worker.acknowledge());
+        for (const auto& partition : settled.responses.at(0).partitions) EXPECT_EQ(partition.error_code, Code::kNone);
+        return true;
+    }
+    void finish_queue() {
+        for (int idle = 0, turn = 0; idle < 2 && !HasFailure(); ++turn)
+            idle = work(workers_[turn % 2], true) ? 0 : idle + 1;
+        std::multiset<std::size_t> accepted;
+        for (std::size_t place = 0; place < list_.size(); ++place) {
+            if (list_[place].is_accepted && !list_[place].must_go) accepted.insert(place);
+        }
+        check("a queue", accepted);
+    }
+
     void finish() {
         for (Sender& sender : senders_) end(sender);
         pass(65s);
@@ -318,6 +372,7 @@ private:
         erase();
         restart();
         EXPECT_EQ(read_stream(), consume());
+        finish_queue();
 
         set_policy(compacts_ ? "compact,delete" : "delete");
         set_limit("retention.ms", age_ms_, 1000);
@@ -331,6 +386,7 @@ private:
     Client* client_ = nullptr;
     std::vector<Entry> list_;  // in the order of the writes
     std::vector<Sender> senders_;
+    std::vector<Sharer> workers_;
     std::int32_t partitions_ = random_.one_in(2) ? 1 : 2;
     const std::int32_t first_partitions_ = partitions_;
     bool compacts_ = false;

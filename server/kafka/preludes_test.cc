@@ -11,7 +11,7 @@
 #include "proto/controller/methods.h"
 #include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
-#include "server/kafka/testing/rig/port_fixture.h"
+#include "server/kafka/testing/rig/sharer.h"
 #include "tests/sim/scoped_mutant.h"
 
 namespace millrace::kafka::testing {
@@ -244,6 +244,22 @@ TEST_P(PreludeTest, NeitherDelaysAFreshPartitionNorStarves) {
         EXPECT_EQ(records_of(reply.responses.at(0).partitions.at(0))->size(), old);
         EXPECT_EQ(records_of(reply.responses.at(1).partitions.at(0))->size(), 1u);
     }
+}
+
+TEST_P(PreludeTest, ReachesAQueue) {
+    write_history();
+    const std::int64_t start = convert();
+    history_.push_back({.value = "new", .offset = produce(*client_, "t", batch_of({"new"})).base_offset});
+    ASSERT_TRUE(call_controller(group_call(GroupCall::CREATE_SHARE)).ok());
+    Sharer worker{"ann", look_up(*client_, "t").topic_id};
+    Records taken;
+    for (int turn = 0; turn < 10; ++turn) {
+        for (const Delivery& one : deliveries_of(call<ShareFetchResponse>(*client_, worker.fetch()))) {
+            taken.emplace_back(one.offset, one.value);
+            worker.judge(0, one.offset, kAccept);
+        }
+    }
+    EXPECT_EQ(taken, expected_from(start));
 }
 
 TEST_P(PreludeTest, ShowsEachPlantedMistake) {

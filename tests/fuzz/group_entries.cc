@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Fuzzes the decoder of a Kafka group's changes, the group or the transactional id that a coordinator builds
+// Fuzzes the decoder of a Kafka group's changes, the group, queue or transactional id that a coordinator builds
 // from them, and the steps of transactions between nodes.
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 #include "common/kafka/groups/group.h"
 #include "common/kafka/groups/transactional_id.h"
+#include "common/kafka/groups/window.h"
 #include "common/wire/transaction_steps.h"
 #include "tests/fuzz/entries.h"
 #include "tests/fuzz/input.h"
@@ -17,6 +18,7 @@ void kafka_group_changes(ByteView input) {
     ByteBuffer own = own_buffer(input);
     Group group;
     TransactionalId id;
+    Queue queue;
     Change change;
     Time now{0};
     for (std::size_t at = 0; own.size() - at >= 12;) {
@@ -33,7 +35,22 @@ void kafka_group_changes(ByteView input) {
         encode_change(change, again);
         MR_CHECK(decode_change(again, same).value() == again.size() && same == change);
         now = std::max(now, change.time);
-        if (!change.deletes()) change.key.is_transactional ? id.apply(change) : group.apply(change);
+        if (change.key.queue)
+            queue.apply(change);
+        else if (!change.deletes())
+            change.key.is_transactional ? id.apply(change) : group.apply(change);
+    }
+    if (queue.exists()) {
+        Window window{queue, {.retry = Time{1}, .is_ordered = true, .dead_letters = "d"}, now};
+        std::int64_t cursor = 0;
+        for (std::int64_t offset = 0; offset < 20; offset += 2) window.offer(cursor, offset, {.key = as_bytes("k")});
+        window.expire(now + std::chrono::hours{1});
+        window.lock(window.choose(5, 1000), 1, now);
+        for (const Change& next : {queue.take_change(), queue.whole()}) {
+            ByteBuffer items;
+            encode_queue_items(next.queue, items);
+            MR_CHECK(decode_queue_items(items, change.queue) == Decoded::kWhole);
+        }
     }
     const Rules rules;
     SeededRandom random{1};

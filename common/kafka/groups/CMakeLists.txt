@@ -12,3 +12,4 @@ millrace_test(kafka_groups
     roster_sim_test.cc roster_test.cc transaction_sim_test.cc transaction_test.cc
   USES kafka_groups sim LABELS sim
   SECOND KafkaTransactionMutants.* KafkaTransactionSteps.*)
+millrace_test(kafka_window SOURCES window_sim_test.cc USES kafka_groups sim LABELS sim)
