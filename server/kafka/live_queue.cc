@@ -127,7 +127,9 @@ MonotonicTime LiveQueue::tend() {
     MonotonicTime until = is_asking_ ? time + kQueueTendEvery : ask_at_;
     if (!is_open() || !follow_partition()) return until;
 
-    if (container_->refusal() || loop_.shard.credits().log_short()) {
+    // A lock must not expire while its reply waits for the disk.
+    const bool is_slow = container_->uncommitted_since().value_or(time) < time - settings().lock / 2;
+    if (is_slow || container_->refusal() || loop_.shard.credits().log_short()) {
         stalled_since_ = std::min(stalled_since_, time);
     } else {
         // No worker could renew or settle meanwhile.
@@ -210,10 +212,17 @@ Task<Failure> LiveQueue::step(Visit& visit, Deadline deadline, container::Depend
     co_return Failure{Code::kKafkaStorageError, "the queue waits for its group, or for room in its log; try again"};
 }
 
-Task<Failure> settle_step(Visit& visit, ContainerHandle container, container::Dependency on, Deadline deadline) {
+Task<Failure> LiveQueue::sync(Visit& visit, Deadline deadline, container::Dependency on, Holder holder,
+                              const Taken& taken) {
     if (MR_MUTANT("queues.reply_before_sync")) co_return Failure{};
-    Failure failure = co_await visit.settle(container, on, deadline);
-    if (failure) failure.code = container->stopped() ? Code::kNotLeaderOrFollower : Code::kKafkaStorageError;
+    Failure failure = co_await visit.settle(container_, on, deadline);
+    for (const auto& [first, last, deliveries] : taken.ranges) {
+        if (is_open() && window_->settle(holder, first, last + 1, Outcome::kRenew, coordinator_->now()) <= last - first)
+            failure = {Code::kKafkaStorageError, "the locks have ended before they were stored; try again"};
+    }
+    if (!failure) co_return failure;
+    failure.code = container_->stopped() ? Code::kNotLeaderOrFollower : Code::kKafkaStorageError;
+    owe(holder, taken.ranges);
     co_return failure;
 }
 

@@ -99,6 +99,8 @@ public:
     // Calls `step` once the queue is open and the log has room, and appends what it has changed. A client may see the
     // result once `on` is settled. After a failure, `step` has not run.
     Task<Failure> step(Visit& visit, Deadline deadline, container::Dependency& on, std::function<void()> step);
+    // Waits until then. The locks of `taken` count from that moment. After a failure, the worker must not get them.
+    Task<Failure> sync(Visit& visit, Deadline deadline, container::Dependency on, Holder holder, const Taken& taken);
     // Only a step may call these two. Sets `is_alone` if the reply must have no other record.
     Taken take(const Wish& wish, bool* is_alone = nullptr);
     std::int64_t settle(Holder holder, std::int64_t first, std::int64_t end, Outcome outcome);
@@ -106,8 +108,6 @@ public:
     // Counts the session as one of the queue's workers. Returns whether take() may have records for it. A new session
     // first gets its member's locked records once more, because clients drop the acknowledgements of a lost one.
     bool seat(Holder holder, std::uint64_t session);
-    // The reply with these records was not sent.
-    void owe(Holder holder, const std::vector<Taken::Range>& ranges);
     // The session has ended. Without key order, that frees its locks.
     void leave(Holder holder, std::uint64_t session);
 
@@ -128,6 +128,8 @@ private:
     MonotonicTime tend();
     void wake_waiters();
     container::Dependency store(bool is_answer = false);
+    // The reply with these records was not sent.
+    void owe(Holder holder, const std::vector<Taken::Range>& ranges);
     groups::Window::Slots choose(const Wish& wish);
 
     // ---- live_queue_chores.cc ----
@@ -197,8 +199,5 @@ private:
     Signal poked_;
     Gate chores_;
 };
-
-// Waits until a client may see the result of a step.
-Task<Failure> settle_step(Visit& visit, ContainerHandle container, container::Dependency on, Deadline deadline);
 
 }  // namespace millrace::kafka::port

@@ -11,14 +11,16 @@
 namespace millrace::kafka::port {
 namespace {
 
-Task<Failure> step_in_queue(Visit& visit, QueueName name, bool takes, std::function<void(LiveQueue&)> step) {
+// Without a taker, the step takes nothing.
+Task<Failure> step_in_queue(Visit& visit, QueueName name, Holder taker, const Taken& taken,
+                            std::function<void(LiveQueue&)> step) {
     const Deadline deadline = Deadline::after(visit.clock(), LiveQueue::kStepLimit);
     (void)co_await visit.enter(name.topic->partitions[static_cast<std::size_t>(name.index)].container, deadline);
     Failure failure;
     const QueueHandle queue = visit.loop().queues->open(name, failure);
     if (!queue) co_return failure;
     queue->use();
-    if (takes && queue->ready() == 0) {
+    if (taker != 0 && queue->ready() == 0) {
         queue->poke();
         co_await queue->wait_for(visit, visit.clock().now() + std::chrono::seconds{1},
                                  [&] { return queue->ready() > 0 || queue->is_current(); });
@@ -27,7 +29,7 @@ Task<Failure> step_in_queue(Visit& visit, QueueName name, bool takes, std::funct
     container::Dependency on;
     failure = co_await queue->step(visit, deadline, on, [&] { step(*queue); });
     if (failure) co_return failure;
-    co_return co_await settle_step(visit, queue->container(), on, Deadline::after(visit.clock(), kProofLimit));
+    co_return co_await queue->sync(visit, Deadline::after(visit.clock(), kProofLimit), on, taker, taken);
 }
 
 }  // namespace
@@ -66,7 +68,7 @@ Task<std::vector<Readiness>> wait_for_queues(Visit& visit, std::vector<QueueName
 Task<Taken> take_from_queue(Visit& visit, QueueName name, Holder holder, std::size_t records_max,
                             std::size_t bytes_max) {
     Taken taken;
-    Failure failure = co_await step_in_queue(visit, std::move(name), true, [&](LiveQueue& queue) {
+    Failure failure = co_await step_in_queue(visit, std::move(name), holder, taken, [&](LiveQueue& queue) {
         taken = queue.take({holder, 0, visit.is_cancelled() ? 0 : records_max, bytes_max});
     });
     if (failure) co_return Taken{std::move(failure)};
@@ -74,7 +76,8 @@ Task<Taken> take_from_queue(Visit& visit, QueueName name, Holder holder, std::si
 }
 
 Task<Failure> settle_in_queue(Visit& visit, QueueName name, std::span<Settlement> settlements) {
-    return step_in_queue(visit, std::move(name), false, [settlements](LiveQueue& queue) {
+    const Taken nothing;
+    co_return co_await step_in_queue(visit, std::move(name), 0, nothing, [settlements](LiveQueue& queue) {
         for (Settlement& one : settlements) {
             one.was_held = one.offset < INT64_MAX && queue.settle(one.holder, one.offset, one.offset + 1,
                                                                   static_cast<LiveQueue::Outcome>(one.kind)) > 0;

@@ -138,6 +138,17 @@ TEST_F(KafkaQueues, KeepAKeyWithItsWorkerThroughACrash) {
     EXPECT_EQ(status().locked(), 0);
 }
 
+TEST_F(KafkaQueues, CountALockFromItsSync) {
+    begin({kByKey, {"share.record.lock.duration.ms", "1000"}});
+    write({"a1"});
+    Sharer ann = worker("ann");
+    Sharer bob = worker("bob");
+    node_.disk().stall(2s);
+    EXPECT_THAT(take(ann), ElementsAre("a1#1"));
+    for (int turn = 0; turn < 2; ++turn) EXPECT_THAT(take(bob), IsEmpty());
+    EXPECT_EQ(settle(ann, 0, kAccept), Code::kNone);
+}
+
 TEST_F(KafkaQueues, FreeTheLocksOfALostConnectionWithoutOrder) {
     begin({});
     write({"a1"});

@@ -371,8 +371,7 @@ Task<void> Sharing::sync(Visit& visit, Stop& stop) {
     for (Part* const part : stop.parts) {
         const QueueHandle queue = std::exchange(part->queue, nullptr);
         if (!queue) continue;
-        if (Failure failure = co_await settle_step(visit, queue->container(), part->depends_on, deadline)) {
-            queue->owe(holder_, part->taken.ranges);
+        if (Failure failure = co_await queue->sync(visit, deadline, part->depends_on, holder_, part->taken)) {
             part->must_step = true;
             fail(*part, std::move(failure));
         }
