@@ -15,7 +15,7 @@ millrace_library(kafka_port
   UNOPTIMIZED acls configs group_admin group_configs share_admin share_offsets mirror_answers queue_status topic_changes)
 add_subdirectory(testing)
 millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc groups_test.cc produce_test.cc records_test.cc session_test.cc
-    callers_test.cc transactions_test.cc
+    callers_test.cc rosters_test.cc transactions_test.cc
   USES kafka_port_testing LABELS sim SECOND *KafkaTransactions.ACrash* *KafkaTransactions.ManyPartitions*)
 millrace_test(kafka_estate SOURCES estate_test.cc USES kafka_port_testing LABELS sim)
 millrace_test(kafka_preludes SOURCES pieces_test.cc preludes_test.cc USES kafka_port_testing LABELS sim)

@@ -121,6 +121,17 @@ TEST_P(KafkaCallers, GetExactlyWhatTheirRulesAllow) {
     expect<LeaveGroupResponse>(readers, LeaveGroupRequest{g, "unknown", {{"unknown"}}});
     expect<DescribeGroupsResponse>(readers, DescribeGroupsRequest{{g}});
     expect<ListGroupsResponse>(readers, ListGroupsRequest{}, g);
+    expect<ConsumerGroupHeartbeatResponse>(readers, ConsumerGroupHeartbeatRequest{g, "unknown", 1});
+    expect<ConsumerGroupDescribeResponse>(readers, ConsumerGroupDescribeRequest{{{g}}});
+
+    const std::string q = "app_q";
+    expect<DescribeConfigsResponse>(readers, DescribeConfigsRequest{{{ResourceType::kGroup, q}}});
+    expect<AlterConfigsResponse>(readers, AlterConfigsRequest{{{ResourceType::kGroup, q}}});
+    expect<AlterShareGroupOffsetsResponse>(readers, AlterShareGroupOffsetsRequest{q, {{t, {{0, 0}}}}});
+    expect<DeleteShareGroupOffsetsResponse>(readers, DeleteShareGroupOffsetsRequest{q, {{t}}});
+    expect<ShareGroupHeartbeatResponse>(readers, ShareGroupHeartbeatRequest{q, "m", 0, {}, Values{t}});
+    expect<ShareGroupDescribeResponse>(readers, ShareGroupDescribeRequest{{{q}}}, t);
+    expect<DescribeShareGroupOffsetsResponse>(readers, DescribeShareGroupOffsetsRequest{{{q}}}, t);
 
     expect<FindCoordinatorResponse>(transactors, FindCoordinatorRequest{id, KeyType::kTransaction, {id}}, "", 1);
     expect<InitProducerIdResponse>(transactors, InitProducerIdRequest{id, 60'000});

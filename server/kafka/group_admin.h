@@ -45,14 +45,14 @@ private:
     LocalGroups& local_;
 };
 
+// Asks all nodes, and gives each share group its lag and status. With `is_described`, also each of its partitions.
+Task<void> add_queue_statuses(Shared& shared, records::KafkaGroups& reply, bool is_described);
+// Returns once the group's queues on all nodes follow its present terms. Errors: kUnavailable.
+Task<Result<void>> refresh_queues(Shared& shared, std::string scope, std::string group);
+
 // Both write a refusal to the audit log. `resource` is empty if the call concerns no single group or topic.
 Error refuse_group_call(const Caller& caller, const std::string& resource, std::string why);
 Result<void> need_for_group_call(const Caller& caller, Permission permission, const std::string& resource);
-
-// Adds the progress of their queues to the share groups of a list or a description.
-Task<void> add_queue_statuses(Shared& shared, records::KafkaGroups& reply, bool is_described);
-// Returns once the group's queues on all nodes have asked for its terms again.
-Task<Result<void>> refresh_queues(Shared& shared, std::string scope, std::string group);
 
 // Calls serve_group() for one of Kafka's clients. Thread rule: the session's loop.
 Task<Result<records::KafkaGroup>> administer(Exchange& exchange, records::KafkaGroupsRequest::Action action,

@@ -37,7 +37,7 @@ struct KafkaFiller {
     void fill(kafka::RecordSlices& records) { fill(records.parts); }
     template <class T>
     void fill(std::optional<T>& value) {
-        if (dice.below(3) > 0) fill(value.emplace());
+        if (dice.below(3) > 0) fill(value.emplace(T{}));
     }
     template <class T>
     void fill(std::vector<T>& list) {
