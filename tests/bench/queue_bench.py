@@ -6,12 +6,14 @@
   rate      Four workers without order and without work drain records of 100 bytes, from Millrace and from Kafka.
   failover  Four such workers run at full speed on three nodes, and then the partition's node is killed.
   story     On three nodes the load rises, workers join, and the partition's node is killed. It gives the manual's plot.
+  join      A second member joins a consumer group on 12 partitions, and waits for its own, on Millrace and on Kafka.
 
 Rates leave out the first half of the records, in which Java compiles. MILLRACE names the executable.
 """
 
 import argparse
 import itertools
+import statistics
 import subprocess
 import tempfile
 import time
@@ -19,7 +21,7 @@ from unittest import mock
 
 from figures import BenchParser, Figures, positive
 
-from lib import kafka
+from lib import ROOT, kafka
 from lib.harness import spawn
 from lib.kafka import NO_DELAY, Program, leaders
 from lib.queues import QueueCase, disorders, keyed_lines
@@ -85,6 +87,23 @@ class Run(QueueCase):
         self.figures.add(
             "rate", "rate without order / that of Kafka's share groups", ours / self.drain("Kafka"), at_least=1.5
         )
+
+    def join_time(self, system: str) -> float:
+        kafka.kcat(self.brokers, "-P", "-t", "jobs", stdin=b"first\n")
+        source = ROOT / "tests/system/kafka/java/JoinTimes.java"
+        members = self.program("joins", kafka.java(source, self.brokers, "jobs"))
+        members.wait_for(lambda: len(members.events()) == 8, "all joins")
+        members.close()
+        seconds = statistics.mean(one["seconds"] for one in members.events())
+        self.figures.add("join", f"s until a new member has its partitions, {system}", seconds)
+        return seconds
+
+    def join(self) -> None:
+        server = self.kafka_server("--kafka-partitions", "12")
+        ours = self.join_time("Millrace")
+        server.kill()
+        self.brokers = self.real_broker({"num.partitions": 12})
+        self.figures.add("join", "a new member's wait / that with Kafka", ours / self.join_time("Kafka"), at_most=0.5)
 
     def writer(self) -> subprocess.Popen:
         words = ("write", "kafka/jobs", "--key-field", "1")
@@ -159,7 +178,7 @@ class Run(QueueCase):
 
 
 def main() -> None:
-    parser = BenchParser(__doc__, ("order", "rate", "failover", "story"), rounds=3)
+    parser = BenchParser(__doc__, ("order", "rate", "failover", "story", "join"), rounds=3)
     parser.add_argument("--millions", type=positive, default=10, help="of records for the rate; default: 10")
     parser.add_argument("--seconds", type=positive, default=600, help="before the failover; default: 600")
     arguments = parser.parse()
