@@ -303,7 +303,8 @@ night_queues() {
     command -v go >/dev/null || prepare say "queues: skipped: franz-go needs Go 1.26 or later"
     prepare scripts/build.sh release millrace
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_share -o "$root/build/kafka-clients/franz-share"
-    for test in queues share_clients; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
+    CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_group -o "$root/build/kafka-clients/franz-group"
+    for test in queues share_clients rosters; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
 }
 night_estate() {
     prepare scripts/build.sh release millrace

@@ -6,6 +6,7 @@ defaults. It ends cleanly when its input ends, and prints lines of JSON with a `
 
 - `produce` reads records, and prints `acked` with the partition and the offset, or `failed` with the error.
 - `consume` joins a group, and prints `assigned` with its partitions, and each `record`.
+  Java, confluent-kafka and franz-go also print `added` and `revoked`, with the time in milliseconds as `at`.
 
 Keys, values and the values of headers are hexadecimal or null. The timestamp identifies a record.
 This module needs confluent-kafka, so run its users with build/schemas/bin/python.
@@ -66,8 +67,8 @@ def command_of(client):
         return [*JAVA, "-Xmx256m", "-cp", path, "Driver"]
     if client == "confluent":
         return [sys.executable, "-B", DRIVERS / "confluent_driver.py"]
-    if client == "sarama":
-        return [installed("kafka-clients/sarama")]
+    if client in ("sarama", "franz-group"):
+        return [installed(f"kafka-clients/{client}")]
     return ["env", f"NODE_PATH={installed('kafka-clients/node_modules')}", "node", DRIVERS / "kafkajs/driver.cjs"]
 
 

@@ -4,6 +4,7 @@
 import os
 import re
 import subprocess
+import tempfile
 import unittest
 from pathlib import Path
 
@@ -20,15 +21,21 @@ def versions_of_the_codec():
 
 
 class CodecTest(unittest.TestCase):
-    def compare(self, folder, lacking):
+    def compare(self, folder, lacking, last_key=999, last_code=999):
         jars = ROOT / "build" / folder / "lib"
         if not jars.is_dir():
             self.skipTest("needs Kafka's Java client; run scripts/install-tests.sh")
         source = Path(__file__).with_name("java") / "CodecOracle.java"
+        if folder == "kafka-java3":
+            # Kafka 4 has moved the classes for batches.
+            text = source.read_text().replace(".record.internal.", ".record.")
+            source = Path(self.enterContext(tempfile.TemporaryDirectory()), source.name)
+            source.write_text(text)
         command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{jars}/*", source, PEER, str(ROUNDS)]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        done = subprocess.run([*command, str(last_key), str(last_code)], capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, 0, "\n".join(line[:2000] for line in done.stderr.splitlines()))
-        versions = sum(last + 1 - first for first, last in versions_of_the_codec().values()) - len(lacking)
+        ranges = [one for (_, key), one in versions_of_the_codec().items() if key <= last_key]
+        versions = sum(last + 1 - first for first, last in ranges) - len(lacking)
         expected = [*(f"lacks {one}" for one in lacking), f"agreed on {versions} versions and {6 * ROUNDS} batches"]
         self.assertEqual(done.stdout.splitlines(), expected)
 
@@ -39,7 +46,8 @@ class CodecTest(unittest.TestCase):
 
     @tiers.second
     def test_the_client_with_all_old_versions_agrees(self):
-        self.compare("kafka-java3", lacking=[])
+        # Of the later calls, this client has only drafts, or schemas that omit whether a struct may be null.
+        self.compare("kafka-java3", lacking=[], last_key=66, last_code=127)
 
     def test_the_page_lists_the_versions(self):
         page = (ROOT / "docs/protocol/kafka.md").read_text()

@@ -50,7 +50,13 @@ def produce(topic, settings):
 
 def consume(topic, settings):
     consumer = Consumer(settings)
-    consumer.subscribe([topic], on_assign=lambda _, given: say("assigned", partitions=[one.partition for one in given]))
+
+    def changed(names, _, given):
+        for name in names:
+            say(name, partitions=[one.partition for one in given], at=time.time_ns() // 1_000_000)
+
+    gains, loses = functools.partial(changed, ("added", "assigned")), functools.partial(changed, ("revoked",))
+    consumer.subscribe([topic], on_assign=gains, on_revoke=loses)
     reader = threading.Thread(target=sys.stdin.read, daemon=True)
     reader.start()
     while reader.is_alive():

@@ -8,6 +8,7 @@ import re
 from lib import ROOT, tiers
 from lib.kafka import NO_DELAY, KafkaCase
 from lib.kafka_questions import QUESTIONS
+from lib.kafka_roster_questions import about_rosters
 from lib.kafka_transaction_questions import about_transactions
 from lib.kafka_wire import CLOSED, Peer, Translator, outline_batches
 
@@ -24,7 +25,7 @@ class Interview:
     def __init__(self, translator, address):
         self.translator, self.address = translator, address
         self.answers, self.members = {}, {"": "", "nobody": "nobody"}
-        for questions in (*QUESTIONS, about_transactions):
+        for questions in (*QUESTIONS, about_transactions, about_rosters):
             questions(self)
 
     def begin(self, call, version, fields):

@@ -113,15 +113,6 @@ class ToolsTest(KafkaCase):
         self.assertEqual(self.topics("--list").split(), [])
 
     @tiers.night
-    def test_missing_features_are_refused_at_once(self):
-        self.kafka_server()
-        self.create_topic("t", 1)
-        newer = self.refusal(
-            "consumer.ConsoleConsumer", "--topic", "t", "--command-property", "group.protocol=consumer"
-        )
-        self.assertIn("group.protocol=classic", newer)
-
-    @tiers.night
     def test_the_tools_write_and_show_transactions(self):
         self.kafka_server()
         self.create_topic("t", 1)

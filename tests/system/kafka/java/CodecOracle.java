@@ -30,20 +30,20 @@ import org.apache.kafka.common.protocol.types.Schema;
 import org.apache.kafka.common.protocol.types.Struct;
 import org.apache.kafka.common.protocol.types.TaggedFields;
 import org.apache.kafka.common.protocol.types.Type;
-import org.apache.kafka.common.record.CompressionType;
-import org.apache.kafka.common.record.MemoryRecords;
-import org.apache.kafka.common.record.MemoryRecordsBuilder;
-import org.apache.kafka.common.record.Record;
-import org.apache.kafka.common.record.RecordBatch;
 import org.apache.kafka.common.record.TimestampType;
+import org.apache.kafka.common.record.internal.CompressionType;
+import org.apache.kafka.common.record.internal.MemoryRecords;
+import org.apache.kafka.common.record.internal.MemoryRecordsBuilder;
+import org.apache.kafka.common.record.internal.Record;
+import org.apache.kafka.common.record.internal.RecordBatch;
 import org.apache.kafka.common.requests.RequestHeader;
 import org.apache.kafka.common.requests.ResponseHeader;
 import org.xerial.snappy.Snappy;
 
 /**
  * Compares Millrace's codec with Kafka's client on random messages and batches. The arguments are
- * the program of kafka_codec_peer.cc and the number of rounds. It prints each version that this client
- * lacks, and then its totals.
+ * the program of kafka_codec_peer.cc, the number of rounds, and the highest key and code to compare.
+ * It prints each version that this client lacks, and then its totals.
  */
 public final class CodecOracle {
     private static final HexFormat HEX = HexFormat.of();
@@ -64,20 +64,27 @@ public final class CodecOracle {
         Process peer =
                 new ProcessBuilder(arguments[0]).redirectErrorStream(true).start();
         try {
-            new CodecOracle(peer).run(Integer.parseInt(arguments[1]));
+            int[] numbers =
+                    Arrays.stream(arguments, 1, 4).mapToInt(Integer::parseInt).toArray();
+            new CodecOracle(peer).run(numbers[0], numbers[1], numbers[2]);
         } finally {
             peer.destroy();
         }
     }
 
-    private void run(int rounds) throws Exception {
+    private void run(int rounds, int lastKey, int lastCode) throws Exception {
         for (String code : ask("codes").split(" ")) {
-            Errors error = Errors.forCode(Short.parseShort(code.split(",")[1]));
-            expect("a code", error.name() + "," + error.code(), code);
+            short number = Short.parseShort(code.split(",")[1]);
+            if (number <= lastCode) {
+                expect("a code", Errors.forCode(number).name() + "," + number, code);
+            }
         }
         int versions = 0;
         for (String row : ask("calls").split(" ")) {
             String[] call = row.split(",");
+            if (Integer.parseInt(call[1]) > lastKey) {
+                break;
+            }
             ApiKeys key = ApiKeys.forId(Integer.parseInt(call[1]));
             expect("a call", key.name, call[0]);
             short last = Short.parseShort(call[3]);
@@ -187,6 +194,9 @@ public final class CodecOracle {
 
     private Object invent(Type type, String field, boolean tags) {
         if (type instanceof Schema schema) {
+            if (schema.isNullable() && random.nextInt(4) == 0) {
+                return null;
+            }
             Struct struct = new Struct(schema);
             for (BoundField member : schema.fields()) {
                 struct.set(member, invent(member.def.type, member.def.name, tags));
@@ -241,7 +251,7 @@ public final class CodecOracle {
     /** Prints the fields that the schema names, as the message's own getters return them. */
     private static String print(Object value, Type type) throws ReflectiveOperationException {
         StringBuilder text = new StringBuilder();
-        if (type instanceof Schema schema) {
+        if (value != null && type instanceof Schema schema) {
             for (BoundField field : schema.fields()) {
                 if (!(field.def.type instanceof TaggedFields)) {
                     String getter = WORD_START

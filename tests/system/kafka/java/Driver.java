@@ -71,10 +71,13 @@ public final class Driver {
         try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
                 @Override
-                public void onPartitionsRevoked(Collection<TopicPartition> revoked) {}
+                public void onPartitionsRevoked(Collection<TopicPartition> revoked) {
+                    report("revoked", revoked);
+                }
 
                 @Override
                 public void onPartitionsAssigned(Collection<TopicPartition> added) {
+                    report("added", added);
                     ObjectNode event = event("assigned");
                     ArrayNode partitions = event.putArray("partitions");
                     consumer.assignment().forEach(one -> partitions.add(one.partition()));
@@ -85,6 +88,13 @@ public final class Driver {
                 consumer.poll(Duration.ofMillis(200)).forEach(Driver::print);
             }
         }
+    }
+
+    private static void report(String name, Collection<TopicPartition> changed) {
+        ObjectNode event = event(name).put("at", System.currentTimeMillis());
+        ArrayNode partitions = event.putArray("partitions");
+        changed.forEach(one -> partitions.add(one.partition()));
+        System.out.println(event);
     }
 
     private static void print(ConsumerRecord<byte[], byte[]> record) {
