@@ -162,6 +162,13 @@ def costs() -> dict[str, Table]:
             ("no work and no order, 4 workers", of("queues", "rate")("records/s, Millrace")),
             ("the same on Kafka 4.4, which does not sync", of("queues", "rate")("records/s, Kafka")),
         ),
+        "joins": Table(
+            ("server", "seconds until a new member has its partitions"),
+            *(
+                (system, of("queues", "join")(f"s until a new member has its partitions, {system}"))
+                for system in ("Millrace", "Kafka")
+            ),
+        ),
         "slow": Table(
             ("case", "result"),
             (
