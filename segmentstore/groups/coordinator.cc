@@ -184,7 +184,9 @@ void Coordinator::account(Entries::iterator place) {
     const bool exists = std::visit([](const auto& one) { return one.exists(); }, entry.state);
     const std::size_t weight = std::visit([](const auto& one) { return one.weight(); }, entry.state) +
                                (exists && group == nullptr ? (key.queue ? 4 : 2) * key.id.size() : 0);
-    const Budget::Weight parts{weight, group == nullptr ? 0 : group->lasting_weight()};
+    // A queue outlasts its workers as offsets do, so it must leave room for members.
+    const std::size_t lasting = key.queue && exists ? kQueueWeight : 0;
+    const Budget::Weight parts{weight, group == nullptr ? lasting : group->lasting_weight()};
     budget_.change(key.scope, entry.weight, parts);
     weight_ += weight - std::exchange(entry.weight, parts).all;
     const Time due = exists ? std::visit([](const auto& one) { return one.due(); }, entry.state) : Time::max();

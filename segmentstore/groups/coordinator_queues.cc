@@ -13,7 +13,7 @@ Queue* Coordinator::find_queue(const GroupKey& key) {
 }
 
 Queue* Coordinator::add_queue(const GroupKey& key) {
-    if (budget_.room_for(key.scope, {}).room < kQueueWeight) return nullptr;
+    if (budget_.room_for(key.scope, {}).offset_room < kQueueWeight) return nullptr;
     return &std::get<Queue>(place_in(entries_, key).first->second.state);
 }
 

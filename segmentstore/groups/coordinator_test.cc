@@ -288,6 +288,32 @@ TEST_F(CoordinatorTest, OneScopeCannotTakeAllMemory) {
     EXPECT_EQ(offset_of("g"), 1);
 }
 
+TEST_F(CoordinatorTest, QueuesLeaveRoomForMembersAndOutlastARewrite) {
+    const Budget::Weight others{44 << 20, 44 << 20};
+    budget.change("s", {}, others);
+    GroupKey key{"s", "g", false, PartitionKey{1, 0}};
+    const Mark lock{RecordState::kLocked, 1, 9};
+    for (; Queue* const queue = coordinator->add_queue(key); ++key.queue->index) {
+        queue->begin({1}, 5);
+        queue->put({{7, 8, lock}});
+        ASSERT_TRUE(commits(coordinator->store_queue(key, true)));
+    }
+    EXPECT_FALSE(become_member().member.empty());
+    coordinator->find_queue({"s", "g", false, PartitionKey{1, 0}})->remove();
+    ASSERT_TRUE(commits(coordinator->store_queue({"s", "g", false, PartitionKey{1, 0}}, true)));
+    // A new owner rewrites a log that has a deletion.
+    fail_over();
+    world.run_for(2s);
+    flush();
+    world.run_for(2s);
+    EXPECT_GT(group_log().begin(), 0);
+    fail_over();
+    EXPECT_EQ(std::ssize(coordinator->queue_keys("s", "g")), --key.queue->index);
+    EXPECT_EQ(coordinator->find_queue(key)->next_unfinished(0), 5);
+    EXPECT_EQ(coordinator->find_queue(key)->mark_at(7), lock);
+    budget.change("s", others, {});
+}
+
 TEST_F(CoordinatorTest, IdleOffsetsLeaveRoomForMembersAndIdsAndWarnFirst) {
     commit("old", 1);
     Budget::Weight idle;
