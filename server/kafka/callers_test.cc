@@ -156,6 +156,9 @@ TEST_P(KafkaCallers, GetExactlyWhatTheirRulesAllow) {
     expect<AlterUserScramCredentialsResponse>("", AlterUserScramCredentialsRequest{{{"team", 1}}});
 
     const TopicId topic_id = look_up(*callers_["team"], t).topic_id;
+    expect<ShareFetchResponse>(readers,
+                               ShareFetchRequest{.group_id = q, .member_id = "m", .topics = {{topic_id, {{0}}}}});
+    expect<ShareAcknowledgeResponse>(readers, ShareAcknowledgeRequest{q, "m", -1});
     for (const auto& [name, client] : callers_) {
         if (name != "team") call<DeleteTopicsResponse>(*client, DeleteTopicsRequest{.topics = {{{}, topic_id}}});
     }
