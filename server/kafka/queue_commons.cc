@@ -70,6 +70,9 @@ Task<Result<void>> QueueCommons::write_here(const std::string& scope, const std:
         takes == topic->settings.end() || takes->second != "true")
         co_return Error{ErrorCode::kFailedPrecondition,
                         std::string{"set its "} + groups::kTakesDeadLettersSetting + " to true"};
+    if (topic->applied.compacts)
+        co_return Error{ErrorCode::kFailedPrecondition,
+                        "compaction would drop letters; set its cleanup.policy to delete"};
     if (!client_) client_ = std::make_unique<NodeClient>(shared_.main, shared_.options, shared_.control);
     while (!writers_.contains(topic->id)) {
         MR_CO_TRY(const auto opened, co_await client::WriterCore::open(client_->core(), topic->stream, {}));
@@ -89,8 +92,6 @@ Task<Result<void>> QueueCommons::write_here(const std::string& scope, const std:
         if (--progress->left == 0 || !result) written_.notify_all();
     };
     for (auto next = letters.begin(); next != letters.end() && progress->result; ++next) {
-        // A compacted topic takes no record without a key, and must not drop one letter for another.
-        if (topic->applied.compacts && !next->key) next->key = std::to_string(shared_.main.random.next());
         if (const Result<bool> staged = stage_letter(*writer, *next, done); !staged) done(staged.error());
     }
     letters.clear();

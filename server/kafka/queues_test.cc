@@ -215,15 +215,15 @@ TEST_F(KafkaQueues, KeepADyingRecordUntilItsLetterIsWritten) {
            {"errors.deadletterqueue.copy.record.enable", "true"},
            {"share.delivery.count.limit", "2"},
            {"millrace.share.retry.ms", "3000"}});
-    const auto enable = [this](const char* value) {
+    const auto set_target = [this](const char* value, const char* name = groups::kTakesDeadLettersSetting) {
         const IncrementalAlterConfigsRequest request{
-            {{ResourceType::kTopic, "dead", {{groups::kTakesDeadLettersSetting, ConfigOperation::kSet, value}}}}};
+            {{ResourceType::kTopic, "dead", {{name, ConfigOperation::kSet, value}}}}};
         EXPECT_EQ(call<IncrementalAlterConfigsResponse>(*client_, request).responses.at(0).error_code, Code::kNone);
         world_.run_for(12s);
     };
     const std::string large = "a1" + std::string(5000, '.');
     write({large, "a2"});
-    enable("false");
+    set_target("false");
     Sharer ann = worker("ann");
     EXPECT_THAT(take(ann, kRelease), ElementsAre("a1#1"));
     EXPECT_THAT(take(ann), IsEmpty());
@@ -233,7 +233,10 @@ TEST_F(KafkaQueues, KeepADyingRecordUntilItsLetterIsWritten) {
     EXPECT_EQ(status().dying(), 1);
     EXPECT_THAT(status().trouble(), HasSubstr(groups::kTakesDeadLettersSetting));
     crash();
-    enable("true");
+    set_target("compact", "cleanup.policy");
+    set_target("true");
+    EXPECT_THAT(status().trouble(), HasSubstr("compaction"));
+    set_target("delete", "cleanup.policy");
     EXPECT_THAT(read_all(*client_, "dead"), ElementsAre(large));
     ann.reconnect(connect());
     EXPECT_THAT(take(ann, kReject), ElementsAre("a2#1"));
@@ -305,6 +308,20 @@ TEST_F(KafkaQueues, ShareTheirMemory) {
     EXPECT_EQ(taken, 400u);
     world_.run_for(60s);
     EXPECT_LT(metrics.memory.value(), 3 << 20);
+}
+
+TEST_F(KafkaQueues, NeedReadOnTheTopic) {
+    set_users({"ann:prn::*,READ_UPDATE", "bob:prn::/scope:kafka/reader-group:g,READ_UPDATE"});
+    start();
+    Client& client = connect();
+    log_in(client, "ann");
+    create(client, "t");
+    topic_ = look_up(client, "t").topic_id;
+    Sharer bob = worker("bob");
+    log_in(*bob.client, "bob");
+    EXPECT_THAT(take(bob), IsEmpty());
+    EXPECT_EQ(code_, Code::kTopicAuthorizationFailed);
+    EXPECT_EQ(settle(bob, 0, kAccept), Code::kTopicAuthorizationFailed);
 }
 
 TEST_F(KafkaQueues, NeedTheFifthLevel) {
