@@ -14,6 +14,7 @@ namespace millrace::kafka::port {
 namespace {
 
 constexpr std::chrono::seconds kCrewTopicsLife{1};
+constexpr std::chrono::seconds kCrewTopicsLifeMax{10};
 constexpr std::chrono::seconds kOwnerReplyLimit{8};
 // The workers that a watch has woken get this long to take their records, before it wakes more.
 constexpr std::chrono::milliseconds kWokenPause{5};
@@ -92,7 +93,9 @@ Task<Result<std::string>> WorkCalls::handle(rpc::Request call) {
     const CrewHandle* const known = crews_.find(resource);
     const CrewHandle crew = known != nullptr ? *known : std::make_shared<Crew>();
     if (known == nullptr) crews_.put(resource, crew, kCrewBytes + 2 * resource.size());
-    MR_CO_TRY(Topics topics, co_await admit(caller, crew, request, false));
+    const bool is_outdated =
+        request.action() != Request::SETTLE && crew->asked_at + kCrewTopicsLifeMax < shared_.main.clock.now();
+    MR_CO_TRY(Topics topics, co_await admit(caller, crew, request, is_outdated));
     if (request.action() == Request::WAIT) co_return (co_await wait(crew, topics, request)).SerializeAsString();
     if (request.action() == Request::TAKE) {
         Reply reply = co_await take(topics, request);
@@ -134,12 +137,14 @@ Task<Result<void>> WorkCalls::learn_topics(CrewHandle crew, Request request) {
 
 Task<Result<WorkCalls::Topics>> WorkCalls::admit(const Caller& caller, CrewHandle crew, Request& request, bool afresh) {
     if (afresh) co_await shared_.topics.refresh();
-    if (afresh || crew->topics.empty() ||
-        (!crew->is_asking && crew->asked_at + kCrewTopicsLife < shared_.main.clock.now())) {
-        crew->is_asking = true;
-        const Result<void> learned = co_await learn_topics(crew, request);
-        crew->is_asking = false;
-        MR_CO_TRY_VOID(learned);
+    if (afresh || crew->topics.empty()) {
+        MR_CO_TRY_VOID(co_await learn_topics(crew, request));
+    } else if (crew->asked_at + kCrewTopicsLife < shared_.main.clock.now() && !std::exchange(crew->is_asking, true)) {
+        // A coordinator that hangs must not delay the renewal of a lock.
+        gate_.spawn(shared_.main.executor, [this, crew, request]() -> Task<void> {
+            (void)co_await learn_topics(crew, request);
+            crew->is_asking = false;
+        });
     }
     Topics topics;
     request.clear_topics();
