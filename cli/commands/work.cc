@@ -25,7 +25,7 @@ int run_work(const CommandLine& line, const WorkArguments& arguments) {
         return fail_usage(line, {ErrorCode::kInvalidArgument, "name a program after --, such as: -- ./send-mail"});
     const Result<std::string> path = find_program(line.program.front());
     if (!path) return fail_usage(line, {ErrorCode::kInvalidArgument, path.error().detail()});
-    WorkOptions options{*path, arguments.parallel};
+    WorkOptions options{*name, *path, arguments.parallel};
     if (arguments.until_idle) {
         const auto time = config::parse_duration(*arguments.until_idle, config::TimeUnit::kSeconds);
         if (!time) return fail_usage(line, Error{time.error()}.while_doing("--until-idle"));
@@ -57,7 +57,8 @@ void add_work_command(CLI::App& root, CommandLine& line) {
         ->check(CLI::Range(1, 256))
         ->type_name("N")
         ->capture_default_str();
-    add_text_option(*work, "--until-idle", arguments->until_idle, "End after this time without work")
+    add_text_option(*work, "--until-idle", arguments->until_idle,
+                    "End after this time without work, once the group has finished all records")
         ->type_name("SECONDS");
     add_client_options(*work, line);
     work->callback([&line, arguments] { line.action = [&line, arguments] { return run_work(line, *arguments); }; });

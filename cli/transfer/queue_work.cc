@@ -3,10 +3,12 @@
 
 #include <atomic>
 
+#include "cli/controller_call.h"
 #include "client/segment/retry.h"
 #include "common/runtime/asio/asio_runtime.h"
 #include "common/runtime/at_once.h"
 #include "server/events/record_json.h"
+#include "server/frontend/kafka_groups.h"
 #include "server/os/child.h"
 #include "server/os/clocks.h"
 #include "server/os/signals.h"
@@ -65,10 +67,25 @@ private:
             MR_TRY_VOID(handle(taken->front()));
             active_at_ = now();
             --busy_;
-        } else if (options_.until_idle && busy_ == 0 && now() - active_at_.load() >= *options_.until_idle) {
-            ends_ = true;
+        } else if (Time since = active_at_;
+                   options_.until_idle && busy_ == 0 && now() - since >= *options_.until_idle) {
+            if (active_at_.compare_exchange_strong(since, now() + kTakeWait) && is_group_finished()) ends_ = true;
         }
         return ok();
+    }
+
+    // A record may be in its pause before another try, or locked by a worker that has died.
+    bool is_group_finished() const {
+        records::KafkaGroupsRequest request;
+        request.set_action(records::KafkaGroupsRequest::DESCRIBE);
+        request.set_scope(options_.group.scope);
+        request.set_group(options_.group.group);
+        bool is_finished = false;
+        (void)with_controllers(line_, [&](Runtime, client::ControllerClient& controllers) -> Task<void> {
+            const auto reply = co_await server::ask_kafka_groups(controllers, request);
+            is_finished = reply && !reply->groups(0).lag_unknown() && reply->groups(0).lag() == 0;
+        });
+        return is_finished;
     }
 
     bool settle(const QueueRecord& record, Queue::Verdict verdict, Time timeout) {

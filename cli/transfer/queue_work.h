@@ -12,6 +12,7 @@
 namespace millrace::cli {
 
 struct WorkOptions {
+    GroupName group;
     std::string path{};  // of line.program
     std::size_t parallel = 1;
     std::optional<std::chrono::nanoseconds> until_idle{};

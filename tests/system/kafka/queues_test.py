@@ -207,6 +207,13 @@ class CommandTest(WorkersCase):
         self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
         self.assertEqual(work.out.read_text(), "1\n")
 
+    def test_an_idle_worker_awaits_the_next_try(self) -> None:
+        self.start()
+        self.cli("group", "update", "kafka/g_1", "--set", "millrace.share.retry.ms=1000")
+        self.write("a")
+        script = "echo $RECORD_DELIVERIES; [ $RECORD_DELIVERIES = 2 ]"
+        self.assertEqual(self.cli("work", "kafka/g_1", "--until-idle", 0, "--", "sh", "-c", script), b"1\n2\n")
+
     def test_odd_keys_and_headers_arrive_as_json(self) -> None:
         self.start()
         headers = [{"name": "a", "value": "b"}]
