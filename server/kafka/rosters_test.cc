@@ -180,7 +180,8 @@ TEST_P(KafkaRosters, AnOlderFeatureLevelStoresNothingNew) {
 TEST_P(KafkaRosters, EachCallNeedsPermissionOnTheGroupAndItsTopics) {
     const std::string root_rules = "root:prn::*,READ_UPDATE";
     const std::string rules = "ann:prn::/scope:kafka/reader-group:g*,READ;prn::/scope:kafka/stream:t,READ";
-    set_users({root_rules, rules + ";prn::/scope:kafka/stream:dead,READ_UPDATE"});
+    set_users({root_rules, "team:prn::/scope:kafka/reader-group:g*,READ_UPDATE;prn::/scope:kafka/stream:dead,APPEND",
+               rules + ";prn::/scope:kafka/stream:dead,READ_UPDATE"});
     start();
     Client& root = connect_as("root");
     Client& ann = connect_as("ann");
@@ -212,6 +213,10 @@ TEST_P(KafkaRosters, EachCallNeedsPermissionOnTheGroupAndItsTopics) {
     EXPECT_EQ(set(root, "g2", kTarget, "dead"), Code::kNone);
     EXPECT_EQ(set(ann, "g2", kTarget, {}), Code::kGroupAuthorizationFailed);
     EXPECT_EQ(set(ann, "g2", "errors.deadletterqueue.copy.record.enable", "true"), Code::kGroupAuthorizationFailed);
+    Client& team = connect_as("team");
+    EXPECT_EQ(set(team, "g3", kTarget, "dead"), Code::kNone);
+    EXPECT_EQ(set(team, "g3", kTarget, "t"), Code::kGroupAuthorizationFailed);
+    EXPECT_EQ(set(team, "g-secret", kTarget, "dead"), Code::kGroupAuthorizationFailed);
 
     BeatReply last = join(ann, "g", {}, ".*");
     EXPECT_EQ(follow(ann, last), 2u);

@@ -67,17 +67,19 @@ Task<Result<void>> GroupAdmin::check_settings(const Caller& caller, Request& req
         // The node writes dead letters with its own rights. Without a target, the other setting has no effect.
         const bool has_target =
             name == groups::kDeadLettersSetting || group.settings().contains(groups::kDeadLettersSetting);
-        if (has_target && name.starts_with("errors."))
-            MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kReadUpdate, auth::scope_resource(scope)));
-        if (name != groups::kDeadLettersSetting || value.empty()) continue;
-        MR_CO_TRY_VOID(
-            need_for_group_call(caller, Permission::kAppend, auth::stream_resource(scope, stream_of_topic(value))));
+        if (!has_target || !name.starts_with("errors.")) continue;
+        if (!caller.may(Permission::kReadUpdate, auth::scope_resource(scope)))
+            MR_CO_TRY_VOID(
+                need_for_group_call(caller, Permission::kReadUpdate, group_resource(scope, request.group())));
         // Otherwise the letters could show the user a topic that it may not read.
         const auto may_read = [&](const auto& topic) { return may_read_topic(caller, scope, topic.name()); };
         if (!std::ranges::all_of(group.topics(), may_read))
             co_return refuse_group_call(
                 caller, group_resource(scope, request.group()),
                 "user '" + std::string{caller.name()} + "' needs READ on every topic of the group");
+        if (name != groups::kDeadLettersSetting || value.empty()) continue;
+        MR_CO_TRY_VOID(
+            need_for_group_call(caller, Permission::kAppend, auth::stream_resource(scope, stream_of_topic(value))));
         co_await shared_.topics.refresh();
         const Result<TopicHandle> target = co_await shared_.topics.find(scope, value);
         if (!target && !target.error().is(ErrorCode::kNotFound) && !target.error().is(ErrorCode::kInUse))
