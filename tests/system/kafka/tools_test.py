@@ -8,7 +8,7 @@ from pathlib import Path
 
 from lib import tiers
 from lib.harness import PATIENCE_S
-from lib.kafka import TOOLS, KafkaCase, broker_java, java, kcat, output_of
+from lib.kafka import TOOLS, KafkaCase, java, kcat, output_of
 from lib.nodes import needs_zookeeper
 
 LINES = b"".join(b"order %d\n" % number for number in range(10))
@@ -92,9 +92,7 @@ class ToolsTest(KafkaCase):
         self.assertEqual(self.groups("--list").split(), [])
 
         def configs(*arguments):
-            return output_of(
-                broker_java("kafka.admin.ConfigCommand", "--bootstrap-server", self.brokers, *arguments)
-            ).decode()
+            return self.tool("ConfigCommand", *arguments)
 
         configs(*topic, "--alter", "--add-config", "max.message.bytes=5000", "--delete-config", "retention.ms")
         self.assertEqual(
