@@ -71,7 +71,7 @@ Answer get_event_times(Call& call) {
         if (!info) co_return info.error().is(ErrorCode::kNotFound) ? ok() : info.error();
         SegmentTimes times{call.client, stream, segments[i], info->last_modified_ms};
         MR_CO_TRY(const std::int64_t first, co_await questions.first_position(stream, segments[i], info->start_offset,
-                                                                              found.at(segments[i]).begin()->first));
+                                                                              found.at(segments[i]).rbegin()->first));
         for (auto& [offset, time_ms] : found.at(segments[i])) {
             if (offset < first || offset >= info->write_offset) continue;
             if (deadline.passed(call.client.runtime.clock)) break;

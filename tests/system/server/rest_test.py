@@ -243,6 +243,9 @@ class OperationsTest(RestCase):
         (newest,) = rest("getOlderEvents", **ORDERS, limit=1)["events"]
         place = f"{newest['segment']}:{newest['offset']}"
         self.assertEqual(rest("getEventTimes", **ORDERS, at=f"{place},99:0")["times_ms"], [newest["time_ms"], None])
+        # The route also dates a byte inside an event.
+        both = f"{place},{newest['segment']}:{newest['offset'] + 1}"
+        self.assertEqual(rest("getEventTimes", **ORDERS, at=both)["times_ms"], [newest["time_ms"]] * 2)
         unread = {each["id"]: (each["unread_bytes"], each["oldest_unread_ms"]) for each in lag["segments"]}
         self.assertEqual(unread.pop(newest["segment"]), (len(b"unread") + 8, newest["time_ms"]))
         self.assertEqual((list(unread.values()), lag["group"]), ([(0, None)], groups[0]))
