@@ -11,6 +11,8 @@ namespace millrace::container {
 namespace {
 
 constexpr std::size_t kCopiedBelow = 16 * 1024;
+constexpr std::chrono::microseconds kPunctualWithin{200};
+constexpr int kLatenessPerCheck = 4;
 
 }  // namespace
 
@@ -60,7 +62,12 @@ Task<std::vector<Bytes>> ExtentLoader::load_together(std::vector<TieredExtent> e
         all = Bytes{};  // only the copies are counted in the room
         const MonotonicTime now = clock.now();
         const MonotonicTime turn = cache_.pace().book_replay(now, length, now - arrived);
-        if (turn > now) co_await sleep_until(clock, turn);
+        if (turn <= now) co_return bodies;
+        co_await sleep_until(clock, turn);
+        // Work that queues in the loop, or a lack of cores, makes a turn late. The later turns then lie further apart.
+        const MonotonicTime woken = clock.now();
+        if (woken > turn + kPunctualWithin)
+            cache_.pace().book_replay(woken, length, (woken - turn) / kLatenessPerCheck);
     }
     co_return bodies;
 }

@@ -12,8 +12,8 @@ namespace {
 constexpr std::chrono::milliseconds kReplaysYieldFor{100};
 // The checksum measures the machine's speed. Serving a byte takes the loop about a third of this many checksums.
 constexpr int kReplayIntervalInChecks = 20;
-// However slow the machine is, the replays of a loop may take 250 MB/s.
-constexpr std::chrono::nanoseconds kReplayIntervalPerByteMax{4};
+// A late turn is booked twice, so the replays of a loop may always take over 60 MB/s.
+constexpr std::chrono::nanoseconds kReplayIntervalPerByteMax{8};
 constexpr std::uint64_t kReplayCreditMax = 16 * 1024 * 1024;
 
 }  // namespace

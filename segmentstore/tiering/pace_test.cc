@@ -78,10 +78,10 @@ TEST(Pace, SpacesReplaysOnlyBesideWritersAndLetsThemCatchUp) {
     pace.note_commit(now, 100);
     EXPECT_EQ(pace.book_replay(now, kMB, 100us), now);
     EXPECT_EQ(pace.book_replay(now, kMB, 1s), now + 2ms);
-    EXPECT_EQ(pace.book_replay(now, kMB, 100us), now + 6ms) << "a thread that lost its core stalls no replay";
+    EXPECT_EQ(pace.book_replay(now, kMB, 100us), now + 10ms) << "a thread that lost its core stalls no replay";
     pace.note_commit(now, kMB);
     for (int i = 0; i < 2; ++i) EXPECT_EQ(pace.book_replay(now, kMB, 100us), now);
-    EXPECT_EQ(pace.book_replay(now, kMB, 100us), now + 8ms);
+    EXPECT_EQ(pace.book_replay(now, kMB, 100us), now + 12ms);
     for (int i = 0; i < 2; ++i) EXPECT_EQ(pace.book_replay(now + 100ms, kMB, 100us), now + 100ms);
 }
 
