@@ -64,7 +64,12 @@ Task<void> Scrubber::watch() {
             is_settled = is_mending && !*is_mending;
             due = clock.now() + (is_settled ? 2 * options_.max_age : (is_mending ? 1 : 10) * options_.retry);
             const auto pause = kPausePerExamination * (clock.now() - began);
-            co_await pause_until(clock.now() + options_.retry + std::min(pause, options_.max_age));
+            const MonotonicTime until = clock.now() + options_.retry + std::min(pause, options_.max_age);
+            while (check_running() && clock.now() < until) {
+                // After a snapshot, the next owner would not know that these notes are outdated.
+                for (const std::string& note : damage.take_outdated()) parts_.steps.container().set_note(note, false);
+                co_await wake_.wait_until(clock, until);
+            }
         }
     }
     damage.set_reviewer(nullptr);
