@@ -4,6 +4,7 @@
 The value 0 deletes its key's count, which leaves a tombstone in the changelog.
 """
 
+import asyncio
 import sys
 from typing import Any
 
@@ -17,7 +18,14 @@ app = faust.App(
     web_enabled=False,
     broker_commit_interval=0.2,
 )
-totals = app.Table("totals", default=int)
+
+
+async def slow_down(_event: Any) -> None:
+    """Faust clears its signal for a restore's end at once, so it can miss the end of a very short one."""
+    await asyncio.sleep(0.05)
+
+
+totals = app.Table("totals", default=int, on_changelog_event=slow_down)
 counts = app.topic("counts")
 
 
@@ -30,4 +38,4 @@ async def count(words: Any) -> None:
 
 
 app.agent(app.topic("words", key_type=str))(count)
-faust.Worker(app, loglevel="info").execute_from_commandline()
+faust.Worker(app, loglevel="warning").execute_from_commandline()

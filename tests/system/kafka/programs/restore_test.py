@@ -38,7 +38,7 @@ class RestoreTest(TwoSides):
         totals = {one.key.decode(): json.loads(one.value) for one in side.read("counts")[0]}
         self.assertEqual([totals[key] for key in KEYS], [run * REPEATS] * len(KEYS))
 
-    def check_restores(self, script: str) -> None:
+    def check_restores(self, script: str, passes_gaps: bool) -> None:
         for topic in ("words", "counts"):
             self.source.create(topic, 1)
         self.count(script, self.source, 1)
@@ -46,19 +46,26 @@ class RestoreTest(TwoSides):
         self.count(script, self.target, 2)
 
         (changelog,) = (name for name in topics_of(self.target.admin) if "changelog" in name)
+        self.cli("storage", "erase")
+        self.assertLess(len(self.target.read(changelog)[0]), 2 * len(KEYS))
+        self.count(script, self.target, 3)
+
         self.target.change(changelog, "delete.retention.ms", "0")
         for _ in range(2):
             self.cli("storage", "erase")
         (kept,) = self.target.read(changelog)
         self.assertLess(len(kept), 2 * len(KEYS))
         self.assertLess(kept[-1].offset + 1, self.target.bounds(changelog)[0][1], "the changelog must end in a gap")
-        self.count(script, self.target, 3)
+        if not passes_gaps:
+            self.assertTrue(self.target_server.logged("tombstone at the end .* write another record"))
+            self.target.write(changelog, [{"key": '"unused"', "value": None}])
+        self.count(script, self.target, 4)
 
     def test_quix_streams(self) -> None:
-        self.check_restores("quix_counter.py")
+        self.check_restores("quix_counter.py", passes_gaps=True)
 
     def test_faust(self) -> None:
-        self.check_restores("faust_counter.py")
+        self.check_restores("faust_counter.py", passes_gaps=False)
 
 
 if __name__ == "__main__":
