@@ -50,7 +50,8 @@ def with_kafka_go(side: Side, reading: Reading) -> Answer:
     except subprocess.TimeoutExpired:
         return {"records": [], "error": "no end"}
     records = [json.loads(line) for line in done.stdout.splitlines()]
-    return {"records": records} | ({"error": done.returncode} if done.returncode else {})
+    error = done.stderr.decode(errors="replace").partition("\n")[0] if done.returncode == 2 else done.returncode
+    return {"records": records} | ({"error": error} if done.returncode else {})
 
 
 @contextlib.contextmanager

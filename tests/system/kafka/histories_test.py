@@ -33,6 +33,12 @@ def comparable(answer: Answer, cleaned_end: int) -> Answer:
     return fields
 
 
+def contents(answer: Answer) -> list[tuple[object, ...]]:
+    """Returns what all clients show of the records in the same way."""
+    records = [one for one in answer["records"] if one["key"] not in MARKER_KEYS]
+    return [(one["offset"], one["timestamp"], one["key"] or "", one["value"] or "") for one in records]
+
+
 class Trial:
     """One history, and all differences that it shows."""
 
@@ -75,7 +81,9 @@ class Trial:
                 reading = Reading(history.first.topic, partition, history.first.starts()[partition], "uncommitted")
                 log = self.readers["Java", "uncommitted"](history.first.side, reading)
                 places = [(one["offset"], one["timestamp"]) for one in log["records"]]
-                kafka = next((place for place in places if place[1] >= time_ms), (-1, -1))
+                if kafka[0] not in dict(places):
+                    print(f"Kafka's seek finds no record but {kafka}, and ours finds {ours}")
+                    kafka = next((place for place in places if place[1] >= time_ms), (-1, -1))
             # A later timestamp comes from the broker's own clock.
             found = [(offset, min(timestamp, history.newest_ms + 1)) for offset, timestamp in (kafka, ours)]
             self.compare(f"a seek in partition {partition}", found)
@@ -90,15 +98,14 @@ class Trial:
             answers = [reader(one.side, reading) for one in history.subjects]
             self.records += len(answers[0]["records"])
             what = f"{client} reads {isolation} from {partition}:{reading.offset}"
-            if "error" in answers[0]:
-                # kafka-go crashes on some of Kafka's own cleaned logs, so another client says what they hold.
+            if client == "kafka-go" and str(answers[0].get("error")).startswith("panic"):
+                # It crashes on some of Kafka's own cleaned logs, so another client says what they hold.
                 print(f"{what}, and fails on Kafka with {answers[0]['error']}")
                 answers[0] = self.readers["Java", isolation](history.first.side, reading)
-                offsets = [
-                    [one["offset"] for one in its["records"] if one["key"] not in MARKER_KEYS] for its in answers
-                ]
-                self.compare(what, [(offsets[0], None), (offsets[1], answers[1].get("error"))])
+                self.compare(what, [(contents(one), one.get("error")) for one in answers])
                 continue
+            if "error" in answers[0]:
+                self.differences.append(f"{what}, and fails on Kafka with {answers[0]['error']}")
             self.compare(what, [comparable(one, history.cleaned.get(partition, 0)) for one in answers])
 
 
