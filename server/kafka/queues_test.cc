@@ -251,6 +251,8 @@ TEST_F(KafkaQueues, NeitherLockNorExpireOnAFullDisk) {
     write({"a1", "b1"});
     Sharer ann = worker("ann");
     EXPECT_THAT(take(ann), ElementsAre("a1#1"));
+    // Otherwise tiering would free the journal.
+    node_.disk().faults().unreachable = "/data/storage/";
     node_.disk().fill_up();
     ProduceRequest filler = produce_request("t", 0, batch_of({std::string(1'000'000, 'c')}));
     filler.timeout_ms = 2000;
@@ -261,6 +263,7 @@ TEST_F(KafkaQueues, NeitherLockNorExpireOnAFullDisk) {
     EXPECT_THAT(take(bob), IsEmpty());
     EXPECT_EQ(code_, Code::kKafkaStorageError);
     node_.disk().make_room();
+    node_.disk().faults().unreachable.clear();
     world_.run_for(15s);
     EXPECT_EQ(settle(ann, 0, kAccept), Code::kNone);
     EXPECT_THAT(take(bob), ElementsAre("b1#1"));
