@@ -94,7 +94,7 @@ def about_transactions(interview):
     ask("write in a transaction", *write(first, 0))
     ask("write to a partition that is not added", *write(first, 0, partition=1))
     ask("send an offset of a missing topic", *send_offset(first, "missing"))
-    ask("send an offset as a stranger", *send_offset(first, generationId=1, memberId="nobody"))
+    ask("send an offset as a stranger", *send_offset(first, generationIdOrMemberEpoch=1, memberId="nobody"))
     ask("fetch committed records during a transaction", *fetch("txn", isolationLevel=1))
     ask("the stable offsets during a transaction", *stable_offsets())
     ask("the offsets during a transaction", *offsets("txn", "txn"))

@@ -4,10 +4,11 @@
 from collections.abc import Callable
 
 from confluent_kafka import Consumer
+from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 
 from lib import tiers
 from lib.harness import PATIENCE_S, run, wait_for
-from lib.kafka import NO_DELAY, Program, broker_java, kcat, output_of
+from lib.kafka import NO_DELAY, TOOLS, Program, java, kcat, output_of
 from lib.kafka_clients import ClientCase, Feeder, named, place_of
 from lib.nodes import NUMBERS, needs_zookeeper
 from lib.topic_mirror import TwoSides, numbered
@@ -34,11 +35,17 @@ class RostersTest(ClientCase):
         self.members: list[Program] = []
         self.former: list[Program] = []
         self.create_topic("orders", len(PARTITIONS))
-        quick = ("--set", "consumer.heartbeat.interval.ms=200", "--set", "consumer.assignment.interval.ms=100")
-        self.cli("group", "update", "kafka/g", *quick)
+        quick = [
+            ConfigEntry(f"consumer.{name}.interval.ms", "200", incremental_operation=AlterConfigOpType.SET)
+            for name in ("heartbeat", "assignment")
+        ]
+        group = ConfigResource("group", "g", incremental_configs=quick)
+        self.admin().incremental_alter_configs([group])[group].result()
 
     def settle(self, kind: str) -> None:
         def is_settled() -> bool:
+            for member in self.members:
+                member.check_running()
             shares = [owned_by(one) for one in self.members]
             if not all(shares) or sorted(index for share in shares for index in share) != PARTITIONS:
                 return False
@@ -132,7 +139,7 @@ class RostersTest(ClientCase):
         self.join("confluent", NEW)
         state = self.tool("consumer.group.ConsumerGroupCommand", "--describe", "--group", "g", "--state")
         self.assertRegex(state, r"uniform +Stable +1")
-        configs = broker_java("kafka.admin.ConfigCommand", "--bootstrap-server", self.brokers, "--group", "q")
+        configs = java(f"{TOOLS}.ConfigCommand", "--bootstrap-server", self.brokers, "--group", "q")
         output_of([*configs, "--alter", "--add-config", "millrace.share.order=key"])
         self.assertIn(b"millrace.share.order=key", output_of([*configs, "--describe"]))
 
@@ -151,7 +158,7 @@ class RostersTest(ClientCase):
         self.create_topic("orders", 1, scope="shop")
         self.cli("group", "create", "shop/mail", "--stream", "shop/orders", "--share")
         self.assertIn(b"mail", self.cli("group", "list"))
-        self.cli("scope", "delete", "shop", "--recursive", "--yes")
+        self.cli("scope", "delete", "shop", "--recursive")
         wait_for(lambda: b"mail" not in self.cli("group", "list"), "the group's end", pause_s=1)
 
 

@@ -19,6 +19,7 @@ import org.apache.kafka.common.header.Header;
 import org.apache.kafka.common.header.internals.RecordHeader;
 import org.apache.kafka.common.message.ConsumerProtocolAssignment;
 import org.apache.kafka.common.message.ConsumerProtocolSubscription;
+import org.apache.kafka.common.message.TxnOffsetCommitRequestData;
 import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.protocol.ByteBufferAccessor;
 import org.apache.kafka.common.protocol.Errors;
@@ -259,7 +260,11 @@ public final class CodecOracle {
                             .replaceAll(word ->
                                     "" + Character.toUpperCase(word.group(1).charAt(0)));
                     Object member = value.getClass().getMethod(getter).invoke(value);
-                    text.append(field.def.name + "=" + print(member, field.def.type) + ",");
+                    // Kafka 4.4 has renamed this field.
+                    String name = value instanceof TxnOffsetCommitRequestData
+                            ? field.def.name.replace("_or_member_epoch", "")
+                            : field.def.name;
+                    text.append(name + "=" + print(member, field.def.type) + ",");
                 }
             }
             return "{" + text + "}";
