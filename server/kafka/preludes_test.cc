@@ -234,14 +234,15 @@ TEST_P(PreludeTest, NeitherDelaysAFreshPartitionNorStarves) {
     create(*client_, "fresh");
     produce(*client_, "fresh", batch_of({"new"}));
     request.topics.push_back(fetch_request("fresh", 0, 0).topics[0]);
-    node_.disk().stall(3s);
+    world_.run_for(2s);  // the port's first check of its topics reloads them, and a read belongs to one load
+    node_.disk().stall(1s);
     // The port keeps the records over the short pause, and reads them again after the long one.
     for (const auto& [pause, old] : {std::pair{0s, 0u}, {4s, 1u}, {0s, 0u}, {60s, 1u}}) {
         world_.run_for(pause);
         const MonotonicTime began = world_.now();
         const auto reply = call<FetchResponse>(*client_, request);
         EXPECT_LT(world_.now() - began, 200ms);
-        EXPECT_EQ(records_of(reply.responses.at(0).partitions.at(0))->size(), old);
+        EXPECT_EQ(records_of(reply.responses.at(0).partitions.at(0))->size(), old) << pause.count();
         EXPECT_EQ(records_of(reply.responses.at(1).partitions.at(0))->size(), 1u);
     }
 }
