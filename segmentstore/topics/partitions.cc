@@ -158,7 +158,11 @@ Task<Result<std::vector<Position::InSegment>>> positions_of(container::Container
         MR_CO_TRY(const TopicCut cut, co_await find_cut(container, segment, goal));
         MR_CO_TRY(const ParsedSegmentName name, parse_segment_name(segment->name));
         const bool is_visible = cut.offset >= cut.frame.offset || cut.event < cut.frame.event;
-        positions.push_back({name.segment, is_visible ? cut.event.number() : -1});
+        // A cleaned range may list records behind the cut's frame, and the head must stay before those.
+        const container::SegmentFrames& frames = frames_of(*segment);
+        const bool lists_more =
+            frames.has_cleaned_range() && cut.event == frames.start.event && cut.event > cut.frame.event;
+        positions.push_back({name.segment, is_visible && !lists_more ? cut.event.number() : -1});
     }
     co_return positions;
 }

@@ -167,7 +167,8 @@ private:
     }
     void add_partitions() {
         if (partitions_ >= 5) return;
-        const CreatePartitionsRequest request{{{"t", partitions_ + 1}}, 60'000};
+        // The call must outlast the longest hold, which would delay the next step's transaction.
+        const CreatePartitionsRequest request{{{"t", partitions_ + 1}}, 120'000};
         note("growth: " +
              std::string{to_string(call<CreatePartitionsResponse>(*client_, request).results.at(0).error_code)});
         partitions_ = static_cast<std::int32_t>(look_up(*client_, "t").partitions.size());
@@ -398,6 +399,9 @@ private:
 TEST_P(MixedFeatures, LoseOnlyWhatTheUserHasGivenUp) { run(); }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, MixedFeatures, sim::seeds(12), sim::seed_name);
+// These delete records before a commit whose first batches are cleaned.
+INSTANTIATE_TEST_SUITE_P(Overhangs, MixedFeatures, ::testing::Values(std::uint64_t{10126}, std::uint64_t{10333}),
+                         sim::seed_name);
 
 }  // namespace
 }  // namespace millrace::kafka::testing
