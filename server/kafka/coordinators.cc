@@ -267,7 +267,12 @@ void refuse_old_connection(Exchange& exchange) {
 
 Result<void> check_share_level(const Shared& shared) {
     if (shared.loops.empty()) return Error{ErrorCode::kUnavailable, "the server is starting; try again"};
-    if (allows(shared.loops.front()->shard.commons().options.level(), feature::kShareGroups)) return ok();
+    const std::uint32_t level = shared.loops.front()->shard.commons().options.level();
+    if (allows(level, feature::kShareGroups)) return ok();
+    // A node has such a level until it has read the cluster's, and consumers give up after a definite refusal.
+    if (!allows(level, feature::kTopics))
+        return Error{ErrorCode::kUnavailable,
+                     "the node is starting, or the cluster needs 'millrace cluster finish-upgrade'"};
     return Error{ErrorCode::kUnsupported,
                  "the cluster's feature level has only classic groups without settings. Upgrade all nodes, and then "
                  "run 'millrace cluster finish-upgrade'"};

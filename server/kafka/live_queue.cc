@@ -38,13 +38,14 @@ QueueHandle LiveQueues::open(const QueueName& name, Failure& failure) {
         failure = std::move(why);
         return nullptr;
     };
+    const Topic::Partition& partition = name.topic->partitions[static_cast<std::size_t>(name.index)];
+    const ContainerHandle& container = loop_.shard.containers().find(partition.container);
+    if (!container || container->stopped() || gate_.closed()) return fail(not_leader());
+    // A node that still starts has no containers, and does not know the level.
     if (!allows(loop_.shard.commons().options.level(), feature::kShareGroups)) {
         return fail({Code::kUnsupportedVersion,
                      "the cluster's feature level has no queues; run 'millrace cluster finish-upgrade'"});
     }
-    const Topic::Partition& partition = name.topic->partitions[static_cast<std::size_t>(name.index)];
-    const ContainerHandle& container = loop_.shard.containers().find(partition.container);
-    if (!container || container->stopped() || gate_.closed()) return fail(not_leader());
     const std::shared_ptr<groups::Coordinator> coordinator = coordinator_of(loop_, container);
     // The groups' budget counts a queue only once it is stored.
     if (loop_.shared.queues->queues > loop_.shared.options.memory_bytes / 3 / groups::kQueueWeight &&

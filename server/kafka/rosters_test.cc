@@ -177,6 +177,13 @@ TEST_P(KafkaRosters, AnOlderFeatureLevelStoresNothingNew) {
     EXPECT_TRUE(call<ListGroupsResponse>(client, ListGroupsRequest{}).groups.empty());
 }
 
+TEST_P(KafkaRosters, ANodeThatDoesNotKnowTheLevelYetLetsMembersRetry) {
+    store_options_.level = [] { return kOldestLevel; };
+    start();
+    EXPECT_EQ(join(connect(), "g", {"t"}).error_code, Code::kCoordinatorLoadInProgress);
+    EXPECT_EQ(share(connect(), "g", {"t"}, 1).error_code, Code::kCoordinatorLoadInProgress);
+}
+
 TEST_P(KafkaRosters, EachCallNeedsPermissionOnTheGroupAndItsTopics) {
     const std::string root_rules = "root:prn::*,READ_UPDATE";
     const std::string rules = "ann:prn::/scope:kafka/reader-group:g*,READ;prn::/scope:kafka/stream:t,READ";
