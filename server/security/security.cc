@@ -315,6 +315,13 @@ void Security::listens_at(const Endpoint& local) {
         MR_LOG_WARN("clients will refuse the certificate, because it does not name the advertised host",
                     {"advertise", host_for_clients()});
     }
+    std::vector<std::string> kafka_hosts{server_.kafka.advertised({}).host};
+    for (const auto& listener : server_.kafka.further_listeners()) kafka_hosts.push_back(listener.advertised.host);
+    for (const std::string& host : kafka_hosts) {
+        if (certificate_ && !host.empty() && !tls::covers_host(certificate_->pem(), host))
+            MR_LOG_WARN("Kafka's clients will refuse the certificate, because it does not name their host",
+                        {"host", host});
+    }
     if (is_loopback_address(local.host)) return;
     if (!auth_) {
         warn("security", "the server listens on " + local.host +
