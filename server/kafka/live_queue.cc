@@ -180,7 +180,9 @@ Task<void> LiveQueue::wait_for(Visit& visit, MonotonicTime until, std::function<
 Failure LiveQueue::failure() const {
     if (refusal_) return refusal_;
     if (is_over()) return not_leader();
-    if (container_->refusal()) return full_disk_for_queue();
+    // The store's reserve would still admit a lock now and then.
+    if (container_->refusal() || (stalled_since_ < now() - kQueueTendEvery && loop_.shard.credits().log_short()))
+        return full_disk_for_queue();
     if (!window_) return now() < began_ + kStepLimit ? Failure{} : terms_failure_;
     if (coordinator_->is_log_full())
         return {Code::kKafkaStorageError, "the log of the queues is full until long-term storage has taken it"};
