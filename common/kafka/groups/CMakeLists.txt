@@ -4,8 +4,7 @@
 set(MILLRACE_OPTIMIZE size)
 millrace_library(kafka_groups
   SOURCES assignors.cc change.cc group.cc group_protocols.cc group_settings.cc group_transactions.cc membership.cc
-    roster.cc roster_classic.cc transactional_id.cc
-    queue.cc queue_change.cc window.cc window_locks.cc
+    queue.cc queue_change.cc roster.cc roster_classic.cc transactional_id.cc window.cc window_locks.cc
   USES base kafka kafka_batch model runtime)
 millrace_test(kafka_groups
   SOURCES group_sim_test.cc group_test.cc
