@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A queue skips no record after a recovery, and no record is too large for its dead letter."""
+
+import shutil
+from pathlib import Path
+
+from lib import tiers
+from lib.harness import run
+from lib.kafka import kcat
+from lib.kafka_wire import crc32c
+from lib.queues import QueueCase
+from lib.rest_client import Rest
+
+CONTAINERS = 2
+# Each container has one of these groups, and one container has both queues.
+GROUPS = {crc32c(b"kafka/g%d" % number) * CONTAINERS >> 32: f"g{number}" for number in range(16)}
+
+
+class LossesTest(QueueCase):
+    def start(self, name: str = "data") -> None:
+        self.node = self.kafka_server("--containers", str(CONTAINERS), name=name)
+        self.rest = Rest(self.node.http)
+
+    def finish_one(self, group: str, verdict: str = "accept") -> int:
+        (record,) = self.rest("takeRecords", scope="kafka", id=group, wait=60)["records"]
+        self.assertTrue(self.rest("settleRecords", {verdict: [record["receipt"]]}, scope="kafka", id=group)["done"])
+        return record["offset"]
+
+    def test_a_queue_outlasts_the_loss_of_its_group(self) -> None:
+        self.start()
+        self.create_topic("jobs", 1)
+        self.produce(3, 1)
+        # A container without any object would count as missing.
+        self.cli("stream", "create", "kafka/other", "--segments", 16)
+        self.cli("storage", "flush")
+        storage, old = Path(self.path("data/storage")), Path(self.path("old/storage"))
+        self.assertEqual(self.node.terminate(), 0)
+        shutil.copytree(storage.parent, old.parent)
+        self.node.start()
+        for group in GROUPS.values():
+            self.create_queue(group, "--order", "key")
+            self.assertEqual(self.finish_one(group), 0)
+        self.cli("storage", "flush")
+        self.assertEqual(self.node.terminate(), 0)
+
+        folders = {number: next(old.rglob(f"{number:08x}")) for number in GROUPS}
+        (lost,) = (
+            number
+            for number, folder in folders.items()
+            if not any(b"kafka/jobs/" in path.read_bytes() for path in folder.glob("*/*"))
+        )
+        backup = shutil.copytree(storage, Path(self.path("new/storage")))
+        shutil.rmtree(backup / folders[lost].relative_to(old))
+        shutil.copytree(folders[lost], backup / folders[lost].relative_to(old))
+        directories = ("--node-dir", self.path("old"), "--data-dir", self.path("new"))
+        self.done(run("admin", "recover", "--storage", f"file:{backup}", *directories))
+        self.start("new")
+        self.create_queue(GROUPS[lost], "--order", "key", "--from", "tail")
+        self.produce(1, 1)
+        for group in GROUPS.values():
+            self.wait_for_queue(group, waiting=3)
+            self.assertEqual([self.finish_one(group), self.finish_one(group)], [1, 2])
+            self.assertGreater(self.finish_one(group), 1 << 32)
+
+    def test_the_largest_record_gets_a_letter_without_its_value(self) -> None:
+        self.start()
+        self.create_topic("jobs", 1)
+        self.create_queue("g", "--dead-letters", "failed")
+        for size in (2_000_000, (8 << 20) - 100):
+            self.cli("write", "kafka/jobs", "--framing", "length", stdin=size.to_bytes(4, "big") + b"v" * size)
+            self.wait_for_queue("g", dead=self.finish_one("g", "reject") + 1)
+        whole, cut = kcat(self.brokers, "-C", "-e", "-t", "failed", "-f", "%S %h\n").splitlines()
+        self.assertRegex(whole, rb"^2000000 __dlq.errors.topic=jobs,.*offset=0,.*group=g,.*count=1,.*rejected")
+        self.assertRegex(cut, rb"^0 .*offset=1,.*millrace.omitted=8388508$")
+
+
+if __name__ == "__main__":
+    tiers.main()
