@@ -115,13 +115,12 @@ class SizeTest(QueueCase):
         cold.fill("jobs", "partitions", 4, 200)
         cold.restart(*THREE_LOOPS)
         self.brokers, self.controller = cold.brokers, cold.server.controller
-        self.create_queue("g", *ORDERED)
 
         def drain(topic: str) -> int:
+            self.create_queue("g", *ORDERED)
             return len(places_of(self.check_work("g", cold.events[topic], self.workers("franz", "g", 8, 0, 100))))
 
         costs = cold.measure(drain, "jobs")
-        print(costs)
         self.assertLess(costs.fetched_per_delivered, 1.5)
         self.assertLess(costs.gets_per_mb, 5)
 
