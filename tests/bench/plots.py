@@ -93,12 +93,13 @@ def plot_queue(path: os.PathLike | str, points: list) -> bool:
     kill = next(point[0] for point in points if point[5] < points[0][5])
     blue, red, green, *_, grey = (f'lw 2 lc rgb "{colour}"' for colour in COLOURS)
     script = f"""{block("run", points)}
-set multiplot layout 3,1 margins 0.09, 0.98, 0.1, 0.94 spacing 0, 0.05
+set multiplot layout 3,1 margins 0.09, 0.98, 0.13, 0.94 spacing 0, 0.05
 set xrange [0:{points[-1][0]}]
 set yrange [0:*]
 set format x ""
 set key top left reverse Left
-set arrow from {kill}, graph 0 to {kill}, graph 1 nohead dt 2
+set offsets 0, 0, graph 0.05, 0
+set arrow from {kill}, graph 0 to {kill}, graph 1 nohead
 set label 1 "kill -9 of the partition's node" at {kill}, graph 1.1 center
 set ylabel "records/s"
 set ytics 200
@@ -106,7 +107,7 @@ plot $run using 1:2 with lines {grey} title "written", $run using 1:3 with lines
 unset label 1
 unset key
 set ylabel "backlog"
-set ytics 500
+set ytics 1000
 plot $run using 1:4 with lines {red}
 set ylabel "workers"
 set ytics 10

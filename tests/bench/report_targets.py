@@ -24,6 +24,7 @@ LOADS = {
     "kills": "a server killed under load",
     "kafka-cluster": "Kafka's Java client, three nodes",
     "kafka-server": "Kafka's Java client, one node",
+    "queues": "Kafka's Java client in a group",
     "elastic": "a Flink job under an eightfold load",
     "flink": "Flink jobs",
     "cluster": "three nodes",
