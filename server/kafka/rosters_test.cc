@@ -221,7 +221,7 @@ TEST_P(KafkaRosters, EachCallNeedsPermissionOnTheGroupAndItsTopics) {
     EXPECT_EQ(set(ann, "g2", kTarget, {}), Code::kGroupAuthorizationFailed);
     EXPECT_EQ(set(ann, "g2", "errors.deadletterqueue.copy.record.enable", "true"), Code::kGroupAuthorizationFailed);
     Client& team = connect_as("team");
-    EXPECT_EQ(set(team, "g3", kTarget, "dead"), Code::kNone);
+    EXPECT_EQ(set(team, "g3", kTarget, "dead"), Code::kGroupAuthorizationFailed);
     EXPECT_EQ(set(team, "g3", kTarget, "t"), Code::kGroupAuthorizationFailed);
     EXPECT_EQ(set(team, "g-secret", kTarget, "dead"), Code::kGroupAuthorizationFailed);
 

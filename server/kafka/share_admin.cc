@@ -68,9 +68,8 @@ Task<Result<void>> GroupAdmin::check_settings(const Caller& caller, Request& req
         const bool has_target =
             name == groups::kDeadLettersSetting || group.settings().contains(groups::kDeadLettersSetting);
         if (!has_target || !name.starts_with("errors.")) continue;
-        if (!caller.may(Permission::kReadUpdate, auth::scope_resource(scope)))
-            MR_CO_TRY_VOID(
-                need_for_group_call(caller, Permission::kReadUpdate, group_resource(scope, request.group())));
+        // A right on the group is not enough, because the group may later gain any topic of the scope.
+        MR_CO_TRY_VOID(need_for_group_call(caller, Permission::kReadUpdate, auth::scope_resource(scope)));
         // Otherwise the letters could show the user a topic that it may not read.
         const auto may_read = [&](const auto& topic) { return may_read_topic(caller, scope, topic.name()); };
         if (!std::ranges::all_of(group.topics(), may_read))
