@@ -117,6 +117,9 @@ class Run(QueueCase):
         writer, lines, written = self.writer(), keyed_lines(10_000, KEYS), 0
         owner = leaders(self.brokers, "jobs")[0]
         workers = self.workers("java", "fast", 4, 0, 0, "count")
+        writer.stdin.write(lines)
+        written += 10_000
+        workers.wait_for(lambda: total_of(workers), "its first records")
         until = time.monotonic() + self.arguments.seconds
         # The backlog must outlast the kill, or the writer's pause would count.
         while (is_short := written < total_of(workers) + 1_000_000) or time.monotonic() < until:
