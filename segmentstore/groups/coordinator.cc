@@ -107,7 +107,7 @@ Task<void> Coordinator::load() {
         } else if (is_news) {
             MR_LOG_ERROR(
                 "Kafka's groups do not load; restore long-term storage from a backup, or run 'millrace storage "
-                "accept-loss'",
+                "accept-loss' and create any missing share group again before its consumers start",
                 {"container", container_->id().number()}, {"error", *trouble_});
         }
         co_await changed_.wait_until(runtime_.clock, runtime_.clock.now() + backoff.next());

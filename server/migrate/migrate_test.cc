@@ -94,6 +94,7 @@ TEST(Salvage, AMissingObjectLeavesTheLongestRunAndDeletesNothingElse) {
 TEST(Salvage, KafkaGroupsKeepTheirTieredChanges) {
     SalvagedContainer result = cut({segment_of(kafka::groups::kGroupSegment, 4, 10)});
     EXPECT_THAT(result.findings, has_finding("their consumers will repeat records"));
+    EXPECT_THAT(result.findings, has_finding("a share group may be missing"));
     apply_states(result.states, 0, result.image);
     EXPECT_EQ(result.image.segments.at(0).length, 400);
     EXPECT_THAT(cut({segment_of(kafka::groups::kGroupSegment, 4, 0)}, {object(2)}).findings,
