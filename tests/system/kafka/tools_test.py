@@ -101,7 +101,7 @@ class ToolsTest(KafkaCase):
         self.assertEqual(self.cli_json("stream", "describe", "kafka/web.orders")["retention"], {"type": "none"})
         self.assertIn("num.partitions=1", configs("--broker", 2, "--describe", "--all"))
 
-        self.assertEqual(self.tool("BrokerApiVersionsCommand").count("Produce(0): 0 to 9"), 3)
+        self.assertEqual(self.tool("BrokerApiVersionsCommand").count("Produce(0): 0 to 11"), 3)
         self.assertRegex(output_of(java(f"{TOOLS}.ClusterTool", "cluster-id", "-b", self.brokers)), rb"Cluster ID: \S+")
         directories = self.tool("LogDirsCommand", "--describe")
         self.assertEqual(sorted(re.findall(r'"partition":"([^"]+)"', directories)), ["web_orders-0", "web_orders-1"])
