@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What all queues of a node share: the questions to their groups, the writers of dead letters, memory and counters.
+// All queues of a node share the questions to their groups, the writers of dead letters, memory and counters.
 // Thread rule: any loop; drop_writers() and close() on the main loop. Lifetime: close() must have completed before
 // destruction.
 #pragma once

@@ -36,7 +36,7 @@ struct QueueName {
     std::int32_t index = 0;  // REQUIRES: the topic has this partition
 };
 
-// Whoever knows this number may settle its locks. It is never 0.
+// Any caller with this number may settle its locks. It is never 0.
 using Holder = std::uint64_t;
 // The holder of a member of Kafka's share groups.
 Holder holder_of(std::string_view member_id);

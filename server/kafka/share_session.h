@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a connection remembers of a share consumer (docs/internals/decisions/queues.md).
+// A connection keeps this state for a share consumer (docs/internals/decisions/queues.md).
 // Thread rule: the session's loop. The visits of a request may use it while that loop waits for them.
 #pragma once
 

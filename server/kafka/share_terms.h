@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// What a share group tells its queues.
+// A share group gives these terms to its queues.
 #pragma once
 
 #include <cstdint>

@@ -174,7 +174,7 @@ struct Errand {
     bool operator==(const Errand&) const = default;
 };
 
-// Who assigns the partitions: one of the members, or for the other two the server. The numbers are stored.
+// A member assigns the partitions of a classic group, and the server those of the others. The numbers are stored.
 enum class GroupType : std::uint8_t { kClassic = 0, kConsumer = 1, kShare = 2 };
 
 struct RosterHead {
@@ -194,7 +194,7 @@ struct RosterTopic {
 };
 using RosterTopics = std::map<std::uint64_t, RosterTopic>;  // by id
 
-// What a member subscribes to.
+// A member's subscription.
 struct Interest {
     std::vector<std::string> names{};  // sorted
     std::string pattern{};
