@@ -7,11 +7,16 @@ include(MillraceTiers)
 
 # A CMakeLists.txt sets this variable to "speed" or "size", for its folder and those below.
 set(MILLRACE_OPTIMIZE speed)
-option(MILLRACE_OPTIMIZE_ALL "optimise the code that runs once too, as the packages and the image do" OFF)
+option(MILLRACE_OPTIMIZE_ALL "optimise the code that runs once too, and add line tables, as the packages and the image do" OFF)
 if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT MILLRACE_CLIENT_ONLY)
   set(MILLRACE_FLAGS_size -Os)
   set(MILLRACE_FLAGS_once -O0)
   set(MILLRACE_FLAGS_tests -O0 -g0)
+  if(NOT MILLRACE_OPTIMIZE_ALL)
+    foreach(level speed size once)
+      list(APPEND MILLRACE_FLAGS_${level} -g0)
+    endforeach()
+  endif()
 endif()
 
 # millrace_compile(<target> speed|size|once|tests [NO_PCH]): gives a target our flags, and the precompiled header of its level.
