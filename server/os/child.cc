@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server/os/child.h"
 
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -8,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
@@ -62,7 +64,10 @@ Result<void> Child::start(const std::string& path, std::vector<std::string> argu
     // If the parent has left this signal ignored, the kernel discards exit statuses.
     std::signal(SIGCHLD, SIG_DFL);
     const pid_t parent = ::getpid();
-    volatile int code = 0;
+    // The child reports a failure through a pipe, because vfork() shares no memory under emulators and sanitizers.
+    std::array<int, 2> ends{};
+    if (::pipe2(ends.data(), O_CLOEXEC) != 0) return failure(errno);
+    const Descriptor report{ends[0]};
     // posix_spawn() cannot ask for a signal at the parent's death, and fork() runs the handlers of all libraries.
     // NOLINTBEGIN(clang-analyzer-security.insecureAPI.vfork,clang-analyzer-unix.Vfork)
     const pid_t id = ::vfork();
@@ -71,15 +76,21 @@ Result<void> Child::start(const std::string& path, std::vector<std::string> argu
         ::pthread_sigmask(SIG_SETMASK, &none, nullptr);
         if (::setpgid(0, 0) == 0 && ::prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && ::getppid() == parent &&
             ::dup2(file.number(), STDIN_FILENO) >= 0) {
-            ::syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, 0);
+            ::syscall(SYS_close_range, STDERR_FILENO + 1, ends[1] - 1, 0);
+            ::syscall(SYS_close_range, ends[1] + 1, ~0U, 0);
             ::execve(path.c_str(), argv.data(), envp.data());
         }
-        code = errno;
+        const int cause = errno;
+        (void)::write(ends[1], &cause, sizeof cause);
         ::_exit(127);
     }
     // NOLINTEND(clang-analyzer-security.insecureAPI.vfork,clang-analyzer-unix.Vfork)
     id_ = id;
-    if (id < 0 || code != 0) return failure(id < 0 ? errno : code);
+    int code = id < 0 ? errno : 0;
+    ::close(ends[1]);
+    while (::read(report.number(), &code, sizeof code) < 0 && errno == EINTR) {
+    }
+    if (code != 0) return failure(code);
     // Without this descriptor, wait() only notices the end later.
     ended_ = Descriptor{static_cast<int>(::syscall(SYS_pidfd_open, id, 0))};
     return ok();
