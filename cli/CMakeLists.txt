@@ -53,6 +53,8 @@ if(NOT MILLRACE_SANITIZER)
   # those with the most used symbols come first. The allocator must precede the two libraries whose functions it replaces.
   target_link_options(millrace PRIVATE ${MILLRACE_JEMALLOC} -lstdc++ -lc $<TARGET_FILE:RocksDB::rocksdb-shared>
     $<TARGET_FILE:gRPC::grpc> $<TARGET_FILE:OpenSSL::Crypto> $<TARGET_FILE:protobuf::libprotobuf> LINKER:--as-needed)
+else()
+  target_link_libraries(millrace PRIVATE $<TARGET_OBJECTS:millrace_byte_buffer>)
 endif()
 target_link_libraries(millrace PRIVATE millrace_cli)
 set_target_properties(millrace PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin UNITY_BUILD OFF)

@@ -45,7 +45,7 @@ endif()
 
 # Without optimisation, a ByteBuffer makes several calls for each byte that it gains or loses. The linker keeps this copy of
 # its code, because CMake puts objects before libraries.
-if(MILLRACE_SANITIZER STREQUAL "address")
+if(MILLRACE_SANITIZER)
   add_library(millrace_byte_buffer OBJECT EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/cmake/byte_buffer.cc)
   millrace_compile(millrace_byte_buffer speed NO_PCH)
   target_compile_options(millrace_byte_buffer PRIVATE -O2)

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The optimised copy of ByteBuffer's vector for the address-sanitizer build (see MillraceRoom.cmake).
+// Optimised copies of the loops over single bytes, for the builds with a sanitizer (see MillraceRoom.cmake).
 #include <cstddef>
 #include <vector>
 
+#include "common/base/base64.h"
 #include "common/base/bytes.h"
 
 template class std::vector<std::byte, millrace::DefaultInitAllocator<std::byte>>;
+// The compiler emits an inline function only if something refers to it.
+[[gnu::used]] constexpr auto kEmittedBase64 = &millrace::to_base64;

@@ -159,7 +159,7 @@ night_ports() {
         for test in kafka/{kcat,groups,cleaner} server/http_events; do
             check scripts/with_sanitizer.sh "$preset" /usr/bin/python3 -B "tests/system/${test}_test.py"
         done
-        for test in transactions elastic; do
+        for test in transactions elastic queues rosters; do
             check scripts/with_sanitizer.sh "$preset" build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"
         done
     done
