@@ -8,6 +8,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/bare_debian.sh"
 
 directory=$(mktemp -d /var/tmp/millrace-tarball.XXXXXX)
 trap 'rm -rf --one-file-system "$directory" "$directory".{log,lock,made}' EXIT
+# This package brings OpenSSL, which the C++ client takes from the machine.
 bare_debian "$1" "$directory" ca-certificates
 mkdir "$machine/opt/any place"
 tar -C "$machine/opt/any place" --strip-components=1 -xf "${2:-$("$here/scripts/tarball.sh" "$machine/tmp")}"
