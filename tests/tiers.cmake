@@ -21,6 +21,15 @@ millrace_list(SECOND system.
   controller_kills controllers distant_s3 growth handshakes import kafka_audit kubernetes many_containers monitoring
   moves nightly package past raw_kill_loop recover recover_logs remedy_recovery remedy_restore secrets secure_cli
   replay secure_java shelves tiers)
+# The first tier tests the features of these programs on real servers.
+millrace_list(SECOND program.
+  access audit bookie_conformance client_access client_failover container_merges container_shelves container_sim
+  controller_segments controller_server controller_tables controller_topics damage elastic_topics export_container
+  inspect kafka_estate kafka_preludes ledger_records log_sim metadata migrate proto rpc_conformance runtime_asio
+  schema_fuzz table_segments telemetry tls topic_sessions)
+# Cheaper tests of the same features stay in the first tier.
+millrace_list(SECOND system.
+  access controller_trouble debian_scripts first_cluster provider registry schema_tools typed_input user_command)
 
 # At night, because continuous integration lacks the time.
 # Simulations of whole clusters, further seeds, and the searches for planted mistakes:
