@@ -23,7 +23,7 @@ public:
     ~EventLoops();
 
     // Starts the loops, and returns the value for SegmentStoreOptions::loops. Call it at most once.
-    Result<const loops::OtherLoops*> start(const Executor& main, const ServerSettings& settings);
+    Result<const loops::OtherLoops*> start(const Runtime& main, const ServerSettings& settings, bool has_bookie);
 
 private:
     std::unique_ptr<LoopGroup> group_;

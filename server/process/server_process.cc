@@ -274,10 +274,11 @@ void ServerProcess::log_browser_address(bool has_controller) const {
     }
 }
 
-Result<segmentstore::SegmentStoreOptions> ServerProcess::complete(segmentstore::SegmentStoreOptions options) {
+Result<segmentstore::SegmentStoreOptions> ServerProcess::complete(segmentstore::SegmentStoreOptions options,
+                                                                  bool has_bookie) {
     options = security_.protect(std::move(options));
     measure(options.table_engine);
-    MR_TRY(options.loops, loops_.start(runtime_.executor, settings_));
+    MR_TRY(options.loops, loops_.start(runtime_, settings_, has_bookie));
     if (const auto port = settings_.kafka.listening_port()) {
         options.ports.push_back(kafka_.emplace(runtime_, kafka_options()).port({*settings_.bind, *port}));
         for (const KafkaListener& listener : settings_.kafka.further_listeners())

@@ -77,7 +77,8 @@ public:
     Task<Result<void>> open_http();
     // Starts the other event loops, and adds them, the protection and the Kafka port to the options. Call it at most
     // once.
-    Result<segmentstore::SegmentStoreOptions> complete(segmentstore::SegmentStoreOptions options);
+    Result<segmentstore::SegmentStoreOptions> complete(segmentstore::SegmentStoreOptions options,
+                                                       bool has_bookie = false);
     // Describes a failed start of the segment store, and names the settings if one of its ports is in use.
     Error store_error(Error error) const;
     // Call this once the store listens. Returns the address for Kafka's clients, or nothing if that port is off.

@@ -72,11 +72,16 @@ void SimLoop::thaw() {
 
 SimLoops::SimLoops(World& world, const Runtime& main, std::size_t others, std::uint64_t seed) {
     SeededRandom seeds{seed};
-    for (std::size_t loop = 0; loop < others; ++loop) {
+    for (std::size_t loop = 0; loop <= others; ++loop) {
         const SimLoop& executor = executors_.emplace_back(world.clock(), main.executor, seeds.next());
         loops_.runtimes.push_back({executor.executor(), main.clock, main.disk, main.network,
                                    randoms_.emplace_back(seeds.next()), main.blocking, main.remote_disk});
     }
+    loops_.journal.emplace(loops::JournalLoop{loops_.runtimes.back()});
+    loops_.runtimes.pop_back();
+    loops_.shares_main_thread = [&clock = world.clock()] {
+        return clock.now().time_since_epoch() / std::chrono::milliseconds{70} % 3 == 0;
+    };
     loops_.move = [](ByteStream&, const Executor&) { return true; };
 }
 

@@ -36,7 +36,7 @@ public:
     SimLoops(World& world, const Runtime& main, std::size_t others, std::uint64_t seed);
 
     loops::OtherLoops& loops() { return loops_; }
-    // Freezes and thaws the loop, which counts from 1.
+    // Freezes and thaws the loop, which counts from 1. The journal's loop follows the others.
     SimLoop& executor_of(std::size_t loop) { return executors_[loop - 1]; }
 
 private:

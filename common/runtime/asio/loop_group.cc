@@ -6,6 +6,7 @@
 #include <atomic>
 #include <chrono>
 #include <ctime>
+#include <mutex>
 #include <string>
 #include <utility>
 
@@ -92,6 +93,12 @@ public:
         schedule_turn();
     }
 
+    // A mutex is not fair. With the second one, a busy loop cannot begin turn after turn while another thread waits.
+    std::unique_lock<std::mutex> exclude_others() {
+        const std::lock_guard next{next_in_line_};
+        return std::unique_lock{working_};
+    }
+
     // REQUIRES: no turn is running.
     void close() {
         std::vector<UniqueFunction<void()>> dropped;  // destroyed outside the lock, because that can add work
@@ -138,6 +145,7 @@ private:
         const std::chrono::nanoseconds began = steady_time();
         std::chrono::nanoseconds ended = began;
         while (ended < began + kShortTurn && take_waiting()) {
+            const auto alone = exclude_others();
             for (UniqueFunction<void()>& work : running_) std::exchange(work, nullptr)();
             running_.clear();
             ended = steady_time();
@@ -161,6 +169,8 @@ private:
     const Executor main_;
     const Executor own_;
     const std::shared_ptr<Load> load_;
+    std::mutex next_in_line_;
+    std::mutex working_;
     Mutex mutex_;
     std::vector<UniqueFunction<void()>> waiting_ MR_GUARDED_BY(mutex_);
     bool has_turn_ MR_GUARDED_BY(mutex_) = false;
@@ -189,6 +199,7 @@ public:
         queue_->add(std::forward<F>(work));
     }
     bool operator==(const QueueExecutor&) const noexcept = default;
+    Queue& queue() const { return *queue_; }
 
 private:
     Queue* queue_;
@@ -204,9 +215,15 @@ LoopGroup::~LoopGroup() {
     runtimes_.clear();
 }
 
-Runtime LoopGroup::add() {
+void LoopGroup::while_paused(const Executor& loop, const std::function<void()>& look) {
+    MR_CHECK(loop.target_type() == typeid(QueueExecutor));
+    const auto alone = loop.target<QueueExecutor>()->queue().exclude_others();
+    look();
+}
+
+Runtime LoopGroup::add(std::string thread_name) {
     AsioRuntime& runtime = *runtimes_.emplace_back(std::make_unique<AsioRuntime>());
-    runtime.start_thread("mr-loop-" + std::to_string(runtimes_.size()));
+    runtime.start_thread(thread_name.empty() ? "mr-loop-" + std::to_string(runtimes_.size()) : std::move(thread_name));
     Runtime bundle = runtime.bundle();
     bundle.executor = QueueExecutor{*queues_.emplace_back(std::make_shared<Queue>(main_, runtime.executor(), load_))};
     return bundle;

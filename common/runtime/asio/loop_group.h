@@ -8,7 +8,9 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "common/runtime/runtime.h"
@@ -28,7 +30,10 @@ public:
     ~LoopGroup();
 
     // Starts one more loop. Throws if the system has no thread or file descriptor left.
-    Runtime add();
+    Runtime add(std::string thread_name = "");
+    // Runs `look` on the calling thread between two turns of a group's loop, so it may use that loop's state. It blocks
+    // until the running turn ends. Any thread, but not from the work of that loop or of one that it pauses.
+    static void while_paused(const Executor& loop, const std::function<void()>& look);
 
 private:
     class Load;

@@ -98,6 +98,27 @@ TEST(LoopGroup, WhatALoopPostsStaysInOrderWhenItLeavesTheMainThread) {
     });
 }
 
+TEST(LoopGroup, PausesALoopThatNeverRunsOutOfWork) {
+    AsioRuntime main;
+    int begun = 0;
+    int ended = 0;
+    std::function<void()> work;
+    LoopGroup group{main.executor(), 0};
+    const Executor loop = group.add().executor;
+    work = [&, loop] {
+        ++begun;
+        post(loop, [&work] { work(); });
+        ++ended;
+    };
+    post(loop, work);
+    for (int changes = 0, seen = 0; changes < 20;) {
+        LoopGroup::while_paused(loop, [&] {
+            EXPECT_EQ(begun, ended);
+            changes += std::exchange(seen, ended) != ended ? 1 : 0;
+        });
+    }
+}
+
 TEST(LoopGroup, DropsTheWorkThatIsLeft) {
     AsioRuntime main;
     const auto held = std::make_shared<int>();

@@ -317,7 +317,7 @@ Task<Result<void>> NodeServer::start_roles(Cluster joined, std::uint32_t id) {
         bookie.network = &security_.ledger_network();
         bookie.apache_network = &security_.apache_network(settings_.bookkeeper_tls->word == "on");
         segmentstore::ClusterStoreOptions store = store_options(settings_, std::move(joined), id);
-        MR_CO_TRY(store.store, process_.complete(std::move(store.store)));
+        MR_CO_TRY(store.store, process_.complete(std::move(store.store), /*has_bookie=*/true));
         store.store.holds_retention = [this] { return holds_retention_.load(); };
         process_.repeat(kReadHoldEvery, [this] { return follow_hold(); });
         if (!settings_.is_controller) process_.repeat(kReportClockEvery, [this] { return report_clock(); });
