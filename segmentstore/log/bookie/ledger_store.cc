@@ -8,6 +8,7 @@
 
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
+#include "common/base/crc32c_pieces.h"
 #include "common/base/text.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
@@ -34,6 +35,18 @@ std::size_t total_bytes(const std::vector<Bytes>& pieces) {
     std::size_t bytes = 0;
     for (const Bytes& piece : pieces) bytes += piece.size();
     return bytes;
+}
+
+// The journal's checksum covers the same bytes as the entry's digest, and the digest itself. A CRC is linear, so one
+// follows from the other, and the journal's loop need not read a large payload.
+std::uint32_t checksum_of_entry(const std::vector<Bytes>& encoded) {
+    constexpr std::size_t kWorthDeriving = 2048;
+    constexpr std::size_t kDigestAt = bookkeeper::kEntryHeaderBytes - sizeof(std::uint32_t);
+    const std::size_t payload = total_bytes(encoded) - bookkeeper::kEntryHeaderBytes;
+    if (payload < kWorthDeriving) return crc32c_of_pieces(encoded);
+    const ByteView header = encoded.front().view().first(bookkeeper::kEntryHeaderBytes);
+    return crc32c_combine(crc32c(header) ^ crc32c(header.first(kDigestAt)),
+                          BigEndianReader{header.subspan(kDigestAt)}.u32(), static_cast<std::uint32_t>(payload));
 }
 
 std::optional<ledger::LedgerHeader> header_in(const std::vector<Bytes>& encoded) {
@@ -84,7 +97,7 @@ LedgerStore::LedgerStore(Runtime runtime, BookieOptions options) : runtime_{runt
     variant.entry_bytes_max = kEntryBytesMax;
     variant.salvage = true;
     variant.numbers_only_rise = true;
-    // The same thread sends the entry to the other bookies, whose answers must not wait for this disk.
+    // The same thread may send the entry to the other bookies, whose answers must not wait for this disk.
     variant.may_sync_here = false;
     variant.gather_max = options_.gather_max;
     variant.on_entry = [this](std::uint32_t lane, log::Index index, ByteView body) {
@@ -268,15 +281,14 @@ Status LedgerStore::compare(Ledger& ledger, const Place& place, const std::vecto
     // BookKeeper's recovery writes the same payload with another header.
     if (kind == Add::kRecovery) return Status::kOk;
     const log::EntryLocation& held = ledger.lane->entries.at(log::Index{place.index});
-    std::uint32_t crc = 0;
-    for (const Bytes& piece : encoded) crc = crc32c(piece, crc);
-    if (held.bytes == total_bytes(encoded) && held.crc == crc) return Status::kOk;
+    if (held.bytes == total_bytes(encoded) && held.crc == checksum_of_entry(encoded)) return Status::kOk;
     return refuse(Status::kBadRequest, ledger.state.id, "entry " + to_string(place.id) + " exists with other bytes");
 }
 
 Task<Result<void>> LedgerStore::write_entry(LedgerPtr ledger, EntryName name, std::vector<Bytes> encoded, bool urgent) {
     if (ledger->stored != ledger->state) MR_CO_TRY_VOID(co_await store_state(ledger));
-    MR_CO_TRY(const log::PendingPtr pending, journal_->append(*ledger->lane, std::move(encoded), urgent));
+    const std::uint32_t crc = checksum_of_entry(encoded);
+    MR_CO_TRY(const log::PendingPtr pending, journal_->append(*ledger->lane, std::move(encoded), urgent, crc));
     MR_CO_TRY(const log::Index index, co_await pending->done.wait());
     put(*ledger, {name.id, index.number()});
     ledger->unreadable.erase(name.id);
