@@ -3,8 +3,8 @@
 // Millrace's own bookie. It stores the ledgers of one cluster in a journal, and serves them on a port and within its
 // process (docs/internals/decisions/own-bookie.md). It knows nothing of ZooKeeper: its owner registers it, and decides
 // which ledgers are garbage.
-// Thread rule: the runtime's executor, for the connections too. Lifetime: close() must have completed before
-// destruction. Connections may outlive the bookie.
+// Thread rule: the runtime's executor. Lifetime: close() must have completed before destruction. Connections may
+// outlive the bookie.
 #pragma once
 
 #include <array>
@@ -21,6 +21,10 @@
 #include "common/runtime/runtime.h"
 #include "segmentstore/log/journal/journal.h"
 #include "segmentstore/log/ledger/bookie_client.h"
+
+namespace millrace::loops {
+struct OtherLoops;
+}  // namespace millrace::loops
 
 namespace millrace::bookie {
 
@@ -64,6 +68,8 @@ struct BookieOptions {
     // Called once, when a write or sync fails. The bookie has then ended its connections and serves nothing more. Close
     // it later, not inside this call.
     std::function<void(const Error&)> on_failure = nullptr;
+    // The loops for the journal and for the port's connections; they outlive the bookie. Null: its own loop does all.
+    const loops::OtherLoops* loops = nullptr;
 };
 
 // What a ledger's header entry says about its owner.
@@ -121,6 +127,8 @@ public:
     // A new connection within this process. It shares an entry's bytes with the caller, and otherwise behaves like a
     // connection to the port. If the bookie has stopped, the connection is not open.
     virtual std::shared_ptr<ledger::BookieConnection> connect() = 0;
+    // The same, for a connection that belongs to `loop`. Any loop may call this.
+    virtual std::shared_ptr<ledger::BookieConnection> connect(const Runtime& loop) = 0;
 
     // Ordered by id.
     virtual std::vector<HeldLedger> ledgers() const = 0;

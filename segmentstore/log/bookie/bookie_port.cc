@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/binary.h"
+#include "common/runtime/crossing.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/stray_clients.h"
 #include "segmentstore/log/bookie_protocol/fields.h"
@@ -33,6 +34,12 @@ constexpr std::int64_t kPollMillisecondsMax = 30'000;
 
 Error ended() { return {ErrorCode::kClosed, "the connection has ended"}; }
 
+// A node that freezes may leave half an entry on the connection of each of its loops. That must not stop the others.
+std::size_t least_port_memory(const loops::OtherLoops* others) {
+    return bookkeeper::kFrameBytesMax + kRequestBytes +
+           (others != nullptr ? others->runtimes.size() : 0) * kEntryBytesMax;
+}
+
 // BookKeeper's list of entries: a header of 64 bytes, then one group for each run.
 ByteBuffer encode_runs(const std::vector<LedgerStore::Run>& runs) {
     constexpr std::size_t kListHeaderBytes = 64;
@@ -58,7 +65,10 @@ struct BookiePort::Peer {
         Grant grant;
     };
 
-    std::unique_ptr<ByteStream> stream;
+    explicit Peer(Loop& home) : loop{home} {}
+
+    Loop& loop;
+    std::unique_ptr<ByteStream> stream;  // null once it has moved to another loop
     std::string address;
     bool over = false;
     std::size_t reserved = 0;  // by the requests whose responses have not left yet
@@ -67,9 +77,14 @@ struct BookiePort::Peer {
     Signal sendable;
     Signal released;  // `reserved` has fallen, or the connection is over
 
+    void respond(std::vector<Bytes> pieces, Grant grant) {
+        if (over) return;
+        out.push_back({std::move(pieces), std::move(grant)});
+        sendable.notify_all();
+    }
     void end() {
         if (std::exchange(over, true)) return;
-        stream->close();
+        if (stream) stream->close();
         memory_wait.cancel();
         sendable.notify_all();
         released.notify_all();
@@ -80,13 +95,17 @@ struct BookiePort::Peer {
     }
 };
 
-BookiePort::BookiePort(Runtime runtime, LedgerStore& store, BookieId id, bookkeeper::MasterKey key,
-                       std::size_t memory_bytes)
+BookiePort::BookiePort(Runtime runtime, std::shared_ptr<SharedStore> store, const BookieOptions& options)
     : runtime_{runtime},
-      store_{store},
-      id_{std::move(id)},
-      key_{key},
-      memory_{std::max(memory_bytes, bookkeeper::kFrameBytesMax + kRequestBytes)} {}
+      store_{std::move(store)},
+      others_{options.loops},
+      id_{options.id},
+      key_{bookkeeper::master_key(options.password)},
+      memory_{std::max(options.memory_bytes, least_port_memory(others_))} {
+    loops_.emplace_back(runtime, StoreCalls{runtime.executor, store_});
+    if (others_ == nullptr) return;
+    for (const Runtime& other : others_->runtimes) loops_.emplace_back(other, StoreCalls{other.executor, store_});
+}
 
 Task<Result<Endpoint>> BookiePort::listen(Endpoint endpoint) {
     MR_CHECK(!listener_);
@@ -98,15 +117,30 @@ Task<Result<Endpoint>> BookiePort::listen(Endpoint endpoint) {
     co_return listener_->local();
 }
 
+void BookiePort::Loop::shut() {
+    gate.shut();
+    for (const PeerPtr& peer : peers) peer->end();
+}
+
 void BookiePort::shut() {
+    // A journal can fail after the port has closed, and then nothing would wait for the posts.
+    if (gate_.closed()) return;
     gate_.shut();
     if (listener_) listener_->close();
-    for (const PeerPtr& peer : peers_) peer->end();
+    loops_.front().shut();
+    for (std::size_t i = 1; i < loops_.size(); ++i) post(loops_[i].runtime.executor, [this, i] { loops_[i].shut(); });
 }
 
 Task<void> BookiePort::close() {
     shut();
     co_await gate_.close();
+    co_await loops_.front().gate.close();
+    for (std::size_t i = 1; i < loops_.size(); ++i) {
+        (void)co_await on(loops_[i].runtime.executor, [this, i]() -> Task<bool> {
+            co_await loops_[i].gate.close();
+            co_return true;
+        });
+    }
 }
 
 Task<void> BookiePort::accept() {
@@ -118,39 +152,63 @@ Task<void> BookiePort::accept() {
             co_await sleep_for(runtime_.clock, kAcceptPause);
             continue;
         }
-        const auto peer = std::make_shared<Peer>();
-        peer->stream = std::move(*stream);
-        peer->address = peer->stream->peer();
-        if (peers_.size() >= kConnectionsMax) {
-            peer->drop("the bookie has " + std::to_string(kConnectionsMax) + " connections, its limit");
+        std::size_t connections = 0;
+        for (const Loop& loop : loops_) connections += loop.connections;
+        if (connections >= kConnectionsMax + (loops_.size() - 1) * kConnectionsPerOtherLoop) {
+            MR_LOG_WARN("ledger connection closed", {"peer", (*stream)->peer()},
+                        {"reason", "the bookie has " + std::to_string(connections) + " connections, its limit"});
             continue;
         }
-        peers_.push_back(peer);
-        metrics_.connections.add(1);
-        gate_.spawn(runtime_.executor, [this, peer] { return serve(peer); });
-        gate_.spawn(runtime_.executor, [this, peer] { return send(peer); });
+        ++loops_.front().connections;
+        start(loops_.front(), std::move(*stream), {});
     }
 }
 
-Task<void> BookiePort::serve(PeerPtr peer) {
-    const Result<void> received = co_await receive(peer);
+// REQUIRES: the main loop has the peer, and has not answered it yet.
+bool BookiePort::move_if_lane(Peer& peer, const Bytes& first_frame, ByteView received) {
+    const Result<bookkeeper::Request> request = bookkeeper::decode_request(first_frame);
+    if (peer.over || !request || request->ledger != ledger::kNameLedger || request->entry != EntryId{1}) return false;
+    Loop& loop = *std::ranges::min_element(loops_.begin() + 1, loops_.end(), {},
+                                           [](const Loop& one) { return one.connections.load(); });
+    if (!others_->move(*peer.stream, loop.runtime.executor)) return false;
+    ++loop.connections;
+    // This arrives before the post of shut().
+    post(loop.runtime.executor,
+         [this, &loop, stream = std::move(peer.stream), received = Bytes::copy_of(received)]() mutable {
+             start(loop, std::move(stream), std::move(received));
+         });
+    return true;
+}
+
+void BookiePort::start(Loop& loop, std::unique_ptr<ByteStream> stream, Bytes received) {
+    const auto peer = std::make_shared<Peer>(loop);
+    peer->stream = std::move(stream);
+    peer->address = peer->stream->peer();
+    loop.peers.push_back(peer);
+    metrics_.connections.add(1);
+    loop.gate.spawn(loop.runtime.executor,
+                    [this, peer, received = std::move(received)] { return serve(peer, received); });
+    loop.gate.spawn(loop.runtime.executor, [this, peer] { return send(peer); });
+}
+
+Task<void> BookiePort::serve(PeerPtr peer, Bytes begun) {
+    const Result<void> received = co_await receive(peer, std::move(begun));
     if (!received && received.error().is(ErrorCode::kBadRequest)) peer->drop(received.error().detail());
     // A peer that has only finished sending still gets its responses.
     while (received && peer->reserved > 0 && !peer->over) co_await peer->released.wait();
     peer->end();
-    std::erase(peers_, peer);
+    std::erase(peer->loop.peers, peer);
+    --peer->loop.connections;
     metrics_.connections.add(-1);
 }
 
-// Succeeds at the orderly end of the stream.
-Task<Result<void>> BookiePort::receive(PeerPtr peer) {
+// Succeeds at the orderly end of the stream, or when it moves. The main loop has `received` these bytes before a move.
+Task<Result<void>> BookiePort::receive(PeerPtr peer, Bytes received) {
     ByteBuffer in(kReceiveBytes);
-    std::size_t filled = 0;
-    for (bool is_first = true;; is_first = false) {
-        MR_CO_TRY(const std::size_t count, co_await peer->stream->read_some(in.mutable_view().subspan(filled)));
-        if (count == 0) co_return ok();
-        ByteView rest = in.view().first(filled + count);
-        if (is_first) telemetry::report_if_kafka(rest, peer->stream->peer());
+    std::ranges::copy(received.view(), in.begin());
+    ByteView rest = in.view().first(received.size());
+    bool may_move = received.empty() && loops_.size() > 1;
+    for (bool is_first = received.empty();; is_first = false) {
         while (rest.size() >= kFrameLengthBytes) {
             const std::size_t size = BigEndianReader{rest}.u32();
             const ByteView begun = rest.subspan(kFrameLengthBytes);
@@ -158,14 +216,20 @@ Task<Result<void>> BookiePort::receive(PeerPtr peer) {
                 MR_CO_TRY_VOID(co_await receive_large(peer, size, begun));
                 rest = {};
             } else if (begun.size() >= size) {
-                MR_CO_TRY_VOID(co_await dispatch(peer, Bytes::copy_of(begun.first(size)), {}));
+                Bytes frame = Bytes::copy_of(begun.first(size));
+                if (may_move && move_if_lane(*peer, frame, rest)) co_return ok();
+                MR_CO_TRY_VOID(co_await dispatch(peer, std::move(frame), {}));
                 rest = begun.subspan(size);
             } else {
                 break;
             }
+            may_move = false;
         }
         if (!rest.empty()) std::memmove(in.data(), rest.data(), rest.size());
-        filled = rest.size();
+        MR_CO_TRY(const std::size_t count, co_await peer->stream->read_some(in.mutable_view().subspan(rest.size())));
+        if (count == 0) co_return ok();
+        rest = in.view().first(rest.size() + count);
+        if (is_first) telemetry::report_if_kafka(rest, peer->address);
     }
 }
 
@@ -184,7 +248,7 @@ Task<Result<void>> BookiePort::receive_large(PeerPtr peer, std::size_t size, Byt
         if (!count || *count == 0) break;
         missing = missing.subspan(*count);
     }
-    runtime_.clock.cancel(timer);
+    peer->loop.runtime.clock.cancel(timer);
     if (!missing.empty()) co_return ended();
     co_return co_await dispatch(peer, Bytes{std::move(frame)}, std::move(grant));
 }
@@ -206,24 +270,20 @@ Task<Result<void>> BookiePort::dispatch(PeerPtr peer, Bytes frame, Grant grant) 
             const bool large = query->kind == QueryKind::kReadLac || query->kind == QueryKind::kListEntries;
             response_bytes = large ? kEntryBytesMax : 0;
         } else if (request->operation == Operation::kReadEntry) {
-            response_bytes = store_.bytes_at_most(request->ledger, request->entry);
+            response_bytes = store_->look(
+                [&](const LedgerStore& store) { return store.bytes_at_most(request->ledger, request->entry); });
         }
         MR_CO_TRY(grant, co_await reserve(peer, frame.size() + response_bytes + kRequestBytes));
     }
-    gate_.spawn(runtime_.executor,
-                [this, peer, request = std::move(*request), query = std::move(query),
-                 grant = std::move(grant)]() mutable -> Task<void> {
-                    if (peer->over) co_return;
-                    Peer::Outgoing response{{}, std::move(grant)};
-                    if (query) {
-                        response.pieces.push_back(co_await answer(peer, std::move(*query)));
-                    } else {
-                        response.pieces = co_await answer(std::move(request));
-                    }
-                    if (peer->over) co_return;
-                    peer->out.push_back(std::move(response));
-                    peer->sendable.notify_all();
-                });
+    if (peer->over) co_return ended();
+    if (query) {
+        peer->loop.gate.spawn(peer->loop.runtime.executor,
+                              [this, peer, query = std::move(*query), grant = std::move(grant)]() mutable {
+                                  return answer(peer, std::move(query), std::move(grant));
+                              });
+    } else {
+        answer(peer, std::move(*request), std::move(grant));
+    }
     co_return ok();
 }
 
@@ -233,92 +293,114 @@ Task<Result<MemoryBudget::Grant>> BookiePort::reserve(PeerPtr peer, std::size_t 
     if (peer->over) co_return ended();
     Grant grant = memory_.try_take(bytes);
     if (!grant) {
-        MR_CO_TRY(grant, co_await memory_.take(bytes, runtime_.clock, Deadline::never(), peer->memory_wait));
+        MR_CO_TRY(grant, co_await memory_.take(bytes, peer->loop.runtime.clock, Deadline::never(), peer->memory_wait));
     }
     peer->reserved += grant.bytes();
     co_return std::move(grant);
 }
 
-Task<std::vector<Bytes>> BookiePort::answer(bookkeeper::Request request) {
-    bookkeeper::Response response{request.operation, request.transaction, Status::kBadRequest,
+// REQUIRES: the connection is not over, so its loop's gate is open.
+void BookiePort::answer(const PeerPtr& peer, bookkeeper::Request request, Grant grant) {
+    using Found = LedgerStore::Found;
+    bookkeeper::Response response{request.operation, request.transaction, Status::kOk,
                                   request.ledger,    request.entry,       {}};
+    auto respond = [pass = peer->loop.gate.enter().value(), peer = peer, response,
+                    grant = std::move(grant)](std::optional<Found> found) mutable {
+        if (!found) return peer->end();
+        response.status = found->status;
+        std::vector<Bytes> pieces{Bytes{encode_head(response, found->entry.size())}};
+        if (!found->entry.empty()) pieces.push_back(std::move(found->entry));
+        peer->respond(std::move(pieces), std::move(grant));
+    };
     const bool adds = request.operation == Operation::kAddEntry;
     const bool asks_name = request.operation == Operation::kReadEntry && request.ledger == ledger::kNameLedger &&
                            request.master_key && !request.fence;
     if ((adds || request.fence || asks_name) && request.master_key != key_) {
         MR_LOG_WARN("bookie refused a request with the wrong ledger password", {"ledger", request.ledger.number()});
-        response.status = Status::kUnauthorized;
+        respond(Found{Status::kUnauthorized});
     } else if (asks_name) {
         ByteBuffer name;
         const ledger::Entry entry{request.ledger, request.entry, ledger::kNoEntry, 0, {Bytes::copy_of(id_)}};
         for (const Bytes& piece : ledger::encode_entry(entry)) name.append(piece);
-        response.status = Status::kOk;
-        response.body = Bytes{std::move(name)};
+        respond(Found{Status::kOk, Bytes{std::move(name)}});
     } else if (adds) {
         if (const auto entry = bookkeeper::decode_entry(request.body); !entry) {
             MR_LOG_WARN("bookie refused a damaged entry", {"error", entry.error()});
-        } else {
-            std::vector<Bytes> encoded{std::move(request.body)};
-            response.status =
-                co_await store_.add(request.ledger, request.entry, std::move(encoded),
-                                    request.recovery ? LedgerStore::Add::kRecovery : LedgerStore::Add::kOrdinary);
+            return respond(Found{Status::kBadRequest});
         }
+        const auto kind = request.recovery ? LedgerStore::Add::kRecovery : LedgerStore::Add::kOrdinary;
+        auto add = [id = request.ledger, entry = request.entry, kind,
+                    encoded = std::vector{std::move(request.body)}](LedgerStore& store) mutable -> Task<Found> {
+            co_return Found{co_await store.add(id, entry, std::move(encoded), kind)};
+        };
+        peer->loop.store.call(std::move(add), std::move(respond));
     } else if (request.operation == Operation::kReadEntry) {
-        LedgerStore::Found found = co_await store_.read(request.ledger, request.entry,
-                                                        request.fence ? ledger::Fence::kYes : ledger::Fence::kNo);
-        response.status = found.status;
-        response.body = std::move(found.entry);
+        const auto fence = request.fence ? ledger::Fence::kYes : ledger::Fence::kNo;
+        const auto read = [id = request.ledger, entry = request.entry, fence](LedgerStore& store) {
+            return store.read(id, entry, fence);
+        };
+        peer->loop.store.call(read, std::move(respond));
+    } else {
+        respond(Found{Status::kBadRequest});
     }
-    std::vector<Bytes> pieces{Bytes{encode_head(response, response.body.size())}};
-    if (!response.body.empty()) pieces.push_back(std::move(response.body));
-    co_return pieces;
 }
 
-// The numbers are fields of the responses in BookkeeperProtocol.proto.
-Task<Bytes> BookiePort::answer(PeerPtr peer, Query query) {
+Task<void> BookiePort::answer(PeerPtr peer, Query query, Grant grant) {
+    if (query.kind == QueryKind::kLongPoll) {
+        Clock& clock = peer->loop.runtime.clock;
+        const MonotonicTime limit = clock.now() + std::chrono::milliseconds{std::clamp<std::int64_t>(
+                                                      query.timeout_ms, 0, kPollMillisecondsMax)};
+        const auto confirmed = [&query](const LedgerStore& store) { return store.last_confirmed(query.ledger); };
+        while (!peer->over && store_->look(confirmed) <= query.confirmed && clock.now() < limit)
+            co_await peer->released.wait_until(clock, clock.now() + kPollStep);
+    }
+    OneShot<std::optional<LedgerStore::Found>> done;
+    peer->loop.store.call([this, &query](LedgerStore& store) { return look_up(store, std::move(query)); },
+                          [&done](std::optional<LedgerStore::Found> found) { done.set(std::move(found)); });
+    const std::optional<LedgerStore::Found> found = co_await done.wait();
+    found ? peer->respond({found->entry}, std::move(grant)) : peer->end();
+}
+
+// Runs on the journal's loop, and returns a whole frame. The numbers are fields of the responses in
+// BookkeeperProtocol.proto.
+Task<LedgerStore::Found> BookiePort::look_up(LedgerStore& store, Query query) const {
     Status status = Status::kOk;
     ByteBuffer fields;
     bookkeeper::FieldWriter out{fields};
     switch (query.kind) {
-        case QueryKind::kLongPoll: {
-            const MonotonicTime limit = runtime_.clock.now() + std::chrono::milliseconds{std::clamp<std::int64_t>(
-                                                                   query.timeout_ms, 0, kPollMillisecondsMax)};
-            while (!peer->over && store_.last_confirmed(query.ledger) <= query.confirmed &&
-                   runtime_.clock.now() < limit)
-                co_await peer->released.wait_until(runtime_.clock, runtime_.clock.now() + kPollStep);
+        case QueryKind::kLongPoll:
             out.number(3, ledger::kNoEntry.number());
-            out.number(5, store_.last_confirmed(query.ledger).number());
+            out.number(5, store.last_confirmed(query.ledger).number());
             break;
-        }
         case QueryKind::kWriteLac:
             status = std::ranges::equal(query.master_key, key_)
-                         ? store_.announce(query.ledger, query.confirmed, Bytes{std::move(query.body)})
+                         ? store.announce(query.ledger, query.confirmed, Bytes{std::move(query.body)})
                          : Status::kUnauthorized;
             break;
         case QueryKind::kReadLac: {
-            const LedgerStore::Found last = co_await store_.read(query.ledger, ledger::kNoEntry, ledger::Fence::kNo);
+            const LedgerStore::Found last = co_await store.read(query.ledger, ledger::kNoEntry, ledger::Fence::kNo);
             status = last.status;
-            if (const Bytes announced = store_.announcement(query.ledger); !announced.empty()) out.bytes(3, announced);
+            if (const Bytes announced = store.announcement(query.ledger); !announced.empty()) out.bytes(3, announced);
             if (status == Status::kOk) out.bytes(4, last.entry);
             break;
         }
         case QueryKind::kBookieInfo: {
-            const BookieStatus now = store_.status();
+            const BookieStatus now = store.status();
             out.number(2, static_cast<std::int64_t>(now.used_bytes + now.free_bytes));
             out.number(3, static_cast<std::int64_t>(now.free_bytes));
             break;
         }
         case QueryKind::kForceLedger:
-            status = co_await store_.settle(query.ledger);
+            status = co_await store.settle(query.ledger);
             break;
         case QueryKind::kListEntries: {
             std::vector<LedgerStore::Run> runs;
-            status = store_.list_entries(query.ledger, runs);
+            status = store.list_entries(query.ledger, runs);
             if (status == Status::kOk) out.bytes(3, encode_runs(runs));
             break;
         }
     }
-    co_return encode_answer(query, status, fields);
+    co_return LedgerStore::Found{status, encode_answer(query, status, fields)};
 }
 
 // The responses to one batch of the journal become ready together, and leave in one write.
@@ -343,7 +425,7 @@ Task<void> BookiePort::send(PeerPtr peer) {
         if (!rest.empty()) {
             const Clock::TimerId timer = end_if_stalled(peer, "it does not read its responses");
             const Result<void> written = co_await peer->stream->write(rest);
-            runtime_.clock.cancel(timer);
+            peer->loop.runtime.clock.cancel(timer);
             if (!written) peer->end();
         }
         for (std::size_t i = 0; i < responses; ++i) {
@@ -356,8 +438,9 @@ Task<void> BookiePort::send(PeerPtr peer) {
 }
 
 Clock::TimerId BookiePort::end_if_stalled(const PeerPtr& peer, const char* reason) {
-    return runtime_.clock.schedule(runtime_.clock.now() + kStallLimit, runtime_.executor,
-                                   [peer, reason] { peer->drop(reason); });
+    const Runtime& runtime = peer->loop.runtime;
+    return runtime.clock.schedule(runtime.clock.now() + kStallLimit, runtime.executor,
+                                  [peer, reason] { peer->drop(reason); });
 }
 
 }  // namespace millrace::bookie

@@ -48,18 +48,33 @@ ByteBuffer read_frame(std::int64_t ledger, std::int64_t entry) {
     return bookkeeper::encode_head({Operation::kReadEntry, 1, LedgerId{ledger}, EntryId{entry}, {}, false, false, {}});
 }
 
-class BookiePortTest : public BookieFixture {
+ByteBuffer lane_greeting() {
+    return bookkeeper::encode_head(
+        {Operation::kReadEntry, 1, LedgerId{-1}, EntryId{1}, bookkeeper::master_key("secret"), false, false, {}});
+}
+
+// The parameter says whether the bookie has several loops, and the connections are lanes.
+class BookiePortTest : public BookieFixture, public ::testing::WithParamInterface<bool> {
 protected:
     void SetUp() override {
         options.memory_bytes = 8 * kMiB;
+        if (GetParam()) options.loops = &other_loops.loops();
         ASSERT_EQ(code(open()), "ok");
         ASSERT_TRUE(world.run([&] { return bookie->listen({"0.0.0.0", 3181}); }));
         create(1);
         stream = dial();
     }
 
-    std::unique_ptr<ByteStream> dial() {
-        return world.run([&] { return client.runtime().network.connect({"a", 3181}, Deadline::never()); }).value();
+    std::unique_ptr<ByteStream> dial(std::uint16_t port = 3181) {
+        auto made = dial_silently(port);
+        if (GetParam()) {
+            send(*made, lane_greeting());
+            EXPECT_FALSE(receive(*made).empty());
+        }
+        return made;
+    }
+    std::unique_ptr<ByteStream> dial_silently(std::uint16_t port = 3181) {
+        return world.run([&] { return client.runtime().network.connect({"a", port}, Deadline::never()); }).value();
     }
     void send(ByteStream& to, ByteView bytes) {
         const std::array<ByteView, 1> pieces{bytes};
@@ -102,7 +117,7 @@ protected:
     std::unique_ptr<ByteStream> stream;
 };
 
-TEST_F(BookiePortTest, ARecoveryAddPassesAFenceAndKeepsTheFirstVersion) {
+TEST_P(BookiePortTest, ARecoveryAddPassesAFenceAndKeepsTheFirstVersion) {
     ASSERT_EQ(fence(1), "m");
     EXPECT_EQ(status_of(add_frame(1, 2, "ordinary")), Status::kFenced);
     EXPECT_EQ(status_of(add_frame(1, 2, "first", true)), Status::kOk);
@@ -113,7 +128,7 @@ TEST_F(BookiePortTest, ARecoveryAddPassesAFenceAndKeepsTheFirstVersion) {
     EXPECT_EQ(status_of(add_frame(2, 2, "ordinary")), Status::kFenced);
 }
 
-TEST_F(BookiePortTest, AnswersTheQueriesOfTools) {
+TEST_P(BookiePortTest, AnswersTheQueriesOfTools) {
     ASSERT_EQ(add(1, 5, "e"), "ok");
     EXPECT_EQ(answer_to(10, 107, "0801"), hex("0800 1001"));
     EXPECT_EQ(answer_to(11, 108, "0801"), hex("0800 1001 1a70 00000000 00000002" + std::string(112, '0') +
@@ -134,7 +149,7 @@ TEST_F(BookiePortTest, AnswersTheQueriesOfTools) {
     EXPECT_EQ(answer_to(8, 105, "0803"), to_hex(info));
 }
 
-TEST_F(BookiePortTest, ALongPollWaitsForTheNextConfirmation) {
+TEST_P(BookiePortTest, ALongPollWaitsForTheNextConfirmation) {
     const std::string none = "ffffffffffffffffff01";
     const ByteBuffer poll = query(1, 100, "0801 10" + none + "2000 28904e");  // 10 s, for a LAC above 0
     MonotonicTime began = world.now();
@@ -148,7 +163,7 @@ TEST_F(BookiePortTest, ALongPollWaitsForTheNextConfirmation) {
     EXPECT_LT(world.now() - began, 2s);
 }
 
-TEST_F(BookiePortTest, RefusesBadRequestsAndGoesOn) {
+TEST_P(BookiePortTest, RefusesBadRequestsAndGoesOn) {
     EXPECT_EQ(status_of(query(9, 106, "")), Status::kBadRequest);  // START_TLS
     EXPECT_EQ(status_of(query(99, 200, "")), Status::kBadRequest);
     ByteBuffer flipped = add_frame(1, 2, "payload");
@@ -161,7 +176,7 @@ TEST_F(BookiePortTest, RefusesBadRequestsAndGoesOn) {
     EXPECT_EQ(status_of(add_frame(1, 2, "payload")), Status::kOk);
 }
 
-TEST_F(BookiePortTest, ClosesConnectionsThatSpeakSomethingElse) {
+TEST_P(BookiePortTest, ClosesConnectionsThatSpeakSomethingElse) {
     const std::vector<ByteBuffer> inputs{from_hex("00000014 02020000 0000000000000001 0000000000000000"),  // version 2
                                          from_hex("474554202f20485454502f312e310d0a0d0a"),                 // HTTP
                                          from_hex("00000000"), query(11, 108, "")};
@@ -173,7 +188,7 @@ TEST_F(BookiePortTest, ClosesConnectionsThatSpeakSomethingElse) {
     EXPECT_EQ(status_of(read_frame(1, 1)), Status::kOk);
 }
 
-TEST_F(BookiePortTest, TakesFramesInAnyPieces) {
+TEST_P(BookiePortTest, TakesFramesInAnyPieces) {
     ByteBuffer frames;
     for (std::int64_t entry = 2; entry < 42; ++entry)
         frames.append(add_frame(1, entry, std::string(static_cast<std::size_t>(entry * entry * 20), 'x')));
@@ -189,7 +204,7 @@ TEST_F(BookiePortTest, TakesFramesInAnyPieces) {
     EXPECT_EQ(bookie->ledgers().at(0).entries, 42u);
 }
 
-TEST_F(BookiePortTest, APeerThatDoesNotReadHoldsOnlyItsShareAndNotForLong) {
+TEST_P(BookiePortTest, APeerThatDoesNotReadHoldsOnlyItsShareAndNotForLong) {
     ASSERT_EQ(add(1, 2, std::string(200'000, 'x')), "ok");
     const auto deaf = dial();
     ByteBuffer requests;
@@ -205,9 +220,9 @@ TEST_F(BookiePortTest, APeerThatDoesNotReadHoldsOnlyItsShareAndNotForLong) {
     EXPECT_LT(answers, 100);
 }
 
-TEST_F(BookiePortTest, PeersThatStopInsideARequestGiveTheirMemoryBack) {
+TEST_P(BookiePortTest, PeersThatStopInsideARequestGiveTheirMemoryBack) {
     std::vector<std::unique_ptr<ByteStream>> stalled;
-    for (int i = 0; i < 2; ++i) send(*stalled.emplace_back(dial()), from_hex("00400000 0a"));
+    for (int i = 0; i < 2; ++i) send(*stalled.emplace_back(dial()), from_hex("004f0000 0a"));
     world.run_for(1s);
     // The two have claimed more than the budget, so this request has to wait.
     const MonotonicTime began = world.now();
@@ -215,6 +230,92 @@ TEST_F(BookiePortTest, PeersThatStopInsideARequestGiveTheirMemoryBack) {
     EXPECT_GT(world.now() - began, 5s);
     for (const auto& one : stalled) EXPECT_TRUE(receive(*one).empty());
 }
+
+INSTANTIATE_TEST_SUITE_P(Loops, BookiePortTest, ::testing::Bool());
+
+// `stream` is on loop 1.
+class BookieLoopsTest : public BookiePortTest {
+protected:
+    Status next_status(ByteStream& from) { return bookkeeper::decode_response(Bytes{receive(from)}).value().status; }
+
+    sim::SimLoop& journal = other_loops.executor_of(5);
+};
+
+TEST_P(BookieLoopsTest, AStalledLoopDelaysNoOtherAndItsAddCannotPassAFence) {
+    const auto second = dial();
+    other_loops.executor_of(1).freeze();
+    send(*stream, add_frame(1, 3, "late"));
+    send(*second, add_frame(1, 2, "in time"));
+    EXPECT_EQ(next_status(*second), Status::kOk);
+    EXPECT_EQ(fence(1), "in time");
+    other_loops.executor_of(1).thaw();
+    EXPECT_EQ(next_status(*stream), Status::kFenced);
+}
+
+TEST_P(BookieLoopsTest, MovesOnlyLanesAndTakesTheirBytesAlong) {
+    other_loops.executor_of(2).freeze();
+    const auto plain = dial_silently(), lane = dial_silently();
+    send(*plain, add_frame(1, 2, "stays"));
+    EXPECT_EQ(next_status(*plain), Status::kOk);
+    ByteBuffer frames = lane_greeting();
+    frames.append(add_frame(1, 3, std::string(20'000, 'x')));
+    send(*lane, frames);
+    world.run_for(1s);
+    EXPECT_EQ(bookie->ledgers().at(0).entries, 3u);
+    other_loops.executor_of(2).thaw();
+    for (int i = 0; i < 2; ++i) EXPECT_EQ(next_status(*lane), Status::kOk);
+    EXPECT_EQ(read(1, 3), std::string(20'000, 'x'));
+}
+
+TEST_P(BookieLoopsTest, OnlyTheAppendWaitsForTheJournalsLoop) {
+    journal.freeze();
+    ByteBuffer frame = add_frame(1, 2, "payload");
+    send(*stream, frame);
+    world.run_for(1s);
+    frame.back() ^= std::byte{1};
+    EXPECT_EQ(status_of(frame), Status::kBadRequest);
+    EXPECT_EQ(bookie->ledgers().at(0).entries, 2u);
+    journal.thaw();
+    EXPECT_EQ(next_status(*stream), Status::kOk);
+}
+
+TEST_P(BookieLoopsTest, ClosesWhileCallsAndConnectionsAreBetweenLoops) {
+    journal.freeze();
+    other_loops.executor_of(2).freeze();
+    const auto second = dial_silently();
+    send(*second, lane_greeting());
+    send(*stream, add_frame(1, 2, "on its way"));
+    world.run_for(1s);
+    world.after(1s, [this] { journal.thaw(); });
+    world.after(2s, [this] { other_loops.executor_of(2).thaw(); });
+    const auto local = bookie->connect();
+    close();
+    EXPECT_TRUE(receive(*stream).empty());
+    EXPECT_TRUE(receive(*second).empty());
+    EXPECT_FALSE(world.run([&] { return local->read(LedgerId{1}, EntryId{1}, ledger::Fence::kNo); }));
+}
+
+TEST_P(BookieLoopsTest, AFailedSyncEndsTheConnectionsOfAllLoops) {
+    const auto idle = dial();
+    node.disk().faults().fail_sync_in = 1;
+    EXPECT_TRUE(ask(add_frame(1, 2, "doubtful")).empty());
+    EXPECT_TRUE(receive(*idle).empty());
+}
+
+TEST_P(BookieLoopsTest, ANodeThatFreezesInsideAnEntryOnEachLoopLeavesMemoryForOthers) {
+    options.memory_bytes = 0;
+    ASSERT_EQ(code(open()), "ok");
+    ASSERT_TRUE(world.run([&] { return bookie->listen({"0.0.0.0", 3182}); }));
+    std::vector<std::unique_ptr<ByteStream>> frozen;
+    for (int loop = 0; loop < 5; ++loop) send(*frozen.emplace_back(dial(3182)), from_hex("00100000 0a"));
+    stream = dial(3182);
+    world.run_for(1s);
+    const MonotonicTime began = world.now();
+    EXPECT_EQ(status_of(add_frame(1, 2, "does not wait")), Status::kOk);
+    EXPECT_LT(world.now() - began, 1s);
+}
+
+INSTANTIATE_TEST_SUITE_P(Loops, BookieLoopsTest, ::testing::Values(true));
 
 }  // namespace
 }  // namespace millrace::bookie::testing

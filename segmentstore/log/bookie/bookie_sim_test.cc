@@ -82,6 +82,13 @@ private:
         return std::chrono::microseconds{random_.between(0, microseconds)};
     }
 
+    // Every second seed gives the journal a loop of its own.
+    Task<Result<std::unique_ptr<Bookie>>> open(const Runtime& runtime) {
+        if (world_.seed() % 2 == 0)
+            options_.loops = &loops_.emplace_back(world_, runtime, 1, world_.fork_seed()).loops();
+        return Bookie::open(runtime, options_);
+    }
+
     bool start() {
         world_.heal();
         if (random_.one_in(4)) {
@@ -92,11 +99,11 @@ private:
                 node_.crash();
                 over = true;
             });
-            auto opened = world_.run([&] { return Bookie::open(doomed, options_); });
+            auto opened = world_.run([&] { return open(doomed); });
             world_.run_until([&] { return over; }, 1s);
             if (opened) world_.run([&] { return (*opened)->close(); });
         }
-        auto opened = world_.run([&] { return Bookie::open(node_.runtime(), options_); });
+        auto opened = world_.run([&] { return open(node_.runtime()); });
         if (!opened) {
             if (!damaged_ || !opened.error().is(ErrorCode::kCorrupt)) violation_ = opened.error().to_string();
             return false;
@@ -287,6 +294,7 @@ private:
                            .reserve_bytes = 4 * kMiB,
                            .gather_max = 2500us,
                            .scrub_interval = 20s};
+    std::deque<sim::SimLoops> loops_;
     std::unique_ptr<Bookie> bookie_;
     std::shared_ptr<ledger::BookieConnection> connection_;
     std::unique_ptr<Gate> tasks_;

@@ -12,11 +12,11 @@ namespace {
 
 class LocalConnection final : public ledger::BookieConnection, public std::enable_shared_from_this<LocalConnection> {
 public:
-    LocalConnection(Runtime runtime, BookieId bookie, LedgerStore& store, Gate& gate)
-        : runtime_{runtime}, bookie_{std::move(bookie)}, store_{store}, gate_{gate} {}
+    LocalConnection(Runtime runtime, BookieId bookie, std::shared_ptr<SharedStore> store)
+        : runtime_{runtime}, bookie_{std::move(bookie)}, store_{runtime.executor, std::move(store)} {}
 
     const BookieId& bookie() const override { return bookie_; }
-    bool is_open() const override { return !over_; }
+    bool is_open() const override { return !over_ && !store_.stopped(); }
     void close() override { end("it was closed"); }
 
     Task<Result<void>> add(LedgerId id, EntryId entry, std::vector<Bytes> encoded) override {
@@ -41,25 +41,23 @@ public:
 
 private:
     using Found = LedgerStore::Found;
-    using Work = UniqueFunction<Task<Found>(LedgerStore&)>;
+    using Work = StoreCalls::Work;
     struct Call {
         MonotonicTime began;
         OneShot<std::optional<Found>> answer;  // empty: the connection is over
     };
 
-    // The work runs in the bookie's gate, because it may outlast this call.
+    // The work may outlast this call.
     Task<std::optional<Found>> call(Work work) {
         if (over_) co_return std::nullopt;
         const std::uint64_t number = ++last_call_;
         Call call{runtime_.clock.now(), {}};
         calls_.emplace(number, &call);
         if (!watch_) watch_until(call.began + ledger::kAnswerLimit, 0);
-        gate_.spawn(runtime_.executor,
-                    [self = shared_from_this(), number, work = std::move(work)]() mutable -> Task<void> {
-                        if (self->over_) co_return;
-                        Found found = co_await work(self->store_);
-                        if (auto waiting = self->calls_.extract(number)) waiting.mapped()->answer.set(std::move(found));
-                    });
+        store_.call(std::move(work), [self = shared_from_this(), number](std::optional<Found> found) {
+            if (!found) return self->end("the bookie has stopped");
+            if (auto waiting = self->calls_.extract(number)) waiting.mapped()->answer.set(std::move(found));
+        });
         co_return co_await call.answer.wait();
     }
 
@@ -99,8 +97,7 @@ private:
 
     Runtime runtime_;
     const BookieId bookie_;
-    LedgerStore& store_;  // this and the gate may dangle once the connection is over
-    Gate& gate_;
+    StoreCalls store_;
     std::optional<std::string> over_;  // why the connection ended
     std::uint64_t last_call_ = 0;
     std::map<std::uint64_t, Call*> calls_;  // oldest first; each lives in its coroutine
@@ -109,9 +106,9 @@ private:
 
 }  // namespace
 
-std::shared_ptr<ledger::BookieConnection> make_local_connection(Runtime runtime, BookieId bookie, LedgerStore& store,
-                                                                Gate& gate) {
-    return std::make_shared<LocalConnection>(runtime, std::move(bookie), store, gate);
+std::shared_ptr<ledger::BookieConnection> make_local_connection(Runtime runtime, BookieId bookie,
+                                                                std::shared_ptr<SharedStore> store) {
+    return std::make_shared<LocalConnection>(runtime, std::move(bookie), std::move(store));
 }
 
 }  // namespace millrace::bookie

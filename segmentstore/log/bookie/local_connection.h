@@ -2,16 +2,16 @@
 //
 // A connection to the bookie of the same process. Like one over the network, it ends when a call gets no answer within
 // ledger::kAnswerLimit, so a hanging disk cannot hold up its callers.
-// Thread rule: the runtime's executor. Lifetime: close() it before `store` and `gate` close; it may then outlive them.
+// Thread rule: the runtime's executor. Lifetime: it may outlive the bookie.
 #pragma once
 
 #include <memory>
 
-#include "segmentstore/log/bookie/ledger_store.h"
+#include "segmentstore/log/bookie/shared_store.h"
 
 namespace millrace::bookie {
 
-std::shared_ptr<ledger::BookieConnection> make_local_connection(Runtime runtime, BookieId bookie, LedgerStore& store,
-                                                                Gate& gate);
+std::shared_ptr<ledger::BookieConnection> make_local_connection(Runtime runtime, BookieId bookie,
+                                                                std::shared_ptr<SharedStore> store);
 
 }  // namespace millrace::bookie

@@ -10,6 +10,7 @@
 
 #include "segmentstore/log/bookie/bookie.h"
 #include "segmentstore/log/ledger/ledger_header.h"
+#include "tests/sim/sim_loops.h"
 #include "tests/sim/world.h"
 
 namespace millrace::bookie::testing {
@@ -70,6 +71,7 @@ protected:
 
     sim::World world{1};
     sim::Node& node = world.add_node("a");
+    sim::SimLoops other_loops{world, node.runtime(), 4, 1};  // unused unless `options` names them
     BookieOptions options{.directory = "/data/journal",
                           .id = "mr-1",
                           .password = "secret",
