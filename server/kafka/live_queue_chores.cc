@@ -362,6 +362,8 @@ void LiveQueue::describe(records::KafkaQueue& status) {
         status.set_trouble(why.message);
     else if (queue_->dying() > 0 && !letter_trouble_.empty())
         status.set_trouble(letter_trouble_);
+    else if (window_->awaits_older_locks())
+        status.set_trouble("the order or the isolation has changed, so records wait until the older locks have ended");
     else if (coordinator_->room_for_locks(key_, *queue_) == 0)
         status.set_trouble("the groups have no memory for locks; delete unused groups, or raise kafka-memory-bytes");
     else if (!window_->has_room() && window_->unblocked() == 0 && window_->filled() < readable_end_)

@@ -70,7 +70,7 @@ void Queue::count(const Mark& mark, std::int64_t records) {
     if (is_dying(mark.state)) dying_ += records;
     if (mark.state == RecordState::kPaused) paused_ += records;
     if (mark.state != RecordState::kLocked || records == 0) return;
-    locked_ += records;
+    locked_[static_cast<std::size_t>(mark.order)] += records;
     if ((held_[mark.holder] += records) == 0) held_.erase(mark.holder);
 }
 

@@ -5,6 +5,7 @@
 // Pure; the caller must store take_change() before a client sees the result of a step.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -43,7 +44,8 @@ public:
     // Returns the runs between these offsets, cut to them.
     std::vector<Run> runs(std::int64_t first = 0, std::int64_t end = INT64_MAX) const;
     std::int64_t next_unfinished(std::int64_t from) const;
-    std::int64_t locked() const { return locked_; }
+    std::int64_t locked() const { return locked_[0] + locked_[1] + locked_[2]; }
+    std::int64_t locked(LockOrder order) const { return locked_[static_cast<std::size_t>(order)]; }
     std::int64_t paused() const { return paused_; }
     std::int64_t dying() const { return dying_; }
     bool has_locks(std::uint64_t holder) const { return held_.contains(holder); }
@@ -64,7 +66,7 @@ private:
 
     std::optional<QueueHead> head_;
     Runs runs_;
-    std::int64_t locked_ = 0;
+    std::array<std::int64_t, kLockOrders> locked_{};
     std::int64_t paused_ = 0;
     std::int64_t dying_ = 0;
     std::map<std::uint64_t, std::int64_t> held_;

@@ -30,7 +30,12 @@ std::int64_t read_queue_number(BigEndianReader& in, std::int64_t highest) {
 void read_queue_ranges(BigEndianReader& in, std::vector<QueueRange>& ranges) {
     Mark mark{static_cast<RecordState>(read_queue_number(in, 5)),
               static_cast<std::int16_t>(read_queue_number(in, INT16_MAX))};
-    if (mark.state == RecordState::kLocked) mark.holder = in.u64();
+    if (mark.state == RecordState::kLocked) {
+        mark.holder = in.u64();
+        const std::int64_t terms = read_queue_number(in, std::int64_t{UINT16_MAX} * kLockOrders);
+        mark.length = LockLength{terms / kLockOrders};
+        mark.order = static_cast<LockOrder>(terms % kLockOrders);
+    }
     const bool is_finished = mark.state == RecordState::kFinished;
     if (is_finished != (mark.deliveries == 0)) in.fail();
     std::int64_t end = 0;
@@ -64,7 +69,10 @@ void encode_queue_items(const QueueChange& change, ByteBuffer& bytes) {
         out.u8(kRangesItem);
         out.u8(static_cast<std::uint8_t>(mark.state));
         write_queue_number(bytes, mark.deliveries);
-        if (mark.state == RecordState::kLocked) out.u64(mark.holder);
+        if (mark.state == RecordState::kLocked) {
+            out.u64(mark.holder);
+            write_queue_number(bytes, mark.length.count() * kLockOrders + static_cast<int>(mark.order));
+        }
         write_queue_number(bytes, beyond - next);
         for (std::int64_t end = 0; next != beyond; end = (next++)->end) {
             write_queue_number(bytes, next->first - end);

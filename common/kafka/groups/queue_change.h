@@ -3,6 +3,7 @@
 // The items of a change that belong to a queue (docs/formats/kafka-queues.md). Values and pure functions; any thread.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -27,10 +28,18 @@ enum class RecordState : std::uint8_t {
 // The record waits for its dead letter.
 inline bool is_dying(RecordState state) { return state == RecordState::kRejected || state == RecordState::kExhausted; }
 
+// The records that had to be finished before a lock was given. The numbers are stored.
+enum class LockOrder : std::uint8_t { kNone = 0, kAllOfKey = 1, kCommittedOfKey = 2 };
+inline constexpr int kLockOrders = 3;
+using LockLength = std::chrono::duration<std::uint16_t, std::deci>;
+
 struct Mark {
     RecordState state = RecordState::kWaiting;
     std::int16_t deliveries = 0;
-    std::uint64_t holder = 0;  // only of a lock
+    // Only a lock has the rest. It keeps its terms, because its worker learns of no change of the settings.
+    std::uint64_t holder = 0;
+    LockLength length{0};
+    LockOrder order = LockOrder::kNone;
     bool operator==(const Mark&) const = default;
 };
 

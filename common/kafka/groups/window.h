@@ -89,6 +89,8 @@ public:
 
     // ---- window_locks.cc: the rules ----
 
+    // A lock that was given in another order may have overtaken any record, so none is ready until it ends.
+    bool awaits_older_locks() const { return settings_.is_ordered && queue_.locked(order()) < queue_.locked(); }
     // How many records could be locked now.
     std::size_t ready() const;
     // The oldest of them. Only the first of a reply may exceed `bytes_max`, or travel alone.
@@ -135,6 +137,8 @@ private:
     void finish(std::int64_t first, std::int64_t end);
     void change(const Queue::Run& run);
     void give_up(Queue::Run run, RecordState cause);
+    LockOrder order() const;
+    Time length_of(const Mark& lock) const;
     Time pause_after(std::int16_t deliveries) const;
     std::int64_t barrier() const { return barriers_.empty() ? INT64_MAX : *barriers_.begin(); }
 

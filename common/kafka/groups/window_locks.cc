@@ -20,7 +20,15 @@ bool has_time(RecordState state) { return state == RecordState::kLocked || state
 
 }  // namespace
 
+LockOrder Window::order() const {
+    if (!settings_.is_ordered) return LockOrder::kNone;
+    return settings_.is_committed ? LockOrder::kCommittedOfKey : LockOrder::kAllOfKey;
+}
+
+Time Window::length_of(const Mark& lock) const { return std::max<Time>(lock.length, settings_.lock); }
+
 std::size_t Window::ready() const {
+    if (awaits_older_locks()) return 0;
     const std::int64_t count =
         barriers_.empty() ? std::ssize(ready_) : std::distance(ready_.begin(), ready_.lower_bound(barrier()));
     return static_cast<std::size_t>(std::clamp<std::int64_t>(settings_.locks_max - queue_.locked(), 0, count));
@@ -75,14 +83,16 @@ void Window::write(const Slots& slots, ByteBuffer& out) {
 std::vector<QueueRange> Window::lock(const Slots& slots, std::uint64_t holder, Time now) {
     std::vector<QueueRange> ranges;
     for (const Slot* const slot : slots) {
-        Mark mark{RecordState::kLocked, slot->deliveries, holder};
-        if (slot->state != RecordState::kLocked && mark.deliveries < INT16_MAX) ++mark.deliveries;
+        Mark mark{RecordState::kLocked, slot->deliveries, holder, std::chrono::ceil<LockLength>(settings_.lock),
+                  order()};
+        if (mark.deliveries < INT16_MAX) ++mark.deliveries;
+        if (slot->state == RecordState::kLocked) mark = queue_.mark_at(slot->offset);
         if (!ranges.empty() && ranges.back().end == slot->offset && ranges.back().mark == mark)
             ++ranges.back().end;
         else
             ranges.push_back({slot->offset, slot->offset + 1, mark});
     }
-    for (const QueueRange& range : ranges) change({range, now + settings_.lock});
+    for (const QueueRange& range : ranges) change({range, now + length_of(range.mark)});
     return ranges;
 }
 
@@ -113,7 +123,7 @@ std::int64_t Window::settle(std::uint64_t holder, std::int64_t first, std::int64
         if (outcome == Outcome::kAccept || outcome == Outcome::kGap) {
             finish(run.first, run.end);
         } else if (outcome == Outcome::kRenew) {
-            run.until = std::max(run.until, now + settings_.lock);
+            run.until = std::max(run.until, now + length_of(run.mark));
             queue_.prolong(run);
         } else if (outcome == Outcome::kReject || deliveries >= settings_.delivery_limit) {
             give_up(run, outcome == Outcome::kReject ? RecordState::kRejected : RecordState::kExhausted);
@@ -175,7 +185,8 @@ void Window::restart_times(Time now) {
     due_ = Time::max();
     for (Queue::Run& run : queue_.runs()) {
         if (!has_time(run.mark.state)) continue;
-        const Time length = run.mark.state == RecordState::kLocked ? settings_.lock : pause_after(run.mark.deliveries);
+        const Time length =
+            run.mark.state == RecordState::kLocked ? length_of(run.mark) : pause_after(run.mark.deliveries);
         due_ = std::min(due_, run.until = std::max(run.until, now + length));
         queue_.prolong(run);
     }

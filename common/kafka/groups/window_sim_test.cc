@@ -31,7 +31,7 @@ public:
         queue_.begin({1}, 0);
         window_.emplace(queue_, settings_, now_);
         for (int step = 0; step < 600 && fault_.empty(); ++step) {
-            const std::uint64_t kind = below(20);
+            const std::uint64_t kind = below(21);
             if (kind < 3) append();
             if (kind >= 3 && kind < 6) read();
             if (kind >= 6 && kind < 10) take();
@@ -40,6 +40,7 @@ public:
             if (kind == 15) remove();
             if (kind == 16) write_letters(random_.one_in(2));
             if (kind == 17) window_->set_limit(500 + below(30'000), !random_.one_in(4));
+            if (kind == 20 && random_.one_in(4)) configure();
             store_queue_change(queue_.take_change(), log_);
             if (kind == 18) fail_over();
             if (kind == 19) {
@@ -75,6 +76,13 @@ private:
         return std::min(settings_.retry * (1 << (one.mark.deliveries - 1)), settings_.lock);
     }
 
+    Time end_of_lock(const Entry& one) const { return now_ + std::max<Time>(one.mark.length, settings_.lock); }
+
+    void configure() {
+        settings_.is_ordered = !random_.one_in(4);
+        settings_.lock = Time{1000 + 500 * below(2)};
+        window_->configure(settings_);
+    }
     // The gaps stand for markers, aborted records and recoveries.
     void append() {
         Entry& one = list_[end_] = {std::to_string(below(5)), std::to_string(end_) + std::string(below(3) * 600, '.')};
@@ -112,7 +120,12 @@ private:
                     expect(other->second.key != one.key || !is_open(other->second) ||
                                (other->second.is_deleted && is_dying(other->second.mark.state)),
                            "two records of a key", offset);
-                one.mark = {kLocked, static_cast<std::int16_t>(one.mark.deliveries + 1), holder};
+                for (auto other = list_.find(offset); other != list_.end() && settings_.is_ordered && one.key; ++other)
+                    expect(other->second.key != one.key || other->second.mark.state != kLocked, "two locks of a key",
+                           offset);
+                one.mark = {kLocked, static_cast<std::int16_t>(one.mark.deliveries + 1), holder,
+                            std::chrono::ceil<LockLength>(settings_.lock),
+                            settings_.is_ordered ? LockOrder::kAllOfKey : LockOrder::kNone};
                 one.until = now_ + settings_.lock;
             }
             rest = rest.subspan(walk.header().size);
@@ -120,7 +133,7 @@ private:
     }
     void end_lock(Entry& one, Outcome outcome) {
         const bool is_given_up = outcome == Outcome::kReject || one.mark.deliveries >= settings_.delivery_limit;
-        one.mark.holder = 0;
+        one.mark = {kLocked, one.mark.deliveries};
         one.until = now_ + pause_of(one);
         if (outcome == Outcome::kAccept || (is_given_up && settings_.dead_letters.empty())) {
             dead_ += outcome != Outcome::kAccept ? 1 : 0;
@@ -137,7 +150,7 @@ private:
             const bool holds = one.mark.holder == holder;
             expect(window_->settle(holder, offset, offset + 1, outcome, now_) == (holds ? 1 : 0), "another holder",
                    offset);
-            if (holds && outcome == Outcome::kRenew) one.until = now_ + settings_.lock;
+            if (holds && outcome == Outcome::kRenew) one.until = std::max(one.until, end_of_lock(one));
             if (holds && outcome != Outcome::kRenew) end_lock(one, outcome);
         }
     }
@@ -175,7 +188,7 @@ private:
             rest = rest.subspan(decode_change(rest, change).value());
         window_.emplace(queue_, settings_, now_);
         for (auto& [offset, one] : list_)
-            one.until = now_ + (one.mark.state == kPaused ? pause_of(one) : settings_.lock);
+            one.until = one.mark.state == kPaused ? now_ + pause_of(one) : end_of_lock(one);
     }
     void compare() {
         std::int64_t locked = 0;
@@ -201,13 +214,13 @@ private:
     }
 
     SeededRandom random_;
-    const ShareSettings settings_{.lock = Time{1000},
-                                  .retry = Time{200 * below(2)},
-                                  .delivery_limit = static_cast<std::int16_t>(2 + below(4)),
-                                  .locks_max = static_cast<std::int32_t>(2 + below(10)),
-                                  .is_ordered = !random_.one_in(4),
-                                  .dead_letters = random_.one_in(4) ? "" : "failed",
-                                  .copies_dead = true};
+    ShareSettings settings_{.lock = Time{1000},
+                            .retry = Time{200 * below(2)},
+                            .delivery_limit = static_cast<std::int16_t>(2 + below(4)),
+                            .locks_max = static_cast<std::int32_t>(2 + below(10)),
+                            .is_ordered = !random_.one_in(4),
+                            .dead_letters = random_.one_in(4) ? "" : "failed",
+                            .copies_dead = true};
     std::map<std::int64_t, Entry> list_;
     std::int64_t end_ = 0;
     std::int64_t dead_ = 0;
@@ -231,6 +244,23 @@ TEST(QueueMutants, AreNoticed) {
         while (seed <= 100 && QueueModel{seed}.run().empty()) ++seed;
         EXPECT_LE(seed, 100u) << name;
     }
+}
+
+TEST(QueueOrder, AnAbortedRecordWaitsForTheLockThatHasPassedIt) {
+    Queue queue;
+    queue.begin({1}, 0);
+    Window window{queue, {.is_committed = true, .is_ordered = true}, {}};
+    const auto read = [&window](std::initializer_list<std::int64_t> offsets) {
+        for (std::int64_t cursor = 0; const std::int64_t offset : offsets)
+            window.offer(cursor, offset, {.key = as_bytes(std::string_view{offset == 0 ? "a" : "b"})});
+    };
+    read({0, 2});
+    window.lock(window.choose(2, SIZE_MAX), 9, {});
+    window.configure({.is_ordered = true});
+    read({0, 1, 2});
+    EXPECT_EQ(window.ready(), 0u);
+    window.settle(9, 0, 3, Window::Outcome::kRelease, {});
+    EXPECT_EQ(window.ready(), 2u);
 }
 
 // Returns the stored bytes for each record, if 32 workers take so many at a time, and one key is stuck.
@@ -269,11 +299,9 @@ TEST(QueueLog, CostsLittleForEachRecord) {
 
 // docs/formats/kafka-queues.md has these bytes.
 TEST(QueueLog, HasTheDocumentedItems) {
-    const QueueChange change{{},
-                             {{0, 300, {RecordState::kFinished}},
-                              {300, 302, {RecordState::kLocked, 1, 9}},
-                              {305, 306, {RecordState::kLocked, 1, 9}}}};
-    const ByteBuffer bytes = from_hex("0f 05 00 01 00 ac02  0f 01 01 0000000000000009 02 ac02 02 03 01");
+    const Mark lock{RecordState::kLocked, 1, 9, std::chrono::seconds{30}, LockOrder::kAllOfKey};
+    const QueueChange change{{}, {{0, 300, {RecordState::kFinished}}, {300, 302, lock}, {305, 306, lock}}};
+    const ByteBuffer bytes = from_hex("0f 05 00 01 00 ac02  0f 01 01 0000000000000009 8507 02 ac02 02 03 01");
     ByteBuffer encoded;
     encode_queue_items(change, encoded);
     EXPECT_EQ(encoded, bytes);
