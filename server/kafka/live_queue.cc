@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/runtime/mutant.h"
+#include "common/telemetry/log.h"
 #include "server/kafka/coordinators.h"
 #include "server/kafka/targets.h"
 
@@ -17,6 +18,7 @@ constexpr std::chrono::seconds kQueueTendEvery{1};
 // A woken worker may take its records from another queue. Others are woken after this time.
 constexpr std::chrono::milliseconds kPromiseLife{20};
 constexpr std::chrono::milliseconds kMemoryPause{20};
+constexpr std::chrono::minutes kDropReportEvery{10};
 constexpr std::size_t kTakenBytesMax = 8 << 20;
 constexpr int kOwedReadsAtOnce = 16;
 
@@ -90,6 +92,7 @@ Task<void> LiveQueue::run() {
             co_await poked_.wait_until(loop_.runtime.clock, promised_ > 0 ? std::min(until, promised_until_) : until);
     }
     unlink();
+    report_drops();
     close_window();
     wake_waiters();
     co_await chores_.close();
@@ -150,7 +153,7 @@ MonotonicTime LiveQueue::tend() {
     else if (may_grow_ && !is_linked() && window_->filled() >= readable_end_)
         topics::Partitions::wait(*container_, partition().name, *this);
     if (is_busy() || queue_->locked() > 0) until = std::min(until, time + kQueueTendEvery);
-    for (const MonotonicTime next : {read_at_, top_up_at_, write_at_, held_until_}) {
+    for (const MonotonicTime next : {read_at_, top_up_at_, write_at_, held_until_, report_drops()}) {
         if (next > time) until = std::min(until, next);
     }
     return until;
@@ -229,11 +232,27 @@ Task<Failure> LiveQueue::sync(Visit& visit, Deadline deadline, container::Depend
     co_return failure;
 }
 
+void LiveQueue::count_deleted(std::int64_t records) {
+    commons_.metrics.deleted.add(static_cast<std::uint64_t>(records));
+    unreported_deleted_ += records;
+}
+
+MonotonicTime LiveQueue::report_drops() {
+    if (unreported_dead_ + unreported_deleted_ == 0) return MonotonicTime::max();
+    if (now() < report_at_ && !is_over()) return report_at_;
+    MR_LOG_WARN("a queue has dropped unfinished records", {"group", name_.scope + "/" + escaped_group_id(name_.group)},
+                {"topic", name_.topic->name}, {"partition", name_.index}, {"deleted", unreported_deleted_},
+                {"dead_without_letter", unreported_dead_});
+    unreported_dead_ = unreported_deleted_ = 0;
+    return report_at_ = now() + kDropReportEvery;
+}
+
 container::Dependency LiveQueue::store(bool is_answer) {
-    if (const std::int64_t dead = queue_->head().dead; dead > counted_dead_)
-        commons_.metrics.dead.add(static_cast<std::uint64_t>(dead - std::exchange(counted_dead_, dead)));
-    if (const std::int64_t deleted = window_->take_deleted())
-        commons_.metrics.deleted.add(static_cast<std::uint64_t>(deleted));
+    if (const std::int64_t dead = queue_->head().dead - std::exchange(counted_dead_, queue_->head().dead); dead > 0) {
+        commons_.metrics.dead.add(static_cast<std::uint64_t>(dead));
+        if (settings().dead_letters.empty()) unreported_dead_ += dead;
+    }
+    if (const std::int64_t deleted = window_->take_deleted()) count_deleted(deleted);
     return coordinator_->store_queue(key_, is_answer);
 }
 

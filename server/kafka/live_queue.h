@@ -127,6 +127,9 @@ private:
     // Returns when to call it again.
     MonotonicTime tend();
     void wake_waiters();
+    void count_deleted(std::int64_t records);
+    // Logs the records that went without work, and without a dead letter. Returns when to call it again.
+    MonotonicTime report_drops();
     container::Dependency store(bool is_answer = false);
     // The reply with these records was not sent.
     void owe(Holder holder, const std::vector<Taken::Range>& ranges);
@@ -193,6 +196,10 @@ private:
     std::atomic<std::size_t>* counted_in_ = nullptr;
     std::size_t counted_bytes_ = 0;
     std::int64_t counted_dead_ = 0;
+
+    std::int64_t unreported_dead_ = 0;
+    std::int64_t unreported_deleted_ = 0;
+    MonotonicTime report_at_{};
 
     bool has_ended_ = false;
     bool is_poked_ = false;

@@ -158,7 +158,7 @@ bool LiveQueue::follow_partition() {
         std::int64_t unseen = offsets_between(first, start, view.partition->gaps);
         for (const auto& run : queue_->runs(first, start))
             unseen -= offsets_between(run.first, run.end, view.partition->gaps);
-        commons_.metrics.deleted.add(static_cast<std::uint64_t>(unseen));
+        count_deleted(unseen);
         std::int64_t cursor = 0;
         window_->pass(cursor, start);
         read_failure_ = {};
