@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/transfer/queue_work.h"
 
+#include <algorithm>
 #include <atomic>
 
 #include "cli/controller_call.h"
@@ -55,6 +56,7 @@ private:
     static Time now() { return Time{now_ns()}; }
 
     Result<void> take_one() {
+        const Time asked_at = now();
         const auto taken = queue_.take(1, kTakeWait);
         if (!taken && !client::is_worth_retry(taken.error())) return taken.error();
         if (!taken) {
@@ -64,7 +66,7 @@ private:
                 remark(line_, taken.error().detail() + "; still trying");
         } else if (!taken->empty()) {
             ++busy_;
-            MR_TRY_VOID(handle(taken->front()));
+            MR_TRY_VOID(handle(taken->front(), asked_at));
             active_at_ = now();
             --busy_;
         } else if (Time since = active_at_;
@@ -95,8 +97,12 @@ private:
     }
 
     // Returns the program's status. Kills it if the lock may end, because another worker would then get its key.
-    Result<std::optional<int>> run(const QueueRecord& record) {
-        Time locked_at = now();
+    Result<std::optional<int>> run(const QueueRecord& record, Time locked_at) {
+        // The reply may have waited in a stalled node or process, while the lock ran.
+        if (const Time asked_at = now(); asked_at > locked_at + record.lock / 2) {
+            if (!settle(record, Queue::Verdict::kRenew, record.lock / 2)) return std::optional<int>{};
+            locked_at = asked_at;
+        }
         Child child;
         MR_TRY_VOID(child.start(options_.path, line_.program, variables_of(record), as_text(record.event.payload)));
         while (true) {
@@ -109,9 +115,12 @@ private:
         }
     }
 
-    Result<void> handle(const QueueRecord& record) {
+    Result<void> handle(const QueueRecord& record, Time asked_at) {
         using enum Queue::Verdict;
-        const Result<std::optional<int>> ran = run(record);
+        // The program would take the empty value for the real one.
+        const bool is_omitted = record.event.payload.empty() &&
+                                std::ranges::count(record.event.headers, "millrace.omitted", &EventHeader::name) > 0;
+        const Result<std::optional<int>> ran = is_omitted ? std::optional{kRejectStatus} : run(record, asked_at);
         const std::optional<int> status = ran ? *ran : std::nullopt;
         const Queue::Verdict verdict = status == 0 ? kAccept : status == kRejectStatus ? kReject : kRelease;
         const bool is_settled = settle(record, verdict, std::max<Time>(record.lock, *line_.client.timeout));
@@ -119,7 +128,9 @@ private:
         if (verdict == kAccept && is_settled) return ok();
         remark(line_, "offset " + std::to_string(record.offset) + " of " + record.topic + "-" +
                           std::to_string(record.partition) + ", delivery " + std::to_string(record.deliveries) + ": " +
-                          (status ? "status " + std::to_string(*status) : "killed, because the lock was not renewed") +
+                          (is_omitted ? "a queue cannot carry its value of over 8 MiB"
+                           : status   ? "status " + std::to_string(*status)
+                                      : "killed, because the lock was not renewed") +
                           (!is_settled          ? "; the server has not confirmed that, so the record may come again"
                            : verdict == kReject ? "; rejected"
                                                 : "; released"));

@@ -214,6 +214,15 @@ class CommandTest(WorkersCase):
         script = "echo $RECORD_DELIVERIES; [ $RECORD_DELIVERIES = 2 ]"
         self.assertEqual(self.cli("work", "kafka/g_1", "--until-idle", 0, "--", "sh", "-c", script), b"1\n2\n")
 
+    def test_no_program_gets_an_omitted_value_and_the_log_names_the_drop(self) -> None:
+        self.start()
+        self.create_queue("bare")
+        self.cli("write", "kafka/jobs", "--framing", "length", stdin=(9 << 20).to_bytes(4, "big") + bytes(9 << 20))
+        done = self.attempt("work", "kafka/bare", "--until-idle", "0", "--", "echo", "ran")
+        self.assertEqual(done.out, b"")
+        self.assertIn("over 8 MiB; rejected", done.err)
+        wait_for(lambda: re.search(r"kafka/bare.*dead_without_letter\W+1", self.node.log_tail()), "the warning")
+
     def test_odd_keys_and_headers_arrive_as_json(self) -> None:
         self.start()
         headers = [{"name": "a", "value": "b"}]
