@@ -88,7 +88,11 @@ Task<Result<void>> Container::replay_log() {
     if (!options_.read_only && !log_.is_exclusive()) {
         settlement_.start_proofs(executor_, log_, [this](Error error) { on_failed(std::move(error)); });
     }
-    if (log_.has_lost_tail() || options_.is_restored) topics_.skip_lost_offsets();
+    if (log_.has_lost_tail() || options_.is_restored) {
+        topics_.skip_lost_offsets();
+        if (table_.find(kDoubtNote)) (void)remove(kDoubtNote);
+        if (may_note_gaps()) (void)create_internal(kDoubtNote);
+    }
     if (log_.has_lost_tail()) mover_.flush(false);
     mover_.start(executor_, options_.storage != nullptr && !options_.read_only ? &gate_ : nullptr);
     abandon_transients();
@@ -526,7 +530,7 @@ void Container::count_segments() { metrics_.segments.set(static_cast<double>(cou
 
 Container::Counts Container::counts() const {
     Counts counts = counts_;
-    counts.segments = table_.size() + table_.shelves().segments();
+    counts.segments = table_.size() + table_.shelves().segments() - (table_.find(kDoubtNote) ? 1 : 0);
     counts.windows = mover_.windows_moved();
     counts.snapshots = mover_.snapshots_anchored();
     counts.compactions = mover_.compactor().jobs();

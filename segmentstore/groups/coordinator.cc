@@ -139,6 +139,11 @@ container::Dependency Coordinator::run(const GroupKey& key, bool sees_offsets, c
     Context allowed = context(room.room, room.reserve);
     allowed.offset_room = room.offset_room;
     allowed.offset_reserve = room.offset_reserve;
+    // A consumer that stays away for longer loses its place in any other kind of group too.
+    if (const auto doubt = container_->find(container::kDoubtNote)) {
+        allowed.may_lack_groups = !doubt->committed.exists ||
+                                  Time{allowed.wall_ms - doubt->committed.last_modified_ms} < rules_.offset_retention;
+    }
     step(group, allowed);
 
     container::Dependency depends_on;

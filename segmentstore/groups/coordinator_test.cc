@@ -197,6 +197,25 @@ TEST_F(CoordinatorTest, AMemberOutlastsAnOutageButNotItsSession) {
     EXPECT_EQ(beat(member).first, Code::kUnknownMemberId);
 }
 
+TEST_F(CoordinatorTest, DoubtsItsGroupsForAWeekAfterEachRestore) {
+    const auto doubts = [this] {
+        bool found = false;
+        (void)coordinator->run({"s", "g"}, false, [&](Group&, const Context& one) { found = one.may_lack_groups; });
+        return found;
+    };
+    options.tiering.level = [] { return kFifthLevel; };
+    for (int round = 0; round < 2; ++round) {
+        EXPECT_FALSE(doubts());
+        for (const bool is_restored : {true, false}) {
+            options.is_restored = is_restored;
+            fail_over();
+            EXPECT_TRUE(doubts());
+            flush();
+            world.run_for(90h);
+        }
+    }
+}
+
 TEST_F(CoordinatorTest, NobodyExpiresWhileTheDiskIsFull) {
     const Claim member = become_member();
     log->set_full(true);

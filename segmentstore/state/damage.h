@@ -30,6 +30,9 @@ struct Loss {
     bool operator==(const Loss&) const = default;
 };
 
+// The container may have lost changes of Kafka's groups, at the time of this note's creation.
+inline constexpr const char* kDoubtNote = "#internal doubt 1";
+
 std::string note_of(const Loss& loss);
 std::string note_of(ObjectId damaged);
 

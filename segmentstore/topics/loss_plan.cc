@@ -184,6 +184,14 @@ Task<Result<LossPlan>> plan_losses(container::Container& container) {
 Task<Result<void>> accept_losses(container::Container& container, LossPlan plan) {
     const Error refused{ErrorCode::kUnavailable, "the container's log is full, or the container has stopped"};
     if (container.refusal()) co_return refused;
+    const auto is_of_groups = [&container](const Loss& loss) {
+        const SegmentHandle segment = container.find(loss.segment);
+        return segment && !segment->topic && container::is_internal_name(segment->name);
+    };
+    if (std::ranges::any_of(plan.losses, is_of_groups)) {
+        (void)container.remove(container::kDoubtNote);
+        (void)container.create_internal(container::kDoubtNote);
+    }
     for (const Loss& loss : plan.losses) (void)container.create_internal(container::note_of(loss));
     if (!co_await container.wait_settled(container.fact(container.admitted()))) co_return refused;
     for (const std::string& line : plan.lines) MR_LOG_WARN("an operator has accepted a loss", {"loss", line});

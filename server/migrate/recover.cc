@@ -236,11 +236,19 @@ private:
             const ContainerId id{static_cast<std::uint32_t>(number)};
             MR_CO_TRY_VOID(co_await find_raised_starts(*storage_, id, by_container[number], containers_[number].image));
             apply_states(by_container[number], now_ms, containers_[number].image);
+            if (coverage[number] != controller::backup::LogCoverage::kWhole || request_.skips_offsets)
+                note_doubt(containers_[number].image);
             report_leftovers(number, kept_leftovers(listing[number], containers_[number].image));
         }
         settle_kept_offsets(now_ms);
         hold_retention(reconciled.nodes);
         co_return std::move(reconciled.nodes);
+    }
+
+    void note_doubt(ContainerImage& image) const {
+        if (!allows(old_.version(), feature::kShareGroups)) return;
+        std::erase_if(image.segments, [](const auto& row) { return row.name == container::kDoubtNote; });
+        add_empty_row(container::kDoubtNote, image);
     }
 
     // Only the operator knows whether a cluster has gone on from these logs, on another copy of the storage.

@@ -327,8 +327,7 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
                                                        : "the newest commits of Kafka's groups were never tiered, so "
                                                          "their consumers will repeat records"});
             into.findings.push_back({"container " + to_string(id),
-                                     "a share group may be missing; create it again before its consumers start, or "
-                                     "they skip its backlog"});
+                                     "a share group may be missing; create it again before its consumers start"});
         } else if (lost > 0 && !is_internal) {
             into.findings.push_back(
                 {"segment " + segment.name, range_text(kept_length, length) + " were never tiered"});

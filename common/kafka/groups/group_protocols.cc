@@ -138,6 +138,13 @@ BeatReply Group::heartbeat(GroupType wanted, const Beat& beat, const Origin& ori
             if (!survey.starts.contains(id)) return {0, Code::kCoordinatorLoadInProgress};
             fresh[id] = survey.starts.at(id);
         }
+        // With Kafka's defaults, a lost group would skip its backlog, and lose its order.
+        if (!fresh.empty() && context.may_lack_groups && !settings_.contains(kStartSetting) &&
+            (starts_.empty() || !survey.is_repeated)) {
+            return {0, Code::kInvalidRequest,
+                    "a recovery, a restore or an accepted loss may have taken this share group or one of its topics; "
+                    "run 'millrace group create --share', or set its share.auto.offset.reset"};
+        }
         if (!fresh.empty() && !survey.may_store()) return {};
         if (const Refusal refusal = check_starts(fresh, context)) return {0, refusal.code, refusal.why};
     }

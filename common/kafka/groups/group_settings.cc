@@ -11,7 +11,6 @@ namespace {
 
 constexpr auto kWhole = TopicSetting::Type::kInt;
 constexpr auto kSwitch = TopicSetting::Type::kBoolean;
-constexpr std::string_view kStartSetting = "share.auto.offset.reset";
 
 constexpr auto kGroupSettings = std::to_array<TopicSetting>({
     {"consumer.assignment.interval.ms", kWhole, "1000", 0, 15'000},

@@ -15,6 +15,7 @@
 
 namespace millrace::kafka::groups {
 
+inline constexpr const char* kStartSetting = "share.auto.offset.reset";
 inline constexpr const char* kDeadLettersSetting = "errors.deadletterqueue.topic.name";
 // A topic takes dead letters only while this setting of its own is true.
 inline constexpr const char* kTakesDeadLettersSetting = "errors.deadletterqueue.group.enable";

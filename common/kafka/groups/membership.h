@@ -48,6 +48,7 @@ struct Context {
     std::uint32_t recoveries = 0;          // rises whenever the cluster is recovered, and so may have lost state
     std::size_t offset_room = room;        // the weight that new offsets may add
     std::size_t offset_reserve = reserve;  // and the metadata of known ones
+    bool may_lack_groups = false;          // the container has recently been recovered or restored, or has lost changes
 };
 
 // Names a request whose reply may come later. It is never 0.

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """A queue skips no record after a recovery, and no record is too large for its dead letter."""
 
+import re
 import shutil
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import run
+from lib.harness import run, wait_for
 from lib.kafka import kcat
 from lib.kafka_wire import crc32c
 from lib.queues import QueueCase
@@ -25,6 +26,23 @@ class LossesTest(QueueCase):
         (record,) = self.rest("takeRecords", scope="kafka", id=group, wait=60)["records"]
         self.assertTrue(self.rest("settleRecords", {verdict: [record["receipt"]]}, scope="kafka", id=group)["done"])
         return record["offset"]
+
+    def check_refusal(self, group: str) -> None:
+        workers = self.workers("confluent", group, 1, 0, 0)
+        wait_for(lambda: "may have taken this share group" in self.node.log_tail(), "the refusal")
+        workers.close()
+
+    def test_no_consumer_begins_a_group_again_after_an_accepted_loss(self) -> None:
+        self.start()
+        self.create_topic("jobs", 1)
+        self.produce(3, 1)
+        self.cli("storage", "flush")
+        self.create_queue("g", "--order", "key")
+        self.cli("storage", "flush")
+        self.node.lose_first_object("#internal kafka-groups")
+        found = run("storage", "verify", controller=self.controller)
+        self.cli("storage", "accept-loss", "--confirm", re.findall(r"--confirm (\w+)", found.err)[0])
+        self.check_refusal("g")
 
     def test_a_queue_outlasts_the_loss_of_its_group(self) -> None:
         self.start()
@@ -55,6 +73,7 @@ class LossesTest(QueueCase):
         directories = ("--node-dir", self.path("old"), "--data-dir", self.path("new"))
         self.done(run("admin", "recover", "--storage", f"file:{backup}", *directories))
         self.start("new")
+        self.check_refusal(GROUPS[lost])
         self.create_queue(GROUPS[lost], "--order", "key", "--from", "tail")
         self.produce(1, 1)
         for group in GROUPS.values():
