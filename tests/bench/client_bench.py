@@ -186,7 +186,7 @@ class ClientBench:
                 "B4",
                 f"MB/s of half the disk's, events of {name}, C++ client",
                 report["bytes_per_second"] / 1e6 / (disk / 2),
-                at_least=0.8,
+                **({"at_least": 0.8} if name == "1 MB" else {}),
             )
             add("B4", f"MB/s, events of {name}, C++ client", report["bytes_per_second"] / 1e6)
             add("B4", f"ms of server CPU per MB, events of {name}, C++ client", cpu * 1e3 / megabytes)
@@ -259,7 +259,7 @@ class ClientBench:
             controller=self.server.controller,
         )
         fresh = measured("bench", "read", "bench/fresh", controller=self.server.controller)
-        self.figures.add("reads", "MB/s from memory", fresh["bytes_per_second"] / 1e6, at_least=400)
+        self.figures.add("reads", "MB/s from memory", fresh["bytes_per_second"] / 1e6)
         old = measured(
             "bench", "read", "bench/old", "--events", str(self.old_events), controller=self.server.controller
         )

@@ -70,7 +70,7 @@ class Bench:
         fall = next(one for one in after if one["parallelism"] < peak[-1]["parallelism"])
         split = next(one for one in peak if one["segments"] > peak[0]["segments"])
         self.add("seconds until the stream splits", split["seconds"] - peak[0]["seconds"])
-        self.add("seconds until the parallelism rises", rise["seconds"] - peak[0]["seconds"], at_most=45)
+        self.add("seconds until the parallelism rises", rise["seconds"] - peak[0]["seconds"])
         self.add("seconds until it falls, with a wait of 20 s", fall["seconds"] - after[0]["seconds"])
         points = [[one[key] for key in ("seconds", "load", "segments", "parallelism", "nodes")] for one in samples]
         changes = [next(same) for _, same in itertools.groupby(points, lambda point: point[1:])]

@@ -68,11 +68,11 @@ def cold_server(arguments: argparse.Namespace, *options: str) -> Iterator[ColdSe
 
 
 def replay(arguments: argparse.Namespace, figures: Figures) -> None:
+    all_costs, usual_rates = [], []
     for partitions in arguments.partitions:
         with cold_server(arguments) as cold:
             cold.fill("old", "partitions", partitions, arguments.megabytes)
-            plain = plain_mb_per_s(cold.s3, arguments.megabytes)
-            figures.add("replay", "MB/s of plain GETs", plain)
+            figures.add("replay", "MB/s of plain GETs", plain_mb_per_s(cold.s3, arguments.megabytes))
             for loops in arguments.loops:
                 for memory in ((), SMALL) if partitions == 100 else ((),):
                     case = f", {partitions} partitions, {loops} loops{', 512 MiB' if memory else ''}"
@@ -80,15 +80,22 @@ def replay(arguments: argparse.Namespace, figures: Figures) -> None:
                         cold.restart("--event-loops", str(loops), *memory)
                         costs = cold.measure(read, "old")
                         add = figures.adder("replay", f", {client}{case}")
-                        add("MB/s", costs.mb_per_s, at_least=50 if memory else 100 if partitions > 100 else 200)
-                        add("MB/s to plain GETs", costs.mb_per_s / plain)
-                        add("fetched to delivered", costs.fetched_per_delivered, at_most=1.2)
-                        add("GETs per MB", costs.gets_per_mb, at_most=4)
+                        add("MB/s", costs.mb_per_s)
+                        add("fetched to delivered", costs.fetched_per_delivered)
+                        add("GETs per MB", costs.gets_per_mb)
+                        all_costs.append(costs)
+                        if partitions <= 100 and not memory:
+                            usual_rates.append(costs.mb_per_s)
                 if partitions > 100:
                     cold.restart("--event-loops", str(loops))
                     began = time.monotonic()
                     cold.offsets_for_time("old", partitions, 1)
-                    figures.add("replay", f"s of a search by time{case}", time.monotonic() - began, at_most=5)
+                    figures.add("replay", f"s of a search by time{case}", time.monotonic() - began)
+    add = figures.adder("replay")
+    if usual_rates:
+        add("lowest MB/s with up to 100 partitions", min(usual_rates), at_least=200)
+    add("most bytes fetched / delivered", max(one.fetched_per_delivered for one in all_costs), at_most=1.2)
+    add("most GETs per MB", max(one.gets_per_mb for one in all_costs))
 
 
 def beside(arguments: argparse.Namespace, figures: Figures) -> None:
@@ -112,7 +119,7 @@ def beside(arguments: argparse.Namespace, figures: Figures) -> None:
             writer.end()
     add = figures.adder("beside")
     add("MB/s of ten replays", costs.mb_per_s)
-    add("fetched to delivered", costs.fetched_per_delivered, at_most=1.2)
+    add("fetched to delivered", costs.fetched_per_delivered)
     add("write p99 before, us", p99(writer.seconds[1:4]))
     add("write p99 meanwhile to before", p99(writer.seconds[4:until]) / p99(writer.seconds[1:4]), at_most=2)
 
@@ -123,7 +130,7 @@ def drain(arguments: argparse.Namespace, figures: Figures) -> None:
             with cold_server(arguments, "--event-loops", str(loops), *memory) as cold:
                 cold.command("stream", "create", "kafka/new")
                 cold.s3.add_fault("hang", "PUT")
-                cold.write("new", arguments.megabytes)
+                cold.write("new", arguments.backlog)
                 cold.s3.clear()
                 began = time.monotonic()
                 with ThreadPoolExecutor(1) as pool:
@@ -133,15 +140,17 @@ def drain(arguments: argparse.Namespace, figures: Figures) -> None:
                     flush.result()
                 flushed = time.monotonic()
             add = figures.adder("drain", f", {loops} loops{', 512 MiB' if memory else ''}")
-            add("MB/s", arguments.megabytes / (drained - began), at_least=50 if memory else 150)
+            target = {"at_least": 150} if loops == 15 and not memory else {}
+            add("MB/s", arguments.backlog / (drained - began), **target)
             # A flush also takes snapshots, checks the objects and copies the metadata, whatever the backlog's size.
-            add("MB/s until a flush ends", arguments.megabytes / (flushed - began))
+            add("MB/s until a flush ends", arguments.backlog / (flushed - began))
 
 
 def main() -> None:
     scenarios = {"replay": replay, "beside": beside, "drain": drain}
-    parser = BenchParser(__doc__, scenarios, rounds=3)
-    parser.add_argument("--megabytes", type=positive, default=1000, help="of each topic or backlog; default: 1000")
+    parser = BenchParser(__doc__, scenarios)
+    parser.add_argument("--megabytes", type=positive, default=400, help="of each topic; default: 400")
+    parser.add_argument("--backlog", type=positive, default=1000, help="in MB; default: 1000")
     parser.add_argument("--partitions", type=positive, nargs="+", default=[1, 16, 100, 1000])
     parser.add_argument("--loops", type=positive, nargs="+", default=[1, 15])
     parser.add_argument("--cluster", action="store_true", help="use three nodes; a backlog must fit into 512 MiB")

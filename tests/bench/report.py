@@ -135,7 +135,7 @@ PARTS = [
     ),
     Part("segments-idle", "many_segments_bench", ("idle",), ("idle", "--segments", "1000")),
     Part("catch_up", "catch_up_bench", (), ("--gigabytes", "0.5", "--alone-seconds", "2")),
-    Part("replay", "replay_bench", (), ("--megabytes", "100", "--loops", "1"), needs=["kcat"]),
+    Part("replay", "replay_bench", (), ("--megabytes", "100", "--backlog", "100", "--loops", "1"), needs=["kcat"]),
     Part("compaction", "compaction_bench", (), ("--megabytes", "200", "--alone-seconds", "2")),
     Part("scale-pause", "scale_pause_bench", (), ("--scales", "3")),
     Part(

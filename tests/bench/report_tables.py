@@ -22,6 +22,7 @@ OURS_CPP = "Millrace, C++ client"
 US_TO_MS = 1e-3
 one_node, three_nodes = of("peers", "B17"), of("cluster-peers", "B18")
 year, elastic, commits = of("year"), of("elastic", "flink"), of("transaction-peers", "B11")
+replay, drain = of("replay"), of("replay", "drain")
 
 
 def of_cpp(part: str, scenario: str) -> Callable[[str], Figure]:
@@ -35,6 +36,14 @@ def curve_figure(what: str, rate: int, segments: int) -> Figure:
 def latency(source: Callable[[str], Figure], pattern: str) -> Text:
     """The benchmark gives microseconds, and the percentile takes the place of {} in the figure's name."""
     return Text("{} ms; p99 {} ms", source(pattern.format("p50")), source(pattern.format("p99")), scale=US_TO_MS)
+
+
+def by_loops(source: Callable[[str], Figure], pattern: str) -> Text:
+    return Text("{} / {}", source(pattern.format(1)), source(pattern.format(15)))
+
+
+def replay_row(title: str, case: str) -> tuple:
+    return (title, *(by_loops(replay, f"MB/s, {client}, {case}") for client in ("reader", "kcat")))
 
 
 def speed() -> dict[str, Table]:
@@ -142,18 +151,13 @@ def costs() -> dict[str, Table]:
             ),
         ),
         "replay": Table(
-            ("MB/s from S3", "our reader", "kcat"),
-            *(
-                variants(title, of("replay"), f"MB/s, {{}}, {case}", "reader", "kcat")
-                for title, case in (
-                    ("1 partition", "1 partitions, 1 loops"),
-                    ("16 partitions", "16 partitions, 1 loops"),
-                    ("100 partitions", "100 partitions, 1 loops"),
-                    ("100 partitions, in 512 MiB", "100 partitions, 1 loops, 512 MiB"),
-                    ("1,000 partitions", "1000 partitions, 1 loops"),
-                )
-            ),
-            ("48 plain GETs at once, without Millrace", of("replay")("MB/s of plain GETs"), None),
+            ("MB/s from S3, with 1 / 15 event loops", "our reader", "kcat"),
+            replay_row("1 partition", "1 partitions, {} loops"),
+            replay_row("16 partitions", "16 partitions, {} loops"),
+            replay_row("100 partitions", "100 partitions, {} loops"),
+            replay_row("100 partitions, in 512 MiB", "100 partitions, {} loops, 512 MiB"),
+            replay_row("1,000 partitions", "1000 partitions, {} loops"),
+            ("48 plain GETs at once, without Millrace", replay("MB/s of plain GETs"), None),
         ),
         "queues": Table(
             ("on one partition", "records/s"),
@@ -275,6 +279,15 @@ def details() -> dict[str, Table]:
             ("MB/s of events of 1 MB", of_cpp("bulk", "B4")("MB/s, events of 1 MB")),
             ("MB/s of old events, beside a writer", of("catch_up", "B9")("catch-up MB/s")),
             ("MB/s that compaction copies", of("compaction")("MB/s copied")),
+        ),
+        "replay-details": listing(
+            ("most GETs for an MB in any replay", replay("most GETs per MB")),
+            (
+                "seconds to search 1,000 partitions by time",
+                by_loops(replay, "s of a search by time, 1000 partitions, {} loops"),
+            ),
+            ("MB/s of a backlog, until its flush ends", by_loops(drain, "MB/s until a flush ends, {} loops")),
+            ("the same in 512 MiB", by_loops(drain, "MB/s until a flush ends, {} loops, 512 MiB")),
         ),
         "segment-details": listing(
             *(

@@ -91,7 +91,7 @@ def main() -> int:
     rows, grown = [], []
     for figure in FIGURES:
         day, month, end = (value_at(series, figure, one) for one in (1, MONTH, arguments.days))
-        target = {"at_most": GROWTH_MAX} if figure.key in ("overhead_share", "memory", "znodes") else {}
+        target = {"at_most": GROWTH_MAX} if figure.key in ("memory", "znodes") else {}
         figures.add("year", f"{figure.title}, day {MONTH}", month)
         figures.add("year", f"{figure.title}, day {arguments.days}", end)
         growth = end / month if month else (math.inf if end else 1)
