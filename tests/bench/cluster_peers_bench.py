@@ -241,7 +241,7 @@ def main():
     if not namespaces.is_isolated():
         if reason := obstacle():
             parser.error(reason)
-        build(with_peers=True)
+        build()
         build_nats()
         return namespaces.run_isolated()
     # The first process of a namespace ignores signals that it does not handle.

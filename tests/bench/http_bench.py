@@ -3,7 +3,6 @@
 """Measures events over HTTP beside the C++ writer, with events of 100 B and a standalone server. Scenarios:
 
 batches     lines on four connections, against `millrace bench write`; also with writer ids, and with keys in JSON
-lone        one event under way on a kept connection, against `millrace bench latency`
 followers   many followers of one stream: the time until the last has an event, and the server's memory
 """
 
@@ -87,20 +86,6 @@ def batches(server, add, arguments):
         add(f"e/s of the C++ writer's, {name}", rate / native["events_per_second"])
 
 
-def lone(server, add, _):
-    size = ("--events", "1000", "--size", "100")
-    native = measured("bench", "latency", server.stream("lone", 1), *size, controller=server.controller)["latency_us"]
-    add("append p50, us, C++ writer", native["p50"])
-    for name, numbered in (("plain", False), ("with a writer id", True)):
-        times = []
-        with contextlib.closing(Poster(server, server.stream("lone", 1), numbered=numbered)) as poster:
-            for _ in range(1000):
-                began = time.perf_counter()
-                poster.append(EVENT)
-                times.append(time.perf_counter() - began)
-        add(f"append p50, times the C++ writer's, {name}", statistics.median(times) * 1e6 / native["p50"])
-
-
 def wait_for_all(poller, sockets, text):
     """Returns when each of the sockets has received `text`."""
     received = dict.fromkeys(sockets, b"")
@@ -140,7 +125,7 @@ def followers(server, add, arguments):
 
 
 def main():
-    scenarios = {scenario.__name__: scenario for scenario in (batches, lone, followers)}
+    scenarios = {scenario.__name__: scenario for scenario in (batches, followers)}
     parser = BenchParser(__doc__, scenarios)
     parser.add_argument("--events", type=int, default=5_000_000)
     parser.add_argument("--followers", type=int, default=5000)

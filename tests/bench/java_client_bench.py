@@ -2,27 +2,23 @@
 # SPDX-License-Identifier: Apache-2.0
 """java_client_bench.py DIRECTORY: Millrace's Java client against other clients, in one run. Needs root.
 
-The client takes turns with Kafka's producer on a Kafka that does not sync, with Pravega's client on Millrace, and with
-the C++ client. The peers have the settings of peers_bench.py. Each line gives the median of the rounds.
+Its writer takes turns with Kafka's producer on a Kafka that does not sync, and with Pravega's writer on Millrace.
+The peers have the settings of peers_bench.py. Each line gives the median of the rounds.
 """
 
 import contextlib
 import itertools
-import json
 import os
 import signal
 import statistics
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable
 
 from bench_server import measured
 from figures import BenchParser, Figures, spread
 from lib import ROOT, maven, namespaces
-from lib.harness import spawn
-from lib.nodes import NUMBERS, Nodes
 from peers_bench import CLASSPATH, CLIENT_OPTIONS, KEYS, JavaClient, kafka_producer, obstacle, settle
 from peers_loads import JAVA, Load
 from peers_servers import BUILD, PROJECTS, JavaProcesses, Kafka, Millrace, jars, properties
@@ -30,7 +26,6 @@ from warming import WARM_EVENTS, warm_up
 
 OUR_BUILD = BUILD / "java-client"
 OUR_CLASSPATH = f"{OUR_BUILD}/bench:{OUR_BUILD}/classes:{OUR_BUILD}/lib/*"
-PARTS = ("write", "lone", "read", "history", "failover")
 
 
 class OurClient(JavaProcesses):
@@ -57,9 +52,6 @@ class Bench:
         stream = self.server.stream(name, segments)
         self.ours.ask("stream", stream, self.server.controller)
         return stream
-
-    def cpp(self, *command):
-        return measured("bench", *map(str, command), controller=self.server.controller)
 
     def report(self, what, values, detail):
         for value in values:
@@ -126,68 +118,6 @@ class Bench:
         for processes in (kafka, producer, pravega):
             processes.close()
 
-    def lone(self):
-        stream = self.stream("lone", 1)
-        # The compiler needs some ten thousand calls, which one round would not give it.
-        self.ours.ask("latency", stream, 20_000 * self.arguments.warm_ups + 1)
-        results = self.take_turns(
-            200,
-            ours=lambda events: self.ours.ask("latency", stream, events),
-            cpp=lambda events: self.cpp("latency", stream, "--events", events),
-        )
-        ours, cpp = ([done["latency_us"]["p50"] for done in results[name]] for name in ("ours", "cpp"))
-        detail = f"ours {statistics.median(ours):.0f} us, C++ {statistics.median(cpp):.0f} us"
-        self.report("latency of a lone event / C++'s", [a / b for a, b in zip(ours, cpp, strict=True)], detail)
-
-    def read(self):
-        stream = self.stream("read", 1)
-        events = self.ours.ask("write", stream, 1_000_000, 0)["events"]
-        results = self.take_turns(
-            0, ours=lambda _: self.read_all("read", stream, events), cpp=lambda _: self.cpp("read", stream)
-        )
-        detail = f"ours {summary(results['ours'])}, C++ {summary(results['cpp'])}"
-        self.report("million events read a second", [done["rate"] / 1e6 for done in results["ours"]], detail)
-
-    def read_all(self, command, stream, events):
-        done = self.ours.ask(command, stream)
-        if done["events"] != events:
-            raise SystemExit(f"read {done['events']} of the {events} events of {stream}")
-        return done
-
-    def history(self):
-        stream, epochs = self.stream("history", 1), self.arguments.epochs
-        events = self.ours.ask("scale", stream, epochs)["events"]
-        seconds = [self.read_all("replay", stream, events)["seconds"] for _ in range(self.arguments.rounds)]
-        detail = f"{epochs} epochs; the first read took {seconds[0]:.2f} s"
-        self.report("seconds to read 1,000 epochs", [one * 1000 / epochs for one in seconds], detail)
-
-    def failover(self):
-        nodes = self.make(Nodes, "cluster", "--rebalance-after-seconds", "1").start()
-        measured("scope", "create", "s", controller=nodes.controllers)
-        measured("stream", "create", "s/t", "--segments", "16", controller=nodes.controllers)
-        self.ours.ask("stream", "s/t", nodes.controllers)
-        for fault, number in (("kill -9", signal.SIGKILL), ("a freeze", signal.SIGSTOP)):
-            pauses = [self.pauses(nodes, number) for _ in range(max(1, self.arguments.rounds // 3))]
-            ours, cpp = (statistics.median(column) for column in zip(*pauses, strict=True))
-            detail = f"ours {ours:.1f} s, C++ {cpp:.1f} s"
-            self.report(f"seconds of pause beyond C++'s, after {fault}", [a - b for a, b in pauses], detail)
-
-    def pauses(self, nodes, signal_number):
-        """Returns the longest wait of each client while the leader fails."""
-        self.ours.ask("steady", "s/t")
-        load = ("--events", "2000", "--rate", "400", "--keys", "64", "--output", "json")
-        cpp = spawn("bench", "write", "s/t", *load, controller=nodes.controllers, stdout=subprocess.PIPE)
-        self.stack.callback(cpp.kill)
-        leader = nodes.status()["leader"]
-        time.sleep(2)  # the fault falls into the five seconds of its events
-        nodes[leader].process.send_signal(signal_number)
-        theirs = json.loads(cpp.communicate(timeout=180)[0])
-        ours = self.ours.ask()
-        nodes.kill(leader)
-        nodes.restart(leader)
-        nodes.wait_until_shared_by(*NUMBERS)
-        return [done["latency_us"]["max"] / 1e6 for done in (ours, theirs)]
-
 
 def summary(results):
     rate = statistics.median(done["rate"] for done in results)
@@ -196,15 +126,14 @@ def summary(results):
 
 
 def parse():
-    parser = BenchParser(__doc__, PARTS)
+    parser = BenchParser(__doc__)
     parser.add_argument("--segments", nargs="+", type=int, default=(1, 100, 1000), help="default: 1 100 1000")
     parser.add_argument("--seconds", type=float, default=1.0, help="length of one measurement; default: 1")
     parser.add_argument(
         "--warm-ups", type=int, default=2, help="rounds that do not count; default: 2; 0 also leaves Java cold"
     )
-    parser.add_argument("--epochs", type=int, default=1000, help="default: 1000")
     arguments = parser.parse()
-    if min(arguments.seconds, arguments.epochs, *arguments.segments) <= 0 or arguments.warm_ups < 0:
+    if min(arguments.seconds, *arguments.segments) <= 0 or arguments.warm_ups < 0:
         parser.error("the numbers must be above 0; --warm-ups may be 0")
     if not os.path.isdir(arguments.directory):
         parser.error(f"'{arguments.directory}' is not a directory")
@@ -213,11 +142,10 @@ def parse():
     return arguments
 
 
-def build(with_peers):
+def build():
     """Runs outside the namespace, because it downloads."""
-    if with_peers:
-        jars("kafka")
-        os.environ[CLASSPATH] = maven.build(PROJECTS.parent / "java", BUILD / "client")
+    jars("kafka")
+    os.environ[CLASSPATH] = maven.build(PROJECTS.parent / "java", BUILD / "client")
     maven.build(ROOT / "client/java", OUR_BUILD)
     source = PROJECTS.parent / "java_client" / "OurClient.java"
     shared = ("-sourcepath", PROJECTS.parent / "java/src/main/java")
@@ -227,15 +155,13 @@ def build(with_peers):
 def main():
     arguments = parse()
     if not namespaces.is_isolated():
-        build("write" in arguments.scenarios)
+        build()
         return namespaces.run_isolated()
     # The first process of a namespace ignores signals that it does not handle.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
-        bench = Bench(arguments, directory, stack)
-        for part in arguments.scenarios:
-            getattr(bench, part)()
+        Bench(arguments, directory, stack).write()
     return 0
 
 

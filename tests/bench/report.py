@@ -179,7 +179,7 @@ PARTS = [
         rounds=0,
         needs=(*JAVA, "kcat"),
     ),
-    Isolated("java-client", "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "lone", "read")),
+    Isolated("java-client", "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "--segments", "1")),
     Isolated("elastic", "flink_bench", ("follow",), ("follow",), rounds=0),
     Isolated(
         "flink",

@@ -316,6 +316,7 @@ def details() -> dict[str, Table]:
                 followers("ms until the last follower has an event, p50"),
             ),
             ("KB of server memory for each follower", followers("KB of server memory per follower")),
+            ("seconds in which a Flink job replays 1,000 scales", of("flink")("seconds to replay 1,000 epochs")),
             ("events/s of Flink's exactly-once copy", of("flink")("events copied a second, Millrace")),
             (
                 "seconds from the load's end until the elastic job shrinks",
