@@ -68,12 +68,17 @@ def number(value):
     return f"{value:,.0f}"
 
 
-def spread(values):
+def short(value):
+    """Rounds differ too much for a third digit to mean anything on a page."""
+    return number(float(f"{value:.2g}"))
+
+
+def spread(values, text=number):
     """The median, followed by the lowest and the highest value if there are several."""
     if not values:
         return ""
-    median = number(statistics.median(values))
-    return f"{median} ({number(min(values))} to {number(max(values))})" if len(values) > 1 else median
+    median = text(statistics.median(values))
+    return f"{median} ({text(min(values))} to {text(max(values))})" if len(values) > 1 else median
 
 
 def table(heads, rows):

@@ -9,11 +9,10 @@ from report_data import Figure
 class Text:
     """Words in which a figure, multiplied by `scale`, takes the place of each {}."""
 
-    def __init__(self, pattern: str, *figures: Figure, scale: float = 1, digits: int = 3) -> None:
+    def __init__(self, pattern: str, *figures: Figure, scale: float = 1) -> None:
         self.pattern = pattern
         self.figures = figures
         self.scale = scale
-        self.digits = digits
 
 
 class Table:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import plots
 import report_data
-from figures import machine_text, number, spread, table
+from figures import machine_text, short, spread, table
 from report_data import Data, Figure, Record, Refusal, Result
 from report_layout import Table, Text
 from report_tables import COUNTS, HEADLINES, RATES, TABLES, YEAR_FIGURES, curve_figure, elastic, year
@@ -92,11 +92,6 @@ def span(values: Iterable, text: Callable[..., str] = str) -> str:
     return " to ".join(dict.fromkeys((text(ordered[0]), text(ordered[-1]))))
 
 
-def short(value: float, digits: int) -> str:
-    """Rounds differ too much for more than three digits to mean anything."""
-    return number(float(f"{value:.{digits}g}"))
-
-
 def origin_lines(data: Data) -> str:
     """A line for each commit and machine, the newest first, with the parts that were measured there."""
     origins: dict[tuple[str, str, bool], list[tuple[str, Record]]] = {}
@@ -109,8 +104,8 @@ def origin_lines(data: Data) -> str:
     for (commit, machine, is_busy), parts in origins.items():
         line = f"- Commit {commit}, {span(run['date'] for _, run in parts)}, on {machine}"
         if limits := [run["machine"]["limits"] for _, run in parts if "limits" in run["machine"]]:
-            writes = span((each["direct_write_mb_s"] for each in limits), number)
-            syncs = span((each["fdatasync_4k_p50_us"] for each in limits), number)
+            writes = span((each["direct_write_mb_s"] for each in limits), short)
+            syncs = span((each["fdatasync_4k_p50_us"] for each in limits), short)
             line += f", with a disk that writes {writes} MB/s and syncs 4 KiB in {syncs} µs"
         line += "; **the machine had other work**" if is_busy else ""
         names = {f"`{part}` ({run['rounds']} round{'' if run['rounds'] == 1 else 's'})" for part, run in parts}
@@ -136,8 +131,8 @@ class Page:
             return "not measured"
         rounds = [[value * text.scale for value in record["values"]] for _, record in results]
         if self.path.startswith("docs/internals/"):
-            return text.pattern.format(*map(spread, rounds))
-        return text.pattern.format(*(short(statistics.median(values), text.digits) for values in rounds))
+            return text.pattern.format(*(spread(values, short) for values in rounds))
+        return text.pattern.format(*(short(statistics.median(values)) for values in rounds))
 
     def table(self, layout: Table) -> str:
         return table(layout.heads, [[title, *map(self.filled, cells)] for title, *cells in layout.rows])

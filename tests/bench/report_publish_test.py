@@ -127,9 +127,14 @@ class PublishTest(unittest.TestCase):
         self.assertIn("100 µs: `idle` (3 rounds).\n", self.page(BENCHMARKS))
         self.assertIn("| conditional puts/s | not measured |", self.page(BENCHMARKS))
 
+    def test_a_narrow_miss_keeps_its_third_digit(self):
+        self.samples["idle"] = samples_of("idle", "resident MiB", 60.2, at_most=60)
+        self.publish("idle")
+        self.assertIn("| 60.2 | at most 60 | **missed** |", self.page(TARGETS))
+
     def test_a_user_gets_medians_in_plain_units(self):
         self.publish("client-lone")
-        self.assertIn("acknowledged | 0.512 ms; p99 3 ms |\n", self.page())
+        self.assertIn("acknowledged | 0.51 ms; p99 3 ms |\n", self.page())
         self.assertIn("one disk and 2 processors (m).\n", self.page())
         self.busy = 1.5
         self.publish("client-lone")
@@ -261,7 +266,7 @@ class PublishTest(unittest.TestCase):
         with mock.patch("report.Part.obstacle", return_value=None):
             self.publish("year")
         self.assertEqual(report_pages.lacking(self.root, "year", self.first), [])
-        self.assertIn("| znodes | 30 | 365 |", self.page(BENCHMARKS))
+        self.assertIn("| znodes | 30 | 360 |", self.page(BENCHMARKS))
         self.assertIn("](../figures/year.svg)", self.page(BENCHMARKS))
-        self.assertIn("| znodes, day 365 ÷ day 30 | 12.2 | at most 2 | **missed** |", self.page(TARGETS))
+        self.assertIn("| znodes, day 365 ÷ day 30 | 12 | at most 2 | **missed** |", self.page(TARGETS))
         self.assertIn("znodes", self.page("docs/figures/year.svg"))

@@ -232,7 +232,7 @@ def peers() -> dict[str, Table]:
         "events/s read from the start": "events/s read from the start",
         "s of pause after kill -9": "seconds of pause after `kill -9`",
     }
-    java = "rate with futures / Kafka's, 100 segments"
+    java = (of("java-client")(f"rate with futures / Kafka's, {size}") for size in ("1 segment", "1,000 segments"))
     lone = (one_node(f"speed relative to {peer}; lone event, {CPP}") for peer in ONE_PEERS)
     return {
         "three-nodes": Table(
@@ -249,7 +249,7 @@ def peers() -> dict[str, Table]:
         "other-loads": Table(
             ("load", "Millrace's speed ÷ the peer's"),
             ("a lone event, C++ client", Text("Kafka, default: {}; synced: {}; Pravega: {}", *lone)),
-            ("our Java writer, 100 segments", Text("Kafka, default: {}", of("java-client")(java))),
+            ("our Java writer, 1 and 1,000 segments", Text("Kafka, default: {} and {}", *java)),
             (
                 "transactions of 10 events, our Java client",
                 Text(
@@ -408,7 +408,6 @@ HEADLINES = [
         "Kafka's own producer writes about **{} synced records a second** of 100 B to three nodes; "
         "to Kafka, {} unsynced ones.",
         *(report_kafka.cluster(f"{report_kafka.PLAIN.title}, records/s: {system}") for system in report_kafka.BOTH),
-        digits=2,
     ),
     Text(
         "After `kill -9` of a node, that producer pauses for **{} s**; with Kafka's defaults, for {} s.",

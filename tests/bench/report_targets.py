@@ -4,7 +4,7 @@
 import re
 import statistics
 
-from figures import judge, spread, table, target_of, target_text
+from figures import judge, number, short, spread, table, target_of, target_text
 from report_data import Data, Figure, Record
 
 # The load of each part with a target, or of PART/SCENARIO, in words that need no other page.
@@ -66,7 +66,9 @@ def row_of(figure: Figure, record: Record) -> list[str]:
     name = figure.name
     for pattern, words in WORDING:
         name = re.sub(pattern, words, name)
-    result = spread(record.get("values", []))
+    values, (bound,) = record.get("values", []), target_of(record).values()
+    # With two digits, a narrow miss would look like its target.
+    result = spread(values, number if values and short(statistics.median(values)) == short(bound) else short)
     verdict = "**missed**" if is_missed(record) else "met" if result else ""
     return [load, name, result or "not measured", target_text(target_of(record)), verdict, f"`{figure.part}`"]
 
