@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """flink_bench.py DIRECTORY: the Flink connector against its targets, on Flink 2.3. Needs root.
 
-follow    the run of `quickstart.sh --flink`, once
+follow    the run of `quickstart.sh --flink`
 history   a keyed job replays 1,000 epochs of random splits and merges
 copy      a job copies 16 segments exactly once, in turns with the same job on a Kafka that does not sync
 failover  the leader of three nodes is killed under a running job
@@ -187,8 +187,10 @@ def main():
     figures = Figures(arguments.json)
     parent = os.path.abspath(arguments.directory)
     for part in arguments.scenarios:
-        with tempfile.TemporaryDirectory(dir=parent) as directory, contextlib.ExitStack() as stack:
-            getattr(Bench(arguments, directory, stack, figures), part)()
+        # The other parts keep their servers between the rounds.
+        for _ in range(arguments.rounds if part == "follow" else 1):
+            with tempfile.TemporaryDirectory(dir=parent) as directory, contextlib.ExitStack() as stack:
+                getattr(Bench(arguments, directory, stack, figures), part)()
     figures.summary()
     return 0
 

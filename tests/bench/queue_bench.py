@@ -8,6 +8,7 @@
   story     On three nodes the load rises, workers join, and the partition's node is killed. It gives the manual's plot.
   join      A second member joins a consumer group on 12 partitions, and waits for its own, on Millrace and on Kafka.
 
+The story and the failover, which follows ten minutes of load, run only in the first round.
 Rates leave out the first half of the records, in which Java compiles. MILLRACE names the executable.
 """
 
@@ -179,12 +180,14 @@ class Run(QueueCase):
 
 
 def main() -> None:
-    parser = BenchParser(__doc__, ("order", "rate", "failover", "story", "join"), rounds=3)
-    parser.add_argument("--millions", type=positive, default=10, help="of records for the rate; default: 10")
+    parser = BenchParser(__doc__, ("order", "rate", "failover", "story", "join"))
+    parser.add_argument("--millions", type=positive, default=5, help="of records for the rate; default: 5")
     parser.add_argument("--seconds", type=positive, default=600, help="before the failover; default: 600")
     arguments = parser.parse()
     figures = Figures(arguments.json)
-    for _, name in itertools.product(range(arguments.rounds), arguments.scenarios):
+    for number, name in itertools.product(range(arguments.rounds), arguments.scenarios):
+        if number > 0 and name in ("failover", "story"):
+            continue
         run = Run(arguments, figures)
         try:
             getattr(run, name)()

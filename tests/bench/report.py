@@ -170,17 +170,9 @@ PARTS = [
     # Their turns last 30 s, so they keep their own, fewer rounds.
     Isolated("kafka-cluster", "kafka_bench", (), (*KAFKA_QUICK, "rate"), rounds=0),
     Isolated("kafka-server", "kafka_bench", ("--nodes", "1"), (*KAFKA_QUICK, "--nodes", "1"), rounds=0),
-    # Its failover follows ten minutes of load, so it too keeps its own rounds.
-    Part(
-        "queues",
-        "queue_bench",
-        (),
-        ("--rounds", "1", "--millions", "1", "--seconds", "5"),
-        rounds=0,
-        needs=(*JAVA, "kcat"),
-    ),
+    Part("queues", "queue_bench", (), ("--millions", "1", "--seconds", "5"), needs=(*JAVA, "kcat")),
     Isolated("java-client", "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "--segments", "1")),
-    Isolated("elastic", "flink_bench", ("follow",), ("follow",), rounds=0),
+    Isolated("elastic", "flink_bench", ("follow",), ("follow",)),
     Isolated(
         "flink",
         "flink_bench",
