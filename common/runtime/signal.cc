@@ -86,6 +86,7 @@ void Signal::notify_one() {
 }
 
 void Signal::notify_all() {
+    if (waiters_.empty()) return;
     Waiters woken = std::move(waiters_);
     waiters_.clear();
     for (auto& waiter : woken) waiter(true);

@@ -236,7 +236,7 @@ Task<void> LogWriter::send_loop() {
         }
         entry->state = State::kSending;
         ++sending_;
-        wake();  // there may be work for another loop
+        if (entries_.size() > sending_) wake();  // there may be work for another loop
         Result<log::Index> result = co_await log_.append_checksummed(entry->pieces, entry->crc);
         completed(*entry, std::move(result));
     }
