@@ -119,15 +119,7 @@ Task<std::optional<segmentstore::Permit>> Exchange::pay(RequestKind kind, limits
                       call == Call::kTxnOffsetCommit || call == Call::kInitProducerId ||
                       call == Call::kAddPartitionsToTxn || call == Call::kAddOffsetsToTxn || call == Call::kHeartbeat ||
                       call == Call::kConsumerGroupHeartbeat || call == Call::kShareGroupHeartbeat;
-    const auto note_debt = [&] {
-        const auto debt =
-            std::chrono::ceil<std::chrono::milliseconds>(permit.budget().ready_at(cost).first - clock().now());
-        throttle_time_ms_ = static_cast<std::int32_t>(std::clamp(debt, {}, kThrottleTimeMax).count());
-    };
-    if (home_.limits.try_take(kind, permit, cost)) {
-        note_debt();
-        co_return permit;
-    }
+    if (pay_at_once(kind, permit, cost)) co_return permit;
     if (is_cancelled_) co_return std::nullopt;
     permit.until = deadline.when();
     const auto is_paid = std::make_shared<std::optional<bool>>();
@@ -140,9 +132,22 @@ Task<std::optional<segmentstore::Permit>> Exchange::pay(RequestKind kind, limits
     while (!is_paid->has_value() && !is_cancelled_) co_await home_.changed.wait();
     waits_for_rate_ = false;
     home_.backlog.note_wait(clock().now() - began);
-    note_debt();
+    note_debt(permit, cost);
     if (!is_paid->value_or(false)) co_return std::nullopt;
     co_return permit;
+}
+
+bool Exchange::pay_at_once(RequestKind kind, const segmentstore::Permit& permit, limits::Cost cost) {
+    if (!permit.tenant) return true;
+    if (!home_.limits.try_take(kind, permit, cost)) return false;
+    note_debt(permit, cost);
+    return true;
+}
+
+void Exchange::note_debt(const segmentstore::Permit& permit, limits::Cost cost) {
+    const auto debt =
+        std::chrono::ceil<std::chrono::milliseconds>(permit.budget().ready_at(cost).first - clock().now());
+    throttle_time_ms_ = static_cast<std::int32_t>(std::clamp(debt, {}, kThrottleTimeMax).count());
 }
 
 Task<bool> Exchange::admit(std::size_t frame_bytes) {
@@ -210,6 +215,19 @@ Task<void> Exchange::visit(Loop& place, Work work) {
 void Exchange::cancel() {
     if (std::exchange(is_cancelled_, true)) return;
     for (const std::shared_ptr<Visit>& stay : visits_) post(stay->loop().runtime.executor, [stay] { stay->cancel(); });
+}
+
+std::optional<Request> Exchange::follower() const {
+    if (home_.unread.empty() || is_followed_ || is_cancelled_) return std::nullopt;
+    Result<Request> next = split_request(home_.unread.front());
+    if (!next || next->header.call != header_.call || next->header.version != header_.version) return std::nullopt;
+    return std::move(next).value();
+}
+
+void Exchange::take_follower() {
+    MR_CHECK(!is_followed_);
+    home_.unread.pop_front();
+    ++requests_;
 }
 
 void Exchange::let_next_begin() {

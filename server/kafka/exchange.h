@@ -6,6 +6,7 @@
 #pragma once
 
 #include <chrono>
+#include <deque>
 #include <functional>
 #include <list>
 #include <memory>
@@ -45,6 +46,7 @@ public:
         ShareSession& share_session;
         MonotonicTime opened;         // the connection
         const std::string& listener;  // empty: the first
+        std::deque<Bytes>& unread;    // the received frames that have not begun
     };
     // reserve() takes nothing up to this size. The limit on connections bounds the sum of small requests.
     static constexpr std::size_t kFreeBytes = 128 * 1024;
@@ -88,6 +90,8 @@ public:
     // they do not by the deadline. `bytes` is the memory that the request holds meanwhile.
     Task<std::optional<segmentstore::Permit>> pay(RequestKind kind, limits::Cost cost, std::size_t bytes,
                                                   Deadline deadline);
+    // Pays for one more request with the result of pay(), unless that would have to wait.
+    bool pay_at_once(RequestKind kind, const segmentstore::Permit& permit, limits::Cost cost);
     // How long the client should pause after the reply, so that its next request need not wait.
     std::int32_t throttle_time_ms() const { return throttle_time_ms_; }
     // Takes memory for a large request until its reply is queued. If none comes, ends the connection and returns false.
@@ -105,6 +109,11 @@ public:
     // Cancels the visits that run now, and all later ones. The session calls this when the connection ends.
     void cancel();
 
+    // The connection's next request, if it has arrived and has the same call and version. It stays the next one while
+    // this Produce has the turn, and does not call pay().
+    std::optional<Request> follower() const;
+    // The handler then serves that request too, and passes all replies to reply_with().
+    void take_follower();
     // Lets the next Produce begin. Its reply still follows this one.
     void let_next_begin();
     // Sends this instead of what the handler returns.
@@ -121,6 +130,7 @@ private:
     Task<bool> take(MemoryBudget& budget, std::size_t bytes);
     // Lets only a few large requests begin in one turn of the loop, which also answers the other nodes.
     Task<void> give_way();
+    void note_debt(const segmentstore::Permit& permit, limits::Cost cost);
     bool refuse_memory(std::string why);
     FoundTopic missing_topic(Failure failure) const;
 
@@ -135,6 +145,7 @@ private:
     std::size_t last_taken_ = 0;   // from that budget
     mutable int texts_left_ = 32;  // for topics that fail
     std::optional<Frame> encoded_;
+    std::size_t requests_ = 1;  // with the followers
     std::int32_t throttle_time_ms_ = 0;
     bool is_cancelled_ = false;
     bool is_followed_ = false;

@@ -2,13 +2,16 @@
 //
 // Produce and InitProducerId. A Produce keeps the connection's turn until its containers have admitted or refused all
 // its batches. So no wait, for a topic, a rate, the pool or another loop, can let a later batch overtake them.
+// The requests that have already arrived behind it join it, and share its visits to the containers.
 #include <algorithm>
+#include <map>
 #include <string>
 #include <utility>
 
 #include "common/kafka/batch.h"
 #include "common/limits/limits.h"
 #include "common/model/routing_hash.h"
+#include "common/runtime/mutant.h"
 #include "segmentstore/container/topic_outcomes.h"
 #include "segmentstore/topics/pieces.h"
 #include "server/kafka/handlers.h"
@@ -28,6 +31,8 @@ constexpr std::size_t kPiecesGrowthMax = 1 << 20;
 constexpr std::size_t kCompressionEffort = 10;
 // A reply names at most this many bad records. A producer that sends the others again learns of the next ones.
 constexpr std::size_t kRecordErrorsMax = 1024;
+// Requests join up to this many topics and batches. Their bytes lie in one receive buffer.
+constexpr std::size_t kJoinedEntriesMax = 512;
 constexpr Version kFirstWithStorageError = 4;
 constexpr Version kFirstWithZstd = 7;
 
@@ -75,6 +80,12 @@ Bytes compressed(const Bytes& batch, Compression compression) {
     return out.size() < batch.size() ? Bytes::copy_of(out.view()) : batch;
 }
 
+std::size_t entries_of(const ProduceRequest& request) {
+    std::size_t count = request.topic_data.size();
+    for (const auto& topic : request.topic_data) count += topic.partition_data.size();
+    return count;
+}
+
 class Production {
 public:
     Production(Exchange& exchange, const ProduceRequest& request)
@@ -96,22 +107,31 @@ private:
         std::optional<RefusedBatches::Batch> numbered{};  // set for an idempotent producer
         std::vector<ProduceResponse::RecordError> record_errors{};
         container::ProduceOutcome outcome{};
-        ContainerHandle container{};  // set between admit() and settle(), which both run on its loop
+        ContainerHandle container{};  // set only during store(), which runs on its loop
+        Failure unsettled{};
+    };
+    struct Reply {
+        std::int32_t correlation_id = 0;
+        ProduceResponse response{};
     };
 
+    std::size_t add(const FoundTopic& found, ProduceRequest::Topic& topic);
+    Task<void> add_followers(std::int32_t timeout_ms, std::size_t entries);
     Task<bool> pay(std::size_t bytes);
     Task<void> check_all();
     Task<Failure> check(const Topic& topic, Batch& batch);
-    Task<Result<BatchSummary>> summarize(const Bytes& bytes);
+    Task<Result<BatchSummary>> summarize_on_pool(const Bytes& bytes);
     Task<void> name_bad_records(const Topic& topic, Batch& batch, std::int64_t now_ms);
     Task<void> work_on(std::size_t bytes, std::function<void(Decompressor&)> work);
-    Task<void> divide(const Target& target, Batch& batch);
-    Task<void> admit(Visit& visit, std::span<const std::size_t> places);
+    Task<void> divide(Batch& batch);
+    Task<void> store(Visit& visit, std::span<const std::size_t> places);
+    void explain_delay(Visit& visit, Target& target) const;
+    void note_admission();
     Failure append(Loop& loop, const ContainerHandle& container, const Target& target, Batch& batch);
-    Task<void> settle(Visit& visit, std::span<const std::size_t> places);
     Failure full_disk() const;
     void fail_all(const Failure& failure);
-    void fill(ProduceResponse& response);
+    void fill(ProduceResponse& response, std::size_t& place);
+    ProduceResponse reply();
 
     Exchange& exchange_;
     const std::int16_t acks_;
@@ -119,40 +139,96 @@ private:
     segmentstore::Permit permit_;
     std::vector<Target> targets_;
     std::vector<Batch> batches_;  // one for each target
+    std::vector<Reply> replies_;  // one for each request
+    std::size_t admitting_ = 0;   // loops
+    Signal admitted_;
     std::size_t expanded_bytes_ = 0;
     std::size_t pieces_room_ = kPiecesGrowthMax;
     std::size_t record_errors_left_ = kRecordErrorsMax;
 };
 
 Task<ProduceResponse> Production::run(ProduceRequest request) {
-    ProduceResponse response;
     if (acks_ == 0) exchange_.omit_reply();
-    std::size_t count = request.topic_data.size();
-    for (const auto& topic : request.topic_data) count += topic.partition_data.size();
-    if (!co_await exchange_.reserve(count * 2 * (sizeof(Target) + sizeof(Batch)))) co_return response;
+    const std::size_t entries = entries_of(request);
+    if (const std::size_t memory = entries * 2 * (sizeof(Target) + sizeof(Batch)); memory > Exchange::kFreeBytes) {
+        if (!co_await exchange_.reserve(memory)) co_return ProduceResponse{};
+    }
 
     std::size_t bytes = 0;
-    for (auto& topic : request.topic_data) {
-        const FoundTopic found = co_await exchange_.find_topic(topic.name, Permission::kAppend);
-        response.responses.push_back({std::move(topic.name)});
-        for (auto& partition : topic.partition_data) {
-            response.responses.back().partition_responses.push_back({partition.index});
-            if (!targets_.emplace_back(found, partition.index).failure) bytes += partition.records.bytes.size();
-            Batch& batch = batches_.emplace_back(Batch{{std::exchange(partition.records.bytes, {})}});
-            const Result<BatchHeader> header = read_batch_header(batch.checked.bytes);
-            if (!header || !header->has_producer()) continue;
-            batch.numbered.emplace(response.responses.back().name, partition.index, *header);
-            batch.checked.is_oldest_open = exchange_.refused_batches().is_repeat_of_lowest(*batch.numbered);
-        }
-    }
+    replies_.push_back({exchange_.header().correlation_id});
+    for (auto& topic : request.topic_data)
+        bytes += add(co_await exchange_.find_topic(topic.name, Permission::kAppend), topic);
     if (acks_ < -1 || acks_ > 1) fail_all({Code::kInvalidRequiredAcks, "acks must be -1, 0 or 1"});
     // A caller without permission must not use up the rates of the scope.
-    if (bytes > 0 && !co_await pay(bytes)) co_return response;
-    response.throttle_time_ms = exchange_.throttle_time_ms();
+    if (bytes > 0 && exchange_.loop().shard.pressure().tenants != nullptr) {
+        if (!co_await pay(bytes)) co_return ProduceResponse{};
+    }
+    replies_.back().response.throttle_time_ms = exchange_.throttle_time_ms();
+    if (bytes > 0 && exchange_.follower()) co_await add_followers(request.timeout_ms, entries);
     co_await check_all();
 
     const std::vector<Group> groups = group_by_loop(exchange_, targets_);
-    co_await visit_groups(exchange_, groups, std::bind_front(&Production::admit, this));
+    admitting_ = groups.size() + 1;
+    note_admission();
+    co_await visit_groups(exchange_, groups, [this](Visit& visit, auto places) { return store(visit, places); });
+    while (admitting_ > 0) co_await admitted_.wait();
+    co_return reply();
+}
+
+// Adds to the newest request, and returns the bytes that it must pay for.
+std::size_t Production::add(const FoundTopic& found, ProduceRequest::Topic& topic) {
+    std::size_t bytes = 0;
+    auto& answer = replies_.back().response.responses.emplace_back(std::move(topic.name));
+    for (auto& partition : topic.partition_data) {
+        answer.partition_responses.push_back({partition.index});
+        if (!targets_.emplace_back(found, partition.index).failure) bytes += partition.records.bytes.size();
+        Batch& batch = batches_.emplace_back(Batch{{std::exchange(partition.records.bytes, {})}});
+        const Result<BatchHeader> header = read_batch_header(batch.checked.bytes);
+        if (!header || !header->has_producer()) continue;
+        const RefusedBatches::Batch numbered{answer.name, partition.index, *header};
+        // The refusal of an earlier request that it has joined is not noted yet.
+        const auto is_earlier = [&numbered](const Batch& other) {
+            return other.numbered && other.numbered->key == numbered.key && !MR_MUTANT("kafka.follower_is_oldest");
+        };
+        batch.checked.is_oldest_open = exchange_.refused_batches().is_repeat_of_lowest(numbered) &&
+                                       (replies_.size() == 1 || std::ranges::none_of(batches_, is_earlier));
+        batch.numbered = numbered;
+    }
+    return bytes;
+}
+
+// Ends at a failure, since each missing topic can cost a wait. A request that stays behind gets its own exchange.
+Task<void> Production::add_followers(std::int32_t timeout_ms, std::size_t entries) {
+    const auto has_failed = [](const Target& target) { return static_cast<bool>(target.failure); };
+    FoundTopic found{targets_.back().topic};
+    for (std::size_t before = 0; std::ranges::none_of(std::span{targets_}.subspan(before), has_failed);) {
+        const std::optional<Request> next = exchange_.follower();
+        if (!next) break;
+        Result<ProduceRequest> request = decode<ProduceRequest>(next->body, exchange_.version());
+        if (!request || request->acks != acks_ || request->timeout_ms != timeout_ms) break;
+        entries += std::max<std::size_t>(entries_of(*request), 1);
+        if (entries > kJoinedEntriesMax) break;
+        before = targets_.size();
+        replies_.push_back({next->header.correlation_id});
+        std::size_t bytes = 0;
+        for (auto& topic : request->topic_data) {
+            if (!found.topic || found.topic->name != topic.name)
+                found = co_await exchange_.find_topic(topic.name, Permission::kAppend);
+            bytes += add(found, topic);
+        }
+        if (bytes > 0 && !exchange_.pay_at_once(RequestKind::kAdds, permit_, {.written = bytes})) {
+            replies_.pop_back();
+            for (; targets_.size() > before; targets_.pop_back()) batches_.pop_back();
+            break;
+        }
+        replies_.back().response.throttle_time_ms = exchange_.throttle_time_ms();
+        exchange_.take_follower();
+    }
+}
+
+// Passes the turn on after the last loop's admission. The visits go on, but change only `container` and `unsettled`.
+void Production::note_admission() {
+    if (--admitting_ > 0) return;
     for (std::size_t place = 0; place < batches_.size(); ++place) {
         Batch& batch = batches_[place];
         if (batch.outcome.status == container::Status::kOk &&
@@ -166,12 +242,8 @@ Task<ProduceResponse> Production::run(ProduceRequest request) {
         else if (batch.numbered)
             exchange_.refused_batches().note_admitted(*batch.numbered);
     }
-    if (acks_ != 0) {
-        exchange_.let_next_begin();
-        co_await visit_groups(exchange_, groups, std::bind_front(&Production::settle, this));
-    }
-    fill(response);
-    co_return response;
+    if (acks_ != 0) exchange_.let_next_begin();
+    admitted_.notify_all();
 }
 
 // A batch must not be stored once its client may have given up, because the client then sends it again.
@@ -211,8 +283,13 @@ Task<void> Production::check_all() {
     for (std::size_t place = 0; place < targets_.size(); ++place) {
         Target& target = targets_[place];
         if (target.failure) continue;
-        target.failure = co_await check(*target.topic, batches_[place]);
-        if (!target.failure) co_await divide(target, batches_[place]);
+        Batch& batch = batches_[place];
+        target.failure = co_await check(*target.topic, batch);
+        if (!target.failure) {
+            batch.keyless_position = position_of_hash(exchange_.loop().runtime.random.next());
+            batch.known_layout = exchange_.loop().layouts.find(target.partition().name);
+            if (batch.known_layout) co_await divide(batch);
+        }
         if (expanded_bytes_ < kLoopExpansionBytes) continue;
         expanded_bytes_ = 0;
         co_await yield();
@@ -231,7 +308,11 @@ Task<Failure> Production::check(const Topic& topic, Batch& batch) {
                                                       std::to_string(settings.max_batch_bytes)};
     }
     if (bytes.size() > kExpandedBytesMax) co_return Failure{Code::kMessageTooLarge, "a batch may have at most 16 MiB"};
-    const Result<BatchSummary> summary = co_await summarize(bytes);
+    Loop& loop = exchange_.loop();
+    Result<BatchSummary> summary = check_batch(bytes, loop.decompressor, {.expanded_bytes_max = kLoopExpansionBytes});
+    loop.decompressor.trim(2 * kLoopExpansionBytes);
+    expanded_bytes_ += summary ? summary->expanded_bytes : kLoopExpansionBytes;
+    if (!summary && summary.error().is(ErrorCode::kTooLarge)) summary = co_await summarize_on_pool(bytes);
     if (!summary) {
         const Error& error = summary.error();
         co_return Failure{error.is(ErrorCode::kTimedOut) ? Code::kRequestTimedOut : code_of_batch_error(error),
@@ -266,12 +347,8 @@ Task<Failure> Production::check(const Topic& topic, Batch& batch) {
     co_return Failure{};
 }
 
-Task<Result<BatchSummary>> Production::summarize(const Bytes& bytes) {
+Task<Result<BatchSummary>> Production::summarize_on_pool(const Bytes& bytes) {
     Loop& loop = exchange_.loop();
-    Result<BatchSummary> summary = check_batch(bytes, loop.decompressor, {.expanded_bytes_max = kLoopExpansionBytes});
-    loop.decompressor.trim(2 * kLoopExpansionBytes);
-    expanded_bytes_ += summary ? summary->expanded_bytes : kLoopExpansionBytes;
-    if (summary || !summary.error().is(ErrorCode::kTooLarge)) co_return summary;
     const MemoryBudget::Grant grant = co_await take_memory(loop.shared.expansion_memory, Shared::kExpansionBytes,
                                                            exchange_.clock(), exchange_.deadline_of(0));
     if (!grant) co_return Error{ErrorCode::kTimedOut, "too many large batches wait to be expanded; try again"};
@@ -316,11 +393,7 @@ Task<void> Production::name_bad_records(const Topic& topic, Batch& batch, std::i
 }
 
 // A batch that stays whole here is divided on its container's loop.
-Task<void> Production::divide(const Target& target, Batch& batch) {
-    Loop& loop = exchange_.loop();
-    batch.keyless_position = position_of_hash(loop.runtime.random.next());
-    batch.known_layout = loop.layouts.find(target.partition().name);
-    if (!batch.known_layout) co_return;
+Task<void> Production::divide(Batch& batch) {
     co_await work_on(batch.expanded_bytes, [&batch](Decompressor& decompressor) {
         (void)topics::divide(batch.checked, batch.known_layout, batch.keyless_position, decompressor);
     });
@@ -335,7 +408,7 @@ Task<void> Production::divide(const Target& target, Batch& batch) {
     }
 }
 
-Task<void> Production::admit(Visit& visit, std::span<const std::size_t> places) {
+Task<void> Production::store(Visit& visit, std::span<const std::size_t> places) {
     for (const std::size_t place : places) {
         Target& target = targets_[place];
         Batch& batch = batches_[place];
@@ -347,16 +420,36 @@ Task<void> Production::admit(Visit& visit, std::span<const std::size_t> places) 
     }
     co_await visit.finish_held(deadline_);
     for (const std::size_t place : places) {
-        Failure& failure = targets_[place].failure;
-        if (failure.code != Code::kRequestTimedOut) continue;
-        const ContainerId id = targets_[place].partition().container;
-        if (visit.is_cancelled() || !visit.find(id) || visit.loop().shard.containers().moves_away(id))
-            failure = not_leader();
-        else if (visit.loop().shard.credits().log_short())
-            failure = full_disk();
-        else
-            failure.message = "the server has had no room for the batch, and has not stored it; try again";
+        if (targets_[place].failure.code == Code::kRequestTimedOut) explain_delay(visit, targets_[place]);
     }
+    if (&visit.loop() == &exchange_.loop())
+        note_admission();
+    else
+        post(exchange_.loop().runtime.executor, [this] { note_admission(); });
+
+    const Deadline until{std::max(deadline_.when(), visit.clock().now() + kProofLimit)};
+    std::map<ContainerId, Failure> hindered;
+    // Waiting for a container's newest batch first settles the others too.
+    for (auto place = places.rbegin(); place != places.rend(); ++place) {
+        Batch& batch = batches_[*place];
+        const ContainerHandle container = std::exchange(batch.container, {});
+        if (!container || container->settled(batch.outcome.depends_on)) continue;
+        if (const auto known = hindered.find(container->id()); known != hindered.end())
+            batch.unsettled = known->second;
+        else
+            batch.unsettled = co_await visit.settle(container, batch.outcome.depends_on, until);
+        if (batch.unsettled) hindered.try_emplace(container->id(), batch.unsettled);
+    }
+}
+
+void Production::explain_delay(Visit& visit, Target& target) const {
+    const ContainerId id = target.partition().container;
+    if (visit.is_cancelled() || !visit.find(id) || visit.loop().shard.containers().moves_away(id))
+        target.failure = not_leader();
+    else if (visit.loop().shard.credits().log_short())
+        target.failure = full_disk();
+    else
+        target.failure.message = "the server has had no room for the batch, and has not stored it; try again";
 }
 
 Failure Production::append(Loop& loop, const ContainerHandle& container, const Target& target, Batch& batch) {
@@ -414,23 +507,25 @@ Failure Production::append(Loop& loop, const ContainerHandle& container, const T
     }
 }
 
-Task<void> Production::settle(Visit& visit, std::span<const std::size_t> places) {
-    const Deadline until{std::max(deadline_.when(), visit.clock().now() + kProofLimit)};
-    for (const std::size_t place : places) {
-        Batch& batch = batches_[place];
-        if (!batch.container) continue;
-        Failure unsettled = co_await visit.settle(std::exchange(batch.container, {}), batch.outcome.depends_on, until);
-        // A refusal without proof may come from an owner that has been replaced.
-        if (unsettled) targets_[place].failure = targets_[place].failure ? not_leader() : std::move(unsettled);
-    }
+ProduceResponse Production::reply() {
+    std::size_t place = 0;
+    for (Reply& one : replies_) fill(one.response, place);
+    if (replies_.size() == 1 || acks_ == 0) return std::move(replies_.front().response);
+    ByteBuffer frames;
+    for (const Reply& one : replies_)
+        frames.append(encode_response(one.response, exchange_.version(), one.correlation_id).joined());
+    const std::size_t size = frames.size();
+    exchange_.reply_with({{Bytes{std::move(frames)}}, size});
+    return {};
 }
 
-void Production::fill(ProduceResponse& response) {
-    std::size_t place = 0;
+void Production::fill(ProduceResponse& response, std::size_t& place) {
     for (auto& topic : response.responses) {
         for (auto& partition : topic.partition_responses) {
             Batch& batch = batches_[place];
             Failure& failure = targets_[place++].failure;
+            // A refusal without proof may come from an owner that has been replaced.
+            if (batch.unsettled) failure = failure ? not_leader() : std::move(batch.unsettled);
             partition.error_code = exchange_.note(failure);
             if (failure) {
                 if (!failure.message.empty()) partition.error_message = std::move(failure.message);

@@ -74,8 +74,11 @@ Task<Result<void>> Session::serve_frames() {
     while (!is_stopped_) {
         if (limits_.must_pause()) co_await limits_.pause();
         MR_CO_TRY(const transport::FrameRun frames, co_await connection_.receive_run());
-        for (const transport::FrameView frame : frames) {
-            if (!is_stopped_) MR_CO_TRY_VOID(co_await begin(frames.share(frame.payload)));
+        for (const transport::FrameView frame : frames) unread_.push_back(frames.share(frame.payload));
+        while (!is_stopped_ && !unread_.empty()) {
+            Bytes frame = std::move(unread_.front());
+            unread_.pop_front();
+            MR_CO_TRY_VOID(co_await begin(std::move(frame)));
         }
     }
     co_return ok();
@@ -87,8 +90,7 @@ Task<Result<void>> Session::begin(Bytes frame) {
     const bool is_pipelined = service != nullptr && service->manner == Manner::kPipelined;
     if (!exchanges_.empty()) exchanges_.back().is_followed_ = true;
     // A bad frame waits too, so the requests before it get their replies.
-    while (!is_stopped_ && !exchanges_.empty() &&
-           (!is_pipelined || !takes_another_produce() || exchanges_.size() == kInFlightMax))
+    while (!is_stopped_ && !exchanges_.empty() && (!is_pipelined || !takes_another_produce() || is_full()))
         co_await changed_.wait();
     if (!replies_have_room()) MR_CO_TRY_VOID(co_await room_for_replies());
     if (is_stopped_) co_return ok();
@@ -113,9 +115,10 @@ Task<Result<void>> Session::begin(Bytes frame) {
     const std::size_t ahead = !exchanges_.empty() && exchanges_.back().has_turn_ ? frame.size() : 0;
     bytes_ahead_ += ahead;
     loop_.shard.pressure().delayed_bytes += ahead;
-    Exchange& exchange = exchanges_.emplace_back(Exchange::Home{loop_, login_, limits_, changed_, refused_, backlog_,
-                                                                fetch_session_, share_session_, opened_, listener_},
-                                                 std::move(request->header), std::move(caller));
+    Exchange& exchange =
+        exchanges_.emplace_back(Exchange::Home{loop_, login_, limits_, changed_, refused_, backlog_, fetch_session_,
+                                               share_session_, opened_, listener_, unread_},
+                                std::move(request->header), std::move(caller));
     if (MR_MUTANT("kafka.produce_out_of_turn")) exchange.has_turn_ = false;
     gate_.spawn(loop_.runtime.executor, [this, &exchange, service, ahead, body = std::move(request->body)]() mutable {
         return answer(exchange, *service, std::move(body), ahead);
@@ -124,6 +127,12 @@ Task<Result<void>> Session::begin(Bytes frame) {
     // the connection without waiting for a reply loses nothing.
     while (is_pipelined && !is_stopped_ && !takes_another_produce()) co_await changed_.wait();
     co_return ok();
+}
+
+bool Session::is_full() const {
+    std::size_t requests = 0;
+    for (const Exchange& exchange : exchanges_) requests += exchange.requests_;
+    return exchanges_.size() == kInFlightMax || requests >= kRequestsInFlightMax;
 }
 
 // While a Produce waits for a rate, the session reads a little ahead. It thus learns how long the next requests have
@@ -166,8 +175,9 @@ Task<void> Session::answer(Exchange& exchange, const Service& service, Bytes bod
     if (!exchange.grants_.empty() && !replies_have_room()) (void)co_await room_for_replies();
     exchange.reply_ = reply && exchange.has_reply_ ? std::move(reply).value() : Frame{};
     exchange.let_next_begin();
-    loop_.shared.metrics.durations.at(service.call)
-        ->observe(std::chrono::duration<double>(loop_.runtime.clock.now() - began).count());
+    const std::chrono::duration<double> took = loop_.runtime.clock.now() - began;
+    auto& durations = *loop_.shared.metrics.durations.at(service.call);
+    for (std::size_t i = 0; i < exchange.requests_; ++i) durations.observe(took.count());
     send_ready_replies();
 }
 

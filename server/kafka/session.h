@@ -18,8 +18,10 @@ namespace millrace::kafka::port {
 
 class Session final : public segmentstore::ShardSession, segmentstore::ReplyRoom {
 public:
-    // The Produce requests that may wait for a sync together. Idempotent producers send at most five.
+    // No Produce begins while so many exchanges, or so many requests in them, wait for a sync. Idempotent producers
+    // send at most five.
     static constexpr std::size_t kInFlightMax = 64;
+    static constexpr std::size_t kRequestsInFlightMax = 512;
     // How long a session that ends waits for its last replies, and then for the peer to read them.
     static constexpr std::chrono::seconds kDrainLimit{2};
 
@@ -34,6 +36,7 @@ private:
     Task<Result<void>> serve_frames();
     Task<Result<void>> begin(Bytes frame);
     Task<void> answer(Exchange& exchange, const Service& service, Bytes body, std::size_t bytes_ahead);
+    bool is_full() const;
     bool takes_another_produce() const;
     Task<void> wait_for_turn(const Exchange& exchange);
     void send_ready_replies();
@@ -55,6 +58,7 @@ private:
     std::size_t bytes_ahead_ = 0;  // of the Produce requests that wait for the turn
     FetchSession fetch_session_;
     ShareSession share_session_;
+    std::deque<Bytes> unread_;
     std::deque<Exchange> exchanges_;  // whose replies are not queued yet, oldest first
     bool is_stopped_ = false;
     bool is_ending_ = false;

@@ -83,7 +83,7 @@ void Visit::cancel() {
 
 Task<void> Visit::close() {
     held_.stop();
-    co_await gate_.close();
+    return gate_.close();
 }
 
 }  // namespace millrace::kafka::port
