@@ -32,9 +32,20 @@ struct PartitionQuery {
         // Like kCut, for a user: even the readers that cannot skip a record no longer get the deleted ones.
         kDelete = 12,
         // Holds the partition's new transactions back, except the one with the ticket `number`. Returns the ticket of
-        // an open one, or 0, kBusy or kDue.
+        // an open one, or 0, or kBusy.
         kHold = 13,
         kRelease = 14,  // ends the hold; `number` is 1 if some partition was busy
+        // Returns 0 without open transactions, 1 if all are younger than usual ones get, and otherwise kBusy.
+        kOutlook = 15,
+        // Sends new transactions to the successors of a scale; brisk ones only if `number` is 1. Returns a Remainder.
+        kDivert = 16,
+    };
+    // The open transactions that need the segments which a scale replaces.
+    enum Remainder : std::uint8_t {
+        kNoneLeft = 0,
+        kBriskLeft = 1,
+        kSlowLeft = 2,
+        kSealIsUrgent = 3,  // none is left, and a commit has waited long for the seal
     };
     // As a position: the whole segment. As an offset: beyond all records.
     static constexpr std::int64_t kAll = INT64_MAX;
@@ -44,8 +55,6 @@ struct PartitionQuery {
     static constexpr std::int64_t kCleaned = -2;
     // The open transactions last longer than new ones may wait.
     static constexpr std::int64_t kBusy = -1;
-    // All open transactions may pass already, and should end soon.
-    static constexpr std::int64_t kDue = -2;
 
     Kind kind = Kind::kStart;
     std::int64_t number = 0;

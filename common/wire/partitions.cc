@@ -169,8 +169,7 @@ Result<QueryPartition> decode_query_partition(ByteView payload) {
     MR_TRY_VOID(take_partition_layout(in));
     QueryPartition message{in.i64(), take_text(in), take_text(in), {Kind{in.u8()}, in.i64(), in.i64()}};
     const PartitionQuery& query = message.query;
-    if (in.failed() || query.kind < Kind::kStart || query.kind > Kind::kRelease || query.number < 0 ||
-        query.horizon < 0)
+    if (in.failed() || query.kind < Kind::kStart || query.kind > Kind::kDivert || query.number < 0 || query.horizon < 0)
         return malformed_partition_request("QueryPartition");
     return message;
 }

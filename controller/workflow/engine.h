@@ -32,8 +32,8 @@ public:
 
     // Call this before storing a record whose intent scales a topic, because a scale that waits blocks all other
     // changes. It returns once the affected partitions have none of Kafka's transactions, and hold new ones back until
-    // the seal.
-    // kFailedPrecondition: some stay open.
+    // the seal. It also returns if the open ones should end in their usual time.
+    // kFailedPrecondition: one stays open for longer.
     Task<Result<void>> hold_transactions(StreamName name, const records::StreamRecord& planned) {
         return steps_.hold_transactions(std::move(name), planned, kQuietMomentWait);
     }

@@ -26,8 +26,9 @@ constexpr std::chrono::seconds kMeasureTimeout{30};
 constexpr std::size_t kMeasuredAtOnce = 64;
 // The caller has held the transactions back already, and other changes wait meanwhile.
 constexpr std::chrono::seconds kSecondHoldWait{5};
-// A first hold goes on for transactions that should end soon, or the producers would have paused in vain.
-constexpr std::chrono::seconds kDueWait{50};
+// Diverted commits wait for the seal, so a step follows the last brisk transactions closely for this long.
+constexpr std::chrono::seconds kBriskWait{2};
+constexpr std::chrono::milliseconds kBriskPause{20};
 constexpr std::chrono::seconds kHoldCallTimeout{5};
 constexpr std::chrono::seconds kPauseAfterBusy{1};
 
@@ -45,42 +46,49 @@ std::vector<std::string> scaled_partitions(const StreamName& name, const records
     return segments;
 }
 
+// Returns the answers other than 0.
+Task<Result<std::set<std::int64_t>>> ask_partitions(segments::Segments& stores, Clock& clock,
+                                                    std::vector<std::string> segments, wire::PartitionQuery query) {
+    std::set<std::int64_t> answers;
+    const auto ask = [&](std::string segment) -> Task<Result<void>> {
+        const auto answer =
+            co_await stores.query_partition(std::move(segment), query, Deadline::after(clock, kHoldCallTimeout));
+        if (query.kind == wire::PartitionQuery::Kind::kRelease) co_return ok();
+        if (!answer) co_return answer.error().is(ErrorCode::kNotFound) ? ok() : answer.error();
+        if (*answer != 0) answers.insert(*answer);
+        co_return ok();
+    };
+    MR_CO_TRY_VOID(co_await for_each_at_once(std::move(segments), ask));
+    co_return answers;
+}
+
 }  // namespace
 
 Task<Result<void>> Steps::hold_transactions(StreamName name, records::StreamRecord record, std::chrono::seconds wait) {
     using Query = wire::PartitionQuery;
     if (!record.has_topic() || !store_.allows(feature::kWholeTopics)) co_return ok();
     const std::vector<std::string> partitions = scaled_partitions(name, record);
-    Query query;
     std::set<std::int64_t> open;
-    const auto ask = [&](std::string segment) -> Task<Result<void>> {
-        const auto answer = co_await segments_.query_partition(std::move(segment), query,
-                                                               Deadline::after(runtime_.clock, kHoldCallTimeout));
-        if (query.kind == Query::Kind::kRelease) co_return ok();
-        if (!answer) co_return answer.error().is(ErrorCode::kNotFound) ? ok() : answer.error();
-        if (*answer != 0) open.insert(*answer);
-        co_return ok();
-    };
+    const auto ask = [&](Query query) { return ask_partitions(segments_, runtime_.clock, partitions, query); };
     const Deadline deadline = Deadline::after(runtime_.clock, wait);
-    const Deadline due_by = wait > kSecondHoldWait ? Deadline::after(runtime_.clock, wait + kDueWait) : deadline;
     std::set<std::int64_t> passing;
     for (Backoff backoff{std::chrono::milliseconds{5}, std::chrono::milliseconds{100}};;) {
         // A transaction that is open in one partition may need another before it can end.
-        const auto next =
-            std::ranges::find_if(open, [&](std::int64_t one) { return one > 0 && !passing.contains(one); });
-        query = {Query::Kind::kHold, next == open.end() ? 0 : *passing.insert(*next).first};
+        const auto next = std::ranges::find_if(open, [&](std::int64_t one) { return !passing.contains(one); });
+        const Query query{Query::Kind::kHold, next == open.end() ? 0 : *passing.insert(*next).first};
         if (next == open.end() && !open.empty()) co_await sleep_for(runtime_.clock, backoff.next());
-        open.clear();
-        const Result<void> asked = co_await for_each_at_once(partitions, ask);
+        const auto asked = co_await ask(query);
+        open = asked ? *asked : std::set<std::int64_t>{};
         if (asked && open.empty()) co_return ok();
         const bool is_busy = open.contains(Query::kBusy);
-        const bool gives_up =
-            stopped_ || (asked && open == std::set{Query::kDue} ? due_by : deadline).passed(runtime_.clock);
+        const bool gives_up = stopped_ || deadline.passed(runtime_.clock);
         if (asked && !is_busy && !gives_up) continue;
-        query = {Query::Kind::kRelease, is_busy ? 1 : 0};
-        (void)co_await for_each_at_once(partitions, ask);
+        (void)co_await ask({Query::Kind::kRelease, is_busy ? 1 : 0});
         if (stopped_) co_return Error{ErrorCode::kUnavailable, "the controller is shutting down"};
         if (gives_up && !asked) co_return Error{ErrorCode::kUnavailable, asked.error().detail()};
+        // The scale can divert the new transactions instead, unless it would wait for an abandoned one.
+        const auto outlook = co_await ask({Query::Kind::kOutlook});
+        if (outlook && !outlook->contains(Query::kBusy)) co_return ok();
         if (gives_up) break;
         open.clear();
         passing.clear();
@@ -91,6 +99,25 @@ Task<Result<void>> Steps::hold_transactions(StreamName name, records::StreamReco
                         std::to_string(wait.count()) +
                         " s, so nothing has changed. Try again when it has ended; 'millrace transaction list --kafka " +
                         name.scope + "' shows it"};
+}
+
+Task<Result<bool>> Steps::divert_transactions(StreamName name, const records::StreamRecord& record) {
+    using Query = wire::PartitionQuery;
+    const records::ScaleIntent& scale = record.scale();
+    if (!record.has_topic() || record.topic().deleting() || !store_.allows(feature::kWholeTopics) ||
+        (scale.published() && !scale.waits()))
+        co_return true;
+    std::vector<std::string> old;
+    for (const SegmentId id : store::to_ids(scale.sealed())) old.push_back(segment_name(name, id));
+    const Deadline deadline = Deadline::after(runtime_.clock, kBriskWait);
+    for (Query query{scale.waits() ? Query::Kind::kDivert : Query::Kind::kOutlook};; query.number = 1) {
+        MR_CO_TRY(const auto left, co_await ask_partitions(segments_, runtime_.clock, old, query));
+        if (!scale.waits()) co_return left.empty();
+        if (left.contains(Query::kSealIsUrgent) || (left.empty() && query.number == 1)) co_return true;
+        if (left.contains(Query::kSlowLeft) || stopped_ || (query.number == 1 && deadline.passed(runtime_.clock)))
+            co_return false;
+        if (query.number == 1) co_await sleep_for(runtime_.clock, kBriskPause);
+    }
 }
 
 Task<Result<Progress>> Steps::partition(StreamName name, store::StoredStream stream) {

@@ -136,10 +136,18 @@ Task<Result<void>> Steps::delete_strays(StreamName name, metadata::ChangeId crea
 
 Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream) {
     StreamRecord now = stream.record;
+    MR_CO_TRY(const bool may_seal, co_await divert_transactions(name, stream.record));
     if (!stream.record.scale().published()) {
+        // Clients cannot find the tail of a half-sealed epoch, so all partitions wait for the last.
+        if (!may_seal && now.scale().waits()) {
+            co_return Error{ErrorCode::kInUse,
+                            "the scale waits for Kafka's open transactions, and newer ones may wait to commit. "
+                            "'millrace transaction abort --kafka' ends an abandoned one"};
+        }
         std::vector<stream::Segment> successors = store::to_segments(stream.record.scale().created());
         // This publishes the successors to clients. Only then may the old segments be sealed.
-        now.mutable_scale()->set_published(true);
+        now.mutable_scale()->set_published(may_seal);
+        if (!may_seal) now.mutable_scale()->set_waits(true);
         const Result<void> updated =
             co_await create_and_update(name, std::move(successors), std::move(stream), std::move(now), Intent::kAsItIs);
         co_return moved_on(updated, Progress::more());

@@ -80,6 +80,8 @@ private:
 
     Task<Result<Progress>> create(StreamName name, store::StoredStream stream);
     Task<Result<Progress>> scale(StreamName name, store::StoredStream stream);
+    // Returns whether Kafka's transactions let the scale seal. Once it waits, new ones go to its successors.
+    Task<Result<bool>> divert_transactions(StreamName name, const records::StreamRecord& record);
     Task<Result<Progress>> update(StreamName name, store::StoredStream stream);
     Task<Result<Progress>> partition(StreamName name, store::StoredStream stream);
     // Gives `now` the planned topic. For a stream that was none, it first lists the sealed segments of `was`.

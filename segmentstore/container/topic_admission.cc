@@ -192,9 +192,10 @@ void TopicAdmission::on_admitted(const TableChange& change, Lsn lsn) {
             memo->second.layouts.clear();
         if (change.type == kSealSegment && partition != nullptr && !partition->open.empty()) {
             // The last seal of a scale leaves no successor that waits.
-            const std::shared_ptr<const Layout> oldest = layout_of(name, *partition, {});
-            if (!oldest || *oldest == *layout_of(name, *partition, partition->open.back().key))
+            if (!has_successors(name, *partition)) {
                 topics.memos[name].hold = {};
+                topics.memos[name].diversion = {};
+            }
         }
     }
 }

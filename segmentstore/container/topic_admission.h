@@ -71,12 +71,16 @@ public:
     // Appends a copy of the batch, or all of its pieces in one step, with the first offset filled in.
     ProduceOutcome produce(std::string_view partition, const CheckedBatch& batch);
     // Both may be repeated. A higher number aborts the producer's open transaction, and an end may raise its epoch.
+    // TransactionCheck::kTooMany: the begin or the commit waits for a scale, so the caller must repeat it.
     TransactionOutcome begin_transaction(std::string_view partition, const TransactionName& name,
                                          std::int32_t timeout_ms);
     TransactionOutcome end_transaction(std::string_view partition, const TransactionName& name, bool commit);
     // These two answer PartitionQuery's kHold and kRelease. A hold lies only in memory, and ends by itself soon.
     std::int64_t hold_begins(std::string_view partition, std::int64_t passing);
     void release_begins(std::string_view partition, bool was_busy);
+    // These two answer kOutlook and kDivert.
+    std::int64_t outlook(std::string_view partition);
+    std::int64_t divert(std::string_view partition, bool takes_all);
     // Appends the batches, raises the end and stores the note in one step. Only a mirror's copy takes this.
     CopyOutcome copy_batches(std::string_view partition, const CopiedBatches& copied);
     // Raises the partition's start, but cuts no segment. kTruncated: the offset lies beyond the end.
@@ -139,6 +143,9 @@ private:
 
     // Defined in topic_transactions.cc.
     Lsn admit_end(const Partition& partition, OpenTransaction transaction, bool commit);
+    // Whether the transaction's next batch goes to the successors of a scale.
+    bool is_diverted(std::string_view name, const Partition& partition, const OpenTransaction& transaction);
+    bool has_successors(std::string_view name, const Partition& partition);
     // Returns false if the segment's seal must wait.
     bool end_transactions_in(const Segment& segment);
 

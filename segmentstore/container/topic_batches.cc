@@ -121,13 +121,14 @@ ProduceOutcome TopicAdmission::produce(std::string_view name, const CheckedBatch
         const Lsn original = MR_MUTANT("topics.duplicate_does_not_wait") ? Lsn{} : topics.newest;
         return {Status::kOk, fact(original), sequence, first, partition->start};
     }
-    // No reader reaches a successor before the seal, so transactions take the oldest segments too.
+    // No reader reaches a successor before the seal, so only a diverted transaction writes there.
     std::shared_ptr<const Layout> layout = layout_of(name, *partition, {});
     if (const auto open = partition->transactions.find(head.producer.id);
         layout && open != partition->transactions.end()) {
         // An older version may have begun the transaction in the successors.
         const auto is_ahead = [&layout](const OpenTransaction::Part& part) { return !layout->has(part.segment); };
-        if (std::ranges::any_of(open->second.parts, is_ahead) || MR_MUTANT("topics.transaction_takes_newest"))
+        if (std::ranges::any_of(open->second.parts, is_ahead) || is_diverted(name, *partition, open->second) ||
+            MR_MUTANT("topics.transaction_takes_newest"))
             layout = layout_of(name, *partition, open->second.horizon);
     }
     if (!layout) return {Status::kSealed, fact(topics.newest)};

@@ -2,6 +2,7 @@
 //
 // The part of TopicAdmission that begins and ends Kafka's transactions (docs/formats/topics.md, "Transactions").
 #include <algorithm>
+#include <cstdlib>
 #include <utility>
 
 #include "common/model/copy.h"
@@ -19,12 +20,18 @@ namespace {
 constexpr std::chrono::minutes kClosingLife{1};
 // A hold lasts this long after its last renewal. The controller has then sealed the segments, or is gone.
 constexpr std::chrono::seconds kHoldLife{10};
-// A begin waits this long beyond the expected end of the open transactions.
-constexpr std::int64_t kBeginSlackMs = 5000;
+// A begin waits at most this long for the open transactions, and at most a quarter of its own timeout.
+constexpr std::chrono::milliseconds kBeginWaitMax{5000};
 // By default, Kafka's Java producer fails a call that blocks for a minute.
-constexpr std::int64_t kBeginWaitMsMax = 45'000;
+constexpr std::chrono::seconds kCommitPatience{30};
+// A scale that waits delays the topic's other changes. By default, Kafka allows no longer transactions.
+constexpr std::int64_t kUsualMsMax = 15 * 60'000;
+constexpr std::int64_t kBriefMs = 250;
+constexpr std::int64_t kLateMs = 1000;
+constexpr std::int64_t kRecentMs = 60'000;
+// These are PartitionQuery's answers.
 constexpr std::int64_t kHoldIsBusy = -1;
-constexpr std::int64_t kHoldIsDue = -2;
+enum Remainder : std::uint8_t { kNoneLeft, kBriskLeft, kSlowLeft, kSealIsUrgent };
 
 // A number above 0 that names a transaction in all its partitions. A collision only delays a scale.
 std::int64_t ticket_of(const TransactionName& name) {
@@ -33,30 +40,62 @@ std::int64_t ticket_of(const TransactionName& name) {
     return static_cast<std::int64_t>(mixed % INT64_MAX) + 1;
 }
 
-void note_duration(TopicTable::Memo& memo, std::int64_t begun_ms, std::int64_t now_ms) {
-    const bool is_stale = now_ms - memo.longest_at_ms > 2 * memo.longest_ms + kBeginWaitMsMax;
-    if (now_ms - begun_ms < memo.longest_ms && !is_stale) return;
-    memo.longest_ms = std::max<std::int64_t>(now_ms - begun_ms, 0);
-    memo.longest_at_ms = now_ms;
+bool is_recent(const TopicTable::Memo::Commit& commit, std::int64_t now_ms) {
+    return now_ms - commit.at_ms <= 2 * commit.took_ms + kRecentMs;
 }
 
-// The time that the open transactions still need if they take as long as recent ones. It is 0 if one is overdue, and
-// may be abandoned. A partition without any may be held for those of another.
-std::int64_t expected_rest_ms(const Partition& partition, const TopicTable::Memo& memo, std::int64_t now_ms) {
-    std::int64_t most = partition.transactions.empty() ? memo.longest_ms : 1;
-    for (const auto& [producer, open] : partition.transactions) {
-        const std::int64_t rest = open.begun_ms + memo.longest_ms - now_ms;
-        if (rest < -kBeginSlackMs || memo.longest_ms == 0) return 0;
-        most = std::max(most, rest);
+std::int64_t usual_ms(const TopicTable::Memo& memo, std::int64_t now_ms) {
+    return is_recent({memo.longest_ms, memo.longest_at_ms}, now_ms) ? memo.longest_ms : 0;
+}
+
+void note_commit(TopicTable::Memo& memo, const OpenTransaction& open, std::int64_t now_ms) {
+    const std::int64_t took_ms = std::clamp<std::int64_t>(now_ms - open.begun_ms, 0, kUsualMsMax);
+    if (const std::int64_t usual = usual_ms(memo, now_ms); 2 * took_ms >= usual) {
+        memo.longest_ms = std::max(took_ms, usual);
+        memo.longest_at_ms = now_ms;
     }
-    return most;
+    if (std::abs(now_ms - memo.pruned_at_ms) > kRecentMs) {
+        std::erase_if(memo.last_commits, [now_ms](const auto& one) { return !is_recent(one.second, now_ms); });
+        memo.pruned_at_ms = now_ms;
+    }
+    if (memo.last_commits.size() < Partitions::kTransactionsMax || memo.last_commits.contains(open.name.producer))
+        memo.last_commits[open.name.producer] = {took_ms, now_ms};
 }
 
-// The wait counts towards the transaction's timeout. A long wait must also promise success.
-std::chrono::milliseconds patience_of_begin(std::int64_t timeout_ms, std::int64_t longest_ms, std::int64_t rest_ms) {
-    const std::int64_t least = std::min(kBeginSlackMs, timeout_ms / 4);
-    const std::int64_t most = std::clamp((timeout_ms - longest_ms) / 2, least, kBeginWaitMsMax);
-    return std::chrono::milliseconds{rest_ms > most ? least : std::min(rest_ms + least, most)};
+// Such a transaction may be abandoned.
+bool is_overdue(const OpenTransaction& open, std::int64_t expected_ms, std::int64_t now_ms) {
+    return now_ms - open.begun_ms > expected_ms + expected_ms / 4 + kLateMs;
+}
+
+// A brisk producer commits much sooner than the slowest, so its commit would wait long in the successors. One that
+// rests between its transactions may take turns with others on one thread, as in Flink. Those must all go the same
+// way, or a waiting commit would block the transaction that it waits for.
+bool is_brisk(const TopicTable::Memo& memo, const OpenTransaction& open) {
+    const auto last = memo.last_commits.find(open.name.producer);
+    if (last == memo.last_commits.end()) return false;
+    const auto [took_ms, at_ms] = last->second;
+    return took_ms < kBriefMs || (2 * took_ms < memo.longest_ms && 4 * (open.begun_ms - at_ms) < took_ms);
+}
+
+// Whether the transaction has a batch in a segment whose keys a newer, or an older, open segment shares.
+bool shares_keys(const Partition& partition, const OpenTransaction& open, bool with_newer) {
+    for (const OpenSegment& own : partition.open) {
+        if (open.part_in(own.key) == nullptr) continue;
+        for (const OpenSegment& other : partition.open) {
+            if ((with_newer ? other.key > own.key : other.key < own.key) && other.keys.low < own.keys.high &&
+                own.keys.low < other.keys.high)
+                return true;
+        }
+    }
+    return false;
+}
+
+bool needs_old_segments(const Partition& partition, const OpenTransaction& open) {
+    return open.horizon < partition.open.back().key || shares_keys(partition, open, true);
+}
+
+bool awaits_seal(const Partition& partition, const OpenTransaction& open) {
+    return shares_keys(partition, open, false) && !needs_old_segments(partition, open);
 }
 
 bool is_closing(const TopicTable& topics, std::string_view partition, MonotonicTime now) {
@@ -87,11 +126,9 @@ TransactionOutcome TopicAdmission::begin_transaction(std::string_view partition_
         return {Status::kInvalidArgument, fact(topics.newest)};
     if (!is_open && partition->transactions.size() >= Partitions::kTransactionsMax)
         return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
-    TopicTable::Memo& memo = table_.topics().memos.find(partition_name)->second;
-    TopicTable::Memo::Hold& hold = memo.hold;
+    TopicTable::Memo::Hold& hold = table_.topics().memos.find(partition_name)->second.hold;
     if (!is_open && clock_.now() < hold.until && !hold.passing.contains(ticket_of(name))) {
-        const std::int64_t rest_ms = expected_rest_ms(*partition, memo, host_.wall_ms(clock_.now()));
-        const MonotonicTime limit = clock_.now() + patience_of_begin(timeout_ms, memo.longest_ms, rest_ms);
+        const MonotonicTime limit = clock_.now() + std::min(kBeginWaitMax, std::chrono::milliseconds{timeout_ms / 4});
         hold.patient_until = std::min(hold.patient_until, limit);
         return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
     }
@@ -124,9 +161,17 @@ TransactionOutcome TopicAdmission::end_transaction(std::string_view partition_na
         OpenTransaction transaction = open->second;
         const bool is_named = name.number <= transaction.name.number;
         transaction.name.epoch = std::max(transaction.name.epoch, name.epoch);
-        if (is_named && commit)
-            note_duration(table_.topics().memos[std::string{partition_name}], transaction.begun_ms,
-                          host_.wall_ms(clock_.now()));
+        if (is_named && commit) {
+            TopicTable::Memo& memo = table_.topics().memos[std::string{partition_name}];
+            // Stream readers would miss its records for now, and get later ones first. At a lower feature level nothing
+            // diverts, so the seal might never come.
+            if (awaits_seal(*partition, transaction) && host_.may_note_gaps() &&
+                !MR_MUTANT("topics.commit_before_seal")) {
+                if (!memo.diversion.commit_waits_since) memo.diversion.commit_waits_since = clock_.now();
+                return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
+            }
+            note_commit(memo, transaction, host_.wall_ms(clock_.now()));
+        }
         const Lsn lsn = admit_end(*partition, std::move(transaction), is_named && commit);
         if (is_named) return {Status::kOk, done(lsn)};
     }
@@ -169,8 +214,7 @@ Lsn TopicAdmission::admit_end(const Partition& partition, OpenTransaction transa
 std::int64_t TopicAdmission::hold_begins(std::string_view name, std::int64_t passing) {
     const Partition* const partition = table_.topics().admitted.find(name);
     if (partition == nullptr || partition->open.empty()) return 0;
-    TopicTable::Memo& memo = table_.topics().memos[std::string{name}];
-    TopicTable::Memo::Hold& hold = memo.hold;
+    TopicTable::Memo::Hold& hold = table_.topics().memos[std::string{name}].hold;
     for (const auto& [producer, open] : partition->transactions) {
         if (hold.lasting.contains(ticket_of(open.name))) return kHoldIsBusy;
     }
@@ -184,9 +228,7 @@ std::int64_t TopicAdmission::hold_begins(std::string_view name, std::int64_t pas
     for (const auto& [producer, open] : partition->transactions) {
         if (ticket == 0 || hold.passing.contains(ticket)) ticket = ticket_of(open.name);
     }
-    if (ticket == 0 || !hold.passing.contains(ticket)) return ticket;
-    const std::int64_t rest_ms = expected_rest_ms(*partition, memo, host_.wall_ms(now));
-    return rest_ms > 0 && rest_ms <= kBeginWaitMsMax ? kHoldIsDue : ticket;
+    return ticket;
 }
 
 void TopicAdmission::release_begins(std::string_view name, bool was_busy) {
@@ -199,6 +241,53 @@ void TopicAdmission::release_begins(std::string_view name, bool was_busy) {
         memo->second.hold.lasting.insert(ticket_of(open.name));
 }
 
+std::int64_t TopicAdmission::outlook(std::string_view name) {
+    const Partition* const partition = table_.topics().admitted.find(name);
+    if (partition == nullptr || partition->transactions.empty()) return 0;
+    const std::int64_t now_ms = host_.wall_ms(clock_.now());
+    const std::int64_t usual = usual_ms(table_.topics().memos[std::string{name}], now_ms);
+    const auto is_late = [&](const auto& one) { return is_overdue(one.second, usual, now_ms); };
+    return std::ranges::any_of(partition->transactions, is_late) ? kHoldIsBusy : 1;
+}
+
+std::int64_t TopicAdmission::divert(std::string_view name, bool takes_all) {
+    const Partition* const partition = table_.topics().admitted.find(name);
+    if (partition == nullptr || !has_successors(name, *partition)) return kNoneLeft;
+    TopicTable::Memo& memo = table_.topics().memos[std::string{name}];
+    const std::int64_t now_ms = host_.wall_ms(clock_.now());
+    Remainder left = kNoneLeft;
+    bool has_overdue = false;
+    for (const auto& [producer, open] : partition->transactions) {
+        if (!needs_old_segments(*partition, open)) continue;
+        has_overdue = has_overdue || is_overdue(open, usual_ms(memo, now_ms), now_ms);
+        const bool ends_soon =
+            is_brisk(memo, open) && !is_overdue(open, memo.last_commits.at(producer).took_ms, now_ms);
+        left = std::max(left, ends_soon ? kBriskLeft : kSlowLeft);
+    }
+    memo.hold = {};
+    memo.diversion.takes_slow = !has_overdue;
+    memo.diversion.takes_all = left != kSlowLeft && (takes_all || memo.diversion.takes_all);
+    const bool is_urgent = clock_.now() - memo.diversion.commit_waits_since.value_or(clock_.now()) > kCommitPatience;
+    return left == kNoneLeft && is_urgent ? kSealIsUrgent : left;
+}
+
+bool TopicAdmission::has_successors(std::string_view name, const Partition& partition) {
+    const std::shared_ptr<const Layout> oldest = layout_of(name, partition, {});
+    return oldest && *oldest != *layout_of(name, partition, partition.open.back().key);
+}
+
+bool TopicAdmission::is_diverted(std::string_view name, const Partition& partition,
+                                 const OpenTransaction& transaction) {
+    if (partition.open.size() == 1 || !has_successors(name, partition) || needs_old_segments(partition, transaction))
+        return false;
+    const TopicTable::Memo& memo = table_.topics().memos.find(name)->second;
+    if (memo.diversion.takes_all || awaits_seal(partition, transaction)) return true;
+    if (is_brisk(memo, transaction)) return false;
+    // Once a commit depends on the seal, the diversion goes on, also under a new owner.
+    const auto waits = [&partition](const auto& one) { return awaits_seal(partition, one.second); };
+    return memo.diversion.takes_slow || (host_.may_note_gaps() && std::ranges::any_of(partition.transactions, waits));
+}
+
 bool TopicAdmission::end_transactions_in(const Segment& segment) {
     TopicTable& topics = table_.topics();
     const std::string& name = segment.topic->admitted.partition;
@@ -207,9 +296,12 @@ bool TopicAdmission::end_transactions_in(const Segment& segment) {
     // Only the coordinator may abort, because it may commit the other parts. New transactions wait for a moment
     // during a scale, and a stream that is being sealed refuses them.
     const std::shared_ptr<const Layout> newest = layout_of(name, *partition, partition->open.back().key);
+    const auto blocks = [partition](const auto& one) { return needs_old_segments(*partition, one.second); };
     if (!newest || newest->has(segment.key))
         topics.memos[name].closing_since = clock_.now();
-    else if (hold_begins(name, 0) == kHoldIsBusy)
+    else if (std::ranges::none_of(partition->transactions, blocks))
+        return true;
+    else if (!topics.memos[name].diversion.takes_slow && hold_begins(name, 0) == kHoldIsBusy)
         release_begins(name, true);
     if (MR_MUTANT("topics.scale_aborts")) {
         for (const auto& [id, open] : std::map{partition->transactions}) admit_end(*partition, open, false);

@@ -86,6 +86,19 @@ struct TopicTable {
         // The duration of the longest recent transaction that has committed, and the wall time of that commit.
         std::int64_t longest_ms = 0;
         std::int64_t longest_at_ms = 0;
+        struct Commit {
+            std::int64_t took_ms = 0;
+            std::int64_t at_ms = 0;
+        };
+        std::map<std::int64_t, Commit> last_commits{};  // by producer; only recent ones
+        std::int64_t pruned_at_ms = 0;
+        // New transactions write to the successors of a scale, and commit after its seal.
+        struct Diversion {
+            bool takes_slow = false;
+            bool takes_all = false;
+            std::optional<MonotonicTime> commit_waits_since{};
+        };
+        Diversion diversion;
     };
     std::map<std::string, Memo, std::less<>> memos{};
 };

@@ -109,6 +109,10 @@ Task<Result<std::int64_t>> answer_once(ContainerHandle container, SegmentHandle 
             co_return co_await stamped_before(container, partition, query.number);
         case kHold:
             co_return container->topics().hold_begins(partition, query.number);
+        case kOutlook:
+            co_return container->topics().outlook(partition);
+        case kDivert:
+            co_return container->topics().divert(partition, query.number == 1);
         case kRelease:
             container->topics().release_begins(partition, query.number == 1);
             break;

@@ -77,6 +77,11 @@ public:
         cuts_at_offsets_ = true;
         return run();
     }
+    // Scales send new transactions to their successors.
+    ElasticModel& diverting() {
+        diverts_ = true;
+        return *this;
+    }
     ElasticModel& with_lookups() {
         looks_up_ = !upgrades_;
         return *this;
@@ -238,9 +243,19 @@ private:
         }
         sender.last.emplace(batch, end_);
         sender.sequence += static_cast<std::int32_t>(records.size());
+        // The store chooses by the producer's pace, but must keep to its choice.
+        std::optional<std::size_t> horizon;
+        if ((diverts_ || std::ranges::any_of(senders_, [this](const Sender& one) { return is_diverted(one); })) &&
+            sender.horizon && !blocks_seal(sender)) {
+            const auto& open = rig_.partition().transactions.at(sender.name.producer);
+            const auto has_batch = [&](std::size_t old) {
+                return open.part_in(rig_.find(parts_[old].name)->key) != nullptr;
+            };
+            if (is_diverted(sender) || std::ranges::none_of(leaving_, has_batch)) horizon = sender.horizon;
+        }
         for (const TestRecord& record : records) {
             if (sender.horizon) sender.offsets.push_back(end_);
-            add(record, segment_for(record.key ? routing_position(*record.key) : keyless, {}),
+            add(record, segment_for(record.key ? routing_position(*record.key) : keyless, horizon),
                 sender.horizon ? Fate::kOpen : Fate::kCommitted);
         }
     }
@@ -304,8 +319,23 @@ private:
         expect(outcome.status == container::Status::kOk, "a begin fails", end_);
         sender.horizon = parts_.size();
     }
+    bool blocks_seal(const Sender& sender) const {
+        const auto is_old = [this](std::int64_t offset) {
+            return std::ranges::count(leaving_, list_.at(offset).segment) > 0;
+        };
+        return sender.horizon && (*sender.horizon < parts_.size() || std::ranges::any_of(sender.offsets, is_old));
+    }
+    bool is_diverted(const Sender& sender) const {
+        const auto is_new = [this](std::int64_t offset) { return list_.at(offset).segment >= first_successor_; };
+        return !leaving_.empty() && !blocks_seal(sender) && std::ranges::any_of(sender.offsets, is_new);
+    }
     void end(Sender& sender) {
         const bool commits = !one_in(3);
+        if (commits && is_diverted(sender)) {
+            const auto early = store().topics().end_transaction(ElasticRig::kName, sender.name, true);
+            expect(early.check == container::TransactionCheck::kTooMany, "a commit is out of the readers' reach", end_);
+            return;
+        }
         if (!commits && one_in(3))
             sender = {{sender.name.producer, static_cast<std::int16_t>(sender.name.epoch + 1), sender.name.number},
                       0,
@@ -345,6 +375,8 @@ private:
     // Takes one step of a split, a merge or a roll.
     void scale() {
         if (!plans_.empty()) return create_next();
+        if (!leaving_.empty() && diverts_ && one_in(2))
+            return (void)store().topics().divert(ElasticRig::kName, !one_in(3));
         if (!leaving_.empty()) return seal_next();
         std::vector<std::size_t> open;
         for (std::size_t i = 0; i < parts_.size(); ++i) {
@@ -357,6 +389,7 @@ private:
             plans_.push_back({ElasticRig::name_of(number, epoch), number, {low, high}});
         };
         leaving_ = {open[at]};
+        first_successor_ = parts_.size();
         if (one_in(5)) {
             plan(old.number, old.keys.low, old.keys.high);
         } else if (at + 1 < open.size() && one_in(3)) {
@@ -371,7 +404,7 @@ private:
     void seal_next() {
         const std::size_t segment = leaving_.back();
         Part& part = parts_[segment];
-        const auto is_user = [](const Sender& sender) { return sender.horizon.has_value(); };
+        const auto is_user = [this](const Sender& sender) { return blocks_seal(sender); };
         const bool must_wait = std::ranges::any_of(senders_, is_user);
         const Outcome outcome = surely([&] { return store().seal(part.name); });
         if (!expect((outcome.status == container::Status::kConditionFailed) == must_wait, "a seal waits wrongly", end_))
@@ -747,6 +780,8 @@ private:
     std::set<std::int64_t> cut_commits_;      // the cleaner drops a commit that a truncation has cut into
     std::vector<std::function<void()>> mix_;  // has each kind of step as often as its weight
     bool cuts_at_offsets_ = false;
+    bool diverts_ = false;
+    std::size_t first_successor_ = 0;
     bool looks_up_ = false;
     std::vector<std::pair<std::int64_t, std::int64_t>> ends_at_;  // the wall time and the end before each step
     std::int32_t epoch_ = 0;
@@ -782,6 +817,18 @@ TEST(OffsetCutMutants, AreCaught) {
         while (seed <= 60 && ElasticModel{seed}.run_with_offset_cuts().empty()) ++seed;
         EXPECT_LE(seed, 60u) << name;
     }
+}
+
+TEST_P(ElasticModelTest, AgreesWhenScalesDivertTransactions) {
+    ElasticModel model{seed()};
+    EXPECT_EQ(seed() % 3 == 0 ? model.diverting().mixed().run() : model.diverting().run_with_offset_cuts(), "");
+}
+
+TEST(ElasticDiversion, ACommitBeforeTheSealIsCaught) {
+    const sim::ScopedMutant mutant{"topics.commit_before_seal"};
+    std::uint64_t seed = 1;
+    while (seed <= 60 && ElasticModel{seed}.diverting().run().empty()) ++seed;
+    EXPECT_LE(seed, 60u);
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, ElasticModelTest, sim::seeds(24), sim::seed_name);

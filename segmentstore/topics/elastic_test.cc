@@ -258,6 +258,7 @@ class KafkaTransactions : public ::testing::Test, public ElasticRig {
 protected:
     KafkaTransactions() {
         cleaning.check_every = 10min;
+        tiering.level = [] { return kNewestLevel; };
         start_with(1);
     }
     container::TransactionOutcome begin(const TransactionName& name) {
@@ -307,30 +308,50 @@ TEST_F(KafkaTransactions, AnAbandonedOneCostsTheOthersOnePause) {
     EXPECT_GT(container->topics().hold_begins(kName, 0), 0);
 }
 
-TEST_F(KafkaTransactions, ABeginWaitsForTransactionsOfTheUsualLength) {
-    // Returns for how many seconds a begin waits behind a transaction that never ends.
-    std::int64_t number = 0;
-    const auto patience = [&](std::chrono::seconds usual, std::chrono::seconds age) {
-        commit(begin({1, 0, ++number}));
-        world.run_for(usual);
-        end({1, 0, number}, true);
-        commit(begin({1, 0, ++number}));
-        world.run_for(age);
-        const std::int64_t ticket = container->topics().hold_begins(kName, 0);
-        EXPECT_EQ(container->topics().hold_begins(kName, ticket), age < usual ? wire::PartitionQuery::kDue : ticket);
-        int tenths = 0;
-        for (; container->topics().hold_begins(kName, 0) != wire::PartitionQuery::kBusy; ++tenths) {
-            EXPECT_EQ(begin({2, 0, 1}).check, TransactionCheck::kTooMany);
-            world.run_for(100ms);
-        }
-        container->topics().release_begins(kName, true);
-        return (tenths + 5) / 10;
+TEST_F(KafkaTransactions, OnlyThoseOfTheUsualLengthAreWorthWaitingFor) {
+    const auto outlook_after = [this](std::chrono::seconds time) {
+        world.run_for(time);
+        return container->topics().outlook(kName);
     };
-    EXPECT_EQ(patience(20s, 8s), 17);
-    EXPECT_EQ(patience(20s, 30s), 5) << "it is overdue";
-    EXPECT_EQ(patience(40s, 8s), 5) << "the waiting one would time out";
+    commit(begin({1, 0, 1}));
+    EXPECT_EQ(outlook_after(60s), wire::PartitionQuery::kBusy);
+    end({1, 0, 1}, true);
+    EXPECT_EQ(outlook_after(0s), 0);
+    commit(begin({2, 0, 1}));
+    EXPECT_EQ(outlook_after(70s), 1);
+    EXPECT_EQ(outlook_after(10s), wire::PartitionQuery::kBusy);
+    end({2, 0, 1}, false);
     world.run_for(3min);
-    EXPECT_EQ(patience(3s, 1s), 7) << "the long ones are forgotten";
+    commit(begin({2, 0, 2}));
+    EXPECT_EQ(outlook_after(5s), wire::PartitionQuery::kBusy) << "the long one is forgotten";
+}
+
+TEST_F(KafkaTransactions, ADivertedOneCommitsAfterTheSealAndABriskOneAtOnce) {
+    using Query = wire::PartitionQuery;
+    commit(begin({1, 0, 1}));
+    world.run_for(60s);
+    end({1, 0, 1}, true);
+    commit(begin({1, 0, 2}));
+    commit(begin({3, 0, 1}));
+    end({3, 0, 1}, true);
+    commit(create(name_of(1, 1), {}));
+    EXPECT_EQ(container->topics().divert(kName, false), Query::kSlowLeft);
+    commit(begin({2, 0, 1}));
+    commit(offer(pending_batch(2, 0, "diverted")));
+    commit(begin({3, 0, 2}));
+    commit(offer(pending_batch(3, 0, "brisk")));
+    end({1, 0, 2}, true);
+    EXPECT_EQ(container->topics().divert(kName, false), Query::kBriskLeft);
+    end({3, 0, 2}, true);
+    EXPECT_EQ(all_events().substr(8), "brisk");
+    make_cold();
+    EXPECT_EQ(container->topics().end_transaction(kName, {2, 0, 1}, true).check, TransactionCheck::kTooMany);
+    EXPECT_EQ(container->topics().divert(kName, false), Query::kNoneLeft);
+    world.run_for(31s);
+    EXPECT_EQ(container->topics().divert(kName, false), Query::kSealIsUrgent);
+    commit(container->seal(kName));
+    end({2, 0, 1}, true);
+    EXPECT_EQ(bytes_of(read_in(name_of(1, 1), 0, 100)).substr(8), "diverted");
 }
 
 TEST_F(KafkaTransactions, TheDeletedBatchesOfAnOpenOneLeaveTheFiles) {

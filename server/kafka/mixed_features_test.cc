@@ -14,6 +14,8 @@
 #include "common/runtime/crossing.h"
 #include "controller/service/protocol.h"
 #include "proto/controller/methods.h"
+#include "proto/controller/topic_calls.h"
+#include "proto/records/topic_calls.pb.h"
 #include "server/kafka/testing/rig/sharer.h"
 #include "server/kafka/testing/transactor.h"
 #include "tests/sim/rpc/sim_rpc.h"
@@ -55,6 +57,32 @@ protected:
             for (std::size_t i = 0; i < workers_.size() && step % 25 == 24; ++i) work(workers_[i], true);
         }
         if (!HasFailure()) finish();
+    }
+
+    // Each transaction lasts three minutes, and at least two are always open.
+    void grow_under_long_overlaps() {
+        begin();
+        set_policy("delete");
+        const std::int32_t wanted = partitions_ + 1;
+        for (std::size_t minute = 0; minute < 20 && !HasFailure(); ++minute) {
+            Sender& sender = senders_[minute % senders_.size()];
+            end(sender, true);
+            // A hold may delay the begin for five seconds.
+            const auto add = sender.transactor.add("t", {0});
+            if (code_of(call<AddPartitionsToTxnResponse>(*client_, add)) == Code::kConcurrentTransactions) pass(5s);
+            for (int i = 0; i < 12; ++i) write(&sender);
+            write(nullptr);
+            if (minute == 4) begin_scale(false);
+            if (minute == 10) connect().send(CreatePartitionsRequest{{{"t", wanted}}, 60'000});
+            if (minute == 5 || minute == 11) EXPECT_TRUE(scale_waits());
+            if (minute == 9) EXPECT_FALSE(scale_waits());
+            if (minute == 6 && seed() % 2 == 0) restart();
+            EXPECT_EQ(std::ssize(read_stream()), std::ranges::count(list_, Fate::kCommitted, &Entry::fate));
+            pass(minute == 4 ? 35s : 55s);
+        }
+        partitions_ = static_cast<std::int32_t>(look_up(*client_, "t").partitions.size());
+        EXPECT_EQ(partitions_, wanted);
+        finish();
     }
 
 private:
@@ -131,9 +159,9 @@ private:
         Sender& sender = senders_[below(senders_.size())];
         random_.one_in(3) ? end(sender) : write(&sender);
     }
-    void end(Sender& sender) {
+    void end(Sender& sender, bool must_commit = false) {
         if (sender.open.empty()) return;
-        const bool commits = !random_.one_in(3);
+        const bool commits = must_commit || !random_.one_in(3);
         note(sender.transactor.id + (commits ? " commits" : " aborts"));
         ASSERT_EQ(call<EndTxnResponse>(*client_, sender.transactor.end(commits)).error_code, Code::kNone);
         for (const std::size_t place : std::exchange(sender.open, {}))
@@ -142,7 +170,7 @@ private:
     }
 
     // The controller may refuse: the segments belong to two partitions, or another scale is under way.
-    void scale() {
+    void begin_scale(bool may_merge) {
         namespace pb = controller::service::pb;
         const auto ask = [this](const char* method, const google::protobuf::Message& request) {
             return call_controller({proto::controller_method(method), request.SerializeAsString(), {}, {}});
@@ -153,7 +181,7 @@ private:
         pb::SegmentRanges all;
         ASSERT_TRUE(all.ParseFromString(ask("getCurrentSegments", request.streaminfo()).value()));
         const int first = static_cast<int>(below(all.segmentranges_size()));
-        const int last = std::min(first + (random_.one_in(3) ? 1 : 0), all.segmentranges_size() - 1);
+        const int last = std::min(first + (may_merge && random_.one_in(3) ? 1 : 0), all.segmentranges_size() - 1);
         for (int i = first; i <= last; ++i) request.add_sealedsegments(all.segmentranges(i).segmentid().segmentid());
         const KeyRange keys{all.segmentranges(first).minkey(), all.segmentranges(last).maxkey()};
         const std::vector<KeyRange> ranges = divide_partitions({keys}, first == last ? 2 : 1).value();
@@ -163,14 +191,43 @@ private:
             one.set_end(range.high);
         }
         note(ask("scale", request) ? "scale" : "no scale");
+    }
+    void scale() {
+        begin_scale(true);
+        world_.run_for(2s);
+        let_scale_end();
         pass(2s);
+    }
+    bool scale_waits() {
+        records::TopicRequest request;
+        request.set_scope("kafka");
+        request.set_topic("t");
+        request.set_with_offsets(true);
+        records::Topic topic;
+        EXPECT_TRUE(topic.ParseFromString(
+            call_controller({std::string{proto::kDescribeTopicMethod}, request.SerializeAsString(), {}, {}}).value()));
+        return topic.scale_waits();
+    }
+    // A scale waits for transactions of the usual length. A further one overlaps their ends.
+    void let_scale_end() {
+        if (!scale_waits()) return;
+        note("the scale waits");
+        const auto idle = std::ranges::find_if(senders_, [](const Sender& one) { return one.open.empty(); });
+        if (idle != senders_.end()) write(&*idle);
+        write(nullptr);
+        for (auto one = senders_.begin(); one != senders_.end(); ++one) {
+            if (one != idle) end(*one);
+        }
+        if (idle != senders_.end()) end(*idle);
+        pass(10s);
+        ASSERT_FALSE(scale_waits());
     }
     void add_partitions() {
         if (partitions_ >= 5) return;
-        // The call must outlast the longest hold, which would delay the next step's transaction.
-        const CreatePartitionsRequest request{{{"t", partitions_ + 1}}, 120'000};
+        const CreatePartitionsRequest request{{{"t", partitions_ + 1}}, 60'000};
         note("growth: " +
              std::string{to_string(call<CreatePartitionsResponse>(*client_, request).results.at(0).error_code)});
+        let_scale_end();
         partitions_ = static_cast<std::int32_t>(look_up(*client_, "t").partitions.size());
     }
 
@@ -398,6 +455,11 @@ private:
 
 TEST_P(MixedFeatures, LoseOnlyWhatTheUserHasGivenUp) { run(); }
 
+class LongOverlaps : public MixedFeatures {};
+
+TEST_P(LongOverlaps, LetATopicSplitAndGrow) { grow_under_long_overlaps(); }
+
+INSTANTIATE_TEST_SUITE_P(Seeds, LongOverlaps, sim::seeds(2), sim::seed_name);
 INSTANTIATE_TEST_SUITE_P(Seeds, MixedFeatures, sim::seeds(12), sim::seed_name);
 // These delete records before a commit whose first batches are cleaned.
 INSTANTIATE_TEST_SUITE_P(Overhangs, MixedFeatures, ::testing::Values(std::uint64_t{10126}, std::uint64_t{10333}),

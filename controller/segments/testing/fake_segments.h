@@ -91,7 +91,7 @@ public:
     Task<Result<std::int64_t>> query_partition(std::string segment, wire::PartitionQuery query,
                                                Deadline deadline) override {
         using enum wire::PartitionQuery::Kind;
-        if (query.kind == kHold || query.kind == kRelease) co_return 0;
+        if (query.kind >= kHold) co_return 0;
         MR_CO_TRY(const std::int64_t end, co_await length(segment, deadline));
         if (!segment.ends_with("#epoch.0") || query.kind == kStoredBefore || query.kind == kStampedBefore) co_return 0;
         const std::int64_t start = segments.at(segment).start;
