@@ -2,18 +2,16 @@
 #include "segmentstore/cluster/bookie_probe.h"
 
 #include <algorithm>
-#include <limits>
 #include <utility>
 #include <vector>
 
 #include "common/runtime/rare.h"
 #include "common/telemetry/log.h"
+#include "segmentstore/log/ledger/bookie_connection.h"
 
 namespace millrace::segmentstore {
 namespace {
 
-// Ledger ids count up from far below this one.
-constexpr ledger::LedgerId kProbedLedger{std::numeric_limits<std::int64_t>::max()};
 // A round asks this many times a quorum at most, which still finds one while a zone is lost.
 constexpr std::size_t kQuorumsAsked = 5;
 // A connection can stay silent after its network has returned, so a node that is cut off replaces it.
@@ -77,7 +75,7 @@ Task<void> BookieProbe::ask(ledger::BookieId bookie) {
 Task<bool> BookieProbe::is_answering(std::shared_ptr<ledger::BookieConnection> connection) {
     const auto answer = std::make_shared<OneShot<bool>>();
     gate_.spawn(runtime_.executor, [connection, answer]() -> Task<void> {
-        const auto read = co_await connection->read(kProbedLedger, ledger::EntryId{0}, ledger::Fence::kNo);
+        const auto read = co_await connection->read(ledger::kProbedLedger, ledger::EntryId{0}, ledger::Fence::kNo);
         answer->set(read || !ledger::ends_connection(read.error()));
     });
     while (!co_await answer->wait_until(runtime_.clock, runtime_.clock.now() + kReconnectSilentAfter)) {

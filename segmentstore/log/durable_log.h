@@ -72,6 +72,9 @@ public:
     virtual Task<Result<void>> confirm_ownership() = 0;
     // True if no takeover is possible while this owner lives, which makes confirm_ownership() unnecessary.
     virtual bool is_exclusive() const = 0;
+    // True if append() and confirm_ownership() belong to the loop that Logs::take_over_for() named. The other methods
+    // stay on the loop of the Logs.
+    virtual bool writes_on_far_loop() const { return false; }
 
     // Waits for outstanding appends, then closes.
     virtual Task<void> close() = 0;

@@ -10,6 +10,7 @@
 
 #include "common/base/result.h"
 #include "common/model/ids.h"
+#include "common/runtime/executor.h"
 #include "common/runtime/task.h"
 #include "segmentstore/log/durable_log.h"
 
@@ -25,6 +26,10 @@ public:
     // Errors: kFenced (another process took the log over meanwhile), kFailedPrecondition (the log is still open in this
     // process), kCorrupt, kNoSpace, kIo, kClosed.
     virtual Task<Result<std::unique_ptr<DurableLog>>> take_over(ContainerId log) = 0;
+    // The same for a container that runs on another loop; see DurableLog::writes_on_far_loop().
+    virtual Task<Result<std::unique_ptr<DurableLog>>> take_over_for(ContainerId log, Executor /*loop*/) {
+        return take_over(log);
+    }
 
     // Explains why appends or takeovers are waiting; empty if they are not.
     virtual std::string trouble() const = 0;

@@ -67,7 +67,8 @@ public:
           epoch_{at_home_->log().epoch()},
           anchor_{at_home_->log().anchor()},
           has_lost_tail_{at_home_->log().has_lost_tail()},
-          is_exclusive_{at_home_->log().is_exclusive()} {}
+          is_exclusive_{at_home_->log().is_exclusive()},
+          writes_here_{at_home_->log().writes_on_far_loop()} {}
 
     Index first() const override { return first_; }
     Index next() const override { return next_; }
@@ -77,15 +78,18 @@ public:
     bool is_exclusive() const override { return is_exclusive_; }
 
     Task<Result<Index>> append(std::vector<Bytes> body) override {
-        const std::uint32_t crc = crc32c_of_pieces(body);
+        const std::uint32_t crc = writes_here_ ? 0 : crc32c_of_pieces(body);
         return append_checksummed(std::move(body), crc);
     }
 
     Task<Result<Index>> append_checksummed(std::vector<Bytes> body, std::uint32_t crc) override {
         MR_CO_TRY(const Gate::Pass pass, gate_.enter());
-        Result<Index> appended =
-            co_await on(home_, [&log = *at_home_, body = std::move(body), crc, turn = turns_++,
-                                seen = refusals_]() mutable { return log.append(std::move(body), crc, turn, seen); });
+        Task<Result<Index>> appending =
+            writes_here_
+                ? at_home_->log().append(std::move(body))
+                : on(home_, [&log = *at_home_, body = std::move(body), crc, turn = turns_++,
+                             seen = refusals_]() mutable { return log.append(std::move(body), crc, turn, seen); });
+        Result<Index> appended = co_await std::move(appending);
         if (appended)
             next_ = std::max(next_, Index{appended->number() + 1});
         else if (appended.error().is(ErrorCode::kNoSpace))
@@ -109,6 +113,7 @@ public:
     Task<Result<void>> confirm_ownership() override {
         MR_CO_TRY(const Gate::Pass pass, gate_.enter());
         if (is_exclusive_) co_return ok();
+        if (writes_here_) co_return co_await at_home_->log().confirm_ownership();
         co_return co_await on(home_, [&] { return at_home_->log().confirm_ownership(); });
     }
 
@@ -134,6 +139,7 @@ private:
     Bytes anchor_;
     const bool has_lost_tail_;
     const bool is_exclusive_;
+    const bool writes_here_;
     std::uint64_t turns_ = 0;
     std::uint64_t refusals_ = 0;
     Gate gate_;
@@ -142,8 +148,9 @@ private:
 }  // namespace
 
 Task<Result<std::unique_ptr<DurableLog>>> FarLogs::take_over(ContainerId id) {
-    return on(home_, [this, id]() -> Task<Result<std::unique_ptr<DurableLog>>> {
-        MR_CO_TRY(std::unique_ptr<DurableLog> log, co_await logs_.take_over(id));
+    const Executor here = co_await this_executor();
+    co_return co_await on(home_, [&]() -> Task<Result<std::unique_ptr<DurableLog>>> {
+        MR_CO_TRY(std::unique_ptr<DurableLog> log, co_await logs_.take_over_for(id, here));
         std::unique_ptr<DurableLog> far =
             std::make_unique<FarLog>(home_, std::make_unique<HomeLog>(std::move(log), refusing_));
         co_return far;

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Gives the containers of one event loop the logs that run on another loop, in a journal or on bookies. Each call
-// crosses to that loop and back. A log entry holds many operations, so the crossing is rare.
+// crosses to that loop and back. A log entry holds many operations, so the crossing is rare. A log on bookies
+// takes entries and proves ownership without one.
 // Thread rule: the containers' loop. Lifetime: `logs` stays open until all logs from here have closed.
 #pragma once
 

@@ -132,7 +132,7 @@ std::string ClusterBookies::zone_of(const BookieId& bookie) const {
 }
 
 Task<Result<std::shared_ptr<ledger::BookieConnection>>> ClusterBookies::connect(BookieId bookie, Deadline deadline) {
-    std::shared_ptr<ledger::BookieConnection> local = connect_locally_ ? connect_locally_(bookie) : nullptr;
+    std::shared_ptr<ledger::BookieConnection> local = connect_locally_ ? connect_locally_(bookie, nullptr) : nullptr;
     if (!local) {
         if (const auto known = built_in_.find(bookie); known != built_in_.end() && is_just_evicted(known->second)) {
             co_return Error{ErrorCode::kUnavailable, "the node of bookie " + bookie + " has been evicted"};
@@ -148,6 +148,12 @@ Task<Result<std::shared_ptr<ledger::BookieConnection>>> ClusterBookies::connect(
     }
     if (!local->is_open()) co_return Error{ErrorCode::kUnavailable, "bookie " + bookie + " has stopped"};
     co_return local;
+}
+
+Task<Result<std::shared_ptr<ledger::BookieConnection>>> ClusterBookies::open_lane(BookieId bookie,
+                                                                                  ledger::LaneSite site) {
+    if (auto local = connect_locally_ ? connect_locally_(bookie, &site.runtime) : nullptr) co_return local;
+    co_return co_await listed_->open_lane(std::move(bookie), site);
 }
 
 }  // namespace millrace::server

@@ -32,8 +32,10 @@ public:
     // lack ZooKeeper.
     static constexpr std::chrono::seconds kShunnedFor{5};
 
-    // Returns a connection if the bookie runs in this process, otherwise null.
-    using ConnectLocally = std::function<std::shared_ptr<ledger::BookieConnection>(const ledger::BookieId&)>;
+    // Returns a connection if the bookie runs in this process, otherwise null. With `loop`, it is a new one for that
+    // loop.
+    using ConnectLocally =
+        std::function<std::shared_ptr<ledger::BookieConnection>(const ledger::BookieId&, const Runtime* loop)>;
 
     // `apache` reaches Apache's bookies; null means the runtime's network.
     ClusterBookies(Runtime runtime, metadata::Sessions& sessions, const cluster::View& view, std::string password,
@@ -49,6 +51,8 @@ public:
     std::string zone_of(const ledger::BookieId& bookie) const override;
     Task<Result<std::shared_ptr<ledger::BookieConnection>>> connect(ledger::BookieId bookie,
                                                                     Deadline deadline) override;
+    Task<Result<std::shared_ptr<ledger::BookieConnection>>> open_lane(ledger::BookieId bookie,
+                                                                      ledger::LaneSite site) override;
     Task<void> close() override { return listed_->close(); }
 
     // Whether too few bookies have free space to form a quorum. Writers must then wait, because a log can only be

@@ -48,6 +48,7 @@ Task<Result<void>> ClusterNode::start_store(segmentstore::ClusterStoreOptions op
     options.store.name = view_.name_of(options_.id);
     bookie.store.password = options.records.password;
     bookie.store.erase_every = options.logs.erase_every = options.store.erase_every();
+    bookie.store.loops = options.store.loops;
     bookie.collector.cluster = options.logs.cluster;
     bookie.collector.logs = options_.containers;
     bookie_.emplace(runtime_, sessions_, view_, options_.id, options_.advertise_inside, std::move(bookie));

@@ -40,7 +40,7 @@ NodeBookie::NodeBookie(Runtime runtime, metadata::Sessions& sessions, cluster::V
                sessions,
                view,
                options_.store.password,
-               [this](const ledger::BookieId& bookie) { return connect_locally(bookie); },
+               std::bind_front(&NodeBookie::connect_locally, this),
                options_.apache_network} {}
 
 Task<Result<void>> NodeBookie::start() {
@@ -122,8 +122,10 @@ Task<void> NodeBookie::register_for_tools() {
     if (!gate_.closed()) co_await sleep_for(runtime_.clock, cluster::View::kTick);
 }
 
-std::shared_ptr<ledger::BookieConnection> NodeBookie::connect_locally(const ledger::BookieId& bookie) {
+std::shared_ptr<ledger::BookieConnection> NodeBookie::connect_locally(const ledger::BookieId& bookie,
+                                                                      const Runtime* loop) {
     if (bookie != id_ || !address_) return nullptr;
+    if (loop != nullptr) return store_->connect(*loop);
     if (!local_ || !local_->is_open()) local_ = store_->connect();
     return local_;
 }

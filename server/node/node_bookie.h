@@ -74,7 +74,7 @@ private:
     Task<void> keep();
     Task<void> start_late();
     Task<void> register_for_tools();
-    std::shared_ptr<ledger::BookieConnection> connect_locally(const ledger::BookieId& bookie);
+    std::shared_ptr<ledger::BookieConnection> connect_locally(const ledger::BookieId& bookie, const Runtime* loop);
     cluster::BookieState state(const bookie::BookieStatus& status, bool leaving) const;
     std::set<std::int64_t> pinning(const bookie::BookieStatus& status) const;
 

@@ -5,6 +5,7 @@
 // Thread rule: one executor. Lifetime: Bookies::close() must have completed before destruction; it ends every call.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -12,6 +13,8 @@
 #include "common/base/bytes.h"
 #include "common/base/result.h"
 #include "common/runtime/deadline.h"
+#include "common/runtime/gate.h"
+#include "common/runtime/runtime.h"
 #include "common/runtime/task.h"
 #include "segmentstore/log/bookie_protocol/entry.h"
 #include "segmentstore/log/ledger/ids.h"
@@ -55,6 +58,13 @@ public:
     virtual void close() = 0;
 };
 
+// Another loop that wants a connection of its own.
+struct LaneSite {
+    const Runtime& runtime;
+    Gate& gate;  // belongs to that loop, which closes the connection first
+    const std::function<bool(ByteStream&, const Executor&)>& move;  // see OtherLoops
+};
+
 class Bookies {
 public:
     virtual ~Bookies() = default;
@@ -73,6 +83,11 @@ public:
     // The open connection to this bookie, or a new one. kUnavailable names the bookie, its address and the reason;
     // kClosed.
     virtual Task<Result<std::shared_ptr<BookieConnection>>> connect(BookieId bookie, Deadline deadline) = 0;
+    // Makes a further connection to where connect() last led. It belongs to the site's loop, and the bookie has
+    // answered on it. Ends within seconds.
+    virtual Task<Result<std::shared_ptr<BookieConnection>>> open_lane(BookieId /*bookie*/, LaneSite /*site*/) {
+        co_return Error{ErrorCode::kUnsupported, "these bookies take only one connection"};
+    }
 
     virtual Task<void> close() = 0;
 };

@@ -343,8 +343,8 @@ void StreamConnection::watch() {
 
 }  // namespace
 
-Task<Result<void>> check_bookie_name(std::shared_ptr<BookieConnection> connection, std::string address) {
-    const Result<Entry> answer = co_await connection->read(kNameLedger, EntryId{0}, Fence::kNo);
+Task<Result<void>> check_bookie_name(std::shared_ptr<BookieConnection> connection, std::string address, EntryId entry) {
+    const Result<Entry> answer = co_await connection->read(kNameLedger, entry, Fence::kNo);
     if (!answer && ends_connection(answer.error())) co_return answer.error();
     if (!answer && !answer.error().is(ErrorCode::kPermissionDenied)) co_return ok();
     std::string other = "a bookie of another cluster";

@@ -32,9 +32,9 @@ private:
     const BookieConnection* const key_;
 };
 
-BookieWatch::BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds max_wait)
-    : runtime_{std::move(runtime)}, bookies_{bookies}, max_wait_{max_wait} {
-    check_registrations();
+BookieWatch::BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds max_wait, BookieWatch* main)
+    : runtime_{std::move(runtime)}, bookies_{bookies}, max_wait_{max_wait}, main_{main} {
+    if (main_ == nullptr) check_registrations();
 }
 
 void BookieWatch::start() {
@@ -54,6 +54,7 @@ Task<void> BookieWatch::close() {
 
 Task<Result<ConnectionPtr>> BookieWatch::connect(BookieId bookie) {
     Result<ConnectionPtr> connected = co_await bookies_.connect(bookie, Deadline::after(runtime_.clock, kAnswerTime));
+    if (main_ != nullptr) co_return connected;
     if (!connected && !connected.error().is(ErrorCode::kClosed)) known_[bookie].reason = connected.error().detail();
     if (connected) known_[bookie].connection = *connected;
     co_return connected;
@@ -84,10 +85,29 @@ Task<Result<Entry>> BookieWatch::read_soon(ConnectionPtr connection, LedgerId le
     co_return std::move(*in_time);
 }
 
+void BookieWatch::learn(const BookieId& bookie, UniqueFunction<void(BookieWatch&, Known&)> change) {
+    if (main_ == nullptr) return change(*this, known_[bookie]);
+    post(main_->runtime_.executor,
+         [main = main_, bookie, change = std::move(change)]() mutable { main->learn(bookie, std::move(change)); });
+}
+
 void BookieWatch::suspect(const BookieId& bookie, std::string reason) {
-    Known& known = known_[bookie];
-    if (!known.suspect) MR_LOG_WARN("bookie in trouble", {"bookie", bookie}, {"reason", reason});
-    begin_probation(known, known.was_full, std::move(reason));
+    learn(bookie, [bookie, reason = std::move(reason)](BookieWatch& watch, Known& known) {
+        if (!known.suspect) MR_LOG_WARN("bookie in trouble", {"bookie", bookie}, {"reason", reason});
+        watch.begin_probation(known, known.was_full, reason);
+    });
+}
+
+void BookieWatch::note_full(const BookieId& bookie) {
+    learn(bookie, [](BookieWatch&, Known& known) { known.was_full = true; });
+}
+
+void BookieWatch::trust(const BookieId& bookie) {
+    learn(bookie, [](BookieWatch&, Known& known) { known.suspect = false; });
+}
+
+void BookieWatch::know(const BookieId& bookie) {
+    learn(bookie, [](BookieWatch& watch, Known& known) { known.needed_at = watch.runtime_.clock.now(); });
 }
 
 void BookieWatch::begin_probation(Known& known, bool is_brief, std::string reason) {

@@ -34,9 +34,12 @@ public:
     static constexpr std::chrono::seconds kBriefProbation{2};
 
     // `bookies` must outlive the watch. It closes a connection with outstanding calls after `max_wait` of silence.
-    BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds max_wait);
+    // With `main`, the watch only serves the writers of another loop. It passes on all that they learn about bookies,
+    // and its owner calls close_silent() instead of start().
+    BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds max_wait, BookieWatch* main = nullptr);
 
     void start();
+    void close_silent();
     // Closes the connections with outstanding calls, so that those calls end. `bookies` stays open.
     Task<void> close();
     bool closed() const { return gate_.closed(); }
@@ -55,10 +58,10 @@ public:
     // Marks a bookie that did not answer, refused entries or lost some.
     void suspect(const BookieId& bookie, std::string reason);
     // Shortens the next probation of a bookie that has refused an entry for lack of space.
-    void note_full(const BookieId& bookie) { known_[bookie].was_full = true; }
+    void note_full(const BookieId& bookie);
     bool is_suspect(const BookieId& bookie) const;
     // Clears the mark from a member that has returned with all the entries that it confirmed.
-    void trust(const BookieId& bookie) { known_[bookie].suspect = false; }
+    void trust(const BookieId& bookie);
 
     // Picks up to `copies` random members for a new ledger among the healthy, writable bookies; see
     // spread_over_zones(). Adds suspects only to reach `at_least`. Returns fewer if there are not enough bookies.
@@ -79,7 +82,7 @@ public:
     // The bookies that are not registered as writable, or in trouble, with the reasons; empty: none.
     std::string missing() const;
     // Registers a ledger's member, so that missing() can report it.
-    void know(const BookieId& bookie) { known_[bookie].needed_at = runtime_.clock.now(); }
+    void know(const BookieId& bookie);
 
     // A ticker runs at each tick until its handle is destroyed.
     using Ticker = std::function<void()>;
@@ -107,18 +110,20 @@ private:
     };
     class Call;
 
+    // Changes what the main watch knows about a bookie.
+    void learn(const BookieId& bookie, UniqueFunction<void(BookieWatch&, Known&)> change);
     std::vector<BookieId> sound_bookies() const;
     std::size_t count_writable() const;
     void begin_probation(Known& known, bool is_brief, std::string reason);
     Task<void> tick_loop();
     void tick();
     void check_registrations();
-    void close_silent();
     Task<void> probe(BookieId bookie);
 
     Runtime runtime_;
     Bookies& bookies_;
     const std::chrono::nanoseconds max_wait_;
+    BookieWatch* const main_;
     std::map<BookieId, Known> known_;
     std::map<std::size_t, std::optional<Crowding>> least_crowding_;  // by the number of members; each tick clears it
     std::vector<Traffic> traffic_;                                   // a vector, because there are few connections

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/runtime/clock.h"
+#include "common/runtime/crossing.h"
 #include "common/runtime/gate.h"
 #include "common/runtime/rare.h"
 #include "common/runtime/signal.h"
@@ -32,6 +33,11 @@ constexpr std::chrono::seconds kConnectLimit{2};
 const std::string kAvailable = "/bookkeeper" + std::string{bookkeeper::kAvailablePath};
 const std::string kReadOnly = kAvailable + "/" + std::string{bookkeeper::kReadOnlyName};
 
+std::string machine_of(const ByteStream& stream) {
+    const std::string peer = stream.peer();
+    return peer.substr(0, peer.rfind(':'));
+}
+
 class ListedBookies final : public Bookies {
 public:
     ListedBookies(Runtime runtime, metadata::Sessions& sessions, const std::string& password, AddressBook address_book,
@@ -48,6 +54,7 @@ public:
 
     std::vector<BookieId> writable() const override { return writable_; }
     Task<Result<std::shared_ptr<BookieConnection>>> connect(BookieId bookie, Deadline deadline) override;
+    Task<Result<std::shared_ptr<BookieConnection>>> open_lane(BookieId bookie, LaneSite site) override;
     Task<void> close() override;
 
 private:
@@ -61,6 +68,7 @@ private:
         std::weak_ptr<BookieConnection> unproven;
         bool connecting = false;
         std::optional<Endpoint> address;  // the last one that worked or was registered
+        std::string machine;              // where its host name led
         MonotonicTime tried_at{};
     };
     using Address = Result<Endpoint>;
@@ -71,6 +79,10 @@ private:
     Task<Address> address_of(BookieId bookie, Deadline deadline);
     static Task<Address> registered_address(std::shared_ptr<metadata::MetadataStore> session, BookieId bookie);
 
+    Network& network_of(const BookieId& bookie) const {
+        Network* const chosen = network_book_ ? network_book_(bookie) : nullptr;
+        return chosen != nullptr ? *chosen : runtime_.network;
+    }
     Error closed() const { return Error{ErrorCode::kClosed, "the connections to bookies are closed"}; }
 
     Runtime runtime_;
@@ -158,14 +170,13 @@ Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::connect(BookieId 
 }
 
 Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::open(BookieId bookie, Deadline deadline) {
-    Network* const chosen = network_book_ ? network_book_(bookie) : nullptr;
-    Network& network = chosen != nullptr ? *chosen : runtime_.network;
     for (;;) {
         MR_CO_TRY(const Endpoint address, co_await address_of(bookie, deadline));
         const auto limit = std::min(deadline.when(), runtime_.clock.now() + kConnectLimit);
-        auto stream = co_await network.connect(address, Deadline{limit});
+        auto stream = co_await network_of(bookie).connect(address, Deadline{limit});
         if (stream) {
             known_[bookie].address = address;
+            known_[bookie].machine = machine_of(**stream);
             auto connection = make_bookie_connection(runtime_, gate_, bookie, std::move(*stream), key_);
             if (!address_book_ || !address_book_(bookie)) co_return connection;
             known_[bookie].unproven = connection;
@@ -188,6 +199,34 @@ Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::open(BookieId boo
         const bool silent = runtime_.clock.now() >= limit && !deadline.passed(runtime_.clock);
         if (!silent || gate_.closed()) co_return std::move(stream).error().while_doing("cannot reach bookie " + bookie);
     }
+}
+
+Task<Result<std::shared_ptr<BookieConnection>>> ListedBookies::open_lane(BookieId bookie, LaneSite site) {
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    const std::optional<Endpoint> address = known_[bookie].address;
+    if (!address) co_return Error{ErrorCode::kUnavailable, "its address is not known"};
+    const bool has_name = address_book_ && address_book_(bookie);
+    const Deadline deadline = Deadline::after(runtime_.clock, kConnectLimit);
+    MR_CO_TRY(std::unique_ptr<ByteStream> stream, co_await network_of(bookie).connect(*address, deadline));
+    if (machine_of(*stream) != known_[bookie].machine)
+        co_return Error{ErrorCode::kUnavailable, address->host + " now leads to another machine"};
+    const Runtime& loop = site.runtime;
+    if (!site.move(*stream, loop.executor)) co_return Error{ErrorCode::kUnavailable, "the connection cannot move"};
+    co_return co_await on(loop.executor, [&]() -> Task<Result<std::shared_ptr<BookieConnection>>> {
+        auto lane = make_bookie_connection(loop, site.gate, bookie, std::move(stream), key_);
+        const Clock::TimerId timer = loop.clock.schedule(deadline.when(), loop.executor, [lane] { lane->close(); });
+        Result<void> answered = ok();
+        if (has_name) {
+            answered = co_await check_bookie_name(lane, address->to_string(), EntryId{1});
+        } else if (const auto read = co_await lane->read(kProbedLedger, EntryId{0}, Fence::kNo);
+                   !read && ends_connection(read.error())) {
+            answered = read.error();
+        }
+        loop.clock.cancel(timer);
+        if (answered) co_return lane;
+        lane->close();
+        co_return answered.error();
+    });
 }
 
 // Asks ZooKeeper each time, because a bookie may have moved.

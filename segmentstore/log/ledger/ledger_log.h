@@ -1,36 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The owner's side of a log on bookies: a sequence of ledgers, of which only the newest grows. The owner assigns each
-// entry its index. An entry is committed (it "counts") once a quorum has it and all earlier entries are committed.
-// While a switch to the next ledger awaits ZooKeeper's answer, the log commits no entries and takes no proof of
-// ownership from bookies (docs/internals/decisions/ledger.md, R12).
-// Thread rule: one executor. Lifetime: close() must have completed before destruction.
+// The owner's side of a log on bookies: a sequence of ledgers, of which only the newest grows. It takes the log over,
+// keeps its record, reads it, and decides when it moves to another ledger. Its LedgerAppender writes the entries.
+// Thread rule: the main loop, but append() and confirm_ownership() belong to the appender's loop.
+// Lifetime: close() must have completed before destruction.
 #pragma once
 
-#include <deque>
+#include <atomic>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 
+#include "common/runtime/crossing.h"
 #include "common/runtime/gate.h"
 #include "segmentstore/log/erasure_timer.h"
 #include "segmentstore/log/ledger/copy_audit.h"
 #include "segmentstore/log/ledger/gap_finder.h"
+#include "segmentstore/log/ledger/ledger_appender.h"
 #include "segmentstore/log/ledger/ledger_logs.h"
 #include "segmentstore/log/ledger/ledger_reader.h"
 #include "segmentstore/log/ledger/ledger_recovery.h"
-#include "segmentstore/log/ledger/ledger_writer.h"
 #include "segmentstore/log/ledger/record_keeper.h"
 
 namespace millrace::ledger {
-
-// Shared by all logs of a process. It must outlive them.
-struct LedgerContext {
-    Runtime runtime;
-    BookieWatch& watch;
-    const LedgerLogsOptions& options;
-};
 
 class LedgerLog final : public log::DurableLog {
 public:
@@ -39,9 +32,9 @@ public:
     // How long close() waits for bookies, and then for ZooKeeper.
     static constexpr std::chrono::seconds kCloseTimeout{2};
 
-    // The log releases `lease` when it closes.
-    LedgerLog(const LedgerContext& context, ContainerId id, std::unique_ptr<OwnedRecord> record,
-              std::shared_ptr<void> lease);
+    // The appender runs in `writing`, which may be `context`. The log releases `lease` when it closes.
+    LedgerLog(const LedgerContext& context, const LedgerContext& writing, ContainerId id,
+              std::unique_ptr<OwnedRecord> record, std::shared_ptr<void> lease);
     ~LedgerLog() override;
 
     // Completes a takeover after the claim: ends the predecessor's ledger and starts a new one. Call it once, before
@@ -62,59 +55,58 @@ public:
     // The payload in the log's ledgers. Of an earlier owner's ledgers, only the entries that were read here count.
     std::uint64_t held_bytes();
     // Like erase() and is_erasing(), but to free space. An erasure never waits for this.
-    void shed() { shed_before_ = next_; }
+    void shed() { shed_before_ = next(); }
     bool is_shedding() const { return has_ledger_before(shed_before_); }
     // Ends recover() with kClosed.
     void abandon();
-    // These serve LedgerLogs::yield_log(), activity() and progressed_at().
+    // These serve LedgerLogs::yield_log(), activity(), progressed_at() and confirm_ownership().
     void give_way(bool ends_reads);
     std::optional<MonotonicTime> waiting_since() const;
-    MonotonicTime committed_at() const { return committed_at_; }
+    MonotonicTime committed_at() const { return appender_.committed_at(); }
     MonotonicTime progressed_at() const;
+    Task<Result<void>> confirm_from_main();
 
     log::Index first() const override { return keeper_->record().first_needed; }
-    log::Index next() const override { return next_; }
+    log::Index next() const override { return appender_.next(); }
     OwnerEpoch epoch() const override { return epoch_; }
-    Task<Result<log::Index>> append(std::vector<Bytes> body) override;
+    Task<Result<log::Index>> append(std::vector<Bytes> body) override { return appender_.append(std::move(body)); }
     Task<Result<Bytes>> read(log::Index index, std::size_t offset, std::size_t length) override;
     Task<Result<void>> truncate(log::Index first_needed, Bytes anchor) override;
     const Bytes& anchor() const override { return keeper_->record().anchor; }
     bool has_lost_tail() const override { return has_lost_tail_; }
-    Task<Result<void>> confirm_ownership() override;
+    Task<Result<void>> confirm_ownership() override { return appender_.confirm_ownership(); }
+    bool writes_on_far_loop() const override { return is_far_; }
     bool is_exclusive() const override { return false; }
     Task<void> close() override;
 
 private:
-    struct Append {
-        std::vector<Bytes> body;
-        std::size_t bytes = 0;
-        OneShot<Result<log::Index>> done;
-    };
-    using AppendPtr = std::shared_ptr<Append>;
-    using WriterPtr = std::shared_ptr<LedgerWriter>;
+    // These cross between the main loop and the appender's, if the two differ. Neither overtakes an earlier tell(), nor
+    // does the result of ask().
+    void tell(const Executor& to, UniqueFunction<void()> work) const { is_far_ ? post(to, std::move(work)) : work(); }
+    template <class F>
+    std::invoke_result_t<F&> ask(const Executor& to, F start) const {
+        if (is_far_) co_return co_await on(to, std::move(start));
+        co_return co_await start();
+    }
+    LedgerAppender::Condition condition() const { return is_far_ ? far_condition_ : appender_.condition(); }
 
     bool is_over() const { return failure_.has_value(); }
     // Ends the log, and fails all running calls with this error.
     void fail(Error error);
-    Error closed_error() const;
+    Error closed_error() const { return closed_log(id_, failure_); }
 
     // ledger_log.cc: entries
-    EntryId entry_of(log::Index index) const;
-    void send_waiting();
-    void count_entries();
-    // Entries from index `sent_before` on were sent after the proof was requested.
-    Task<bool> proven_by_bookies(log::Index sent_before, MonotonicTime latest);
+    LedgerAppender::Events appender_events();
+    // Ends the log if ZooKeeper names another owner.
+    Task<Result<void>> confirm_record(std::chrono::nanoseconds max_wait);
     // Like RecordKeeper::call(), but fails with kUnavailable [unknown] after `max_wait`.
     Task<Result<void>> ask_record(RecordKeeper::Call call, std::chrono::nanoseconds max_wait);
     std::optional<LedgerReader::Place> find(log::Index index) const;
 
     // ledger_log_roll.cc: ledgers
-    WriterPtr make_writer(const LedgerRun& run);
-    // Creates next_ledger_ and waits until all members have its header. Prepares a ledger first, unless `is_prepared`.
+    // Waits until all members of the next ledger have its header. Prepares a ledger first, unless `is_prepared`.
     // Errors: kUnavailable, also when a member does not answer; those of OwnedRecord.
     Task<Result<void>> begin_ledger(bool is_prepared);
-    // Copies entries to next_ledger_. False: it has lost its quorum.
-    Task<bool> copy_forward(std::vector<Entry> entries);
     bool accepts_loss() const;
     // Returns the log's first gap below `end`, or `end`. REQUIRES: accepts_loss().
     Task<Result<log::Index>> find_gap(log::Index end);
@@ -122,9 +114,10 @@ private:
     void report_loss(std::uint64_t dropped);
     Task<void> end_if_overtaken();
     Task<void> pause(std::chrono::nanoseconds duration);
-    // Ends the current ledger after `last`, and makes next_ledger_ the current one.
-    Task<Result<void>> switch_ledgers(EntryId last, std::uint64_t ledger_bytes, log::Index first);
-    void make_current(log::Index first);
+    Task<LedgerAppender::End> pause_appender(bool moves_on);
+    // Follows a switch.
+    Task<void> make_current(log::Index first, const std::vector<Entry>& copied);
+    void consider_roll();
     Task<void> roll_loop();
     Task<Result<void>> roll();
     // Why the log should move to another ledger; empty: it should not.
@@ -138,7 +131,6 @@ private:
     void look();
     void ledger_fenced();
     Task<void> find_out_who_fenced();
-    Task<bool> still_owner();
     Task<void> finish_record();
 
     const LedgerContext& context_;
@@ -148,25 +140,24 @@ private:
     std::shared_ptr<void> lease_;
     LedgerReader reader_;
     const std::shared_ptr<CopyAudit> audit_ = std::make_shared<CopyAudit>(context_.runtime.clock, context_.watch);
+    const Executor loop_;  // the appender's
+    const bool is_far_;    // that is not the main loop
+    LedgerAppender appender_;
+    LedgerAppender::Condition far_condition_;  // its last report
+    std::atomic<bool> look_is_due_{false};
 
     std::shared_ptr<TailReader> tail_;  // while the log is recovered
     std::optional<GapFinder> gaps_;     // likewise, after an accepted loss
     // Set if the takeover has not looked for gaps: the index at which it has ended the log.
     std::optional<log::Index> unsearched_end_;
     std::optional<log::Index> unreadable_;  // the first inherited entry whose members did not answer
-    WriterPtr current_;
-    log::Index current_first_;         // index of its entry kFirstEntry
-    std::uint64_t counted_bytes_ = 0;  // the current ledger's payload bytes up to the last committed entry
+    std::optional<LedgerRun> current_;
+    log::Index current_first_;  // index of its entry kFirstEntry
     MonotonicTime current_since_{};
-    WriterPtr next_ledger_;   // set during a roll or takeover
     bool switching_ = false;  // commits are paused
-    std::uint64_t switches_ = 0;
     bool rolling_ = false;
     std::string roll_request_;  // request_to_roll() at the last look()
 
-    log::Index next_{1};             // the next entry to commit
-    std::deque<AppendPtr> sent_;     // sent but uncommitted, starting at next_
-    std::deque<AppendPtr> waiting_;  // not yet sent
     MonotonicTime next_shedding_{};
     log::Index erase_before_{0};  // the ledgers that hold earlier entries must go
     log::Index shed_before_{0};   // likewise
@@ -176,8 +167,6 @@ private:
     log::ErasureTimer erasure_timer_{context_.options.erase_every, context_.runtime.clock.now()};
     MonotonicTime next_erasure_request_{};
     log::Index next_at_last_check_;
-    MonotonicTime committed_at_ = MonotonicTime::min();
-    MonotonicTime busy_since_{};                               // when sent_ last stopped being empty
     MonotonicTime stepped_at_ = context_.runtime.clock.now();  // the takeover's last step; the claim is the first
     bool has_begun_ledger_ = false;
     bool stalled_ = false;  // entries are in flight, but none has committed since the last look()

@@ -29,8 +29,6 @@ constexpr std::chrono::seconds kEraseRequestEvery = 1s;
 constexpr std::chrono::seconds kPinningAge = 2s;
 // An owner whose ledger is fenced waits this long for ZooKeeper to name the process that fenced it.
 constexpr std::chrono::seconds kFencedTimeout = 2s;
-// The polling interval for conditions without a signal, such as how long a member has been unreachable.
-constexpr std::chrono::milliseconds kLook = 100ms;
 
 }  // namespace
 
@@ -40,20 +38,7 @@ Task<void> LedgerLog::pause(std::chrono::nanoseconds duration) {
     while (!is_over() && clock.now() < end) co_await changed_.wait_until(clock, end);
 }
 
-LedgerLog::WriterPtr LedgerLog::make_writer(const LedgerRun& run) {
-    LedgerWriter::Events events{.changed =
-                                    [this] {
-                                        count_entries();
-                                        if (!rolling_ && !reason_to_roll().empty()) roll_.notify_all();
-                                    },
-                                .fenced = [this] { ledger_fenced(); },
-                                .still_owner = [this] { return still_owner(); }};
-    return std::make_shared<LedgerWriter>(context_.runtime.clock, context_.watch, context_.options.cluster, id_, run,
-                                          std::move(events));
-}
-
 Task<Result<void>> LedgerLog::begin_ledger(bool is_prepared) {
-    Clock& clock = context_.runtime.clock;
     const std::uint32_t quorum = context_.options.ack_quorum;
     if (!is_prepared) {
         std::vector<BookieId> members = co_await context_.watch.choose_reachable(context_.options.copies, quorum);
@@ -62,45 +47,11 @@ Task<Result<void>> LedgerLog::begin_ledger(bool is_prepared) {
             [members = std::move(members), quorum](OwnedRecord& record) { return record.prepare(members, quorum); }));
     }
     if (is_over() || !keeper_->record().prepared) co_return closed_error();
-    const WriterPtr writer = make_writer(*keeper_->record().prepared);
-    next_ledger_ = writer;
-    writer->start();
-    // Give up quickly on an unreachable member, but wait longer for a slow one.
-    const MonotonicTime latest = clock.now() + context_.options.member_timeout;
-    while (!is_over() && !writer->ready() && writer->gone(BookieWatch::kAnswerTime).empty() && clock.now() < latest)
-        co_await changed_.wait_until(clock, clock.now() + kLook);
+    const LedgerRun run = *keeper_->record().prepared;
+    const Result<void> begun = co_await ask(loop_, [&] { return appender_.begin_ledger(run); });
     if (is_over()) co_return closed_error();
-    if (writer->ready()) {
-        if (!std::exchange(has_begun_ledger_, true)) stepped_at_ = clock.now();
-        co_return ok();
-    }
-    MR_PROBE("ledger.header_refused");
-    std::string missing;
-    for (const BookieId& bookie : writer->without_header()) {
-        context_.watch.suspect(bookie, "it did not take the header of a new ledger");
-        missing += " " + bookie;
-    }
-    writer->stop();
-    next_ledger_ = nullptr;
-    co_return Error{ErrorCode::kUnavailable, "no answer from bookie" + missing};
-}
-
-Task<bool> LedgerLog::copy_forward(std::vector<Entry> entries) {
-    const WriterPtr writer = next_ledger_;
-    Clock& clock = context_.runtime.clock;
-    EntryId last = kMarkEntry;
-    for (Entry& entry : entries) last = writer->add(std::move(entry.payload), kMarkEntry);
-    const std::size_t spare = writer->run().members.size() - writer->run().ack_quorum;
-    const auto all_confirmed = [&] {
-        for (EntryId entry = kFirstEntry; entry <= last; entry = millrace::next(entry))
-            if (!writer->confirmed(entry)) return false;
-        return true;
-    };
-    while (!is_over() && !all_confirmed() && !MR_MUTANT("ledger.copy_not_awaited")) {
-        if (writer->gone(context_.options.member_timeout).size() > spare) co_return false;
-        co_await changed_.wait_until(clock, clock.now() + kLook);
-    }
-    co_return !is_over();
+    if (begun && !std::exchange(has_begun_ledger_, true)) stepped_at_ = context_.runtime.clock.now();
+    co_return begun;
 }
 
 Task<Result<void>> LedgerLog::recover() {
@@ -140,11 +91,10 @@ Task<Result<void>> LedgerLog::recover() {
     }
     Result<void> ready = co_await begun->wait();
     while (!is_over()) {
-        if (ready && !co_await copy_forward(tail.entries))
+        if (ready && !co_await ask(loop_, [&] { return appender_.copy_forward(tail.entries); }))
             ready = Error{ErrorCode::kUnavailable, "the new ledger has no quorum"};
         if (ready) break;
         if (!ready.error().is(ErrorCode::kUnavailable)) co_return ready;
-        if (next_ledger_) std::exchange(next_ledger_, nullptr)->stop();
         co_await pause(kRollRetry);
         if (!is_over()) ready = co_await begin_ledger(false);
     }
@@ -154,24 +104,26 @@ Task<Result<void>> LedgerLog::recover() {
     if (loses) MR_CO_TRY_VOID(co_await record_loss());
     stepped_at_ = context_.runtime.clock.now();
     // Expose no entry until the switch is known to have succeeded.
-    Result<void> switched = co_await switch_ledgers(tail.last, tail.ledger_bytes, first);
+    const auto switch_ledgers = [&](OwnedRecord& record) {
+        return record.switch_to_prepared(tail.last, tail.ledger_bytes, first);
+    };
+    Result<void> switched = co_await keeper_->call(switch_ledgers);
     while (!is_over() && !switched && switched.error().is(ErrorCode::kUnavailable)) {
         co_await pause(kRollRetry);
-        if (!is_over()) switched = co_await switch_ledgers(tail.last, tail.ledger_bytes, first);
+        if (!is_over()) switched = co_await keeper_->call(switch_ledgers);
     }
     if (is_over()) co_return closed_error();
     if (!switched) co_return switched;
-    next_ = log::Index{first.number() + tail.entries.size()};
-    make_current(first);
-    for (const Entry& entry : tail.entries)
-        for (const Bytes& piece : entry.payload) counted_bytes_ += piece.size();
+    inherited_end_ = first;
+    co_await make_current(first, tail.entries);
+    if (is_over()) co_return closed_error();
     tail_ = nullptr;
-    if (!searches) unsearched_end_ = next_;
+    if (!searches) unsearched_end_ = next();
     if (loses) report_loss(dropped);
     ticker_ = context_.watch.every_tick([this] { look(); });
     gate_.spawn(context_.runtime.executor, [this] { return roll_loop(); });
-    MR_LOG_INFO("log taken over", {"log", id_.number()}, {"epoch", epoch_.number()}, {"next", next_.number()},
-                {"moved", tail.entries.size()}, {"ledger", current_->run().id.number()});
+    MR_LOG_INFO("log taken over", {"log", id_.number()}, {"epoch", epoch_.number()}, {"next", next().number()},
+                {"moved", tail.entries.size()}, {"ledger", current_->id.number()});
     co_return ok();
 }
 
@@ -203,7 +155,7 @@ Task<Result<void>> LedgerLog::record_loss() {
 void LedgerLog::report_loss(std::uint64_t dropped) {
     MR_PROBE("ledger.loss_accepted");
     MR_LOG_WARN("log ends where the remaining disks end; any later events are lost", {"log", id_.number()},
-                {"next", next_.number()}, {"dropped", dropped});
+                {"next", next().number()}, {"dropped", dropped});
     context_.options.accepted_loss->note_loss(id_, dropped);
 }
 
@@ -212,50 +164,40 @@ Task<void> LedgerLog::end_if_overtaken() {
     while (!current_ && !is_over()) {
         co_await pause(kProofOfClaim);
         if (current_ || is_over()) co_return;
-        const Result<void> owner =
-            co_await ask_record([](OwnedRecord& record) { return record.confirm(); }, kProofOfClaim);
-        if (!owner && owner.error().is(ErrorCode::kFenced)) fail(owner.error());
+        (void)co_await confirm_record(kProofOfClaim);
     }
 }
 
 std::string LedgerLog::trouble() const {
     if (gaps_) return gaps_->trouble();
     if (tail_) return tail_->trouble();
-    if (const auto place = unreadable_ && unsearched_end_ == next_ && !is_over() ? find(*unreadable_) : std::nullopt) {
+    if (const auto place = unreadable_ && unsearched_end_ == next() && !is_over() ? find(*unreadable_) : std::nullopt) {
         return "log " + to_string(id_) + " needs entry " + to_string(place->entry) + " of ledger " +
                to_string(place->run.id) + " from one of " + join(place->run.members, ", ") + ". " + kWayOutOfLoss;
     }
     if (!stalled_ || is_over()) return "";
     const std::string name = "log " + to_string(id_);
     if (switching_) return name + " waits for ZooKeeper while it moves to another ledger";
-    return name + " needs " + std::to_string(current_->run().ack_quorum) +
+    return name + " needs " + std::to_string(current_->ack_quorum) +
            " bookies to answer; missing: " + context_.watch.missing();
 }
 
 void LedgerLog::abandon() { fail({ErrorCode::kClosed, "the takeover was given up"}); }
 
-Task<Result<void>> LedgerLog::switch_ledgers(EntryId last, std::uint64_t ledger_bytes, log::Index first) {
+Task<LedgerAppender::End> LedgerLog::pause_appender(bool moves_on) {
     switching_ = true;
-    ++switches_;
-    Result<void> switched = co_await keeper_->call([last, ledger_bytes, first](OwnedRecord& record) {
-        return record.switch_to_prepared(last, ledger_bytes, first);
-    });
-    switching_ = false;
-    co_return switched;
+    return ask(loop_, [this, moves_on]() -> Task<LedgerAppender::End> { co_return appender_.pause(moves_on); });
 }
 
-void LedgerLog::make_current(log::Index first) {
-    if (current_) {
-        current_->retire();
-        ended_bytes_[current_->run().id] = counted_bytes_;
-    } else {
-        inherited_end_ = first;
-    }
-    current_ = std::exchange(next_ledger_, nullptr);
+Task<void> LedgerLog::make_current(log::Index first, const std::vector<Entry>& copied) {
+    current_ = keeper_->record().ledgers.back();
     current_first_ = first;
     current_since_ = context_.runtime.clock.now();
-    counted_bytes_ = kEmptyLedgerBytes;
     roll_request_.clear();
+    (void)co_await ask(loop_, [&]() -> Task<bool> {
+        appender_.make_current(first, copied);
+        co_return true;
+    });
     const std::size_t ledgers = keeper_->record().ledgers.size();
     if ((ledgers >= kLedgersMax / 2 || is_shedding()) && context_.options.wants_truncation)
         context_.options.wants_truncation(id_);
@@ -264,18 +206,17 @@ void LedgerLog::make_current(log::Index first) {
 std::string LedgerLog::reason_to_roll() const {
     if (is_over() || closing_ || !current_) return "";
     const LedgerLogsOptions& options = context_.options;
-    const std::vector<BookieId> gone = current_->gone(options.member_timeout);
-    if (!gone.empty()) return "bookie " + gone.front() + " is gone";
+    const LedgerAppender::Condition ledger = condition();
+    if (!ledger.gone.empty()) return "bookie " + ledger.gone.front() + " is gone";
     if (keeper_->record().ledgers.size() + 1 >= kLedgersMax) return "";
     if (!roll_request_.empty()) return roll_request_;
     // Bookies keep a prepared ledger, and the journal files that hold it, until another roll replaces it.
     if (keeper_->record().prepared) return "an earlier attempt failed";
-    if (context_.watch.sound(options.copies) > current_->run().members.size())
-        return "more bookies are available again";
-    if (next_ == current_first_) return "";
+    if (context_.watch.sound(options.copies) > current_->members.size()) return "more bookies are available again";
+    if (next() == current_first_) return "";
     if (current_first_ < erase_before_ && !MR_MUTANT("ledger.erasure_keeps_current")) return "old entries are erased";
     if (current_first_ < shed_before_) return "the ledgers of all logs are large";
-    if (counted_bytes_ >= options.ledger_bytes_max) return "the ledger is large";
+    if (ledger.is_large) return "the ledger is large";
     if (context_.runtime.clock.now() - current_since_ >= options.ledger_age_max) return "the ledger is old";
     if (MR_RARE("ledger.rolls_early")) return "the simulation forced it";
     return "";
@@ -286,15 +227,15 @@ std::string LedgerLog::request_to_roll() const {
     // A ledger that began while a bookie was away may have no member to spare. Its appends would otherwise wait for
     // two timeouts: one ends the silent connection, and the other declares the member gone.
     const bool is_stalled = stalled_ && !MR_MUTANT("ledger.stall_waits_for_timeouts");
-    for (const BookieId& bookie : current_->run().members) {
+    for (const BookieId& bookie : current_->members) {
         if (context_.watch.can_leave(bookie, context_.options.ack_quorum)) return "bookie " + bookie + " retires";
         if (is_stalled && context_.watch.can_replace(bookie, context_.options.ack_quorum))
             return "appends wait, and bookie " + bookie + " is not registered as writable";
     }
-    if (context_.watch.can_spread_better(current_->run().members) && !MR_MUTANT("ledger.crowded_stays_current"))
+    if (context_.watch.can_spread_better(current_->members) && !MR_MUTANT("ledger.crowded_stays_current"))
         return "its copies can lie in more zones";
     const bool is_young = context_.runtime.clock.now() - current_since_ < kPinningAge;
-    return !is_young && context_.watch.is_pinning(current_->run().id) ? "a bookie needs the ledger's space" : "";
+    return !is_young && context_.watch.is_pinning(current_->id) ? "a bookie needs the ledger's space" : "";
 }
 
 Task<void> LedgerLog::roll_loop() {
@@ -310,9 +251,8 @@ Task<void> LedgerLog::roll_loop() {
         changed_.notify_all();
         if (is_over()) co_return;
         if (rolled) {
-            MR_LOG_INFO("log continues in another ledger", {"log", id_.number()},
-                        {"ledger", current_->run().id.number()}, {"members", current_->run().members.size()},
-                        {"reason", reason});
+            MR_LOG_INFO("log continues in another ledger", {"log", id_.number()}, {"ledger", current_->id.number()},
+                        {"members", current_->members.size()}, {"reason", reason});
         } else if (is_transient(rolled.error())) {
             co_await pause(kRollRetry);
         } else {
@@ -322,30 +262,29 @@ Task<void> LedgerLog::roll_loop() {
 }
 
 Task<Result<void>> LedgerLog::roll() {
-    for (const BookieId& bookie : current_->gone(context_.options.member_timeout))
-        context_.watch.suspect(bookie, "it does not answer");
+    for (const BookieId& bookie : condition().gone) context_.watch.suspect(bookie, "it does not answer");
     MR_CO_TRY_VOID(co_await begin_ledger(false));
     co_await keeper_->idle();
     if (is_over() || closing_) co_return closed_error();
-    // Do not suspend between here and the request, or more entries could commit. Committed entries stay in the old
-    // ledger; the rest move to the new one.
-    const log::Index first = next_;
-    for (const AppendPtr& append : sent_) next_ledger_->add(append->body, kMarkEntry);
-    const Result<void> switched = co_await switch_ledgers(EntryId{entry_of(first).number() - 1}, counted_bytes_, first);
+    // The pause begins inside the call, so that commits never wait for another request to ZooKeeper.
+    LedgerAppender::End end;
+    const Result<void> switched = co_await keeper_->call([&](OwnedRecord& record) -> Task<Result<void>> {
+        end = co_await pause_appender(true);
+        if (is_over()) co_return closed_error();
+        co_return co_await record.switch_to_prepared(end.last, end.bytes, end.next);
+    });
+    switching_ = false;
     if (is_over()) co_return closed_error();
     if (switched) {
-        make_current(first);
+        const LedgerId ended = current_->id;
+        co_await make_current(end.next, {});
+        ended_bytes_[ended] = end.bytes;
     } else if (switched.error().is(ErrorCode::kUnavailable)) {
-        // Continue in the old ledger. Abandon the new one, because its entry ids are already used.
         MR_PROBE("ledger.switch_not_applied");
-        std::exchange(next_ledger_, nullptr)->stop();
-        for (std::size_t i = 0; i < sent_.size(); ++i)
-            if (entry_of(log::Index{next_.number() + i}) >= current_->next())
-                current_->add(sent_[i]->body, EntryId{entry_of(next_).number() - 1});
+        tell(loop_, [this] { appender_.stay(); });
     } else {
         fail(switched.error());
     }
-    count_entries();
     co_return switched;
 }
 
@@ -357,7 +296,7 @@ std::size_t LedgerLog::healthy_members(const LedgerRun& run) const {
 
 bool LedgerLog::lacks_copies() const {
     if (is_over()) return false;
-    if (current_ && !current_->gone(0s).empty()) return true;
+    if (condition().lacks_member) return true;
     return std::ranges::any_of(keeper_->record().ledgers,
                                [this](const LedgerRun& run) { return healthy_members(run) < context_.options.copies; });
 }
@@ -379,10 +318,10 @@ void LedgerLog::shed_weak_ledgers() {
     const MonotonicTime now = context_.runtime.clock.now();
     if (is_over() || !context_.options.wants_truncation || now < next_shedding_) return;
     const bool has_weak_ledger = std::ranges::any_of(keeper_->record().ledgers, [this](const LedgerRun& run) {
-        const std::size_t wanted = std::max(run.members.size(), current_->run().members.size());
-        if (run.id == current_->run().id) return false;
+        const std::size_t wanted = std::max(run.members.size(), current_->members.size());
+        if (run.id == current_->id) return false;
         if (healthy_members(run) < wanted) return true;
-        return context_.watch.crowding(run.members) > context_.watch.crowding(current_->run().members) &&
+        return context_.watch.crowding(run.members) > context_.watch.crowding(current_->members) &&
                !MR_MUTANT("ledger.crowded_not_shed");
     });
     if (!has_weak_ledger) return;
@@ -391,7 +330,7 @@ void LedgerLog::shed_weak_ledgers() {
 }
 
 void LedgerLog::erase() {
-    erase_before_ = next_;
+    erase_before_ = next();
     erasure_timer_.restart(context_.runtime.clock.now());
 }
 
@@ -408,7 +347,7 @@ std::uint64_t LedgerLog::held_bytes() {
     std::erase_if(ended_bytes_, [this](const auto& one) {
         return !std::ranges::binary_search(keeper_->record().ledgers, one.first, {}, &LedgerRun::id);
     });
-    std::uint64_t bytes = counted_bytes_;
+    std::uint64_t bytes = appender_.counted_bytes();
     for (const auto& [ledger, its_bytes] : ended_bytes_) bytes += its_bytes;
     return bytes;
 }
@@ -423,19 +362,29 @@ void LedgerLog::shed_erased_ledgers() {
 }
 
 void LedgerLog::look() {
-    stalled_ = !sent_.empty() && next_ == std::exchange(next_at_last_check_, next_);
-    if (current_) current_->look();
-    if (next_ledger_) next_ledger_->look();
+    const log::Index reached = next();
+    stalled_ = appender_.is_busy() && reached == std::exchange(next_at_last_check_, reached);
+    // A loop that has stood still must not find many ticks at once, or it would take its members for slow.
+    if (!look_is_due_.exchange(true)) {
+        tell(loop_, [this] {
+            look_is_due_ = false;
+            appender_.look();
+        });
+    }
     reader_.look();
     if (!is_over()) audit_->look(keeper_->record());
     roll_request_ = request_to_roll();
     const bool crowds = std::ranges::any_of(keeper_->record().ledgers, [this](const LedgerRun& run) {
-        return run.id != current_->run().id && context_.watch.is_pinning(run.id);
+        return run.id != current_->id && context_.watch.is_pinning(run.id);
     });
     const bool sheds = is_shedding() && current_first_ >= shed_before_;
     if ((crowds || sheds) && !is_over() && context_.options.wants_truncation) context_.options.wants_truncation(id_);
     shed_weak_ledgers();
     shed_erased_ledgers();
+    consider_roll();
+}
+
+void LedgerLog::consider_roll() {
     if (!rolling_ && !reason_to_roll().empty()) roll_.notify_all();
 }
 
@@ -451,7 +400,7 @@ Task<void> LedgerLog::find_out_who_fenced() {
             co_await ask_record([](OwnedRecord& record) { return record.confirm(); }, kFencedTimeout);
         if (is_over()) co_return;
         if (owner) {
-            const std::string ledger = current_ ? to_string(current_->run().id) : "of its own";
+            const std::string ledger = current_ ? to_string(current_->id) : "of its own";
             co_return fail(
                 {ErrorCode::kFailedPrecondition,
                  "another program fenced ledger " + ledger + " of log " + to_string(id_) +
@@ -464,18 +413,6 @@ Task<void> LedgerLog::find_out_who_fenced() {
             co_return fail({ErrorCode::kFenced, "another process fenced log " + to_string(id_)});
         co_await pause(kRollRetry);
     }
-}
-
-// Part of the check of a reconnected member. If ZooKeeper is unreachable, the other parts suffice.
-Task<bool> LedgerLog::still_owner() {
-    const auto pass = gate_.enter();
-    if (!pass || is_over()) co_return false;
-    const Result<void> owner =
-        co_await ask_record([](OwnedRecord& record) { return record.confirm(); }, BookieWatch::kAnswerTime);
-    if (is_over()) co_return false;
-    if (owner || !owner.error().is(ErrorCode::kFenced)) co_return true;
-    fail(owner.error());
-    co_return false;
 }
 
 }  // namespace millrace::ledger

@@ -2,12 +2,14 @@
 #include "segmentstore/log/ledger/ledger_logs.h"
 
 #include <algorithm>
+#include <deque>
 #include <map>
 #include <utility>
 
 #include "common/base/check.h"
 #include "common/runtime/gate.h"
 #include "segmentstore/log/ledger/ledger_log.h"
+#include "segmentstore/log/ledger/loop_bookies.h"
 
 namespace millrace::ledger {
 
@@ -23,15 +25,22 @@ public:
           context_{runtime_, watch_, options_} {
         MR_CHECK(options_.ack_quorum > 1 && options_.ack_quorum <= options_.copies);
         watch_.start();
+        if (options_.loops == nullptr) return;
+        for (const Runtime& loop : options_.loops->runtimes)
+            loops_.emplace_back(loop, *options_.loops, runtime_.executor, bookies, watch_, options_.member_timeout);
     }
 
     Task<Result<std::unique_ptr<log::DurableLog>>> take_over(ContainerId id) override {
+        return take_over_for(id, runtime_.executor);
+    }
+
+    Task<Result<std::unique_ptr<log::DurableLog>>> take_over_for(ContainerId id, Executor loop) override {
         MR_CO_TRY(const Gate::Pass pass, gate_.enter());
         if (!living_->try_emplace(id, nullptr).second)
             co_return Error{ErrorCode::kFailedPrecondition, "this process has log " + to_string(id) + " already"};
         std::shared_ptr<void> lease{nullptr, [living = living_, id](void*) { living->erase(id); }};
         MR_CO_TRY(auto record, co_await claim(id));
-        auto log = std::make_unique<LedgerLog>(context_, id, std::move(record), std::move(lease));
+        auto log = std::make_unique<LedgerLog>(context_, context_of(loop), id, std::move(record), std::move(lease));
         (*living_)[id] = log.get();
         opening_.push_back(log.get());
         if (gate_.closed()) log->abandon();
@@ -113,7 +122,7 @@ public:
         const auto log = living_->find(id);
         if (log == living_->end() || log->second == nullptr || std::ranges::count(opening_, log->second) > 0)
             co_return Error{ErrorCode::kNotFound, "log " + to_string(id) + " is not open here"};
-        co_return co_await log->second->confirm_ownership();
+        co_return co_await log->second->confirm_from_main();
     }
 
     Task<void> close() override {
@@ -123,10 +132,17 @@ public:
         for (LedgerLog* log : opening_) log->abandon();
         co_await gate_.close();
         co_await watch_.close();
+        for (LoopBookies& loop : loops_) co_await loop.close();
     }
 
 private:
     static constexpr std::chrono::milliseconds kRetry{500};
+
+    LedgerContext context_of(const Executor& executor) {
+        for (LoopBookies& loop : loops_)
+            if (loop.runtime().executor == executor) return {loop.runtime(), loop.watch(), options_};
+        return context_;
+    }
 
     // Sheds a quarter more than it must, so that the logs do not take turns at every tick.
     void limit_space() {
@@ -178,6 +194,7 @@ private:
     const LedgerLogsOptions options_;
     BookieWatch watch_;
     const LedgerContext context_;
+    std::deque<LoopBookies> loops_;
     // Null while the log is being claimed. Shared with the leases of logs.
     using Living = std::map<ContainerId, LedgerLog*>;
     const std::shared_ptr<Living> living_ = std::make_shared<Living>();

@@ -12,6 +12,7 @@
 #include <set>
 #include <string>
 
+#include "common/runtime/other_loops.h"
 #include "common/runtime/runtime.h"
 #include "segmentstore/log/ledger/accepted_loss.h"
 #include "segmentstore/log/ledger/bookie_client.h"
@@ -41,6 +42,8 @@ struct LedgerLogsOptions {
     std::function<Task<Result<void>>(ContainerId log)> await_release = nullptr;
     // It must outlive the logs. Null: a takeover never ends a log without proof.
     AcceptedLoss* accepted_loss = nullptr;
+    // The loops that Logs::take_over_for() may name. They must outlive the logs.
+    const loops::OtherLoops* loops = nullptr;
 };
 
 class LedgerLogs : public log::Logs {

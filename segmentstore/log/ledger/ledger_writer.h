@@ -2,7 +2,7 @@
 //
 // Writes one ledger: sends each entry to every member, and tracks which members have it on disk. After a connection
 // breaks, the writer reconnects and checks the member before trusting its acknowledgements
-// (docs/internals/decisions/ledger.md, R1, R2, R5, R9). LedgerLog decides when an entry is committed.
+// (docs/internals/decisions/ledger.md, R1, R2, R5, R9). LedgerAppender decides when an entry is committed.
 // Thread rule: one executor. Lifetime: running calls share the writer; stop() or retire() ends it.
 #pragma once
 

@@ -38,6 +38,15 @@ TEST_P(LedgersOverFrames, KeepWhatTheyAcknowledged) {
 
 INSTANTIATE_TEST_SUITE_P(Seeds, LedgersOverFrames, sim::seeds(20), sim::seed_name);
 
+class LedgersOnAnotherLoop : public sim::SeededTest {};
+
+TEST_P(LedgersOnAnotherLoop, KeepWhatTheyAcknowledged) {
+    LedgersWorkload workload{seed(), testing::Wire::kLanes};
+    EXPECT_EQ(workload.run(), "");
+}
+
+INSTANTIATE_TEST_SUITE_P(Seeds, LedgersOnAnotherLoop, sim::seeds(20), sim::seed_name);
+
 TEST(LedgersWorkloadTest, GivesTheSameEventsForTheSameSeed) {
     for (std::uint64_t seed = 100; seed < 103; ++seed) {
         LedgersWorkload first{seed};

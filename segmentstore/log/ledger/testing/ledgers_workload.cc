@@ -5,6 +5,7 @@
 #include <cstring>
 #include <utility>
 
+#include "common/runtime/crossing.h"
 #include "segmentstore/log/bookie_protocol/ledger_paths.h"
 #include "segmentstore/log/ledger/ledger_header.h"
 #include "segmentstore/log/ledger/log_record_format.h"
@@ -41,6 +42,11 @@ public:
           number{process_number} {}
 
     bool working() const { return log && !dead && !closing; }
+    Executor writing_loop() const { return loops ? loops->executor_of(1).executor() : runtime.executor; }
+    template <class F>
+    auto write(F call) const {
+        return loops ? on(writing_loop(), call) : call();
+    }
 
     const std::uint64_t number;
     std::size_t running = 0;  // coroutines
@@ -74,7 +80,7 @@ LedgersWorkload::LedgersWorkload(std::uint64_t seed, testing::Wire wire)
     options_.ledger_age_max = std::chrono::milliseconds{random.between(100, 20'000)};
     options_.member_timeout = std::chrono::milliseconds{random.between(50, 3'000)};
     pace_max_ = random.one_in(4) ? 10'000 : 100'000;
-    if (wire_ == testing::Wire::kFrames) serve_bookies();
+    if (wire_ != testing::Wire::kCalls) serve_bookies();
     world_.enable_rare();
 }
 
@@ -166,8 +172,8 @@ LedgersWorkload::ProcessPtr LedgersWorkload::start_process() {
 Task<void> LedgersWorkload::open(ProcessPtr process) {
     const Result<void> started = co_await process->start();
     if (!started || process->dead) co_return;
-    if (wire_ == testing::Wire::kFrames) co_await register_bookies(process);
-    auto taken = co_await process->logs->take_over(kSharedLog);
+    if (wire_ != testing::Wire::kCalls) co_await register_bookies(process);
+    auto taken = co_await process->logs->take_over_for(kSharedLog, process->writing_loop());
     if (!taken) {
         const Error& error = taken.error();
         const bool excused = process->dead || process->closing || error.is(ErrorCode::kFenced);
@@ -285,7 +291,8 @@ Task<void> LedgersWorkload::append(ProcessPtr process) {
     const bool replaced = process->replaced_at.has_value();
     const Bytes body = body_of(value, size);
     const std::size_t cut = world_.random().between(0, size + 1);
-    const Result<log::Index> index = co_await process->log->append({body.slice(0, cut), body.slice(cut)});
+    const Result<log::Index> index =
+        co_await process->write([&] { return process->log->append({body.slice(0, cut), body.slice(cut)}); });
     if (process->dead) co_return;
     if (!index) {
         if (!process->closing && !may_be_replaced(*process))
@@ -311,7 +318,7 @@ Task<void> LedgersWorkload::append(ProcessPtr process) {
 Task<void> LedgersWorkload::prove(ProcessPtr process) {
     if (!process->working()) co_return;
     const bool replaced = process->replaced_at.has_value();
-    const Result<void> proven = co_await process->log->confirm_ownership();
+    const Result<void> proven = co_await process->write([&] { return process->log->confirm_ownership(); });
     if (process->dead || !proven) co_return;
     ++counts_.proofs;
     if (replaced) violation(*process, "it proved ownership after a takeover");

@@ -16,6 +16,7 @@
 #include "segmentstore/log/ledger/ledger_logs.h"
 #include "segmentstore/log/ledger/log_records.h"
 #include "segmentstore/log/ledger/testing/fake_bookies.h"
+#include "tests/sim/sim_loops.h"
 #include "tests/sim/world.h"
 
 namespace millrace::ledger::testing {
@@ -24,6 +25,7 @@ namespace millrace::ledger::testing {
 enum class Wire : std::uint8_t {
     kCalls,   // quick to simulate
     kFrames,  // BookKeeper's protocol on the simulated network; a bookie's id is its address
+    kLanes,   // the same, and the log writes on another loop
 };
 
 class LogProcess {
@@ -46,8 +48,12 @@ public:
           bookies{Runtime{world.executor(), world.clock(), runtime.disk, runtime.network, runtime.random,
                           runtime.blocking, runtime.remote_disk},
                   std::move(all_bookies), "secret"},
-          framed{wire == Wire::kFrames ? make_bookies(runtime, sessions, "secret") : nullptr},
-          logs{make_ledger_logs(runtime, *records, framed ? *framed : bookies, std::move(options))} {}
+          framed{wire != Wire::kCalls ? make_bookies(runtime, sessions, "secret") : nullptr},
+          loops{wire == Wire::kLanes ? std::make_unique<sim::SimLoops>(world, runtime, 1, world.fork_seed())
+                                     : nullptr} {
+        if (loops) options.loops = &loops->loops();
+        logs = make_ledger_logs(runtime, *records, framed ? *framed : bookies, std::move(options));
+    }
 
     Task<Result<void>> start() {
         MR_CO_TRY_VOID(co_await sessions.start());
@@ -75,6 +81,7 @@ public:
     std::unique_ptr<LogRecords> records;
     FakeBookies bookies;
     const std::unique_ptr<Bookies> framed;  // instead of `bookies`
+    const std::unique_ptr<sim::SimLoops> loops;
     std::unique_ptr<log::Logs> logs;
     std::unique_ptr<log::DurableLog> log;
 };
