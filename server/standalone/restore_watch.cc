@@ -44,7 +44,12 @@ Task<Result<bool>> RestoreWatch::is_restored() {
 
 Task<void> RestoreWatch::note_start(segmentstore::SegmentStore& store, std::uint32_t containers) {
     Disk& disk = runtime_.disk;
-    if (!signs_.empty()) MR_LOG_INFO("the data directory is a copy or restored, so the offsets of topics get a gap");
+    if (!signs_.empty()) {
+        MR_LOG_WARN("the data directory is a copy or restored, so the offsets of topics get a gap",
+                    {"remedy",
+                     "move back each position or Flink checkpoint that was saved after the copy, because it can skip "
+                     "events once its stream has grown"});
+    }
     co_await renew_origin();
     const Deadline deadline = Deadline::after(runtime_.clock, kGapsWaitMax);
     for (std::uint32_t number = 0; number < containers && !signs_.empty();) {

@@ -56,6 +56,7 @@ class ServerCase(RemedyCase):
         if not has_directory:
             commands = "\n".join(commands.splitlines()[-2:]).replace('--node-dir "$data.broken"', "")
         self.report: str = run_commands(commands, {"data": server.directory, "storage": self.storage})
+        self.assertIn("saved a position", self.report)
         server.start()
         return self.report
 
