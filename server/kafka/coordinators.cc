@@ -305,7 +305,9 @@ Failure group_failure(Code code, const std::string& id, const std::string& why) 
                 "it has reached 4,096 members or its limit on memory, or its scope or node has; delete unused groups, "
                 "or raise kafka-memory-bytes");
         case Code::kInvalidSessionTimeout:
-            return with("session.timeout.ms must lie between 6 seconds and 30 minutes");
+            return with(
+                "session.timeout.ms must lie between the server's kafka-session-min-seconds and "
+                "kafka-session-max-seconds, by default 6 seconds and 30 minutes");
         case Code::kInconsistentGroupProtocol:
             return with("the client has no protocol or assignor in common with the members; use another group.id");
         case Code::kUnreleasedInstanceId:
