@@ -158,6 +158,28 @@ groups:
           summary: "{{ $labels.job }} cannot measure the lag of {{ $value }} groups."
           runbook: docs/troubleshooting.md#millracelagunknown
 
+      - alert: MillraceQueueLags
+        expr: min by (job, group) (millrace_groups_oldest_record_seconds) > 900
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The queue {{ $labels.group }} of {{ $labels.job }} is {{ $value | humanizeDuration }} behind."
+          runbook: docs/troubleshooting.md#millracequeuelags
+
+      - alert: MillraceQueueRecordsDead
+        expr: increase(millrace_queues_dead_records_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A queue on {{ $labels.instance }} has given up records."
+          runbook: docs/troubleshooting.md#millracequeuerecordsdead
+
+      - alert: MillraceQueueRecordsDeleted
+        expr: increase(millrace_queues_deleted_records_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has deleted records that a queue had not finished."
+          runbook: docs/troubleshooting.md#millracequeuerecordsdeleted
+
       - alert: MillraceRetentionFails
         expr: rate(millrace_controller_retention_failures_total[15m]) > 0
         for: 30m

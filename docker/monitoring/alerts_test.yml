@@ -389,6 +389,60 @@ tests:
               summary: millrace cannot measure the lag of 2 groups.
               runbook: docs/troubleshooting.md#millracelagunknown
 
+  - name: MillraceQueueLags
+    interval: 1m
+    input_series:
+      - series: 'millrace_groups_oldest_record_seconds{job="millrace", instance="one", group="s/stuck"}'
+        values: 1200x15 0x5
+      - series: 'millrace_groups_oldest_record_seconds{job="millrace", instance="one", group="s/catches-up"}'
+        values: 1200x5 10x15
+    alert_rule_test:
+      - {eval_time: 9m, alertname: MillraceQueueLags, exp_alerts: []}
+      - eval_time: 11m
+        alertname: MillraceQueueLags
+        exp_alerts:
+          - exp_labels: {severity: warning, job: millrace, group: s/stuck}
+            exp_annotations:
+              summary: The queue s/stuck of millrace is 20m 0s behind.
+              runbook: docs/troubleshooting.md#millracequeuelags
+      - {eval_time: 18m, alertname: MillraceQueueLags, exp_alerts: []}
+
+  - name: MillraceQueueRecordsDead
+    interval: 1m
+    input_series:
+      - series: 'millrace_queues_dead_records_total{job="millrace", instance="bad"}'
+        values: 0x4 1x25
+      - series: 'millrace_queues_dead_records_total{job="millrace", instance="restarted"}'
+        values: 7x4 0x25
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MillraceQueueRecordsDead, exp_alerts: []}
+      - eval_time: 6m
+        alertname: MillraceQueueRecordsDead
+        exp_alerts:
+          - exp_labels: {severity: warning, job: millrace, instance: bad}
+            exp_annotations:
+              summary: A queue on bad has given up records.
+              runbook: docs/troubleshooting.md#millracequeuerecordsdead
+      - {eval_time: 25m, alertname: MillraceQueueRecordsDead, exp_alerts: []}
+
+  - name: MillraceQueueRecordsDeleted
+    interval: 1m
+    input_series:
+      - series: 'millrace_queues_deleted_records_total{job="millrace", instance="bad"}'
+        values: 0x4 1x25
+      - series: 'millrace_queues_deleted_records_total{job="millrace", instance="restarted"}'
+        values: 7x4 0x25
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MillraceQueueRecordsDeleted, exp_alerts: []}
+      - eval_time: 6m
+        alertname: MillraceQueueRecordsDeleted
+        exp_alerts:
+          - exp_labels: {severity: warning, job: millrace, instance: bad}
+            exp_annotations:
+              summary: bad has deleted records that a queue had not finished.
+              runbook: docs/troubleshooting.md#millracequeuerecordsdeleted
+      - {eval_time: 25m, alertname: MillraceQueueRecordsDeleted, exp_alerts: []}
+
   - name: MillraceRetentionFails
     interval: 1m
     input_series:

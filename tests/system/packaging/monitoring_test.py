@@ -96,9 +96,10 @@ class FilesTest(SystemTest):
 class ServersTest(SecureTest):
     # The metrics that each job lacks. The standalone server uses S3 and an audit log, and the cluster neither.
     # Neither has a Kafka port.
+    OF_KAFKA = ("millrace_groups_lag_records", "millrace_groups_oldest_record_seconds", "millrace_queues_")
     LACKS = (
-        ("millrace-one", ("millrace_cluster_", "millrace_bookie_", "millrace_groups_lag_records")),
-        ("millrace-three", ("millrace_storage_s3_", "millrace_audit_", "millrace_groups_lag_records")),
+        ("millrace-one", ("millrace_cluster_", "millrace_bookie_", *OF_KAFKA)),
+        ("millrace-three", ("millrace_storage_s3_", "millrace_audit_", *OF_KAFKA)),
     )
 
     def setUp(self):
