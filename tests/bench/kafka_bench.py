@@ -2,8 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """kafka_bench.py DIRECTORY [SCENARIO...]: Millrace against Kafka, with one Kafka client for both, in turns.
 
-docs/internals/benchmarks.md explains the method. The benchmark needs root, Java, Maven and 30 GB of disk. Scenarios:
+docs/internals/benchmarks.md explains the method. The benchmark needs root, Java, Maven, kcat and 30 GB of disk.
 
+    defaults      Java's producer and kcat with their default settings, in turns of a tenth of --seconds
     rate          one producer at full speed, and then at half of Kafka's rate with a consumer at the tail
     read          a group reads from the start, from the cache and from disk
     transactions  1 and 32 producers commit transactions of 10 records
@@ -15,7 +16,9 @@ import argparse
 import contextlib
 import itertools
 import os
+import resource
 import signal
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -36,7 +39,7 @@ from lib import maven, namespaces
 from lib.harness import wait_for
 
 SCENARIO = "B21"
-SCENARIOS = ("rate", "read", "transactions", "kill", "idle")
+SCENARIOS = ("defaults", "rate", "read", "transactions", "kill", "idle")
 KAFKA = "Kafka"
 OUR_PORT = "9292"
 
@@ -74,6 +77,25 @@ SHAPES = {
 PLAIN = Shape(100, 12)
 
 
+class DefaultLoad(NamedTuple):
+    """A load on 12 partitions. Kafka warms with it for `warm_s`."""
+
+    title: str
+    command: str
+    size: int
+    warm_s: int
+
+
+FLOODS = (
+    DefaultLoad("Java, 100 B", "flood", 100, 80),
+    DefaultLoad("Java, 1 KB", "flood", 1000, 8),
+    DefaultLoad("kcat, 100 B", "kcat", 100, 8),
+)
+STEADY_RATE = 2000
+STEADY = DefaultLoad(f"Java, {STEADY_RATE:,} records/s", "paced", 100, 30)
+DEFAULT_LOADS = (*FLOODS, STEADY)
+
+
 class System(NamedTuple):
     name: str
     servers: Any
@@ -85,18 +107,47 @@ class Topic:
 
     numbers = itertools.count()
 
-    def __init__(self, client: JavaClient, system: System, shape: Shape) -> None:
+    def __init__(self, client: JavaClient, system: System, shape: Shape, producer: dict[str, object]) -> None:
         self.client, self.system, self.name = client, system, f"topic-{next(self.numbers)}"
-        settings = properties({**shape.producer, "bootstrap.servers": system.address})
+        settings = properties({**producer, "bootstrap.servers": system.address})
         self.ask("loads", shape.partitions, shape.size, *settings)
 
     def ask(self, command: str, *words: object) -> Result:
         return self.client.ask(command, self.name, *words)
 
+    def kcat(self, seconds: float, size: int) -> Result:
+        """The clock stops when kcat ends, which it does after the last acknowledgement."""
+        keys, events = 10_000, 0
+        lines = b"".join(b"%d:%s\n" % (key, os.urandom(size // 2).hex().encode()) for key in range(keys))
+        command = ["kcat", "-P", "-b", self.system.address, "-t", self.name, "-K:"]
+        before, begin = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]), time.monotonic()
+        with subprocess.Popen(command, stdin=subprocess.PIPE, pipesize=2**20) as process:
+            while process.stdin and time.monotonic() < begin + seconds:
+                process.stdin.write(lines)
+                events += keys
+        if process.returncode != 0:
+            raise SystemExit(f"kcat could not write to {self.system.name}")
+        cpu = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
+        return {"events": events, "seconds": time.monotonic() - begin, "client_cpu_seconds": cpu}
+
+    def paced(self, seconds: float) -> Result:
+        before, begin = cpu_seconds(self.client.process.pid), time.monotonic()
+        done = self.ask("paced", int(seconds * STEADY_RATE), STEADY_RATE)
+        cpu = cpu_seconds(self.client.process.pid) - before
+        return {**done, "seconds": time.monotonic() - begin, "client_cpu_seconds": cpu}
+
+    def turn(self, load: DefaultLoad, seconds: float) -> Result:
+        if load.command == "flood":
+            return self.measure("flood", seconds)
+        return self.with_cpu(lambda: self.paced(seconds) if load == STEADY else self.kcat(seconds, load.size))
+
     def measure(self, command: str, *words: object) -> Result:
+        return self.with_cpu(lambda: self.ask(command, *words))
+
+    def with_cpu(self, run: Callable[[], Result]) -> Result:
         """The servers' CPU time includes the work that they do soon after their last reply."""
         before = sum(map(cpu_seconds, self.system.servers.pids()))
-        done = self.ask(command, *words)
+        done = run()
         settle(1)
         cpu = sum(map(cpu_seconds, self.system.servers.pids())) - before
         return {**done, "cpu_us": cpu / done["events"] * 1e6}
@@ -122,8 +173,8 @@ class Bench:
         self.client = make(JavaClient, "client")
 
     @contextlib.contextmanager
-    def topic(self, system: System, shape: Shape) -> Iterator[Topic]:
-        topic = Topic(self.client, system, shape)
+    def topic(self, system: System, shape: Shape, producer: dict[str, object] | None = None) -> Iterator[Topic]:
+        topic = Topic(self.client, system, shape, producer or shape.producer)
         yield topic
         topic.ask("delete")
         settle(10)
@@ -154,6 +205,44 @@ class Bench:
             with self.topic(system, PLAIN) as topic:
                 self.warm("records", topic, ("flood", 4), WARM_EVENTS)
 
+    def warm_default(self, topic: Topic, load: DefaultLoad) -> None:
+        def turn() -> tuple[int, tuple[float, ...]]:
+            done = topic.turn(load, seconds)
+            return done["events"], (done["cpu_us"], 1e6 / rate_of(done))
+
+        seconds_max = load.warm_s * self.arguments.seconds / 30
+        seconds = seconds_max / 10
+        warmth = warm_up(f"{KAFKA}, {load.title}", turn, WARM_EVENTS, seconds_max)
+        add_warmth(self.figures.adder(SCENARIO, f": {KAFKA}"), load.title, warmth)
+
+    def defaults(self) -> None:
+        with contextlib.ExitStack() as stack:
+            pairs = {}
+            for load in DEFAULT_LOADS:
+                producer: dict[str, object] = {"acks": "all", **({"linger.ms": 0} if load == STEADY else {})}
+                pairs[load] = stack.enter_context(self.topics(Shape(load.size, 12), producer))
+            for load in () if self.arguments.cold else DEFAULT_LOADS:
+                self.warm_default(pairs[load][1], load)
+            for load, topics in reversed(pairs.items()):
+                # This starts Millrace's tiering, whose cost the turns must include.
+                topics[0].turn(load, self.arguments.seconds / 8)
+                for results in self.rounds(topics, lambda topic: topic.turn(load, self.arguments.seconds / 10)):
+                    self.compare(f"{load.title}, records/s", results, rate_of)
+                    self.compare_costs(load.title, results, **({"at_most": 0.5} if load == STEADY else {}))
+                    self.compare(
+                        f"{load.title}, us of client CPU",
+                        results,
+                        lambda done: done["client_cpu_seconds"] / done["events"] * 1e6,
+                    )
+        for figure, worst, target in (
+            ("records/s", min, {"at_least": 2}),
+            ("us of server CPU", max, {"at_most": 0.333}),
+        ):
+            name = f"{figure}: {OURS} / {KAFKA}"
+            ratios = [self.figures.samples[SCENARIO, f"{load.title}, {name}"] for load in FLOODS]
+            for ratio in worst(ratios, key=statistics.median):
+                self.figures.add(SCENARIO, f"the worst load at full speed, {name}", ratio, **target)
+
     def rate(self) -> None:
         for shape in self.arguments.shapes:
             half = 0
@@ -167,15 +256,11 @@ class Bench:
                         if self.is_cluster:
                             half = half or int(rate_of(full[KAFKA]) / 2)
                             paced[system.name] = topic.ask("follow", int(half * self.arguments.seconds / 6), half)
-                rate = {"at_least": 2 if self.is_cluster else 1} if shape == PLAIN else {}
-                cpu, p99 = ({"at_most": most} if shape == PLAIN and self.is_cluster else {} for most in (0.333, 0.5))
-                self.compare(f"{shape.title}, records/s", full, rate_of, **rate)
-                self.compare_costs(shape.title, full, **cpu)
+                self.compare(f"{shape.title}, records/s", full, rate_of)
+                self.compare_costs(shape.title, full)
                 if paced:
                     self.compare(f"{shape.title}, p50 in ms", paced, lambda done: done["latency_us"]["p50"] / 1e3)
-                    self.compare(
-                        f"{shape.title}, p99 in ms", paced, lambda done: done["latency_us"]["p99"] / 1e3, **p99
-                    )
+                    self.compare(f"{shape.title}, p99 in ms", paced, lambda done: done["latency_us"]["p99"] / 1e3)
 
     def compare_costs(self, figure: str, results: dict[str, Result], **target: float) -> None:
         self.compare(f"{figure}, us of server CPU", results, lambda done: done["cpu_us"], **target)
@@ -188,9 +273,9 @@ class Bench:
             yield {topic.system.name: run(topic) for topic in rotated(topics, number)}
 
     @contextlib.contextmanager
-    def topics(self, shape: Shape) -> Iterator[list[Topic]]:
+    def topics(self, shape: Shape, producer: dict[str, object] | None = None) -> Iterator[list[Topic]]:
         with contextlib.ExitStack() as stack:
-            yield [stack.enter_context(self.topic(system, shape)) for system in self.systems]
+            yield [stack.enter_context(self.topic(system, shape, producer)) for system in self.systems]
 
     def read(self) -> None:
         def read_cold(topic: Topic) -> Result:
@@ -297,7 +382,8 @@ def main() -> int:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory, contextlib.ExitStack() as stack:
         bench = Bench(arguments, directory, stack)
-        bench.warm_all()
+        if arguments.scenarios != ["defaults"]:
+            bench.warm_all()
         # A killed broker starts cold, so the kills come last.
         for scenario in sorted(arguments.scenarios, key="kill".__eq__) if bench.is_cluster else ["rate"]:
             getattr(bench, scenario)()

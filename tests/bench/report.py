@@ -167,8 +167,15 @@ PARTS = [
         (),
         ("--seconds", "0.2", "--warm-ups", "0", "steady"),
     ),
+    Isolated("kafka-defaults", "kafka_bench", ("defaults",), ("--cold", "--seconds", "5", "defaults"), needs=["kcat"]),
     # Their turns last 30 s, so they keep their own, fewer rounds.
-    Isolated("kafka-cluster", "kafka_bench", (), (*KAFKA_QUICK, "rate"), rounds=0),
+    Isolated(
+        "kafka-cluster",
+        "kafka_bench",
+        ("rate", "read", "transactions", "kill", "idle"),
+        (*KAFKA_QUICK, "rate"),
+        rounds=0,
+    ),
     Isolated("kafka-server", "kafka_bench", ("--nodes", "1"), (*KAFKA_QUICK, "--nodes", "1"), rounds=0),
     Part("queues", "queue_bench", (), ("--millions", "1", "--seconds", "5"), needs=(*JAVA, "kcat")),
     Isolated("java-client", "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "--segments", "1")),

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The published figures of kafka_bench.py, in which Kafka's Java client talks to both servers."""
+"""The published figures of kafka_bench.py, in which Kafka's clients talk to both servers."""
 
-from kafka_bench import KAFKA, PLAIN, SCENARIO, SHAPES, Shape
+from kafka_bench import DEFAULT_LOADS, FLOODS, KAFKA, PLAIN, SCENARIO, SHAPES, STEADY, Shape
 from peers_loads import OURS
 from report_layout import Table, Text, of, variants
 
 cluster, server = of("kafka-cluster", SCENARIO), of("kafka-server", SCENARIO)
+defaults = of("kafka-defaults", SCENARIO)
 BOTH = (OURS, KAFKA)
+HEADLINE_RATES = [defaults(f"{FLOODS[0].title}, records/s: {system}") for system in BOTH]
 
 
 def pair(figure: str, nodes: int = 3) -> Text:
@@ -16,6 +18,11 @@ def pair(figure: str, nodes: int = 3) -> Text:
 def speeds(title: str, shape: Shape, nodes: int = 3) -> tuple:
     rate, cpu = (pair(f"{shape.title}, {figure}", nodes) for figure in ("records/s", "us of server CPU"))
     return (title, rate, cpu, pair(f"{shape.title}, p99 in ms") if nodes == 3 else None)
+
+
+def with_defaults(title: str) -> tuple:
+    figures = ("records/s", "us of server CPU", "us of client CPU", "cores of the client")
+    return (title, *(Text("{} / {}", *(defaults(f"{title}, {figure}: {one}") for one in BOTH)) for figure in figures))
 
 
 def tables() -> dict[str, Table]:
@@ -33,6 +40,10 @@ def tables() -> dict[str, Table]:
     small_lz4 = (Shape(100, 12, True), Shape(100, 1000, True))
     heads = ("Millrace / Kafka", "records/s", "server CPU in µs for each", "p99 ms to a consumer")
     return {
+        "kafka-defaults": Table(
+            (*heads[:3], "client CPU in µs for each", "cores of the client"),
+            *(with_defaults(load.title) for load in DEFAULT_LOADS),
+        ),
         "kafka-rates": Table(
             heads,
             *(speeds(shape.title, shape) for shape in SHAPES[3] if not shape.lz4),
@@ -71,6 +82,8 @@ def tables() -> dict[str, Table]:
                     *("million", "CPU at its start / at its end", "gain of its last turns"),
                 )
                 for title, source, what, system in (
+                    ("`kafka-defaults`", defaults, FLOODS[0].title, KAFKA),
+                    ("its 2,000 records/s", defaults, STEADY.title, KAFKA),
                     ("`kafka-cluster`", cluster, "records", KAFKA),
                     ("its transactions", cluster, "transactions", KAFKA),
                     ("`kafka-server`", server, "records", KAFKA),

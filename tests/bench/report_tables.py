@@ -407,7 +407,7 @@ HEADLINES = [
     Text(
         "Kafka's own producer writes about **{} synced records a second** of 100 B to three nodes; "
         "to Kafka, {} unsynced ones.",
-        *(report_kafka.cluster(f"{report_kafka.PLAIN.title}, records/s: {system}") for system in report_kafka.BOTH),
+        *report_kafka.HEADLINE_RATES,
     ),
     Text(
         "After `kill -9` of a node, that producer pauses for **{} s**; with Kafka's defaults, for {} s.",

@@ -22,7 +22,7 @@ LOADS = {
     "replay/drain": "a container's backlog moves to S3",
     "kills": "a server killed under load",
     "kafka-cluster": "Kafka's Java client, three nodes",
-    "kafka-server": "Kafka's Java client, one node",
+    "kafka-defaults": "Kafka's clients with their defaults, three nodes",
     "queues": "Kafka's Java client in a group",
     "flink": "Flink jobs",
     "cluster": "three nodes",

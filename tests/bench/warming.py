@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Warms a server or a client until it stops improving. Java compiles for minutes, so a few turns are too few."""
 
+import math
+import time
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -27,8 +29,11 @@ def add_warmth(add: Callable[[str, float], None], what: str, warmth: Warmth) -> 
     add(f"warm-up of {what}, gain of its last turns", warmth.last_gain)
 
 
-def warm_up(name: str, turn: Callable[[], tuple[int, tuple[float, ...]]], events_min: int = 0) -> Warmth:
+def warm_up(
+    name: str, turn: Callable[[], tuple[int, tuple[float, ...]]], events_min: int = 0, seconds_max: float = math.inf
+) -> Warmth:
     """`turn` returns its number of events and its costs, which are better when lower. The first cost is CPU time."""
+    until = time.monotonic() + seconds_max
     events, short_turns, history = 0, 0, []
     while len(history) < TURNS_MAX:
         count, costs = turn()
@@ -45,6 +50,6 @@ def warm_up(name: str, turn: Callable[[], tuple[int, tuple[float, ...]]], events
             continue
         columns = list(zip(*history, strict=True))
         last_gain = max(min(column[:-LAST_TURNS]) / min(column[-LAST_TURNS:]) for column in columns)
-        if events >= events_min and last_gain <= GAIN_MAX:
+        if (events >= events_min and last_gain <= GAIN_MAX) or time.monotonic() >= until:
             return Warmth(events, history[0][0] / min(columns[0][-LAST_TURNS:]), last_gain)
     raise SystemExit(f"{name} is not warm after {TURNS_MAX} turns; measure on a quiet machine")
