@@ -82,6 +82,8 @@ inline constexpr Feature kWholeTopics{kFifthLevel};
 inline constexpr Feature kManyTopics{kFifthLevel};
 // Groups of Kafka's newer protocol, settings of groups, and share groups with their queues.
 inline constexpr Feature kShareGroups{kFifthLevel};
+// Each event loop of a node may have its own connection to a built-in bookie.
+inline constexpr Feature kLanes{kFifthLevel};
 
 }  // namespace feature
 

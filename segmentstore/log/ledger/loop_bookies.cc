@@ -89,7 +89,7 @@ private:
         ticks_left_ = kLaneTicks;
         if (lane) lane_ = *lane;
         if (!is_open()) co_return close();
-        if (!lane)
+        if (!lane && !lane.error().is(ErrorCode::kUnsupported))
             MR_LOG_INFO("a loop writes through the main loop", {"bookie", bookie_}, {"reason", lane.error().detail()});
     }
 
