@@ -268,6 +268,7 @@ class SinkTest(FlinkCase):
 class ReleasedTest(FlinkCase):
     """tests/released/README.md describes the files."""
 
+    @tiers.first
     def test_the_options_stay(self):
         now = set(shared["flink"].ask("options", {}))
         for path in files_of_releases("flink-options.txt"):
@@ -276,6 +277,7 @@ class ReleasedTest(FlinkCase):
             self.assertEqual({fact for fact in released - now if not fact.endswith(" is required")}, set(), path)
             self.assertEqual({fact for fact in now - released if fact.endswith(" is required")}, set(), path)
 
+    @tiers.first
     def test_the_public_classes_stay(self):
         now = java_surface(shared["jar"].parent / "classes/io/millrace/flink")
         for path in files_of_releases("flink-classes.txt"):

@@ -108,7 +108,6 @@ class ReleasedTest(KafkaCase):
                 server.start()
             self.stop_and_verify(server)
 
-    @tiers.second
     def test_users_keep_their_passwords_and_permissions(self) -> None:
         self.secrets = secrets = Secrets(self.path("secrets"))
         secrets.passwords = {name: f"sample-{name}" for name in ("root", "owner", "clerk", "biller")}
