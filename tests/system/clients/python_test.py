@@ -43,7 +43,7 @@ class PythonTest(SystemTest):
         self.case("large_event")
 
     def test_the_program_of_the_page(self):
-        page = (ROOT / "docs/use/python.md").read_text()
+        page = (ROOT / "docs/use/python.md").read_text().split("\n## Pravega's client\n")[1]
         program = "".join(re.findall(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))
         # As in python_cases.py, skip the interpreter's shutdown.
         program += "import os; sys.stdout.flush(); os._exit(0)"
