@@ -135,6 +135,8 @@ Result<Staging::Written> Staging::write(std::optional<double> position, std::str
     if (refusal_) return *refusal_;
     if (when_full == WhenFull::kLeave && outstanding_bytes_ >= memory_bytes_) return Written{{}, false, false};
 
+    // The old routings only keep new events behind those that wait for older segments.
+    if (routings_.size() > 1 && outstanding_bytes_ == 0) routings_ = {routings_.back()};
     const Entry& entry =
         add(position ? *position : random_.unit(), key, record_head, payload, std::move(acknowledged), generation_);
     Slot& slot = *entry.slot;
@@ -308,6 +310,10 @@ std::vector<SegmentRange> Staging::replace(SegmentId sealed, Blocks unacknowledg
         outstanding_bytes_ -= block->memory_bytes();
     }
     slots_.erase(sealed);
+    if (routings_.size() > 1) {
+        const auto is_old = [epoch = routings_.back()->epoch](const auto& one) { return one.first.epoch() < epoch; };
+        if (std::ranges::none_of(slots_, is_old)) routings_ = {routings_.back()};
+    }
     return heirs;
 }
 

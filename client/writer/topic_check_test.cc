@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Tests when the writers of a client share the answer to whether their stream is a topic.
+#include "client/writer/staging.h"
 #include "client/writer/testing/writer_fixture.h"
 
 namespace millrace::client::testing {
@@ -41,6 +42,25 @@ TEST(SharedTopicAnswer, ExpiresBecauseANewServerRepeatsSegmentNumbers) {
         w.world.run([&] { return sleep_for(w.client.runtime.clock, std::chrono::seconds{1}); });
         EXPECT_EQ(opens_as_topic(w), as_topic);
     }
+}
+
+TEST(TopicRouting, IsKeptOnlyWhileEventsWaitForItsSegments) {
+    const auto segment = [](int epoch) { return SegmentRange{SegmentId::of(epoch, StreamEpoch{epoch}), {0, 1}}; };
+    Staging staging{1 << 20, 1, {segment(0)}};
+    const auto grow = [&staging](int epoch) {
+        const auto keys = std::make_shared<const KeyRouting>(KeyRouting{StreamEpoch{epoch}, {{0, 1}}});
+        staging.follow_topic(keys, {});
+        EXPECT_TRUE(staging.write(0.5, "value", {}, Staging::WhenFull::kWait, {}, "key").ok());
+        return std::weak_ptr{keys};
+    };
+    const auto first = grow(0);
+    const auto second = grow(1);
+    EXPECT_FALSE(first.expired());
+    staging.replace(segment(0).id, {}, {segment(1)});
+    EXPECT_TRUE(first.expired());
+    staging.settle(staging.surrender(segment(1).id), true);
+    EXPECT_FALSE(grow(2).expired());
+    EXPECT_TRUE(second.expired());
 }
 
 }  // namespace

@@ -103,6 +103,7 @@ final class Staging {
                 throw Loop.interrupted();
             }
             if (refusal != null) throw refusal.withEffect(false);
+            if (memory == 0) forgetOldRoutings();
             mustWake = woken.isEmpty();
             add(current, key, keptKey, type, payload, 0, payload.length, done);
             ++current.events;
@@ -207,6 +208,7 @@ final class Staging {
             for (; !sealed.blocks.isEmpty(); sealed.blocks.remove()) move(sealed.blocks.getFirst());
             surrender(sealed);
             slots.remove(sealed.segment.id());
+            if (routings.size() > 1 && slots.keySet().stream().allMatch(this::hasNewestRouting)) forgetOldRoutings();
             notifyAll();
         }
         wake.run();
@@ -306,6 +308,15 @@ final class Staging {
 
     private static byte @Nullable [] bytesOf(@Nullable Object key) {
         return key instanceof String text ? text.getBytes(StandardCharsets.UTF_8) : (byte[]) key;
+    }
+
+    private boolean hasNewestRouting(SegmentId segment) {
+        return segment.epoch() >= routings.get(routings.size() - 1).epoch();
+    }
+
+    /** Call this only while no older segment has events that a new one could overtake. */
+    private void forgetOldRoutings() {
+        if (routings.size() > 1) routings.subList(0, routings.size() - 1).clear();
     }
 
     /** A key follows new partitions only once its old segment has handed its events over, so none overtakes those. */
