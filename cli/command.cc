@@ -130,18 +130,9 @@ Result<std::unique_ptr<Client>> connect(const CommandLine& line) { return Client
 
 Result<StreamName> parse_stream_name(const CommandLine& line, const std::string& text) {
     Result<StreamName> name = StreamName::parse(text);
-    const std::size_t slash = text.find('/');
-    if (text.find('_', slash) == std::string::npos) return name;
-    const std::string topic = text.substr(slash + 1);
-    Result<StreamName> stream = StreamName::parse(text.substr(0, slash + 1) + stream_of_topic(topic));
-    if (!stream) return name;
+    if (name || text.find('_') < text.find('/') || !StreamName::parse(stream_of_topic(text))) return name;
     MR_TRY(const auto client, connect(line));
-    // Without this check, a typing error could delete the stream that has '.' in those places.
-    const Result<std::string> found = client->streams().topic_name(*stream);
-    if (!found && !found.error().is(ErrorCode::kNotFound)) return found.error();
-    if (found && *found == topic) return stream;
-    return Error{ErrorCode::kInvalidArgument, check_user_name("stream", topic).error().detail() +
-                                                  ". Only a topic's name may have _, and no topic has this name"};
+    return client->streams().resolve(text);
 }
 
 bool print_line(const CommandLine& line, std::string_view text) {

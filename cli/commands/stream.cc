@@ -70,8 +70,6 @@ int create_stream(const CommandLine& line, const StreamArguments& arguments) {
     if (arguments.topic.partitions != 0)
         return create_topic(line, arguments.stream, arguments.topic, *config, arguments.if_not_exists);
     if (const auto legal = StreamName::parse(arguments.stream); !legal) return fail_usage(line, legal.error());
-    if (const auto plain = check_user_name("stream", arguments.stream.substr(arguments.stream.find('/') + 1)); !plain)
-        return fail_usage(line, plain.error());
     return with_stream(line, arguments.stream, [&](const StreamName& name, StreamManager& streams) {
         const auto created = streams.create_stream(name, *config);
         if (!created) return fail(line, created.error());

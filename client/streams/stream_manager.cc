@@ -6,6 +6,7 @@
 #include "client/streams/stream_admin.h"
 #include "client/streams/topic_calls.h"
 #include "client/table/calls.h"
+#include "common/model/topic.h"
 
 namespace millrace::client {
 
@@ -36,6 +37,19 @@ public:
     }
     Result<std::string> topic_name(const StreamName& stream) override {
         return block_on<std::string>(client_.home, [this, stream] { return admin_.topic_name(stream); });
+    }
+    Result<StreamName> resolve(const std::string& name) override {
+        Result<StreamName> plain = StreamName::parse(name);
+        const std::size_t begin = name.find('/') + 1;
+        const std::string topic = name.substr(begin);
+        Result<StreamName> stream = StreamName::parse(name.substr(0, begin) + stream_of_topic(topic));
+        if (plain || !stream) return plain;
+        // Without this check, a typing error could delete the stream that has '.' in those places.
+        const Result<std::string> found = topic_name(*stream);
+        if (!found && !found.error().is(ErrorCode::kNotFound)) return found.error();
+        if (found && *found == topic) return stream;
+        return Error{ErrorCode::kInvalidArgument,
+                     plain.error().detail() + ". Only a topic's name may have _, and no topic has this name"};
     }
     Result<void> change_topic_settings(const StreamName& stream, const TopicSettingChanges& changes) override {
         return block_on<void>(

@@ -6,8 +6,6 @@
 #include "common/base/text.h"
 #include "common/model/routing_hash.h"
 
-#include "common/model/topic.h"
-
 namespace millrace {
 namespace {
 
@@ -91,10 +89,6 @@ Result<StreamName> StreamName::parse(std::string_view text) {
     const std::string_view scope = text.substr(0, slash);
     const std::string_view stream = text.substr(slash + 1);
     MR_TRY_VOID(check_user_name("scope", scope));
-    // The system's own streams, such as _RGbilling, are no topics.
-    const bool is_internal = stream.size() > 1 && stream[0] == '_' && stream[1] >= 'A' && stream[1] <= 'Z';
-    if (!is_internal && stream.find('_') != std::string_view::npos && check_topic_name(stream))
-        return StreamName{std::string{scope}, stream_of_topic(stream)};
     MR_TRY_VOID(check_user_name("stream", stream));
     return StreamName{std::string{scope}, std::string{stream}};
 }

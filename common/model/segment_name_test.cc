@@ -65,9 +65,8 @@ TEST(SegmentName, RefusesEverythingElse) {
 
 TEST(StreamName, ParsesUserNamesOnly) {
     EXPECT_EQ(StreamName::parse("scope-1/stream.2").value().to_string(), "scope-1/stream.2");
-    EXPECT_EQ(StreamName::parse("kafka/_web_orders").value().to_string(), "kafka/.web.orders");
     for (const std::string_view text :
-         {"", "a", "a/", "/b", "a/b/c", "a/_", "a_b/c", "_system/x", "a/_RGb", "a b/c", "a/b\n"}) {
+         {"", "a", "a/", "/b", "a/b/c", "a/_", "a_b/c", "a/b_c", "_system/x", "a/_RGb", "a b/c", "a/b\n"}) {
         EXPECT_FALSE(StreamName::parse(text)) << text;
     }
 }

@@ -169,6 +169,9 @@ public:
                                                    bool /*only_plan*/ = false) {
         return Error{ErrorCode::kUnsupported, "this StreamManager does not implement set_partitions()"};
     }
+    // Like StreamName::parse(), but also takes a topic's own name, such as "kafka/web_orders". Only a name with '_'
+    // costs a call. kInvalidArgument: no topic has exactly that name.
+    virtual Result<StreamName> resolve(const std::string& name) { return StreamName::parse(name); }
 };
 
 }  // namespace millrace

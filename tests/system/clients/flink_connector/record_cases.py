@@ -56,6 +56,18 @@ class RecordTest(TableCase):
             with self.assertRaisesRegex(Refused, reason):
                 self.cluster.sql(f"INSERT INTO {name} VALUES (1, 'k', MAP['h', x'41'], TO_TIMESTAMP_LTZ(1000, 3))")
 
+    def test_an_underscore_names_only_a_topic(self):
+        lines = self.lines()
+        topic, stream = self.topic(lines, "_own")
+        lines.cli("stream", "create", f"{lines.scope}/a.b")
+        self.cluster.session({"parallelism.default": 1})
+        self.table("own", stream, "n INT")
+        self.cluster.sql("INSERT INTO own VALUES (1)")
+        self.assertEqual(len(self.consume(topic)), 1)
+        self.table("mistyped", f"{lines.scope}/a_b", "n INT")
+        with self.assertRaisesRegex(Refused, "no topic has the name"):
+            self.cluster.sql("INSERT INTO mistyped VALUES (1)")
+
     def test_a_table_has_all_live_records_of_a_compacted_topic(self):
         lines = self.lines()
         topic, stream = self.topic(lines)

@@ -41,9 +41,7 @@ public record Position(StreamName stream, Map<SegmentId, Long> offsets) {
                 throw malformed(text, "a number is too large");
             }
         }
-        StreamName stream = StreamName.parse(text.substring(0, colon));
-        if (!text.startsWith(stream + ":")) throw malformed(text, "a topic's stream has '.' for each '_'");
-        return new Position(stream, offsets);
+        return new Position(StreamName.parse(text.substring(0, colon)), offsets);
     }
 
     private static MillraceException malformed(String text, String why) {

@@ -6,19 +6,14 @@ import java.util.regex.Pattern;
 /** A stream's full name. Both parts have 1 to 255 characters from {@code A-Z a-z 0-9 . -}. */
 public record StreamName(String scope, String stream) {
     private static final Pattern NAME = Pattern.compile("_?[A-Za-z0-9.-]+");
-    private static final Pattern TOPIC = Pattern.compile("(?!_[A-Z]|[._]{1,2}$)[A-Za-z0-9._-]{1,249}");
 
-    /**
-     * Checks both names, and turns a topic's name into its stream's, which has a dot for each underscore. A leading
-     * underscore before a capital marks a stream that the server or a client library keeps for itself.
-     */
+    /** Checks both names. A leading underscore marks a name that the server or a client library keeps for itself. */
     public StreamName {
         check("scope", scope);
-        if (!scope.startsWith("_") && TOPIC.matcher(stream).matches()) stream = stream.replace('_', '.');
         check("stream", stream);
     }
 
-    /** Parses {@code scope/stream}. */
+    /** Parses {@code scope/stream}. For a topic's name with underscores, use {@link Streams#resolve}. */
     public static StreamName parse(String text) {
         int slash = text.indexOf('/');
         if (slash < 0) throw MillraceException.invalid("'" + MillraceException.shown(text) + "' is not SCOPE/STREAM");

@@ -101,6 +101,24 @@ public final class Streams {
                 reply -> Messages.succeeded(reply.getStatus(), "create stream " + stream, ""));
     }
 
+    /**
+     * Like {@link StreamName#parse}, but also takes a topic's own name, such as {@code kafka/web_orders}. Only a name
+     * with an underscore costs a call, and throws INVALID_ARGUMENT unless a topic has exactly that name.
+     */
+    public StreamName resolve(String name) {
+        int begin = name.indexOf('/') + 1;
+        String topic = name.substring(begin);
+        StreamName stream = StreamName.parse(name.substring(0, begin) + topic.replace('_', '.'));
+        if (stream.stream().equals(topic)) return stream;
+        try {
+            Pb.StreamConfig config = core.loop.await(() -> core.calls.config(stream));
+            if (TopicKeys.nameIn(config).equals(topic)) return stream;
+        } catch (MillraceException failure) {
+            if (failure.code() != Code.NOT_FOUND) throw failure;
+        }
+        throw MillraceException.invalid("only a topic's name may have _, and no topic has the name '" + name + "'");
+    }
+
     /** Returns the stream's policies. */
     public StreamConfig config(StreamName stream) {
         return Messages.config(core.loop.await(() -> core.calls.config(stream)));

@@ -50,6 +50,20 @@ record TopicKeys(boolean isTopic, boolean changing, int epoch, List<KeyRange> pa
         return new TopicKeys(isTopic, routing.getChanging(), routing.getEpoch(), partitions);
     }
 
+    /** Returns the topic's exact name, which is empty for another stream. */
+    static String nameIn(Pb.StreamConfig config) {
+        CodedInputStream in = CodedInputStream.newInstance(config.toByteArray());
+        try {
+            for (int tag = in.readTag(); tag != 0; tag = in.readTag()) {
+                if (WireFormat.getTagFieldNumber(tag) == NAME_FIELD) return in.readString();
+                in.skipField(tag);
+            }
+        } catch (IOException malformed) {
+            throw Wire.malformed("a malformed configuration");
+        }
+        return "";
+    }
+
     /** Puts "MRKH" into a writer's id, which tells the store that the writer follows a topic's hash. */
     static UUID withHashTag(UUID id) {
         return new UUID((id.getMostSignificantBits() & ~0xffffffffL) | 0x4d524b48L, id.getLeastSignificantBits());

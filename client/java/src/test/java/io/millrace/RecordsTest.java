@@ -7,6 +7,7 @@ import static org.junit.Assert.assertEquals;
 import static org.junit.Assert.assertFalse;
 import static org.junit.Assert.assertNotNull;
 import static org.junit.Assert.assertNull;
+import static org.junit.Assert.assertThrows;
 import static org.junit.Assert.assertTrue;
 
 import java.util.ArrayList;
@@ -29,8 +30,8 @@ public class RecordsTest {
     }
 
     @Test
-    public void aTopicsNameStandsForItsStream() {
-        assertEquals("kafka/.web.orders", StreamName.parse("kafka/_web_orders").toString());
+    public void onlyTheServerTurnsATopicsNameIntoAStreams() {
+        assertThrows(MillraceException.class, () -> StreamName.parse("kafka/web_orders"));
         assertEquals("_RGbilling", new StreamName("kafka", "_RGbilling").stream());
     }
 

@@ -189,8 +189,8 @@ final class MillraceCatalog extends TablesOnlyCatalog {
         if (!databaseExists(scope)) throw new DatabaseNotExistException(NAME, scope);
     }
 
-    private static StreamName streamOf(ObjectPath path) {
-        return new StreamName(path.getDatabaseName(), path.getObjectName());
+    private StreamName streamOf(ObjectPath path) {
+        return streams().resolve(path.getDatabaseName() + "/" + path.getObjectName());
     }
 
     /** Flink also asks for names that belong to temporary tables, or that no stream can have. */

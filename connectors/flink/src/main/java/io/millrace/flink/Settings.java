@@ -81,7 +81,7 @@ final class Settings implements Serializable {
 
     StreamName stream() {
         if (!has(MillraceOptions.STREAM)) throw invalid(MillraceOptions.STREAM, "it is missing");
-        // A topic's stream has a dot for each underscore behind the slash.
+        // A topic's stream has a dot for each underscore behind the slash. connect() checks that it is one.
         return parse(MillraceOptions.STREAM, text -> StreamName.parse(text.replaceAll("_(?=[^/]*$)", ".")));
     }
 
@@ -95,7 +95,15 @@ final class Settings implements Serializable {
         ClientOptions client = has(MillraceOptions.PROFILE)
                 ? parse(MillraceOptions.PROFILE, file -> ClientOptions.fromProfile(Path.of(file)))
                 : ClientOptions.of("127.0.0.1:9090");
-        return MillraceClient.create(configure(client, password()));
+        MillraceClient connected = MillraceClient.create(configure(client, password()));
+        if (!has(MillraceOptions.STREAM)) return connected;
+        try {
+            Outages.atStart(() -> connected.streams().resolve(get(MillraceOptions.STREAM)));
+        } catch (RuntimeException failure) {
+            connected.close();
+            throw failure;
+        }
+        return connected;
     }
 
     @Nullable
