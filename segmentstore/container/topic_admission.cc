@@ -144,6 +144,13 @@ AppendOutcome TopicAdmission::append_events(const std::shared_ptr<Segment>& segm
     const Partition* const partition = table_.topics().admitted.find_relative(segment->name);
     if (const char* problem = events_problem(frames, state.role, partition))
         return {.status = Status::kInvalidArgument, .depends_on = Lsn{}, .problem = problem};
+    if (!is_large && bytes > 0 && ignores_hash(writer, partition) && partition->spec.settings.compacts) {
+        return {.status = Status::kInvalidArgument,
+                .depends_on = Lsn{},
+                .problem =
+                    "the topic is compacted and has Kafka's hash, which this writer ignores, so its records would not "
+                    "replace those of their keys. Upgrade the client"};
+    }
     if (const auto refused = host_.refusal()) return {*refused, Lsn{}, 0};
     if (!is_large && bytes > 0 && ignores_hash(writer, partition) &&
         segment->attributes.at(writer).value == kNoEventNumber && hash_warnings_.line(clock_.now())) {

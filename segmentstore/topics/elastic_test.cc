@@ -254,6 +254,15 @@ TEST(ElasticPartition, WarnsOfAWriterThatIgnoresItsHash) {
     EXPECT_EQ(warnings(false, {0, 0.5}), 0);
 }
 
+TEST(ElasticPartition, RefusesAWriterThatIgnoresItsHashIfItCompacts) {
+    ElasticRig rig;
+    rig.settings = {.compacts = true, .kafka_hash = true};
+    rig.keys = {0, 0.5};
+    rig.open();
+    rig.commit(rig.create(kPartition, rig.keys));
+    EXPECT_EQ(rig.append(as_record_frames(keyed_records(3))).status, Stored::kInvalidArgument);
+}
+
 class KafkaTransactions : public ::testing::Test, public ElasticRig {
 protected:
     KafkaTransactions() {
