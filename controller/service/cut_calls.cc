@@ -159,6 +159,11 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, recor
             retention::PartitionCuts topic{store_, segments_, runtime_.clock, name, shared};
             MR_CO_TRY_VOID(co_await topic.load());
             MR_CO_TRY(in_topic, co_await retention::UserCut::find(topic, *cut, given));
+            // Only the command line asks first. Damage may prevent the count, but must not prevent the truncation.
+            const auto excess = co_await in_topic.excess(topic, *cut);
+            if (excess && std::ranges::max(*excess) > 0)
+                MR_LOG_WARN("a truncation takes more from Kafka's consumers than from stream readers",
+                            {"stream", name.to_string()}, {"most_offsets_of_a_partition", std::ranges::max(*excess)});
             MR_CO_TRY_VOID(co_await in_topic.plan(topic, *cut, now));
         } else {
             store::begin_truncation(now, wanted);

@@ -5,6 +5,7 @@
 
 #include "common/model/offset_gap.h"
 #include "common/runtime/mutant.h"
+#include "common/telemetry/log.h"
 
 namespace millrace::container {
 
@@ -291,6 +292,10 @@ void Partitions::limit_producers() {
     while (producers_ > kProducersMax) {
         Partition& largest = std::ranges::max_element(partitions_, {}, count)->second;
         if (largest.by_activity.empty()) return;
+        // By default, Kafka's producers retry for at most five minutes.
+        if (age_ms_ - largest.by_activity.begin()->first < 300'000)
+            MR_LOG_WARN("too many producers: a partition forgets one, and may store its retry twice",
+                        {"topic", largest.spec.topic}, {"partition", largest.spec.index});
         forget_oldest(largest);
     }
 }

@@ -74,7 +74,8 @@ public:
           length_{length},
           form_{form == ReadForm::kEvents ? form : ReadForm::kRecords},
           takes_gaps_{form == ReadForm::kSparse},
-          hidden_before_{form == ReadForm::kEvents ? hidden.deleted_before : hidden.expired_before} {
+          hidden_before_{form == ReadForm::kEvents ? hidden.deleted_before : hidden.expired_before},
+          expired_before_{hidden.expired_before} {
         frames_.start_at(needed());
     }
 
@@ -121,6 +122,8 @@ public:
                     if (!find_hidden(part)) return false;
                     if (resumes_at_) return true;
                 }
+                has_expired_ =
+                    has_expired_ || (commit_ && hidden_before_ < expired_before_ && *part.offset < expired_before_);
                 // The next reply may have room for the whole batch.
                 if (part.type == TopicFrame::kBatch && size() > 0 && !fits(part.event_bytes)) return true;
                 const std::size_t before = size();
@@ -140,6 +143,9 @@ public:
         if (size() == 0 && is_hidden_) return pass_hidden();
         if (size() == 0 && resumes_at_) return container::Reader::lost(resumes_at_->number());
         reads_.places_.remember({container_, frames_.segment()->key, position_.number()}, spot_);
+        if (has_expired_)
+            MR_LOG_INFO("a reader that cannot skip records may get expired ones of a commit",
+                        {"segment", segment.name});
         reads_.decompressor_.trim();
         ReadOutcome outcome = outcome_with(ReadStatus::kData);
         advance();
@@ -315,6 +321,8 @@ private:
     const ReadForm form_;
     const bool takes_gaps_;
     const RecordOffset hidden_before_;
+    const RecordOffset expired_before_;
+    bool has_expired_ = false;
     bool is_hidden_ = false;
     std::optional<EventPosition> resumes_at_;  // set if the reply ends at an accepted loss, or at hidden records
     ReplyPieces out_;

@@ -7,6 +7,7 @@
 
 #include "common/runtime/mutant.h"
 #include "common/runtime/rare.h"
+#include "common/telemetry/log.h"
 #include "segmentstore/topics/partition_view.h"
 #include "segmentstore/topics/pieces.h"
 #include "segmentstore/topics/records.h"
@@ -425,6 +426,8 @@ private:
         if (!records_.single(strand.frames, *strand.place, head, !is_omitted, record)) return lack(strand);
         ByteBuffer omitted;
         if (is_omitted) {
+            MR_LOG_WARN("a Kafka consumer gets an event above 8 MiB without its key and value",
+                        {"segment", strand.frames.segment()->name}, {"bytes", payload});
             kafka::append_header(omitted, kOmittedHeader, as_bytes(std::to_string(payload)));
             record.headers = {1, omitted.view()};
         }

@@ -12,6 +12,7 @@
 #include "common/model/store_attributes.h"
 #include "common/runtime/crossing.h"
 #include "common/runtime/mutant.h"
+#include "common/telemetry/log.h"
 #include "common/wire/event.h"
 #include "proto/controller/topic_calls.h"
 #include "proto/records/topic_calls.pb.h"
@@ -259,6 +260,8 @@ Task<Result<void>> Preludes::Reading::take_window(const Span& span, std::int64_t
         Record record{static_cast<std::int32_t>(offset - base), timestamp_ms, std::nullopt, ByteView{}};
         ByteBuffer omitted;
         if (is_omitted) {
+            MR_LOG_WARN("a Kafka consumer gets an event above 8 MiB without its key and value",
+                        {"stream", stream_.to_string()}, {"bytes", size});
             append_header(omitted, topics::Partitions::kOmittedHeader, as_bytes(std::to_string(size)));
             record.headers = {1, omitted.view()};
         } else {
