@@ -34,10 +34,9 @@ constexpr std::int64_t kPollMillisecondsMax = 30'000;
 
 Error ended() { return {ErrorCode::kClosed, "the connection has ended"}; }
 
-// A node that freezes may leave half an entry on the connection of each of its loops. That must not stop the others.
-std::size_t least_port_memory(const loops::OtherLoops* others) {
-    return bookkeeper::kFrameBytesMax + kRequestBytes +
-           (others != nullptr ? others->runtimes.size() : 0) * kEntryBytesMax;
+bool introduces_lane(const Bytes& frame) {
+    const Result<bookkeeper::Request> request = bookkeeper::decode_request(frame);
+    return request && request->ledger == ledger::kNameLedger && request->entry == EntryId{1};
 }
 
 // BookKeeper's list of entries: a header of 64 bytes, then one group for each run.
@@ -70,6 +69,7 @@ struct BookiePort::Peer {
     Loop& loop;
     std::unique_ptr<ByteStream> stream;  // null once it has moved to another loop
     std::string address;
+    LaneHost lane;  // null for other connections
     bool over = false;
     std::size_t reserved = 0;  // by the requests whose responses have not left yet
     MemoryBudget::Wait memory_wait;
@@ -101,7 +101,7 @@ BookiePort::BookiePort(Runtime runtime, std::shared_ptr<SharedStore> store, cons
       others_{options.loops},
       id_{options.id},
       key_{bookkeeper::master_key(options.password)},
-      memory_{std::max(options.memory_bytes, least_port_memory(others_))} {
+      memory_{std::max(options.memory_bytes, bookkeeper::kFrameBytesMax + kRequestBytes)} {
     loops_.emplace_back(runtime, StoreCalls{runtime.executor, store_});
     if (others_ == nullptr) return;
     for (const Runtime& other : others_->runtimes) loops_.emplace_back(other, StoreCalls{other.executor, store_});
@@ -152,38 +152,50 @@ Task<void> BookiePort::accept() {
             co_await sleep_for(runtime_.clock, kAcceptPause);
             continue;
         }
-        std::size_t connections = 0;
-        for (const Loop& loop : loops_) connections += loop.connections;
-        if (connections >= kConnectionsMax + (loops_.size() - 1) * kConnectionsPerOtherLoop) {
+        const auto connections =
+            std::ranges::count_if(loops_.front().peers, [](const PeerPtr& one) { return !one->lane; });
+        if (std::cmp_greater_equal(connections, kConnectionsMax)) {
             MR_LOG_WARN("ledger connection closed", {"peer", (*stream)->peer()},
                         {"reason", "the bookie has " + std::to_string(connections) + " connections, its limit"});
             continue;
         }
         ++loops_.front().connections;
-        start(loops_.front(), std::move(*stream), {});
+        start(loops_.front(), std::move(*stream), {}, nullptr);
     }
 }
 
-// REQUIRES: the main loop has the peer, and has not answered it yet.
-bool BookiePort::move_if_lane(Peer& peer, const Bytes& first_frame, ByteView received) {
-    const Result<bookkeeper::Request> request = bookkeeper::decode_request(first_frame);
-    if (peer.over || !request || request->ledger != ledger::kNameLedger || request->entry != EntryId{1}) return false;
+// Returns true if the main loop is rid of the lane, which has moved or was refused. Its node can do without it.
+// REQUIRES: the main loop has not answered the peer yet.
+bool BookiePort::place_lane(Peer& peer, ByteView received) {
+    const std::string host = peer.address.substr(0, peer.address.rfind(':'));
+    std::erase_if(lanes_, [](const auto& one) { return one.expired(); });
+    const auto of_host = std::ranges::count_if(lanes_, [&host](const auto& one) {
+        const LaneHost its = one.lock();
+        return its && *its == host;
+    });
+    // A machine that freezes may leave half an entry on each lane, and its main connection may hold a quarter of the
+    // memory. The other machines must keep a quarter.
+    const std::size_t of_host_max = memory_.bytes_max() / 2 / kEntryBytesMax;
+    if (peer.over || lanes_.size() >= kLanesMax || std::cmp_greater_equal(of_host, of_host_max)) return true;
+    lanes_.push_back(peer.lane = std::make_shared<const std::string>(host));
+    if (loops_.size() == 1) return false;
     Loop& loop = *std::ranges::min_element(loops_.begin() + 1, loops_.end(), {},
                                            [](const Loop& one) { return one.connections.load(); });
     if (!others_->move(*peer.stream, loop.runtime.executor)) return false;
     ++loop.connections;
     // This arrives before the post of shut().
-    post(loop.runtime.executor,
-         [this, &loop, stream = std::move(peer.stream), received = Bytes::copy_of(received)]() mutable {
-             start(loop, std::move(stream), std::move(received));
-         });
+    post(loop.runtime.executor, [this, &loop, lane = peer.lane, stream = std::move(peer.stream),
+                                 received = Bytes::copy_of(received)]() mutable {
+        start(loop, std::move(stream), std::move(received), std::move(lane));
+    });
     return true;
 }
 
-void BookiePort::start(Loop& loop, std::unique_ptr<ByteStream> stream, Bytes received) {
+void BookiePort::start(Loop& loop, std::unique_ptr<ByteStream> stream, Bytes received, LaneHost lane) {
     const auto peer = std::make_shared<Peer>(loop);
     peer->stream = std::move(stream);
     peer->address = peer->stream->peer();
+    peer->lane = std::move(lane);
     loop.peers.push_back(peer);
     metrics_.connections.add(1);
     loop.gate.spawn(loop.runtime.executor,
@@ -202,12 +214,13 @@ Task<void> BookiePort::serve(PeerPtr peer, Bytes begun) {
     metrics_.connections.add(-1);
 }
 
-// Succeeds at the orderly end of the stream, or when it moves. The main loop has `received` these bytes before a move.
+// Succeeds at the orderly end of the stream, or when a lane leaves. The main loop has `received` these bytes before a
+// move.
 Task<Result<void>> BookiePort::receive(PeerPtr peer, Bytes received) {
     ByteBuffer in(kReceiveBytes);
     std::ranges::copy(received.view(), in.begin());
     ByteView rest = in.view().first(received.size());
-    bool may_move = received.empty() && loops_.size() > 1;
+    bool is_new = received.empty();
     for (bool is_first = received.empty();; is_first = false) {
         while (rest.size() >= kFrameLengthBytes) {
             const std::size_t size = BigEndianReader{rest}.u32();
@@ -217,13 +230,13 @@ Task<Result<void>> BookiePort::receive(PeerPtr peer, Bytes received) {
                 rest = {};
             } else if (begun.size() >= size) {
                 Bytes frame = Bytes::copy_of(begun.first(size));
-                if (may_move && move_if_lane(*peer, frame, rest)) co_return ok();
+                if (is_new && introduces_lane(frame) && place_lane(*peer, rest)) co_return ok();
                 MR_CO_TRY_VOID(co_await dispatch(peer, std::move(frame), {}));
                 rest = begun.subspan(size);
             } else {
                 break;
             }
-            may_move = false;
+            is_new = false;
         }
         if (!rest.empty()) std::memmove(in.data(), rest.data(), rest.size());
         MR_CO_TRY(const std::size_t count, co_await peer->stream->read_some(in.mutable_view().subspan(rest.size())));

@@ -24,8 +24,8 @@ namespace millrace::bookie {
 class BookiePort {
 public:
     static constexpr std::size_t kConnectionsMax = 1024;
-    // Nodes tend to be alike, and each of their loops has a connection of its own.
-    static constexpr std::size_t kConnectionsPerOtherLoop = 128;
+    // Lanes come on top, so that they never keep out the connection of a takeover.
+    static constexpr std::size_t kLanesMax = 1024;
     // A peer that takes longer to send the rest of a large request, or to read responses, loses its connection.
     static constexpr std::chrono::seconds kStallLimit{10};
 
@@ -40,20 +40,21 @@ private:
     struct Peer;
     using PeerPtr = std::shared_ptr<Peer>;
     using Grant = MemoryBudget::Grant;
+    using LaneHost = std::shared_ptr<const std::string>;  // a lane counts as long as this lives
     // The part of the port that belongs to one event loop.
     struct Loop {
         void shut();
 
         Runtime runtime;
         StoreCalls store;
-        std::atomic<std::size_t> connections{0};  // includes those on their way from the main loop
+        std::atomic<std::size_t> connections{0};  // includes the lanes on their way here
         std::vector<PeerPtr> peers{};
         Gate gate{};
     };
 
     Task<void> accept();
-    void start(Loop& loop, std::unique_ptr<ByteStream> stream, Bytes received);
-    bool move_if_lane(Peer& peer, const Bytes& first_frame, ByteView received);
+    void start(Loop& loop, std::unique_ptr<ByteStream> stream, Bytes received, LaneHost lane);
+    bool place_lane(Peer& peer, ByteView received);
     Task<void> serve(PeerPtr peer, Bytes begun);
     Task<Result<void>> receive(PeerPtr peer, Bytes received);
     Task<Result<void>> receive_large(PeerPtr peer, std::size_t size, ByteView begun);
@@ -73,6 +74,7 @@ private:
     MemoryBudget memory_;
     std::unique_ptr<Listener> listener_;
     std::deque<Loop> loops_;  // the main loop is the first
+    std::vector<LaneHost::weak_type> lanes_;
     BookieMetrics metrics_;
     Gate gate_;
 };

@@ -65,16 +65,16 @@ protected:
         stream = dial();
     }
 
-    std::unique_ptr<ByteStream> dial(std::uint16_t port = 3181) {
-        auto made = dial_silently(port);
+    std::unique_ptr<ByteStream> dial() {
+        auto made = dial_silently();
         if (GetParam()) {
             send(*made, lane_greeting());
             EXPECT_FALSE(receive(*made).empty());
         }
         return made;
     }
-    std::unique_ptr<ByteStream> dial_silently(std::uint16_t port = 3181) {
-        return world.run([&] { return client.runtime().network.connect({"a", port}, Deadline::never()); }).value();
+    std::unique_ptr<ByteStream> dial_silently() {
+        return world.run([&] { return client.runtime().network.connect({"a", 3181}, Deadline::never()); }).value();
     }
     void send(ByteStream& to, ByteView bytes) {
         const std::array<ByteView, 1> pieces{bytes};
@@ -222,7 +222,7 @@ TEST_P(BookiePortTest, APeerThatDoesNotReadHoldsOnlyItsShareAndNotForLong) {
 
 TEST_P(BookiePortTest, PeersThatStopInsideARequestGiveTheirMemoryBack) {
     std::vector<std::unique_ptr<ByteStream>> stalled;
-    for (int i = 0; i < 2; ++i) send(*stalled.emplace_back(dial()), from_hex("004f0000 0a"));
+    for (int i = 0; i < 2; ++i) send(*stalled.emplace_back(dial()), from_hex("00400000 0a"));
     world.run_for(1s);
     // The two have claimed more than the budget, so this request has to wait.
     const MonotonicTime began = world.now();
@@ -302,17 +302,21 @@ TEST_P(BookieLoopsTest, AFailedSyncEndsTheConnectionsOfAllLoops) {
     EXPECT_TRUE(receive(*idle).empty());
 }
 
-TEST_P(BookieLoopsTest, ANodeThatFreezesInsideAnEntryOnEachLoopLeavesMemoryForOthers) {
-    options.memory_bytes = 0;
-    ASSERT_EQ(code(open()), "ok");
-    ASSERT_TRUE(world.run([&] { return bookie->listen({"0.0.0.0", 3182}); }));
+TEST_P(BookieLoopsTest, AMachineThatFreezesInsideAnEntryOnEachLaneLeavesMemoryForOthers) {
     std::vector<std::unique_ptr<ByteStream>> frozen;
-    for (int loop = 0; loop < 5; ++loop) send(*frozen.emplace_back(dial(3182)), from_hex("00100000 0a"));
-    stream = dial(3182);
+    for (int loop = 0; loop < 15; ++loop) {
+        auto lane = dial_silently();
+        send(*lane, lane_greeting());
+        if (!receive(*lane).empty()) send(*frozen.emplace_back(std::move(lane)), from_hex("00100000 0a"));
+    }
+    EXPECT_EQ(frozen.size(), 2u);  // beside `stream`
+    stream = dial_silently();
     world.run_for(1s);
     const MonotonicTime began = world.now();
     EXPECT_EQ(status_of(add_frame(1, 2, "does not wait")), Status::kOk);
     EXPECT_LT(world.now() - began, 1s);
+    stream = dial();  // the first lane has made room
+    EXPECT_EQ(status_of(read_frame(1, 2)), Status::kOk);
 }
 
 INSTANTIATE_TEST_SUITE_P(Loops, BookieLoopsTest, ::testing::Values(true));
