@@ -16,6 +16,7 @@
 
 #include "common/base/mutex.h"
 #include "common/runtime/asio/asio_runtime.h"
+#include "common/runtime/post_to.h"
 
 namespace millrace {
 
@@ -117,8 +118,7 @@ private:
         const bool on_main = load_->is_light();
         if (on_main) scheduled_at_ = steady_time();
         auto turn = [self = shared_from_this(), on_main] { self->run_turn(on_main); };
-        if (!std::exchange(was_on_main_, on_main) || on_main)
-            return boost::asio::post(on_main ? main_ : own_, std::move(turn));
+        if (!std::exchange(was_on_main_, on_main) || on_main) return post_to(on_main ? main_ : own_, std::move(turn));
         // Asio queues the last turn's posts to the main loop only when the main thread's handler ends. The detour keeps
         // the next turn's posts from overtaking them.
         boost::asio::post(main_, [self = shared_from_this(), turn] { self->post_to_own_thread(turn); });
