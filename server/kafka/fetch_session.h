@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The partitions that a consumer fetches. A connection may keep them as a fetch session, so that requests and replies
-// name only what has changed (docs/internals/decisions/kafka-fetch.md).
+// name only what has changed (docs/internals/decisions/topic-reads.md).
 // Thread rule: the session's loop. The visits of a Fetch may read it.
 #pragma once
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The members of a group whose partitions the server assigns (docs/internals/decisions/kafka-rosters.md). In a consumer
+// The members of a group whose partitions the server assigns (docs/internals/decisions/kafka-groups.md). In a consumer
 // group, each member moves towards its target at its own heartbeats, and gets a partition only after the last owner has
 // given it up. In a share group, the members share the partitions and give up nothing.
 // Pure: the caller supplies time and topics. It must store take_change() before a client sees any answer.
