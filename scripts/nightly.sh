@@ -147,7 +147,7 @@ night_loops() {
     in_slices 5 release -R '^system\.' -E 'embedding'
     check python3 -B tests/system/server/raw_kill_loop.py 50
     prepare scripts/build.sh tsan millrace
-    check scripts/with_sanitizer.sh tsan /usr/bin/python3 -B tests/system/server/loops_test.py LoopsTest
+    TEST_TIER=night check scripts/with_sanitizer.sh tsan /usr/bin/python3 -B tests/system/server/loops_test.py LoopsTest
 }
 night_ports() {
     local preset test

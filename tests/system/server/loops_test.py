@@ -4,6 +4,7 @@
 import os
 import re
 import struct
+from concurrent.futures import ThreadPoolExecutor
 
 from lib import tiers
 from lib.harness import THREE_LOOPS, SegmentStore, run, wait_for
@@ -139,6 +140,41 @@ class LoopsTest(SecureTest):
         self.assertEqual(len(connections_by_loop(nodes[1])), 3)
         self.assertEqual(self.done(nodes.run("read", "s/t")).out, lines)
         self.assertEqual(nodes[1].terminate(), 0, nodes[1].log_tail())
+
+    @tiers.night
+    @needs_zookeeper
+    def test_a_cluster_writes_on_all_loops_while_nodes_end(self):
+        """The thread sanitizer runs this. Rolls, the collector and health checks meet the loops that write."""
+        small = ("--containers", "6", "--tiering-window-bytes", "256KiB")
+        nodes = self.secure_cluster(*THREE_LOOPS, *small, session_s=8)
+        self.done(nodes.run("scope", "create", "s"))
+        self.done(nodes.run("stream", "create", "s/t", "--segments", "24"))
+        command = ("bench", "write", "s/t", "--events", "1000", "--size", "3000", "--rate", "500")
+        batches = []
+
+        def write(pool):
+            nodes[1].get("/health")
+            if not batches or batches[-1].done():
+                batches.append(pool.submit(nodes.run, *command))
+            # Two of the connections are trunks.
+            return min(nodes.metric(number, "millrace_bookie_connections_count") for number in nodes.nodes) > 2
+
+        with ThreadPoolExecutor(1) as pool:
+            wait_for(lambda: write(pool), "lanes to each bookie", pause_s=0.2)
+            nodes[2].kill()
+            # With this load limit, the loops move between the threads.
+            nodes.options = (*self.secrets.options, "--event-loops", "5", "--main-loop-load-percent", "10", *small)
+            nodes.add(2)
+            nodes.start(2)
+            batches.append(pool.submit(nodes.run, *command))
+            self.done(nodes.run("storage", "flush"))
+            batches.append(pool.submit(nodes.run, *command))
+            self.assertEqual(nodes[3].terminate(), 0, nodes[3].log_tail())
+        for batch in batches:
+            self.done(batch.result())
+        events = self.done(nodes.run("read", "s/t", "--output", "json")).out.splitlines()
+        self.assertEqual(len(events), 1000 * len(batches))
+        nodes.check_exits()
 
 
 if __name__ == "__main__":
