@@ -204,6 +204,7 @@ PARTS = [
         ("--events", "200000", "--untiered-mb", "8", "--seconds", "2"),
         needs=JAVA,
     ),
+    Part("loops", "loops_bench", (), (), needs=["java", "kcat"]),
     Part(
         "year",
         "year_bench",

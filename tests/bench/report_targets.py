@@ -26,6 +26,7 @@ LOADS = {
     "queues": "Kafka's Java client in a group",
     "flink": "Flink jobs",
     "cluster": "three nodes",
+    "loops": "writes to three nodes with 8 loops",
     "year": "a simulated year",
     "failover": "a fault in a cluster",
     "failover/kill-leader": "`kill -9` of the leader",
