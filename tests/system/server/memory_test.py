@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lib import tiers
+from lib.control_group import ControlGroup
 from lib.harness import PATIENCE_S, Server, SystemTest, connect, succeed, wait_for
 from lib.nodes import ClusterCase
 from lib.raw_frames import Connection
@@ -29,38 +30,11 @@ SEGMENTS = 16
 STALL_S = 10
 
 
-class Group:
-    """A control group with a limit on memory, and without swap."""
-
-    def __init__(self, name):
-        own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
-        if "memory" in own:
-            self.path = Path(f"/sys/fs/cgroup/memory{own['memory']}", name)
-            limit, swap = "memory.limit_in_bytes", ("memory.swappiness", "0")
-        else:
-            self.path = Path(f"/sys/fs/cgroup{own.get('', '/')}", name)
-            limit, swap = "memory.max", ("memory.swap.max", "0")
-        try:
-            self.path.mkdir()
-        except OSError as error:
-            raise unittest.SkipTest(f"cannot make a control group: {error}") from error
-        if not (self.path / limit).exists():
-            self.close()
-            raise unittest.SkipTest(f"{self.path.parent} does not pass the memory controller on")
-        (self.path / limit).write_text(str(LIMIT))
-        if (self.path / swap[0]).exists():
-            (self.path / swap[0]).write_text(swap[1])
-        self.prefix = ("sh", "-ec", 'echo $$ >"$0"; exec "$@"', str(self.path / "cgroup.procs"))
-
-    def close(self):
-        self.path.rmdir()
-
-
 class Loads:
     """The cases. A subclass starts `servers`, of which the first gets all HTTP requests, and sets `controller`."""
 
     def group(self, number):
-        group = Group(f"{os.path.basename(self.directory)}-{number}")
+        group = ControlGroup(f"{os.path.basename(self.directory)}-{number}", LIMIT)
         self.addCleanup(group.close)
         return group
 
