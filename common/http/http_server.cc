@@ -17,6 +17,7 @@
 #include "common/http/outlet.h"
 #include "common/http/upload.h"
 #include "common/runtime/gate.h"
+#include "common/runtime/time_slices.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/stray_clients.h"
 
@@ -153,7 +154,7 @@ private:
 
     void serve_in_background(const std::shared_ptr<ByteStream>& stream) {
         const auto place = places_.insert(places_.end(), Place{stream, runtime_.clock.now()});
-        gate_.spawn(runtime_.executor, [this, place]() -> Task<void> {
+        gate_.spawn(sliced_, [this, place]() -> Task<void> {
             co_await serve(place);
             place->stream->close();
             (place->aside ? aside_ : places_).erase(place);
@@ -398,6 +399,7 @@ private:
     }
 
     const Runtime runtime_;
+    const Executor sliced_ = in_time_slices(runtime_.executor, runtime_.clock);
     const HttpServerOptions options_;
     const std::map<std::string, Handler> handlers_;
     const std::unique_ptr<Listener> listener_;

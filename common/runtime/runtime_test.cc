@@ -14,6 +14,7 @@
 #include "common/runtime/gate.h"
 #include "common/runtime/permits.h"
 #include "common/runtime/signal.h"
+#include "common/runtime/time_slices.h"
 
 namespace millrace {
 namespace {
@@ -461,6 +462,47 @@ TEST_F(CrossingTest, BlockingWorkReturnsItsResult) {
     settle();
     ASSERT_NE(result, nullptr);
     EXPECT_EQ(*result, 5);
+}
+
+TEST(TimeSlices, OtherWorkWaitsTheSameBehindACrowdOfAnySize) {
+    for (const int crowd : {100, 1000}) {
+        boost::asio::io_context io;
+        HandClock clock;
+        const Executor clients = in_time_slices(io.get_executor(), clock);
+        int served = 0;
+        for (int number = 0; number < crowd; ++number) {
+            spawn(clients, [&, number]() -> Task<void> {
+                co_await yield();
+                clock.advance(1ms);
+                EXPECT_EQ(served++, number);
+            });
+        }
+        spawn(io.get_executor(), [&]() -> Task<void> {
+            while (served < crowd) {
+                const int before = served;
+                co_await yield();
+                EXPECT_LE(served - before, 10);
+                if (served > 0) clock.advance(10ms);
+            }
+        });
+        io.run();
+        // The crowd has had about half of the time.
+        EXPECT_LT(clock.now().time_since_epoch(), crowd * 2ms + 30ms);
+    }
+}
+
+TEST(TimeSlices, ALoopThatEndsDropsTheWaitingWork) {
+    const auto held = std::make_shared<int>();
+    HandClock clock;
+    {
+        boost::asio::io_context io;
+        const Executor clients = in_time_slices(io.get_executor(), clock);
+        post(clients, [&clock] { clock.advance(1s); });
+        post(clients, [held, clients] { ADD_FAILURE(); });
+        post(Executor{io.get_executor()}, [&io] { io.stop(); });
+        io.run();
+    }
+    EXPECT_EQ(held.use_count(), 1);
 }
 
 }  // namespace

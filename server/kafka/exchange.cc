@@ -208,7 +208,8 @@ Task<void> Exchange::visit(Loop& place, Work work) {
         co_await stay.close();
         co_return true;
     };
-    (void)co_await (&place == &loop() ? run() : on(place.runtime.executor, run));
+    const Executor& there = header_.call == Call::kProduce ? place.runtime.executor : place.sliced;
+    (void)co_await (&place == &loop() ? run() : on(there, run));
     visits_.erase(listed);
 }
 

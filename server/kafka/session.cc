@@ -120,7 +120,8 @@ Task<Result<void>> Session::begin(Bytes frame) {
                                                share_session_, opened_, listener_, unread_},
                                 std::move(request->header), std::move(caller));
     if (MR_MUTANT("kafka.produce_out_of_turn")) exchange.has_turn_ = false;
-    gate_.spawn(loop_.runtime.executor, [this, &exchange, service, ahead, body = std::move(request->body)]() mutable {
+    const Executor& executor = is_pipelined ? loop_.runtime.executor : loop_.sliced;
+    gate_.spawn(executor, [this, &exchange, service, ahead, body = std::move(request->body)]() mutable {
         return answer(exchange, *service, std::move(body), ahead);
     });
     // The session reads nothing more until the batches are admitted. That bounds its memory, and a producer that closes

@@ -12,6 +12,7 @@
 #include "common/base/recent.h"
 #include "common/kafka/compression.h"
 #include "common/runtime/memory_budget.h"
+#include "common/runtime/time_slices.h"
 #include "common/transport/connection.h"
 #include "segmentstore/groups/budget.h"
 #include "segmentstore/store/shard.h"
@@ -91,6 +92,8 @@ struct Loop final : segmentstore::SessionFactory {
     Shared& shared;
     segmentstore::Shard& shard;
     const Runtime& runtime = shard.runtime();
+    // Runs all calls but Produce, whose work in one turn the container's credits and the budgets already bound.
+    const Executor sliced = in_time_slices(runtime.executor, runtime.clock);
     topics::Partitions partitions;
     WatchedPartitions watched{runtime, partitions, shared.read_back_memory};
     Permits large_turns{4};  // see Exchange::give_way()

@@ -23,6 +23,7 @@
 #include "common/rpc/grpc/relay.h"
 #include "common/rpc/grpc/socket_stream.h"
 #include "common/runtime/gate.h"
+#include "common/runtime/time_slices.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/stray_clients.h"
 #include "common/tls/network.h"
@@ -226,7 +227,9 @@ public:
             request.certificate_name = tls::peer_name(*connection);
             request.certificate_is_own = tls::peer_is_own(*connection);
         }
-        spawn(runtime_.executor,
+        // The calls of other nodes have this header (docs/formats/peers.md), and go before those of clients.
+        const Executor& executor = request.metadata.contains("millrace-wanted-1") ? runtime_.executor : sliced_;
+        spawn(executor,
               [this, call = std::move(call), request = std::move(request),
                pass = std::move(pass).value()]() mutable -> Task<void> {
                   const auto found = handlers_.find(request.method);
@@ -315,6 +318,7 @@ private:
     }
 
     Runtime runtime_;
+    const Executor sliced_ = in_time_slices(runtime_.executor, runtime_.clock);
     const std::map<std::string, Handler> handlers_;
     const Handler otherwise_;
     Budget budget_{Allowance{kMaxRunningCalls}, Allowance{kMaxRunningBytes}};
