@@ -153,6 +153,20 @@ TEST_P(KafkaEstate, ARecordCostsASessionTheSameAmongAnyNumberOfPartitions) {
     }
 }
 
+TEST_P(KafkaEstate, ARecordEndsTheWaitsForItsPartitionAndNoOthers) {
+    create_up_to(1, 130);
+    const std::vector<std::int32_t> partitions{0, 1, 32, 63, 64, 65, 129};
+    for (const std::int32_t partition : partitions)
+        crowd_.emplace_back(&connect())->send(fetch_request("t0", partition, 0, 60'000));
+    for (std::size_t i = 0; i < partitions.size(); ++i) {
+        world_.run_for(7s);
+        const MonotonicTime began = world_.now();
+        put(partitions[i]);
+        EXPECT_EQ(counts_of(receive<FetchResponse>(*crowd_[i])), (Counts{{partitions[i], 1}}));
+        EXPECT_LT(world_.now() - began, 1s);
+    }
+}
+
 TEST_P(KafkaEstate, ASessionRepeatsRecordsAndErrorsUntilTheClientMovesOn) {
     create_up_to(1, 4);
     open_session("t0", 3);

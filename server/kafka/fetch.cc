@@ -5,7 +5,7 @@
 // would otherwise never get a partition.
 #include <algorithm>
 #include <atomic>
-#include <deque>
+#include <forward_list>
 #include <map>
 #include <utility>
 
@@ -28,6 +28,9 @@ constexpr std::chrono::seconds kPassLimit{1};
 constexpr std::chrono::seconds kSlowConsumerPause{2};
 // Of one Fetch, on all loops together.
 constexpr std::size_t kReadsAtOnce = 32;
+// The long waits of wide Fetches end on this beat, so that they share the loops' wake-ups and the containers' proofs.
+constexpr std::chrono::milliseconds kFetchBeat{25};
+constexpr std::size_t kWideFetch = 16;
 constexpr std::size_t kPassedOverMax = 64;
 constexpr Version kFirstFetchWithStorageError = 6;
 
@@ -60,10 +63,8 @@ private:
     struct Place {
         const Topic::Partition* partition = nullptr;  // null if it does not exist
         PartitionEnds ends;
-        WatchedPartitions::Waiter waiter;
         std::unique_ptr<Part> part;  // set if it has records
         Code code = Code::kNone;
-        bool is_quiet = false;    // true until its waiter is woken
         bool is_loading = false;  // its container loads the bytes
     };
     // The state of one pass over a loop's partitions.
@@ -78,7 +79,27 @@ private:
         bool has_failure = false;
         bool is_full = false;  // some partition gives no more, however long the wait
         bool lags = false;     // some partition has records, so nothing watches it
-        std::deque<Waker> wakers{};
+        bool is_quiet = true;  // the result stands until a waiter is woken
+        std::forward_list<Waker> wakers{};
+        std::forward_list<WatchedPartitions::Waiter> waiters{};
+        WatchedPartitions::Waiter* watcher = nullptr;  // of the current partition
+        std::uint64_t bit = 0;                         // likewise
+
+        WatchedPartitions::Waiter& wait_in(WatchedPartitions::Waiters& list) {
+            if (list.empty() || list.back().visit != &visit) {
+                list.push_back(waiters.emplace_front());
+                list.back().visit = &visit;
+            }
+            return list.back();
+        }
+        void unwatch() const {
+            if (watcher != nullptr) watcher->tails &= ~bit;
+        }
+        bool still_stands() const {
+            const auto serves = [this](const ContainerHandle& one) { return !one || visit.find(one->id()) == one; };
+            return is_quiet && std::ranges::all_of(waiters, &WatchedPartitions::Waiter::is_linked) &&
+                   std::ranges::all_of(containers, serves);
+        }
     };
 
     const TopicHandle& topic_of(std::size_t place) const { return topics_[session_.partitions[place].topic]; }
@@ -99,7 +120,7 @@ private:
     Task<void> read(std::size_t place, Pass& pass);
     Task<void> take_cached(std::size_t place, topics::FetchRequest request, Part part, Pass& pass);
     void take_read(std::size_t place, const WatchedPartitions::ReadKey& key, WatchedPartitions::Read& read, Pass& pass);
-    Failure check_prelude(std::size_t place, Pass& pass) const;
+    bool check_prelude(std::size_t place, Pass& pass);
     void take(std::size_t place, Part part, Pass& pass);
     void fail(std::size_t place, Failure failure, Pass& pass);
     Task<void> prove(std::span<const std::size_t> places, Pass& pass);
@@ -166,6 +187,8 @@ Task<FetchResponse> Fetching::run() {
         co_return FetchResponse{};
     wait_ = std::clamp(std::chrono::milliseconds{request_.max_wait_ms}, {},
                        exchange_.holds_memory() ? kLargeFetchWaitMax : kFetchWaitMax);
+    if (wait_ >= kLargeFetchWaitMax && session_.partitions.size() >= kWideFetch)
+        began_ -= began_.time_since_epoch() % kFetchBeat;
     const std::vector<Group> groups = co_await find_partitions();
     if (groups.empty()) {
         // A consumer without partitions would otherwise ask again without a pause.
@@ -200,11 +223,6 @@ Task<FetchResponse> Fetching::run() {
         enough_ = 1;
         co_await visit_all(groups);
     }
-    std::vector<std::size_t>& passed_over = exchange_.fetch_session().passed_over;
-    for (std::size_t place = 0; place < places_.size() && passed_over.size() < kPassedOverMax; ++place) {
-        if (places_[place].is_loading) passed_over.push_back(hash_of(place));
-    }
-
     FetchResponse response = reply();
     if (permit->tenant) permit->budget().settle_read(1, found_bytes_, exchange_.clock().now());
     co_return response;
@@ -238,9 +256,7 @@ Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> pl
             if (!container) container = visit.find(id);
             if (!container)
                 fail(place, not_leader(), pass);
-            else if (Failure failure = check_prelude(place, pass))
-                fail(place, std::move(failure), pass);
-            else if (!watch_if_quiet(place, pass))
+            else if ((!is_in_prelude(place) || check_prelude(place, pass)) && !watch_if_quiet(place, pass))
                 co_await read(place, pass);
         }
         // The difference may wrap around, which subtracts.
@@ -253,37 +269,36 @@ Task<void> Fetching::read_and_wait(Visit& visit, std::span<const std::size_t> pl
         const bool is_done = pass.has_failure || pass.is_full || (found_bytes_ >= enough_ && !awaits_storage) ||
                              visit.is_cancelled() || clock.now() >= until;
         // While there are too few bytes, a pass for each append would read the same ones again and again.
-        if (is_done || pass.bytes > 0) {
-            for (const std::size_t place : places) places_[place].waiter.unlink();
-        }
+        if (is_done || pass.bytes > 0) pass.waiters.clear();
         if (is_done && awaits_storage && !is_alone) lacks_storage_ = true;
         if (is_done) co_return co_await prove(places, pass);
         for (std::size_t i = 0; i < places.size() && pass.bytes > 0; ++i) places_[places[i]].part.reset();
         const auto pause = std::clamp(wait_ / 10, std::chrono::milliseconds{5}, std::chrono::milliseconds{100});
         co_await visit.wait_until(pass.lags ? std::min(until, clock.now() + pause) : until);
+        if ((visit.is_cancelled() || clock.now() >= until) && pass.still_stands())
+            co_return co_await prove(places, pass);
     }
 }
 
 bool Fetching::watch_if_quiet(std::size_t place, Pass& pass) {
     Place& one = places_[place];
-    if (one.is_quiet && one.waiter.is_linked()) return true;
-    one.waiter.unlink();
-    one.waiter.visit = &pass.visit;
-    one.is_quiet = false;
+    const FetchSession::Wanted& wanted = session_.partitions[place];
     WatchedPartitions::Tail* const tail = pass.visit.loop().watched.tail_of(
-        *pass.containers[one.partition->container.number()], topic_of(place), *one.partition);
+        *pass.containers[one.partition->container.number()], topic_of(place), static_cast<std::size_t>(wanted.index));
+    pass.watcher = tail == nullptr ? nullptr : &pass.wait_in(tail->waiters);
     if (tail == nullptr) return false;
+    pass.bit = tail->bit;
+    pass.watcher->tails |= tail->bit;
+    pass.is_quiet = pass.is_quiet && tail->is_current;
     one.ends = tail->ends;
-    tail->waiters.push_back(one.waiter);
-    if (session_.partitions[place].offset != one.ends.end) return false;
-    one.is_quiet = tail->is_current;
-    return true;
+    return wanted.offset == one.ends.end;
 }
 
 Task<void> Fetching::read(std::size_t place, Pass& pass) {
     Place& one = places_[place];
     const ContainerHandle& container = pass.containers[one.partition->container.number()];
     Loop& loop = pass.visit.loop();
+    pass.is_quiet = false;
     topics::FetchRequest request{session_.partitions[place].offset,
                                  std::min(asked_bytes(place), share_ - std::min(share_, pass.bytes)), pass.bytes == 0,
                                  request_.isolation_level == Isolation::kReadCommitted};
@@ -308,7 +323,7 @@ Task<void> Fetching::read(std::size_t place, Pass& pass) {
         if (may_start)
             read = loop.watched.start_read(key, container, topic_of(place), pass.reads == 0, &shared_.preludes);
     } else if (!read) {
-        request.waker = &pass.wakers.emplace_back(pass.visit);
+        request.waker = &pass.wakers.emplace_front(pass.visit);
         Part part{loop.partitions.fetch_now(*container, one.partition->name, request), {}};
         // A slow consumer that always finds other records would never get these. Another loop's answer must not end
         // this wait, so it does not use the visit.
@@ -328,14 +343,14 @@ Task<void> Fetching::read(std::size_t place, Pass& pass) {
         if (!part.fetched.is_loading && may_start)
             read = loop.watched.start_read(key, container, topic_of(place), pass.reads == 0);
     }
-    one.waiter.unlink();
+    pass.unwatch();
     // A consumer that polls too rarely to collect a read would otherwise never get this partition.
     if (read && was_dropped && !pass.deadline.passed(pass.visit.clock()))
         co_await read->ended.wait_until(pass.visit.clock(), pass.deadline.when());
     if (read) ++pass.reads;
     if (read && read->fetched) co_return take_read(place, key, *read, pass);
     ++pass.loading;
-    if (read) read->waiters.push_back(one.waiter);
+    if (read) pass.wait_in(read->waiters);
 }
 
 Task<void> Fetching::take_cached(std::size_t place, topics::FetchRequest request, Part part, Pass& pass) {
@@ -381,14 +396,15 @@ void Fetching::take_read(std::size_t place, const WatchedPartitions::ReadKey& ke
 }
 
 // A prelude's segments lie in any containers, but that of the partition says whether this node leads it.
-Failure Fetching::check_prelude(std::size_t place, Pass& pass) const {
-    if (!is_in_prelude(place)) return {};
+bool Fetching::check_prelude(std::size_t place, Pass& pass) {
     const Topic::Partition& partition = *places_[place].partition;
     const auto described = topics::Partitions::describe(*pass.containers[partition.container.number()], partition.name);
+    Failure failure = failure_of(described, pass.visit.loop());
     if (described.status == topics::Status::kOk &&
         partition.start(described.start_offset) > session_.partitions[place].offset)
-        return {Code::kOffsetOutOfRange};
-    return failure_of(described, pass.visit.loop());
+        failure = {Code::kOffsetOutOfRange};
+    if (failure) fail(place, failure, pass);
+    return !failure;
 }
 
 void Fetching::take(std::size_t place, Part part, Pass& pass) {
@@ -399,7 +415,7 @@ void Fetching::take(std::size_t place, Part part, Pass& pass) {
         one.ends = ends_in(fetched);
         if (fetched.bytes == 0 && !fetched.has_more) return;
     }
-    one.waiter.unlink();
+    pass.unwatch();
     pass.lags = true;
     if (fetched.bytes == 0) return;
     pass.is_full = pass.is_full || fetched.has_more;
@@ -446,9 +462,11 @@ FetchResponse Fetching::reply() {
     FetchResponse response{.throttle_time_ms = exchange_.throttle_time_ms(), .session_id = session_.id};
     std::size_t bytes = 0;
     std::uint32_t last_topic = UINT32_MAX;
+    std::vector<std::size_t>& passed_over = exchange_.fetch_session().passed_over;
     for (std::size_t place = 0; place < places_.size(); ++place) {
         Place& one = places_[place];
         FetchSession::Wanted& wanted = session_.partitions[place];
+        if (one.is_loading && passed_over.size() < kPassedOverMax) passed_over.push_back(hash_of(place));
         // Each loop has taken its first batch whole, but only the reply's first may exceed the limit.
         if (one.part && bytes > 0 && bytes + one.part->fetched.bytes > bytes_max_) one.part.reset();
         PartitionEnds ends;
@@ -456,8 +474,13 @@ FetchResponse Fetching::reply() {
         wanted.was_served = one.part || one.code != Code::kNone;
         if (std::exchange(wanted.told, ends) == ends && !wanted.was_served && request_.session_epoch > 0) continue;
 
-        if (std::exchange(last_topic, wanted.topic) != wanted.topic)
+        if (std::exchange(last_topic, wanted.topic) != wanted.topic) {
             response.responses.push_back({session_.topics[wanted.topic]});
+            std::size_t end = place + 1;
+            while (request_.session_epoch <= 0 && end < places_.size() && session_.partitions[end].topic == last_topic)
+                ++end;
+            response.responses.back().partitions.reserve(end - place);
+        }
         auto& partition = response.responses.back().partitions.emplace_back();
         partition.partition_index = wanted.index;
         if (one.code != Code::kNone) {

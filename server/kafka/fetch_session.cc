@@ -33,8 +33,10 @@ void FetchSession::update(const FetchRequest& request) {
         if (const auto named = places.find(topics[place]); named != places.end()) named->second = place;
     }
 
-    const std::size_t known = partitions.size();
+    std::size_t count = 0;
+    for (const auto& topic : request.topics) count += topic.partitions.size();
     std::vector<Wanted> named;
+    named.reserve(count);
     std::map<Key, std::size_t> in_named;
     for (const auto& topic : request.topics) {
         std::uint32_t& place = places[topic.topic];
@@ -56,8 +58,9 @@ void FetchSession::update(const FetchRequest& request) {
         one.bytes_max = change.bytes_max;
         change.topic = UINT32_MAX;
     }
+    if (partitions.empty()) partitions.swap(named);
     std::erase_if(named, [](const Wanted& one) { return one.topic == UINT32_MAX; });
-    partitions.reserve(known + named.size());
+    partitions.reserve(partitions.size() + named.size());
     partitions.insert(partitions.end(), named.begin(), named.end());
 
     if (request.session_epoch <= 0 || request.forgotten_topics_data.empty()) return;

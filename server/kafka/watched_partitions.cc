@@ -18,9 +18,7 @@ constexpr int kKeptSweeps = 5;
 // By default, a consumer may take this long between two polls.
 constexpr int kDroppedReadSweeps = 300;
 
-void wake_fetches(WatchedPartitions::Waiters& waiters) {
-    waiters.clear_and_dispose([](WatchedPartitions::Waiter* one) { one->visit->wake(); });
-}
+void wake_fetch(WatchedPartitions::Waiter* one) { one->visit->wake(); }
 
 // The container still gives the partition's ends.
 Task<topics::Fetched> fetch_prelude(Preludes& preludes, container::Container& container,
@@ -49,20 +47,24 @@ Task<topics::Fetched> fetch_prelude(Preludes& preludes, container::Container& co
 
 void WatchedPartitions::Tail::on_readable() {
     is_current = false;
-    wake_fetches(waiters);
+    waiters.remove_and_dispose_if([this](const Waiter& one) { return (one.tails & bit) != 0; }, wake_fetch);
 }
 
-WatchedPartitions::Tail* WatchedPartitions::tail_of(container::Container& container, const TopicHandle& topic,
-                                                    const Topic::Partition& partition) {
-    Tail& tail = tails_[&partition];
-    if (tail.is_current && tail.is_linked()) return &tail;
-    if (!tail.topic) tail.topic = topic;
-    tail.idle_sweeps = 0;
+WatchedPartitions::Tail* WatchedPartitions::refresh(container::Container& container, const TopicHandle& topic,
+                                                    std::size_t index) {
+    const Topic::Partition& partition = topic->partitions[index];
+    const std::size_t column = index % kRowWidth;
+    Row& row = *last_row_;
+    if (!row.topic) row.topic = topic;
+    row.tails.resize(std::min(kRowWidth, topic->partitions.size()));
+    row.idle_sweeps = 0;
+    if (!row.tails[column]) row.tails[column] = std::make_unique<Tail>(row.waiters, std::uint64_t{1} << column);
+    Tail& tail = *row.tails[column];
     start_sweeps();
     const topics::PartitionView view{container, partition.name};
     if (view.status != topics::Status::kOk) return nullptr;
     const PartitionEnds ends{view.start.number(), view.stable.number(), view.end.number()};
-    if (std::exchange(tail.ends, ends) != ends) wake_fetches(tail.waiters);
+    if (std::exchange(tail.ends, ends) != ends) tail.on_readable();
     // Nothing announces the successor of a sealed segment.
     tail.is_current = !view.partition->open.empty();
     tail.unlink();
@@ -107,7 +109,7 @@ std::shared_ptr<WatchedPartitions::Read> WatchedPartitions::start_read(const Rea
                         read->grant = std::move(exact);
                     read->fetched = std::move(fetched);
                     read->ended.notify_all();
-                    wake_fetches(read->waiters);
+                    read->waiters.clear_and_dispose(wake_fetch);
                 });
     start_sweeps();
     return reads_[key] = read;
@@ -116,7 +118,7 @@ std::shared_ptr<WatchedPartitions::Read> WatchedPartitions::start_read(const Rea
 void WatchedPartitions::start_sweeps() {
     if (std::exchange(is_sweeping_, true)) return;
     gate_.spawn(runtime_.executor, [this]() -> Task<void> {
-        while (!gate_.closed() && !(tails_.empty() && reads_.empty())) {
+        while (!gate_.closed() && !(rows_.empty() && reads_.empty())) {
             co_await closing_.wait_until(runtime_.clock, runtime_.clock.now() + kWatchSweepEvery);
             sweep();
         }
@@ -125,12 +127,15 @@ void WatchedPartitions::start_sweeps() {
 }
 
 void WatchedPartitions::sweep() {
-    for (auto next = tails_.begin(); next != tails_.end();) {
-        Tail& tail = next->second;
+    last_key_ = nullptr;
+    for (auto next = rows_.begin(); next != rows_.end();) {
+        Row& row = next->second;
         // The truncation of a sealed segment moves the start, and wakes nobody.
-        tail.is_current = false;
+        for (const std::unique_ptr<Tail>& tail : row.tails) {
+            if (tail) tail->is_current = false;
+        }
         // A container keeps proving its ownership while a tail waits in it.
-        next = tail.waiters.empty() && ++tail.idle_sweeps > kKeptSweeps ? tails_.erase(next) : std::next(next);
+        next = row.waiters.empty() && ++row.idle_sweeps > kKeptSweeps ? rows_.erase(next) : std::next(next);
     }
     const int kept = read_memory_.waiting() > 0 ? 1 : kKeptSweeps;
     std::erase_if(reads_, [kept](const auto& one) {
@@ -147,7 +152,8 @@ Task<void> WatchedPartitions::close() {
     gate_.shut();
     closing_.notify_all();
     co_await gate_.close();
-    tails_.clear();
+    last_key_ = nullptr;
+    rows_.clear();
     reads_.clear();
 }
 

@@ -10,6 +10,8 @@
 #include <optional>
 #include <tuple>
 #include <unordered_map>
+#include <utility>
+#include <vector>
 
 #include <boost/intrusive/list.hpp>
 
@@ -27,17 +29,18 @@ public:
     // unlink() and the destructor end its wait.
     struct Waiter : boost::intrusive::list_base_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
         Visit* visit = nullptr;
+        std::uint64_t tails = 0;  // in a row: the bits of those that wake it
     };
     using Waiters = boost::intrusive::list<Waiter, boost::intrusive::constant_time_size<false>>;
 
     struct Tail final : container::WaitingReader {
+        Tail(Waiters& of_row, std::uint64_t its_bit) : waiters{of_row}, bit{its_bit} {}
         void on_readable() override;
 
+        Waiters& waiters;
+        const std::uint64_t bit;
         PartitionEnds ends;
         bool is_current = false;
-        int idle_sweeps = 0;
-        Waiters waiters;  // woken when the partition changes
-        TopicHandle topic;
     };
     struct Read {
         std::optional<topics::Fetched> fetched;  // set at the end; kNotCached if no memory came
@@ -61,8 +64,13 @@ public:
     // REQUIRES: the loop's containers have closed.
     Task<void> close();
 
-    // Null if the container lacks the partition, which is one of `topic`. Use the result before you suspend.
-    Tail* tail_of(container::Container& container, const TopicHandle& topic, const Topic::Partition& partition);
+    // Null if the container lacks the partition. Use the result before you suspend.
+    Tail* tail_of(container::Container& container, const TopicHandle& topic, std::size_t index) {
+        const Topic::Partition* const key = &topic->partitions[index - index % kRowWidth];
+        if (std::exchange(last_key_, key) != key) last_row_ = &rows_[key];
+        Tail* const tail = last_row_->topic ? last_row_->tails[index % kRowWidth].get() : nullptr;
+        return tail != nullptr && tail->is_current && tail->is_linked() ? tail : refresh(container, topic, index);
+    }
 
     std::shared_ptr<Read> find_read(const ReadKey& key) const;
     // Only the first read of a Fetch waits for memory, and takes a batch of any size. Without memory, another is null.
@@ -72,6 +80,16 @@ public:
     void forget_read(const ReadKey& key) { reads_.erase(key); }
 
 private:
+    // Neighbouring partitions of a topic share a list, so that a wide Fetch needs few waiters.
+    static constexpr std::size_t kRowWidth = 64;
+    struct Row {
+        TopicHandle topic;
+        Waiters waiters;
+        std::vector<std::unique_ptr<Tail>> tails;
+        int idle_sweeps = 0;
+    };
+
+    Tail* refresh(container::Container& container, const TopicHandle& topic, std::size_t index);
     void start_sweeps();
     void sweep();
 
@@ -79,7 +97,9 @@ private:
     topics::Partitions& partitions_;
     MemoryBudget& read_memory_;
     // Each value holds the topic into which its key points.
-    std::unordered_map<const Topic::Partition*, Tail> tails_;
+    std::unordered_map<const Topic::Partition*, Row> rows_;  // by their first partitions
+    const Topic::Partition* last_key_ = nullptr;
+    Row* last_row_ = nullptr;
     std::map<ReadKey, std::shared_ptr<Read>> reads_;
     bool is_sweeping_ = false;
     Signal closing_;
