@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/kafka/messages/field_reader.h"
 
+#include "common/base/binary.h"
 #include "common/kafka/messages/codec.h"
 #include "common/kafka/varint.h"
 
@@ -37,9 +38,13 @@ ByteView FieldReader::take(std::size_t size) {
 
 std::int64_t FieldReader::integer(std::size_t width) {
     std::uint64_t value = 0;
-    for (const std::byte byte : take(width)) value = value << 8 | static_cast<std::uint64_t>(byte);
-    const std::size_t unused_bits = 64 - 8 * width;
-    return static_cast<std::int64_t>(value << unused_bits) >> unused_bits;
+    if (rest_.size() >= sizeof value) {
+        std::memcpy(&value, rest_.data(), sizeof value);
+        rest_ = rest_.subspan(width);
+    } else {
+        std::ranges::copy(take(width), reinterpret_cast<std::byte*>(&value));
+    }
+    return static_cast<std::int64_t>(millrace::detail::in_order<std::endian::big>(value)) >> (64 - 8 * width);
 }
 
 std::uint32_t FieldReader::varint() {

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "common/kafka/messages/field_writer.h"
 
+#include <algorithm>
+#include <cstring>
+
 #include "common/base/binary.h"
 #include "common/kafka/varint.h"
 
@@ -13,32 +16,47 @@ constexpr std::size_t kSharedBytesMin = 512;
 }  // namespace
 
 FieldWriter::FieldWriter(Version version, bool flexible) : version{version}, flexible_{flexible} {
-    out_.reserve(128);
+    out_.resize(128);
     integer(0, 4);
 }
 
+inline std::byte* FieldWriter::room_for(std::size_t bytes) {
+    if (out_.size() - size_ < bytes) [[unlikely]] {
+        ByteBuffer larger(std::max(2 * size_, size_ + bytes));
+        std::memcpy(larger.data(), out_.data(), size_);
+        out_.swap(larger);
+    }
+    return out_.data() + size_;
+}
+
+void FieldWriter::append(ByteView bytes) {
+    std::ranges::copy(bytes, room_for(bytes.size()));
+    size_ += bytes.size();
+}
+
 void FieldWriter::integer(std::int64_t value, std::size_t width) {
-    std::array<std::byte, 8> bytes{};
-    for (std::size_t at = width; at-- > 0; value >>= 8) bytes[at] = static_cast<std::byte>(value);
-    out_.append({bytes.data(), width});
+    const std::uint64_t bytes =
+        millrace::detail::in_order<std::endian::big>(static_cast<std::uint64_t>(value) << (64 - 8 * width));
+    std::memcpy(room_for(sizeof bytes), &bytes, sizeof bytes);
+    size_ += width;
 }
 
 void FieldWriter::length(std::int64_t length, std::size_t width) {
     if (!flexible_) return integer(length, width);
     std::array<std::byte, kVarintBytesMax> bytes{};
-    out_.append({bytes.data(), put_varint(bytes.data(), static_cast<std::uint64_t>(length + 1))});
+    append({bytes.data(), put_varint(bytes.data(), static_cast<std::uint64_t>(length + 1))});
 }
 
 void FieldWriter::write_client_id(std::string_view id) {
     id = id.substr(0, kStringBytesMax);
     integer(static_cast<std::int64_t>(id.size()), 2);
-    out_.append(as_bytes(id));
+    append(as_bytes(id));
 }
 
 void FieldWriter::write(const std::string& value) {
     const std::string_view text = std::string_view{value}.substr(0, kStringBytesMax);
     length(static_cast<std::int64_t>(text.size()), 2);
-    out_.append(as_bytes(text));
+    append(as_bytes(text));
 }
 
 void FieldWriter::write(const NullableString& value, bool nullable) {
@@ -48,7 +66,7 @@ void FieldWriter::write(const NullableString& value, bool nullable) {
 
 void FieldWriter::write(const Bytes& value) {
     length(static_cast<std::int64_t>(value.size()), 4);
-    out_.append(value);
+    append(value);
 }
 
 void FieldWriter::write(const std::optional<Bytes>& value) {
@@ -56,11 +74,11 @@ void FieldWriter::write(const std::optional<Bytes>& value) {
     length(-1, 4);
 }
 
-void FieldWriter::write(const TopicId& value) { out_.append(value); }
+void FieldWriter::write(const TopicId& value) { append(value); }
 
 void FieldWriter::share(const Bytes& slice) {
-    if (slice.size() < kSharedBytesMin) return out_.append(slice);
-    slices_.emplace_back(out_.size(), slice);
+    if (slice.size() < kSharedBytesMin) return append(slice);
+    slices_.emplace_back(size_, slice);
 }
 
 void FieldWriter::write(const Records& value) {
@@ -76,6 +94,7 @@ void FieldWriter::write(const RecordSlices& value) {
 }
 
 Frame FieldWriter::finish() && {
+    out_.resize(size_);
     Frame frame{.parts = {}, .size = out_.size()};
     for (const auto& [position, slice] : slices_) frame.size += slice.size();
     MR_CHECK(frame.size <= std::numeric_limits<std::int32_t>::max());

@@ -73,10 +73,13 @@ private:
     void integer(std::int64_t value, std::size_t width);
     // -1 means null.
     void length(std::int64_t length, std::size_t width);
+    void append(ByteView bytes);
+    std::byte* room_for(std::size_t bytes);
     void share(const Bytes& slice);
 
     bool flexible_;
     ByteBuffer out_;
+    std::size_t size_ = 0;  // out_ is larger, because resizing it for each field would cost more than the field
     std::vector<std::pair<std::size_t, Bytes>> slices_;  // each belongs before this position of out_
 };
 
