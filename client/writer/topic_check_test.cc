@@ -63,5 +63,24 @@ TEST(TopicRouting, IsKeptOnlyWhileEventsWaitForItsSegments) {
     EXPECT_TRUE(second.expired());
 }
 
+TEST(WriterOfAPlainStream, AsksNoMoreUntilItsSegmentsChange) {
+    WriterWorld w{1, 1};
+    const auto write_for_hours = [&w] {
+        for (int hour = 0; hour < 4; ++hour) {
+            w.write_round(1);
+            ASSERT_TRUE(w.flush().ok());
+            w.world.run_for(std::chrono::hours{1});
+        }
+    };
+    write_for_hours();
+    EXPECT_EQ(w.cluster.config_calls, 2u);
+    w.cluster.coming_topic = "stream";
+    w.scale_to(1);
+    write_for_hours();
+    w.cluster.topic = std::exchange(w.cluster.coming_topic, "");
+    write_for_hours();
+    EXPECT_TRUE(w.writer->is_topic());
+}
+
 }  // namespace
 }  // namespace millrace::client::testing

@@ -69,8 +69,14 @@ void WriterCore::check_topic_now_and_then(bool after_scale) {
     topic_pause_ = std::clamp(8 * topic_pause_, std::chrono::seconds{1}, kPauseMax);
     // Closing the writer does not wait for this call.
     client_.gate.spawn(client_.runtime.executor, [self = shared_from_this()]() -> Task<void> {
-        (void)co_await self->check_topic(self->client_.controller.briefly());
+        ControllerClient& controller = self->client_.controller;
+        const Result<TopicState> state = co_await ask_topic_state(controller, self->stream_, controller.briefly());
         self->checks_topic_ = false;
+        if (!state) co_return;
+        self->set_topic(state->keys);
+        // A later conversion seals the writer's segments, and the hand-over asks again. The pause is 0 if one just has.
+        if (!state->converts && !state->is_changing && self->topic_pause_.count() > 0)
+            self->topic_pause_ = std::chrono::years{100};
     });
 }
 
