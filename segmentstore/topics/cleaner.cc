@@ -6,6 +6,7 @@
 
 #include "common/model/copy.h"
 #include "common/model/store_attributes.h"
+#include "common/runtime/beat.h"
 #include "common/runtime/mutant.h"
 #include "common/telemetry/log.h"
 #include "segmentstore/container/topic_outcomes.h"
@@ -136,7 +137,9 @@ Task<void> Cleaner::run() {
         for (std::size_t served = 0; served < segments.size() && !container_.stopped();)
             served += co_await serve_some(std::span{segments}.subspan(served));
         if (container_.stopped()) co_return;
-        const MonotonicTime next = std::min(clock.now() + shared_.options.check_every, rounds_.due());
+        // On whole seconds, the containers of a loop share their wake-ups.
+        const auto beat = std::min<std::chrono::nanoseconds>(shared_.options.check_every, std::chrono::seconds{1});
+        const MonotonicTime next = std::min(next_beat(clock, beat) - beat + shared_.options.check_every, rounds_.due());
         if (!has_work_ && !gate_.closed()) co_await work_.wait_until(clock, next);
         has_work_ = false;
     }

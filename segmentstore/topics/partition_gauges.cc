@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/base/mutex.h"
+#include "common/runtime/beat.h"
 #include "segmentstore/state/partitions.h"
 #include "segmentstore/topics/cleaner_shared.h"
 
@@ -114,7 +115,8 @@ void PartitionGauges::refresh() {
             {name.substr(0, name.rfind('/')), partition.spec.index, partition.start.number(), partition.end.number()});
     }
     OffsetBoard::get().set(this, std::move(offsets));
-    timer_ = runtime_.clock.schedule(runtime_.clock.now() + kRefreshEvery, runtime_.executor, [this] { refresh(); });
+    timer_ =
+        runtime_.clock.schedule(next_beat(runtime_.clock, kRefreshEvery), runtime_.executor, [this] { refresh(); });
 }
 
 }  // namespace millrace::topics
