@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/store/buckets.h"
 
+#include "common/runtime/at_once.h"
+
 namespace millrace::controller::store {
 
 Task<Result<void>> make_buckets(metadata::SettledStore& nodes, std::vector<std::string> buckets, Purpose purpose) {
@@ -26,15 +28,28 @@ Task<Result<Page>> list_page(metadata::SettledStore& nodes, std::string parent, 
 
     Page page;
     page.token = token;
-    MR_CO_TRY(const std::vector<std::string> buckets, co_await nodes.children(parent, metadata::Freshness::kLatest));
-    for (const std::string& bucket : buckets) {
-        if (bucket < from_bucket || !bucket.starts_with(kind) || !is_plain_bucket(bucket.substr(kind.size()))) continue;
-        Result<std::vector<std::string>> entries = co_await nodes.children(parent + "/" + bucket);
-        if (!entries) {
-            if (entries.error().is(ErrorCode::kNotFound)) continue;  // removed meanwhile
-            co_return std::move(entries).error();
+    MR_CO_TRY(std::vector<std::string> buckets, co_await nodes.children(parent, metadata::Freshness::kLatest));
+    std::erase_if(buckets, [&](const std::string& one) {
+        return one < from_bucket || !one.starts_with(kind) || !is_plain_bucket(one.substr(kind.size()));
+    });
+    std::vector<std::vector<std::string>> entries(buckets.size());
+    for (std::size_t at = 0, listed = 0, seen = 0; at < buckets.size(); seen += entries[at++].size()) {
+        const auto list = [&](std::size_t ahead) -> Task<Result<void>> {
+            auto found = co_await nodes.children(parent + "/" + buckets[at + ahead]);
+            if (found) entries[at + ahead] = std::move(*found);
+            if (found || found.error().is(ErrorCode::kNotFound)) co_return ok();  // or removed meanwhile
+            co_return std::move(found).error();
+        };
+        if (at == listed) {
+            // Lists as many buckets at once as the rest of the page probably needs.
+            const std::size_t count = std::clamp<std::size_t>((kPageNames - page.names.size()) * at / (seen + 1), 1,
+                                                              std::min(buckets.size() - at, 4 * at + 1));
+            const Executor executor = co_await this_executor();
+            MR_CO_TRY_VOID(co_await for_each_at_once(executor, count, list, 64));
+            listed += count;
         }
-        for (const std::string& node : *entries) {
+        const std::string& bucket = buckets[at];
+        for (const std::string& node : entries[at]) {
             if (bucket == from_bucket && node <= after_name) continue;
             const std::optional<std::string> name = listed_name(node);
             if (!name) continue;
