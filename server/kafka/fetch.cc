@@ -235,7 +235,7 @@ Task<void> Fetching::visit_all(std::span<const Group> groups) {
         if (found_bytes_ > 0 || has_failure_) exchange_.cancel();
     };
     for (const Group& other : groups.subspan(1))
-        visits.spawn(exchange_.loop().runtime.executor, [&] { return visit_group(other); });
+        visits.spawn(exchange_.loop().sliced, [&] { return visit_group(other); });
     co_await visit_group(groups.front());
     co_await visits.close();
 }

@@ -207,10 +207,10 @@ Task<DescribeGroupsResponse> serve(Exchange& exchange, DescribeGroupsRequest req
             answer.authorized_operations = group_operations(exchange, ids[index]);
         co_return ok();
     };
-    (void)co_await for_each_at_once(exchange.loop().runtime.executor, ids.size(), describe);
+    (void)co_await for_each_at_once(exchange.loop().sliced, ids.size(), describe);
     if (bytes <= Exchange::kFreeBytes) co_return response;
     has_memory = co_await exchange.reserve(bytes);
-    if (has_memory) (void)co_await for_each_at_once(exchange.loop().runtime.executor, ids.size(), describe);
+    if (has_memory) (void)co_await for_each_at_once(exchange.loop().sliced, ids.size(), describe);
     co_return response;
 }
 
@@ -255,7 +255,7 @@ Task<DeleteGroupsResponse> serve(Exchange& exchange, DeleteGroupsRequest request
         if (has_queues && result.error_code == Code::kNone) (void)co_await notify_queues(exchange, result.group_id);
         co_return ok();
     };
-    (void)co_await for_each_at_once(exchange.loop().runtime.executor, response.results.size(), remove);
+    (void)co_await for_each_at_once(exchange.loop().sliced, response.results.size(), remove);
     co_return response;
 }
 

@@ -11,6 +11,7 @@
 #include "common/kafka/batch.h"
 #include "common/limits/limits.h"
 #include "common/model/routing_hash.h"
+#include "common/runtime/crossing.h"
 #include "common/runtime/mutant.h"
 #include "segmentstore/container/topic_outcomes.h"
 #include "segmentstore/topics/pieces.h"
@@ -142,6 +143,7 @@ private:
     std::vector<Reply> replies_;  // one for each request
     std::size_t admitting_ = 0;   // loops
     Signal admitted_;
+    bool has_compressed_ = false;
     std::size_t expanded_bytes_ = 0;
     std::size_t pieces_room_ = kPiecesGrowthMax;
     std::size_t record_errors_left_ = kRecordErrorsMax;
@@ -165,7 +167,15 @@ Task<ProduceResponse> Production::run(ProduceRequest request) {
     }
     replies_.back().response.throttle_time_ms = exchange_.throttle_time_ms();
     if (bytes > 0 && exchange_.follower()) co_await add_followers(request.timeout_ms, entries);
-    co_await check_all();
+    // No budget bounds the work that a few compressed bytes can cause.
+    const auto check_in_slices = [this]() -> Task<bool> {
+        co_await check_all();
+        co_return true;
+    };
+    if (has_compressed_)
+        (void)co_await on(exchange_.loop().sliced, check_in_slices);
+    else
+        co_await check_all();
 
     const std::vector<Group> groups = group_by_loop(exchange_, targets_);
     admitting_ = groups.size() + 1;
@@ -184,6 +194,7 @@ std::size_t Production::add(const FoundTopic& found, ProduceRequest::Topic& topi
         if (!targets_.emplace_back(found, partition.index).failure) bytes += partition.records.bytes.size();
         Batch& batch = batches_.emplace_back(Batch{{std::exchange(partition.records.bytes, {})}});
         const Result<BatchHeader> header = read_batch_header(batch.checked.bytes);
+        if (header && header->compression != Compression::kNone) has_compressed_ = true;
         if (!header || !header->has_producer()) continue;
         const RefusedBatches::Batch numbered{answer.name, partition.index, *header};
         // The refusal of an earlier request that it has joined is not noted yet.

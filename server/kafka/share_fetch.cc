@@ -362,7 +362,7 @@ Task<void> Sharing::wait(MonotonicTime until) {
         }
         co_return ok();
     };
-    (void)co_await for_each_at_once(exchange_.loop().runtime.executor, stops_.size(), wait_there, stops_.size());
+    (void)co_await for_each_at_once(exchange_.loop().sliced, stops_.size(), wait_there, stops_.size());
 }
 
 Task<void> Sharing::sync(Visit& visit, Stop& stop) {

@@ -58,9 +58,10 @@ Task<void> visit_groups(Exchange& exchange, const std::vector<Group>& groups, Gr
         co_await exchange.visit(*group.loop, [&](Visit& visit) { return work(visit, group.places); });
         co_return ok();
     };
-    (void)co_await (groups.size() == 1
-                        ? visit_one(0)
-                        : for_each_at_once(exchange.loop().runtime.executor, groups.size(), visit_one, groups.size()));
+    const Loop& loop = exchange.loop();
+    const Executor& here = exchange.header().call == Call::kProduce ? loop.runtime.executor : loop.sliced;
+    (void)co_await (groups.size() == 1 ? visit_one(0)
+                                       : for_each_at_once(here, groups.size(), visit_one, groups.size()));
 }
 
 Task<void> search_at_once(Shared& shared, std::size_t count, std::size_t parts,

@@ -306,7 +306,7 @@ Task<DescribeTransactionsResponse> serve(Exchange& exchange, DescribeTransaction
         answer.transactional_id = ids[index];
         co_return ok();
     };
-    (void)co_await for_each_at_once(exchange.loop().runtime.executor, ids.size(), describe);
+    (void)co_await for_each_at_once(exchange.loop().sliced, ids.size(), describe);
     co_return response;
 }
 
