@@ -2,18 +2,22 @@
 """Share groups through HTTP and the command line, and the commands and the program of docs/use/queues.md."""
 
 import base64
+import contextlib
 import json
 import os
 import random
 import re
 import signal
+import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from lib import ROOT, tiers
 from lib.bookies import new_address
+from lib.frame_proxy import FrameProxy
 from lib.harness import MILLRACE, THREE_LOOPS, Result, run, wait_for
 from lib.kafka import Program, output_of
 from lib.nodes import needs_zookeeper
@@ -206,6 +210,26 @@ class CommandTest(WorkersCase):
         work = self.work("echo $RECORD_DELIVERIES; sleep 12")
         self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
         self.assertEqual(work.out.read_text(), "1\n")
+
+    def test_no_program_starts_after_a_reply_that_has_outlasted_its_lock(self) -> None:
+        def pass_on(source: socket.socket, sink: socket.socket) -> None:
+            with contextlib.suppress(OSError):
+                while data := source.recv(65536):
+                    if b"1:jobs:0:0:" in data:
+                        self.settle("accept", self.take()[0])
+                    sink.sendall(data)
+
+        host = new_address()
+        proxy = FrameProxy(host)
+        self.addCleanup(proxy.close)
+        self.start("--set", "share.record.lock.duration.ms=1000")
+        self.write("a")
+        address = f"{host}:{proxy.port}"
+        proxy.port = self.node.ports[0]
+        with mock.patch.object(proxy.replies, "pass_on", pass_on):
+            done = self.done(run("work", "kafka/g_1", "--until-idle", "0", "--", "echo", controller=address))
+        self.assertEqual(done.out, b"")
+        self.assertIn("the lock was not renewed", done.err)
 
     def test_an_idle_worker_awaits_the_next_try(self) -> None:
         self.start()
