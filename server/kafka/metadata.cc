@@ -168,7 +168,7 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
     if (asks_for_all) std::ranges::copy_if(*all, std::back_inserter(found), is_readable);
     const ClusterMap cluster = co_await exchange.cluster();
     // A server that still starts knows no node. After a reply without any, librdkafka drops all its addresses.
-    if (cluster.nodes.empty() && allows(exchange.loop().shard.commons().options.level(), feature::kTopics)) {
+    if (cluster.nodes.empty()) {
         exchange.omit_reply();
         exchange.close_afterwards();
     }

@@ -464,7 +464,9 @@ TEST_P(KafkaTransactions, APartAbortsOnlyWhatEveryCoordinatorDenies) {
 
 // A transactional producer would never find its coordinator again.
 TEST_P(KafkaTransactions, AServerThatStillStartsGivesNoMetadata) {
-    options_.cluster = [] { return port::ClusterMap{}; };
+    options_.cluster = [] { return port::ClusterMap{"test", 7, {}, std::vector(kContainers, port::kNoBroker)}; };
+    // A cluster's node begins with the oldest level.
+    if (GetParam() > 1) store_options_.level = [] { return kOldestLevel; };
     start();
     Client& client = connect();
     client.send(MetadataRequest{});
