@@ -92,8 +92,12 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
                        : request.action() == Request::ABORT_TRANSACTION ? &GroupAdmin::abort_transaction
                        : lists                                          ? &GroupAdmin::list
                                                                         : &GroupAdmin::serve_group;
-    MR_CO_TRY(records::KafkaGroups reply,
-              co_await (is_internal ? local_.answer(std::move(request)) : (this->*serve)(caller, std::move(request))));
+    auto answer =
+        co_await (is_internal ? local_.answer(std::move(request)) : (this->*serve)(caller, std::move(request)));
+    // Clients take that code for a server without a Kafka port.
+    if (!answer && answer.error().is(ErrorCode::kUnsupported))
+        co_return Error{ErrorCode::kFailedPrecondition, answer.error().detail()};
+    MR_CO_TRY(records::KafkaGroups reply, std::move(answer));
     hide_unreadable_topics(caller, reply);
     co_return reply.SerializeAsString();
 }

@@ -335,6 +335,7 @@ TEST_F(KafkaQueues, NeedTheFifthLevel) {
     Sharer ann{"ann", look_up(client, "t").topic_id, &client};
     EXPECT_THAT(take(ann), IsEmpty());
     EXPECT_EQ(code_, Code::kUnsupportedVersion);
+    EXPECT_EQ(call_controller(group_call(GroupCall::CREATE_SHARE)).error().code(), ErrorCode::kFailedPrecondition);
 }
 
 // Goal: no key is at two workers or out of order, and no accepted record comes again, while the server fails.

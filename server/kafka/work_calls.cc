@@ -8,6 +8,7 @@
 #include "common/runtime/at_once.h"
 #include "common/telemetry/audit.h"
 #include "proto/controller/queue_calls.h"
+#include "server/kafka/coordinators.h"
 #include "server/kafka/share_terms.h"
 
 namespace millrace::kafka::port {
@@ -79,6 +80,8 @@ Task<Result<std::string>> WorkCalls::handle(rpc::Request call) {
     if (!request.ParseFromString(call.body) || !Request::Action_IsValid(request.action()))
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a QueueRequest"};
     MR_CO_TRY_VOID(check_queue_request(request));
+    if (const Result<void> level = check_share_level(shared_); !level && level.error().is(ErrorCode::kUnsupported))
+        co_return Error{ErrorCode::kFailedPrecondition, level.error().detail()};
     caller.scope = request.scope();
     if (!request.topics().empty()) {
         if (caller.identity && !caller.identity->node)
