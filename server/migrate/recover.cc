@@ -295,7 +295,8 @@ private:
         report_.findings.push_back(
             {"Kafka's groups",
              "their offsets may be ahead of the recovered output of their programs, even with transactions. If a "
-             "program writes to this cluster, reset its group to a time before the oldest input whose output is lost"});
+             "program writes to this cluster, reset its group to a time before the oldest input whose output is lost. "
+             "Create each missing share group again"});
     }
 
     void report_leftovers(std::size_t container, const std::vector<storage::ObjectName>& kept) {
