@@ -35,11 +35,10 @@ public:
 
     // `bookies` must outlive the watch. It closes a connection with outstanding calls after `max_wait` of silence.
     // With `main`, the watch only serves the writers of another loop. It passes on all that they learn about bookies,
-    // and its owner calls close_silent() instead of start().
+    // and needs no start(). The connections' own time limits apply there, which allow for a loop that stood still.
     BookieWatch(Runtime runtime, Bookies& bookies, std::chrono::nanoseconds max_wait, BookieWatch* main = nullptr);
 
     void start();
-    void close_silent();
     // Closes the connections with outstanding calls, so that those calls end. `bookies` stays open.
     Task<void> close();
     bool closed() const { return gate_.closed(); }
@@ -118,6 +117,7 @@ private:
     Task<void> tick_loop();
     void tick();
     void check_registrations();
+    void close_silent();
     Task<void> probe(BookieId bookie);
 
     Runtime runtime_;

@@ -35,6 +35,7 @@ public:
         ++next_turn_;
         changed_.notify_all();
         if (!is_open()) co_return over();
+        if (lane_ && on_lane_ == 0 && !lane_->is_open()) std::exchange(lane_, nullptr)->close();
         const bool takes_lane = lane_ && (wants_lane || on_lane_ > 0);
         std::size_t& under_way = takes_lane ? on_lane_ : on_trunk_;
         ++under_way;
@@ -69,7 +70,7 @@ public:
 
     void tick() {
         if (ticks_left_ > 0) --ticks_left_;
-        if (lane_ && on_lane_ == 0 && (ticks_left_ == 0 || !lane_->is_open())) std::exchange(lane_, nullptr)->close();
+        if (lane_ && on_lane_ == 0 && ticks_left_ == 0) std::exchange(lane_, nullptr)->close();
     }
 
 private:
@@ -142,7 +143,6 @@ void LoopBookies::tick_on_main() {
         return !one.second->is_open();
     });
     post(runtime_.executor, [this, ended = std::move(ended)] {
-        watch_.close_silent();
         for (const auto& [bookie, link] : links_)
             std::ranges::count(ended, link->trunk()) > 0 ? link->close() : link->tick();
         std::erase_if(links_, [](const auto& one) { return !one.second->is_open(); });

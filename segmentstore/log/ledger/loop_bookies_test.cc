@@ -116,6 +116,12 @@ TEST_F(LoopBookiesTest, ASilentLaneEndsTheTrunk) {
     EXPECT_FALSE(trunk_->is_open());
 }
 
+TEST_F(LoopBookiesTest, ALaneThatBreaksWhileIdleCostsNoEntry) {
+    write_for_a_second();
+    lane_->close();
+    EXPECT_TRUE(add());
+}
+
 TEST_F(LoopBookiesTest, ALaneEndsWithItsTrunk) {
     write_for_a_second();
     trunk_->close();
