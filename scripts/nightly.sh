@@ -31,7 +31,7 @@
 #   flink       our Flink connector on both versions: kills, a secure cluster, the quick start, 30,000 seeds, Flink's suites and distribution
 #   kafka       Kafka's clients for Java, Python, Go and Node.js under kill -9 and with logins; its tools; a real broker as the oracle (needs Go)
 #   queues      three share consumers and HTTP workers under kills, moves and scales; a distant S3, 1,000 workers, 1,000 queues
-#   estate      2,000 topics, 1,000 clients and 5,000 groups while three nodes restart in turn; then 800 topics in 512 MiB
+#   estate      2,000 topics, 1,000 clients and 5,000 groups while three nodes restart in turn; 800 topics in control groups of 512 MiB (needs root); two million offsets
 #   kafka_programs  Kafka Streams, Connect with Debezium, Spark, Flink and LogCompactionTester while nodes die; five programs with transactions; moves from a real broker (needs micromamba)
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories, on full disks
@@ -308,8 +308,9 @@ night_queues() {
 }
 night_estate() {
     prepare scripts/build.sh release millrace
-    ESTATE_TOPICS=2000 check build/schemas/bin/python -B tests/system/kafka/estate_test.py
-    ESTATE_TOPICS=800 ESTATE_MEMORY_MIB=512 check build/schemas/bin/python -B tests/system/kafka/estate_test.py
+    check python3 -B tests/system/kafka/crowds_test.py
+    ESTATE_TOPICS=2000 ESTATE_LOOPS=15 check build/schemas/bin/python -B tests/system/kafka/estate_test.py
+    ESTATE_TOPICS=800 ESTATE_LOOPS=15 ESTATE_MEMORY_MIB=512 may_skip build/schemas/bin/python -uB tests/system/kafka/estate_test.py -v
 }
 night_kafka_programs() {
     prepare scripts/build.sh release millrace

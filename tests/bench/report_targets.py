@@ -23,6 +23,7 @@ LOADS = {
     "kills": "a server killed under load",
     "kafka-cluster": "Kafka's Java client, three nodes",
     "kafka-defaults": "Kafka's clients with their defaults, three nodes",
+    "estate": "2,000 topics and 5,000 groups on three nodes",
     "queues": "Kafka's Java client in a group",
     "flink": "Flink jobs",
     "cluster": "three nodes",

@@ -119,7 +119,10 @@ class EstateCase(ClientCase):
 
         for first in range(0, self.groups, 240):
             finish(map(commit, range(first, min(first + 240, self.groups))))
-        self.teams = [Team(self.brokers, topics[at : at + TOPICS_OF_TEAM]) for at in range(0, size, TOPICS_OF_TEAM)]
+        # The clients' thousand threads inherit a low priority, or they would leave the nodes' few threads no core.
+        with ThreadPoolExecutor(1, initializer=os.nice, initargs=(10,)) as pool:
+            firsts = range(0, size, TOPICS_OF_TEAM)
+            self.teams = list(pool.map(lambda at: Team(self.brokers, topics[at : at + TOPICS_OF_TEAM]), firsts))
         for team in self.teams:
             self.addCleanup(team.consumer.close)
 
