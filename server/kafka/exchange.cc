@@ -16,6 +16,8 @@ constexpr std::size_t kMemoryPerRequestByte = 8;
 constexpr std::size_t kMemoryPerFetchByte = 4;
 // A request that exceeds its budget runs alone in it, up to this size or a quarter of the port's memory.
 constexpr std::size_t kLoneRequestBytes = 64 << 20;
+// The visits of a Produce with more requests than this run in time slices.
+constexpr std::size_t kUnslicedRequestsMax = 8;
 
 // A client that pauses does not notice that an operator has raised the limit.
 constexpr std::chrono::milliseconds kThrottleTimeMax{30'000};
@@ -208,7 +210,8 @@ Task<void> Exchange::visit(Loop& place, Work work) {
         co_await stay.close();
         co_return true;
     };
-    const Executor& there = header_.call == Call::kProduce ? place.runtime.executor : place.sliced;
+    const Executor& there =
+        header_.call == Call::kProduce && requests_ <= kUnslicedRequestsMax ? place.runtime.executor : place.sliced;
     (void)co_await (&place == &loop() ? run() : on(there, run));
     visits_.erase(listed);
 }

@@ -14,6 +14,8 @@ namespace {
 
 // Kafka's own limit. By default, franz-go and sarama may fill a Produce up to it, with a batch for each partition.
 constexpr std::size_t kProduceBytesMax = 100 << 20;
+// A Produce that more requests may join runs in time slices, as the other calls do.
+constexpr std::size_t kUnslicedFramesMax = 8;
 
 transport::ConnectionOptions connection_options(Loop& loop) {
     const segmentstore::SegmentStoreOptions& store = loop.shard.commons().options;
@@ -120,7 +122,8 @@ Task<Result<void>> Session::begin(Bytes frame) {
                                                share_session_, opened_, listener_, unread_},
                                 std::move(request->header), std::move(caller));
     if (MR_MUTANT("kafka.produce_out_of_turn")) exchange.has_turn_ = false;
-    const Executor& executor = is_pipelined ? loop_.runtime.executor : loop_.sliced;
+    const Executor& executor =
+        is_pipelined && unread_.size() < kUnslicedFramesMax ? loop_.runtime.executor : loop_.sliced;
     gate_.spawn(executor, [this, &exchange, service, ahead, body = std::move(request->body)]() mutable {
         return answer(exchange, *service, std::move(body), ahead);
     });
