@@ -124,6 +124,7 @@ protected:
 
 TEST_P(KafkaFaults, StoresEachBatchOnceAtTheOffsetThatClientsWereTold) {
     world_.enable_rare();
+    world_.network().options().scatter_one_in = 2;
     start();
     Client& admin = connect();
     ASSERT_EQ(create(admin, "t", kPartitions).error_code, Code::kNone);

@@ -33,7 +33,7 @@ constexpr std::size_t kCompressionEffort = 10;
 // A reply names at most this many bad records. A producer that sends the others again learns of the next ones.
 constexpr std::size_t kRecordErrorsMax = 1024;
 // Requests join up to this many topics and batches. Their bytes lie in one receive buffer.
-constexpr std::size_t kJoinedEntriesMax = 512;
+constexpr std::size_t kJoinedEntriesMax = 2048;
 constexpr Version kFirstWithStorageError = 4;
 constexpr Version kFirstWithZstd = 7;
 
@@ -211,6 +211,8 @@ std::size_t Production::add(const FoundTopic& found, ProduceRequest::Topic& topi
 // Ends at a failure, since each missing topic can cost a wait. A request that stays behind gets its own exchange.
 Task<void> Production::add_followers(std::int32_t timeout_ms, std::size_t entries) {
     const auto has_failed = [](const Target& target) { return static_cast<bool>(target.failure); };
+    MemoryBudget& budget = exchange_.shared().produce_memory;
+    std::size_t room = Exchange::kFreeBytes;
     FoundTopic found{targets_.back().topic};
     for (std::size_t before = 0; std::ranges::none_of(std::span{targets_}.subspan(before), has_failed);) {
         const std::optional<Request> next = exchange_.follower();
@@ -219,6 +221,13 @@ Task<void> Production::add_followers(std::int32_t timeout_ms, std::size_t entrie
         if (!request || request->acks != acks_ || request->timeout_ms != timeout_ms) break;
         entries += std::max<std::size_t>(entries_of(*request), 1);
         if (entries > kJoinedEntriesMax) break;
+        if (const std::size_t needed = entries * (sizeof(Target) + sizeof(Batch)); needed > room) {
+            // The other half stays for large requests, which cannot do without it.
+            MemoryBudget::Grant grant = budget.try_take(needed, budget.bytes_max() / 2);
+            if (!grant) break;
+            room += grant.bytes();
+            exchange_.keep(std::move(grant));
+        }
         before = targets_.size();
         replies_.push_back({next->header.correlation_id});
         std::size_t bytes = 0;

@@ -43,16 +43,10 @@ protected:
         EXPECT_TRUE(read_all(connect(), "t") == values);
     }
 
-    // A first request waits for its container, so that the server then reads the others at once.
-    void send_together(Client& client, const std::function<void()>& send) {
-        create(client, "first");
-        pause_containers(true);
-        client.send(produce_request("first", 0, batch_of({"v"})));
-        world_.run_for(1s);
-        send();
-        world_.run_for(1s);
-        pause_containers(false);
-        EXPECT_EQ(acknowledgement(client).error_code, Code::kNone);
+    // The network then delivers most requests that are sent together in one piece.
+    void start_unscattered() {
+        world_.network().options().scatter_one_in = 0;
+        start();
     }
     Values stored_behind_a_refusal(const std::string& topic) {
         Client& client = connect();
@@ -63,9 +57,7 @@ protected:
         };
         EXPECT_EQ(produce(client, topic, numbered(5)).error_code, Code::kNotLeaderOrFollower);
         for (int round = 0; round < 2; ++round) {
-            send_together(client, [&] {
-                for (const std::int32_t sequence : {4, 5}) client.send(produce_request(topic, 0, numbered(sequence)));
-            });
+            for (const std::int32_t sequence : {4, 5}) client.send(produce_request(topic, 0, numbered(sequence)));
             for (int i = 0; i < 2; ++i) acknowledgement(client);
         }
         return read_all(client, topic);
@@ -73,28 +65,26 @@ protected:
 };
 
 TEST_P(KafkaProduce, RequestsThatArriveTogetherGetTheirOwnAnswers) {
-    start();
+    start_unscattered();
     Client& client = connect();
     for (const char* topic : {"t", "u"}) create(client, topic, 4, {{"max.message.bytes", "200"}});
     std::vector<std::pair<Code, std::int64_t>> expected;
     std::map<std::pair<std::string, std::int32_t>, Values> stored;
     Random& random = world_.random();
-    send_together(client, [&] {
-        for (int i = 0; i < 300; ++i) {
-            const std::string topic = random.one_in(20) ? "missing" : random.one_in(2) ? "t" : "u";
-            const std::string value = random.one_in(10) ? std::string(200, 'v') : std::to_string(i);
-            ProduceRequest request = produce_request(topic, i % 4, batch_of({value}));
-            if (topic == "missing" || value.size() == 200) {
-                expected.emplace_back(topic == "missing" ? Code::kUnknownTopicOrPartition : Code::kMessageTooLarge, -1);
-            } else {
-                Values& values = stored[{topic, i % 4}];
-                if (random.one_in(20)) request.acks = 0;
-                if (request.acks != 0) expected.emplace_back(Code::kNone, std::ssize(values));
-                values.push_back(value);
-            }
-            client.send(request, random.one_in(20) ? 7 : kNewest);
+    for (int i = 0; i < 300; ++i) {
+        const std::string topic = random.one_in(20) ? "missing" : random.one_in(2) ? "t" : "u";
+        const std::string value = random.one_in(10) ? std::string(200, 'v') : std::to_string(i);
+        ProduceRequest request = produce_request(topic, i % 4, batch_of({value}));
+        if (topic == "missing" || value.size() == 200) {
+            expected.emplace_back(topic == "missing" ? Code::kUnknownTopicOrPartition : Code::kMessageTooLarge, -1);
+        } else {
+            Values& values = stored[{topic, i % 4}];
+            if (random.one_in(20)) request.acks = 0;
+            if (request.acks != 0) expected.emplace_back(Code::kNone, std::ssize(values));
+            values.push_back(value);
         }
-    });
+        client.send(request, random.one_in(20) ? 7 : kNewest);
+    }
     for (const auto& one : expected) {
         const auto answer = acknowledgement(client);
         EXPECT_EQ(std::pair(answer.error_code, answer.base_offset), one);
@@ -103,15 +93,17 @@ TEST_P(KafkaProduce, RequestsThatArriveTogetherGetTheirOwnAnswers) {
 }
 
 TEST_P(KafkaProduce, ABatchDoesNotOvertakeARefusedOneThatArrivedWithIt) {
-    start();
-    EXPECT_EQ(stored_behind_a_refusal("t"), (Values{"4", "5"}));
+    start_unscattered();
+    for (const char* topic : {"a", "b", "c", "d"}) EXPECT_EQ(stored_behind_a_refusal(topic), (Values{"4", "5"}));
     const sim::ScopedMutant mutant{"kafka.follower_is_oldest"};
-    EXPECT_EQ(stored_behind_a_refusal("u"), Values{"5"});
+    int losses = 0;
+    for (int i = 0; i < 10; ++i) losses += stored_behind_a_refusal("t" + std::to_string(i)) == Values{"5"} ? 1 : 0;
+    EXPECT_GT(losses, 0);
 }
 
 TEST_P(KafkaProduce, HundredsOfSmallRequestsShareASyncButNoMore) {
     limits_ = "kafka write=10MB/s\n";
-    start();
+    start_unscattered();
     Client& client = connect();
     create(client, "t", 8);
     const telemetry::Counter& admitted = telemetry::counter("millrace_kafka_produced_records_total", "");
@@ -125,12 +117,10 @@ TEST_P(KafkaProduce, HundredsOfSmallRequestsShareASyncButNoMore) {
 
 TEST_P(KafkaProduce, ARateCountsEachOfTheRequestsThatArriveTogether) {
     limits_ = "kafka write=1KB/s\n";
-    start();
+    start_unscattered();
     Client& client = connect();
     create(client, "t");
-    send_together(client, [&] {
-        for (int i = 0; i < 40; ++i) client.send(produce_request("t", 0, batch_of({std::string(180, 'v')})));
-    });
+    for (int i = 0; i < 40; ++i) client.send(produce_request("t", 0, batch_of({std::string(180, 'v')})));
     const MonotonicTime began = world_.now();
     for (int i = 0; i < 40; ++i) EXPECT_EQ(acknowledgement(client).base_offset, i);
     EXPECT_THAT(world_.now() - began, ::testing::AllOf(::testing::Gt(8s), ::testing::Lt(10s)));
