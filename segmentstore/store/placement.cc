@@ -47,9 +47,13 @@ std::vector<std::size_t> place_containers(std::uint32_t containers, std::size_t 
     std::vector<std::uint32_t> order(containers);
     std::iota(order.begin(), order.end(), 0u);
     std::ranges::sort(order, {}, [](std::uint32_t number) { return number * kGoldenRatio; });
+    // Long-term storage, the controller and the cluster take about an eighth of a busy node's time. With this many
+    // loops, that is the main loop's full share.
+    constexpr std::size_t kSparesMainFrom = 8;
+    const std::size_t first = loops >= kSparesMainFrom ? 1 : 0;
     std::vector<std::size_t> loop_of(containers);
     for (std::size_t rank = 0; rank < containers; ++rank)
-        loop_of[order[rank]] = runs_all ? order[rank] % loops : rank * loops / containers;
+        loop_of[order[rank]] = runs_all ? order[rank] % loops : first + rank * (loops - first) / containers;
     return loop_of;
 }
 

@@ -63,6 +63,8 @@ TEST(PlaceContainers, TheShareOfANodeSpreadsOverItsLoops) {
     constexpr std::uint32_t kContainers = 64;
     for (std::size_t count = 2; count <= 16; ++count) {
         const std::vector<std::size_t> loop_of = loops::place_containers(kContainers, count, false);
+        EXPECT_EQ(std::ranges::min(loop_of), count < 8 ? 0u : 1u);
+        EXPECT_EQ(std::ranges::max(loop_of), count - 1);
         for (std::uint32_t nodes = 1; nodes <= 7; ++nodes) {
             std::map<std::pair<std::uint32_t, std::size_t>, std::size_t> dealt;
             std::map<std::pair<std::uint32_t, std::size_t>, std::size_t> in_blocks;
