@@ -41,7 +41,8 @@ std::int64_t without_framing(std::int64_t stored_bytes, std::int64_t offsets) {
 Task<Result<std::int64_t>> bytes_before(container::Container& container, SegmentHandle holder, RecordOffset offset) {
     StoredFrames frames{container, std::move(holder), kLimitAhead};
     const TopicPlace first = frames.state().start.frame;
-    if (offset <= first.offset) co_return 0;
+    // A cut at the first offset still takes the frames without one, such as an index.
+    if (offset < first.offset) co_return 0;
     const Result<TopicPlace> place = co_await find_place(frames, offset);
     if (!place && place.error().is(ErrorCode::kCorrupt)) {
         // Lost frames must not stop the retention that gets rid of them.
