@@ -43,7 +43,7 @@ def openssl(*arguments, stdin=b""):
 
 def write_private(path, text):
     """Replaces the file in one step, because servers reload it. Returns its path."""
-    temporary = Path(f"{path}.new")
+    temporary = Path(f"{path}.{os.urandom(4).hex()}.new")
     temporary.touch(0o600)
     temporary.write_text(text)
     return str(temporary.replace(path))
