@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <cstdlib>
 #include <map>
 #include <set>
 
@@ -454,7 +455,7 @@ Task<Result<void>> SimNodes::serve(std::uint32_t node, Process& process) {
         if (!whole_logs_) whole_logs_ = std::make_shared<WholeLogs>();
         whole_logs_->watch(options.store);
         options.store.cache_bytes = 8 * 1024 * 1024;
-        if (world_.seed() % 3 == 0)
+        if (world_.seed() % 3 == 0 || std::getenv("MILLRACE_SIM_LOOPS") != nullptr)
             options.store.loops = &process.loops.emplace(world_, process.runtime, 2, world_.fork_seed()).loops();
         options.store.tiering_window_bytes = options_.tiering_window_bytes;
         options.records = {.cluster = id, .owner = host, .password = "secret"};
