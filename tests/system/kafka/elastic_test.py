@@ -18,6 +18,7 @@ from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.kafka import KafkaCase, kcat
 from lib.nodes import needs_zookeeper
 from lib.releases import files_of_releases, split_events, unpack
+from lib.rest_client import Rest
 from lib.secure import Secrets, owner_of
 
 FIRST_OFFSET = 10**15
@@ -234,7 +235,8 @@ class ScalingTest(ElasticCase):
                 note = lambda error, message: offsets.append(error or message.offset())  # noqa: E731
                 producer.produce("clicks", b"%s %d" % (key, number), key, on_delivery=note)
             producer.poll(0)
-            return len(self.cli_json("stream", "describe", "kafka/clicks")["segments"])
+            # On a slow machine, the start of a command would keep the load below the target.
+            return len(Rest(server.http)("describeStream", scope="kafka", stream="clicks")["segments"])
 
         wait_for(lambda: segments_after(200) >= 3, "splits", pause_s=0.1)
         segments_after(500)
