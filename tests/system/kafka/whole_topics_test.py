@@ -4,6 +4,7 @@
 import json
 import subprocess
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -226,6 +227,41 @@ class WholeTopicsTest(ClientCase):
             finally:
                 stop.set()
         self.assertEqual(len(self.read()), sum(one.result() for one in counts))
+
+    @tiers.night
+    def test_a_commit_in_the_successors_waits_for_the_older_transaction(self) -> None:
+        self.create_topic("t", 2)
+        old, new = self.transactor("old"), self.transactor("new")
+
+        def begin(producer: Producer, value: str) -> None:
+            producer.begin_transaction()
+            producer.produce("t", key="k", value=value, partition=0)
+            producer.flush(PATIENCE_S)
+
+        def statuses() -> list[str]:
+            return [
+                one["status"] for one in self.cli_json("transaction", "list", "--kafka", "kafka")["kafka_transactions"]
+            ]
+
+        begin(old, "usual")
+        # The partition learns how long a transaction takes.
+        time.sleep(40)
+        old.commit_transaction(PATIENCE_S)
+        begin(old, "old")
+        with ThreadPoolExecutor(2) as pool:
+            scale = pool.submit(self.cli, "stream", "scale", "kafka/t", "--segments", 4)
+            wait_for(lambda: "the scale waits" in Path(self.running.log_path).read_text(), "the diversion")
+            begin(new, "new")
+            commit = pool.submit(new.commit_transaction, PATIENCE_S)
+            wait_for(lambda: "committing" in statuses(), "the decision", pause_s=0.5)
+            self.cli("write", "kafka/t", "--atomic", stdin=b"ours\n")
+            self.assertCountEqual(self.read(), ["usual", "ours"])
+            self.assertFalse(commit.done())
+            old.commit_transaction(PATIENCE_S)
+            commit.result()
+            self.assertEqual([one for one in self.read() if one != "ours"], ["usual", "old", "new"])
+            scale.result()
+        self.assertCountEqual(self.consumed(), self.read())
 
 
 if __name__ == "__main__":
