@@ -177,11 +177,13 @@ Task<bool> Exchange::take(MemoryBudget& budget, std::size_t bytes) {
     if (bytes <= kFreeBytes) co_return true;
     if (std::exchange(last_budget_, &budget) != &budget || !holds_memory()) last_taken_ = 0;
     if (last_taken_ == budget.bytes_max()) co_return true;
+    // All clients may ask for Metadata at once, and one that is turned away only comes again.
+    const std::chrono::seconds patience{header_.call == Call::kMetadata ? 30 : 10};
     MemoryBudget::Grant grant;
     if (last_taken_ > 0)
         grant = budget.try_take(std::min(bytes, budget.bytes_max() - last_taken_));
     else
-        grant = co_await take_memory(budget, bytes, clock(), Deadline::after(clock(), std::chrono::seconds{10}));
+        grant = co_await take_memory(budget, bytes, clock(), Deadline::after(clock(), patience));
     if (!grant) co_return refuse_memory("the port has no memory for another large request; raise kafka-memory-bytes");
     last_taken_ += grant.bytes();
     keep(std::move(grant));

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <initializer_list>
 #include <map>
+#include <mutex>
 #include <set>
 #include <utility>
 
@@ -18,6 +19,9 @@ namespace {
 constexpr std::chrono::seconds kFirstUseLimit{10};
 // A topic or a partition takes about this much while its reply is built and encoded.
 constexpr std::size_t kDescribedBytes = 320;
+// Only the encoded reply outlasts a turn of the loop, and it is smaller by about this factor.
+constexpr std::size_t kDescribedPerEncoded = 7;
+constexpr std::size_t kBuiltAloneBytes = 1 << 20;
 // As in Kafka.
 constexpr std::int32_t kPagePartitionsMax = 2000;
 
@@ -92,13 +96,21 @@ Task<TopicList> list_or_close(Exchange& exchange) {
 }
 
 // Clients with a pattern all ask for the same list, so they share its bytes. `key` must determine the reply.
-Frame shared_reply(Exchange& exchange, std::string key, const std::function<MetadataResponse()>& build) {
+Frame shared_reply(Exchange& exchange, std::string key, bool is_huge, const std::function<MetadataResponse()>& build) {
     constexpr std::size_t kOwnBytes = 8;  // the length and the correlation id
     Shared& shared = exchange.shared();
-    Bytes rest;
-    {
+    const auto look_up = [&] {
         const MutexLock lock{shared.encoded_mutex};
-        if (const Bytes* const known = shared.encoded_metadata.find(key)) rest = *known;
+        const Bytes* const known = shared.encoded_metadata.find(key);
+        return known != nullptr ? *known : Bytes{};
+    };
+    Bytes rest = look_up();
+    // No budget covers the building, so the loops take turns. The later ones mostly find the bytes of the first.
+    static std::mutex builder;
+    std::unique_lock turn{builder, std::defer_lock};
+    if (rest.empty() && is_huge) {
+        turn.lock();
+        rest = look_up();
     }
     if (rest.empty()) {
         rest = encode_response(build(), exchange.version(), 0).joined().slice(kOwnBytes);
@@ -164,7 +176,8 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
                 {exchange.note(one.failure), has_name ? asked.name : std::nullopt, asked.topic_id});
     }
 
-    if (!co_await exchange.reserve_for_list(described_bytes(asks_for_all ? *all : found))) co_return response;
+    if (!co_await exchange.reserve_for_list(described_bytes(asks_for_all ? *all : found) / kDescribedPerEncoded))
+        co_return response;
     if (asks_for_all) std::ranges::copy_if(*all, std::back_inserter(found), is_readable);
     const ClusterMap cluster = co_await exchange.cluster();
     // A server that still starts knows no node. After a reply without any, librdkafka drops all its addresses.
@@ -202,8 +215,8 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
         out.u32(static_cast<std::uint32_t>(topic->partitions.size()));
         out.i32(request.include_topic_authorized_operations ? topic_operations(exchange.caller(), *topic) : 0);
     }
-    exchange.reply_with(
-        shared_reply(exchange, exchange.caller().scope + "/" + std::string{as_text(key.view())}, build));
+    exchange.reply_with(shared_reply(exchange, exchange.caller().scope + "/" + std::string{as_text(key.view())},
+                                     described_bytes(found) > kBuiltAloneBytes, build));
     co_return MetadataResponse{};
 }
 
