@@ -99,7 +99,9 @@ Task<Result<void>> ClusterStore::await_release(ContainerId container) {
 }
 
 Task<Result<void>> ClusterStore::confirm_assignment(ContainerId container) {
-    MR_CO_TRY_VOID(co_await view_.refresh(Deadline::after(runtime_.clock, std::chrono::seconds{1})));
+    // A retry starts from nothing, so it would never succeed while clients keep ZooKeeper slower than this limit.
+    const std::chrono::seconds limit{view_.is_current() ? 5 : 1};
+    MR_CO_TRY_VOID(co_await view_.refresh(Deadline::after(runtime_.clock, limit)));
     if (assignments_->is_assigned_here(container)) co_return ok();
     store_->serve(container, false);
     co_return Error{ErrorCode::kCancelled, "the map no longer assigns the container to this node"};
