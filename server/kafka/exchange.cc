@@ -178,7 +178,8 @@ Task<bool> Exchange::take(MemoryBudget& budget, std::size_t bytes) {
     if (std::exchange(last_budget_, &budget) != &budget || !holds_memory()) last_taken_ = 0;
     if (last_taken_ == budget.bytes_max()) co_return true;
     // All clients may ask for Metadata at once, and one that is turned away only comes again.
-    const std::chrono::seconds patience{header_.call == Call::kMetadata ? 30 : 10};
+    // The queue moves as fast as they read, so its limit lies beyond their own.
+    const std::chrono::seconds patience{header_.call == Call::kMetadata ? 120 : 10};
     MemoryBudget::Grant grant;
     if (last_taken_ > 0)
         grant = budget.try_take(std::min(bytes, budget.bytes_max() - last_taken_));
