@@ -26,6 +26,7 @@ from lib.nodes import Nodes
 PARTITIONS = 10
 # librdkafka looks at all its partitions for each request, so one client of 20,000 writes 100 records a second.
 TOPICS_OF_TEAM = 20
+WRITING_TEAMS = 8
 Place = tuple[str, int]
 
 
@@ -127,8 +128,9 @@ class EstateCase(ClientCase):
             self.addCleanup(team.consumer.close)
 
     def write_round(self) -> None:
-        """Writes one record to each partition."""
-        for team in self.teams:
+        """Writes one record to each partition. If all teams wrote at once, a restart on two cores took minutes."""
+        for number, team in enumerate(self.teams):
+            self.teams[(number - WRITING_TEAMS) % len(self.teams)].flush()
             for place in team.places:
                 team.write(place)
         for team in self.teams:
