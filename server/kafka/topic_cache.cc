@@ -327,9 +327,14 @@ Task<Result<void>> TopicCache::read_list(const std::string& scope, Generation ge
 Task<Result<void>> TopicCache::read_all(const std::string& scope, Generation generation) {
     records::TopicsRequest request;
     request.set_scope(scope);
+    // A retry starts from nothing, so a busy node that gives up early never gets its first list.
+    const auto limit = [&] {
+        const MutexLock lock{mutex_};
+        return scopes_[scope].list ? kPageLimit : 5 * kPageLimit;
+    }();
     do {
         const auto page = co_await control_.call<records::Topics>(proto::kListTopicsMethod, request.SerializeAsString(),
-                                                                  Deadline::after(main_.clock, kPageLimit));
+                                                                  Deadline::after(main_.clock, limit));
         if (!page && page.error().is(ErrorCode::kNotFound)) break;
         if (!page) co_return page.error();
         for (const records::Topic& record : page->topics()) {
