@@ -159,11 +159,15 @@ night_ports() {
         for test in kafka/{kcat,groups,cleaner} server/http_events; do
             check scripts/with_sanitizer.sh "$preset" /usr/bin/python3 -B "tests/system/${test}_test.py"
         done
-        for test in transactions elastic queues rosters; do
+        for test in transactions elastic queues; do
             check scripts/with_sanitizer.sh "$preset" build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"
         done
     done
-    check scripts/with_sanitizer.sh asan build/schemas/bin/python -B tests/system/kafka/mirror_test.py
+    # A mirror crashes under the thread sanitizer, which does not know the C11 threads of librdkafka.
+    check scripts/with_sanitizer.sh tsan build/schemas/bin/python -B tests/system/kafka/rosters_test.py RostersTest
+    for test in rosters mirror; do
+        check scripts/with_sanitizer.sh asan build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"
+    done
 }
 night_model() {
     prepare scripts/build.sh release millrace_ledger_model
