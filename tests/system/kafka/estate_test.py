@@ -6,13 +6,14 @@ ESTATE_LOOPS sets the nodes' event loops, and ESTATE_MEMORY_MIB the limit of eac
 """
 
 import contextlib
+import multiprocessing
 import os
 import re
 import socket
 import struct
 import unittest
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from pathlib import Path
 
 from confluent_kafka.admin import NewTopic
@@ -34,26 +35,33 @@ def reply_of(client: socket.socket) -> bytes:
         return replies.read(struct.unpack(">i", replies.read(4))[0])
 
 
+def list_at_once(address: str, guest: str) -> set[tuple[int, int]]:
+    """Returns how many of the estate's topics each client has seen, and how often the guest."""
+
+    def count(client: socket.socket) -> tuple[int, int]:
+        reply = reply_of(client)
+        return reply.count(b"topic-"), reply.count(guest.encode())
+
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(CLIENTS) as pool:
+        clients = [stack.enter_context(connect(address)) for _ in range(CLIENTS)]
+        for client in clients:
+            client.sendall(LIST_TOPICS)
+        return set(pool.map(count, clients))
+
+
 @needs_zookeeper
 class EstateTest(EstateCase):
     def change_topics(self, number: int) -> None:
         """All clients ask one node at once, and must see each change."""
         name, address = f"guest-{number}", self.brokers.split(",")[number - 1]
-        with contextlib.ExitStack() as stack:
-            clients = [stack.enter_context(connect(address)) for _ in range(CLIENTS)]
-            pool = stack.enter_context(ThreadPoolExecutor(CLIENTS))
-
-            def look(client: socket.socket) -> tuple[int, int]:
-                client.sendall(LIST_TOPICS)
-                reply = reply_of(client)
-                return reply.count(b"topic-"), reply.count(name.encode())
-
+        # Beside the threads of the producers and consumers, Python needs minutes to send all the requests.
+        with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as crowd:
             admin = self.admin()
-            self.assertEqual(set(pool.map(look, clients)), {(SIZE, 0)})
+            self.assertEqual(crowd.submit(list_at_once, address, name).result(), {(SIZE, 0)})
             finish(admin.create_topics([NewTopic(name, PARTITIONS)]).values())
-            self.assertEqual(set(pool.map(look, clients)), {(SIZE, 1)})
+            self.assertEqual(crowd.submit(list_at_once, address, name).result(), {(SIZE, 1)})
             finish(admin.delete_topics([name]).values())
-            self.assertEqual(set(pool.map(look, clients)), {(SIZE, 0)})
+            self.assertEqual(crowd.submit(list_at_once, address, name).result(), {(SIZE, 0)})
 
     def check_node(self, number: int) -> None:
         node = self.nodes[number]
