@@ -318,8 +318,8 @@ night_estate() {
 }
 night_kafka_programs() {
     prepare scripts/build.sh release millrace
-    for test in compaction streams flink spark copiers streams_once flink_once iceberg restore prefixes; do check build/schemas/bin/python -B "tests/system/kafka/programs/${test}_test.py"; done
-    for test in mirror mirror_gaps mirror_kafka4 move_in; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
+    for test in compaction streams flink spark copiers streams_once flink_once iceberg prefixes; do check build/schemas/bin/python -B "tests/system/kafka/programs/${test}_test.py"; done
+    for test in programs/restore mirror mirror_gaps mirror_kafka4 move_in; do TEST_TIER=night check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
     may_skip build/schemas/bin/python -uB tests/system/kafka/programs/debezium_test.py -v
 }
 night_erasure() {
