@@ -21,7 +21,7 @@
 
 namespace millrace::ledger {
 
-// What the logs have in common on one loop. Its parts must outlive them.
+// The logs of one loop share this context. Its parts must outlive them.
 struct LedgerContext {
     Runtime runtime;
     BookieWatch& watch;

@@ -244,7 +244,7 @@ class WholeTopicsTest(ClientCase):
             ]
 
         begin(old, "usual")
-        # The partition learns how long a transaction takes.
+        # This pause is input: it teaches the partition that a usual transaction lasts 40 s.
         time.sleep(40)
         old.commit_transaction(PATIENCE_S)
         begin(old, "old")
