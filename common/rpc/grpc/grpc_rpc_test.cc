@@ -45,8 +45,8 @@ protected:
         return run([this, listen]() -> Task<Result<Endpoint>> {
             std::map<std::string, Handler> handlers;
             handlers["/t.T/echo"] = [](Request request) -> Task<Result<std::string>> { co_return request.body; };
-            handlers["/t.T/who"] = [home = runtime_.executor()](Request request) -> Task<Result<std::string>> {
-                const Executor here = co_await this_executor();
+            handlers["/t.T/who"] = [home = std::this_thread::get_id()](Request request) -> Task<Result<std::string>> {
+                const std::thread::id here = std::this_thread::get_id();
                 co_return request.method + " " + request.peer.substr(0, 5) + (here == home ? " at home" : " abroad");
             };
             handlers["/t.T/fail"] = [](Request) -> Task<Result<std::string>> {
