@@ -96,6 +96,43 @@ TEST_P(KafkaAdmin, CreatesATopicOnFirstUseOnlyIfAsked) {
     EXPECT_EQ(look_up(connect(), "a_b").partitions.at(0).error_code, Code::kLeaderNotAvailable);
 }
 
+TEST_P(KafkaAdmin, NamesNoLeaderOnceToAClientThatStaysAtTheFormerOne) {
+    const auto leader = std::make_shared<std::int32_t>(7);
+    options_.cluster = [leader] {
+        return port::ClusterMap{
+            "test", 7, {{7, {"server", 9092}}, {8, {"other", 9092}}}, std::vector(kContainers, *leader)};
+    };
+    start();
+    Client& client = connect();
+    create(client, "t", 2);
+    serve_containers(false);
+    const auto told = [this](Client& asker, std::size_t index = 0) {
+        return look_up(asker, "t").partitions.at(index).leader_id;
+    };
+    for (const bool writes : {false, true}) {
+        const auto insist = [&](std::chrono::seconds pause) {
+            for (const auto wait : {60s, pause}) {
+                world_.run_for(wait);
+                EXPECT_EQ(writes ? produce(client, "t", batch_of({"a"})).error_code
+                                 : fetch(client, fetch_request("t", 0, 0)).error_code,
+                          Code::kNotLeaderOrFollower);
+            }
+        };
+        *leader = 7;
+        insist(4s);
+        EXPECT_EQ(told(client), 7);
+        *leader = 8;
+        insist(1s);
+        EXPECT_EQ(told(client), 8);
+        insist(4s);
+        EXPECT_EQ(told(connect()), 8);
+        EXPECT_EQ(told(client), -1);
+        EXPECT_EQ(told(client), 8);
+        insist(4s);
+        EXPECT_EQ(told(client, 1), 8);
+    }
+}
+
 TEST_P(KafkaAdmin, RefusesABadTopicAndCreatesNothing) {
     start();
     Client& client = connect();

@@ -18,6 +18,7 @@
 #include "segmentstore/store/connection_limits.h"
 #include "server/kafka/backlog.h"
 #include "server/kafka/login.h"
+#include "server/kafka/misdirections.h"
 #include "server/kafka/refused_batches.h"
 #include "server/kafka/visit.h"
 
@@ -41,6 +42,7 @@ public:
         segmentstore::ConnectionLimits& limits;
         Signal& changed;
         RefusedBatches& refused;
+        Misdirections& misdirections;
         Backlog& backlog;
         FetchSession& fetch_session;
         ShareSession& share_session;
@@ -61,6 +63,7 @@ public:
     const Caller& caller() const { return *caller_; }
     Login& login() const { return home_.login; }
     RefusedBatches& refused_batches() const { return home_.refused; }
+    Misdirections& misdirections() const { return home_.misdirections; }
     FetchSession& fetch_session() const { return home_.fetch_session; }
     ShareSession& share_session() const { return home_.share_session; }
     MonotonicTime connected_at() const { return home_.opened; }

@@ -483,6 +483,8 @@ FetchResponse Fetching::reply() {
         }
         auto& partition = response.responses.back().partitions.emplace_back();
         partition.partition_index = wanted.index;
+        if (one.code == Code::kNotLeaderOrFollower && one.partition != nullptr)
+            exchange_.misdirections().note_refused(one.partition->container.number(), exchange_.received_at());
         if (one.code != Code::kNone) {
             const bool is_unknown =
                 one.code == Code::kKafkaStorageError && exchange_.version() < kFirstFetchWithStorageError;

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/base/binary.h"
+#include "common/telemetry/log.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/replicas.h"
 
@@ -95,6 +96,14 @@ Task<TopicList> list_or_close(Exchange& exchange) {
     co_return nullptr;
 }
 
+void redirect_stuck_client(Exchange& exchange, ClusterMap& cluster) {
+    const MonotonicTime now = exchange.clock().now();
+    if (exchange.misdirections().hide_leaders(cluster, now) && exchange.loop().refusals.line(now)) {
+        MR_LOG_INFO("a Kafka client keeps asking a former leader, so one reply names none",
+                    {"peer", exchange.caller().credentials.peer});
+    }
+}
+
 // Clients with a pattern all ask for the same list, so they share its bytes. `key` must determine the reply.
 Frame shared_reply(Exchange& exchange, std::string key, bool is_huge, const std::function<MetadataResponse()>& build) {
     constexpr std::size_t kOwnBytes = 8;  // the length and the correlation id
@@ -179,7 +188,8 @@ Task<MetadataResponse> serve(Exchange& exchange, MetadataRequest request) {
     if (!co_await exchange.reserve_for_list(described_bytes(asks_for_all ? *all : found) / kDescribedPerEncoded))
         co_return response;
     if (asks_for_all) std::ranges::copy_if(*all, std::back_inserter(found), is_readable);
-    const ClusterMap cluster = co_await exchange.cluster();
+    ClusterMap cluster = co_await exchange.cluster();
+    if (!found.empty()) redirect_stuck_client(exchange, cluster);
     // A server that still starts knows no node. After a reply without any, librdkafka drops all its addresses.
     if (cluster.nodes.empty()) {
         exchange.omit_reply();

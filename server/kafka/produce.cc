@@ -543,10 +543,13 @@ void Production::fill(ProduceResponse& response, std::size_t& place) {
     for (auto& topic : response.responses) {
         for (auto& partition : topic.partition_responses) {
             Batch& batch = batches_[place];
-            Failure& failure = targets_[place++].failure;
+            Target& target = targets_[place++];
+            Failure& failure = target.failure;
             // A refusal without proof may come from an owner that has been replaced.
             if (batch.unsettled) failure = failure ? not_leader() : std::move(batch.unsettled);
             partition.error_code = exchange_.note(failure);
+            if (failure.code == Code::kNotLeaderOrFollower && target.topic)
+                exchange_.misdirections().note_refused(target.partition().container.number(), exchange_.received_at());
             if (failure) {
                 if (!failure.message.empty()) partition.error_message = std::move(failure.message);
                 partition.record_errors = std::move(batch.record_errors);

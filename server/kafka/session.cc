@@ -118,8 +118,8 @@ Task<Result<void>> Session::begin(Bytes frame) {
     bytes_ahead_ += ahead;
     loop_.shard.pressure().delayed_bytes += ahead;
     Exchange& exchange =
-        exchanges_.emplace_back(Exchange::Home{loop_, login_, limits_, changed_, refused_, backlog_, fetch_session_,
-                                               share_session_, opened_, listener_, unread_},
+        exchanges_.emplace_back(Exchange::Home{loop_, login_, limits_, changed_, refused_, misdirections_, backlog_,
+                                               fetch_session_, share_session_, opened_, listener_, unread_},
                                 std::move(request->header), std::move(caller));
     if (MR_MUTANT("kafka.produce_out_of_turn")) exchange.has_turn_ = false;
     const Executor& executor =

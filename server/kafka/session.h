@@ -56,6 +56,7 @@ private:
     RefusedBatches refused_;
     Backlog backlog_{connection_};
     std::size_t bytes_ahead_ = 0;  // of the Produce requests that wait for the turn
+    Misdirections misdirections_;
     FetchSession fetch_session_;
     ShareSession share_session_;
     std::deque<Bytes> unread_;
