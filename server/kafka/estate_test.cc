@@ -6,7 +6,9 @@
 
 #include "proto/controller/kafka_groups.h"
 #include "proto/records/kafka_groups.pb.h"
+#include "proto/records/topic_calls.pb.h"
 #include "server/kafka/testing/rig/port_fixture.h"
+#include "server/kafka/topic_cache.h"
 
 namespace millrace::kafka::testing {
 namespace {
@@ -322,6 +324,78 @@ TEST_P(KafkaEstate, FetchedBytesCountAsLoad) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Loops, KafkaEstate, ::testing::Values(1, 3));
+
+// Only with one loop can the limit on unsent bytes be smaller than a reply.
+class KafkaCrowd : public ::testing::Test, protected PortRig {
+protected:
+    KafkaCrowd() : PortRig{1, 1} {}
+};
+
+TEST_F(KafkaCrowd, ListsReserveTheirEncodedSizeAndOutwaitASlowReader) {
+    // Ten encoded lists fit into the replies' part of this memory.
+    constexpr std::int32_t kPartitions = 1000;
+    options_.memory_bytes = 32 << 20;
+    store_options_.unsent_bytes_max = 1000;
+    store_options_.stall_limit = 10min;
+    // A request asks for the cluster's map once it has its memory.
+    const auto admitted = std::make_shared<int>();
+    options_.cluster = [admitted, map = options_.cluster()] {
+        ++*admitted;
+        return map;
+    };
+    start();
+    std::vector<Client*> crowd;
+    while (crowd.size() < 16) crowd.push_back(&connect());
+    for (const char* topic : {"a", "b", "c"}) ASSERT_EQ(create(*crowd[0], topic, kPartitions).error_code, Code::kNone);
+
+    // All requests begin before the first reply, which then holds up the others because nobody reads it.
+    node_.pause();
+    *admitted = 0;
+    for (Client* const one : crowd) one->send(MetadataRequest{std::nullopt}, Version{8});
+    world_.run_for(100ms);
+    node_.resume();
+    world_.run_for(2s);
+    EXPECT_GE(*admitted, 10);
+    EXPECT_LT(*admitted, std::ssize(crowd));
+
+    // librdkafka waits for a minute.
+    world_.run_for(90s);
+    int answered = 0;
+    world_.run([&]() -> Task<void> {
+        Gate readers;
+        for (Client* const one : crowd) {
+            readers.spawn(client_node_.runtime().executor, [&answered, one]() -> Task<void> {
+                const auto reply = co_await one->receive<MetadataResponse>();
+                answered += reply && std::ssize(reply->topics.at(2).partitions) == kPartitions;
+            });
+        }
+        co_await readers.close();
+    });
+    EXPECT_EQ(answered, std::ssize(crowd));
+}
+
+TEST(KafkaTopicCache, TheFirstListWaitsForASlowControllerButNotForEver) {
+    sim::World world{1};
+    const Runtime runtime = world.add_node("server").runtime();
+    std::chrono::seconds delay = 10 * port::TopicCache::kPageLimit;
+    port::Options options;
+    options.controller = [&](rpc::Request) -> Task<Result<std::string>> {
+        co_await sleep_for(runtime.clock, delay);
+        records::Topics page;
+        page.add_topics()->set_name("t");
+        co_return page.SerializeAsString();
+    };
+    port::Control control{runtime, options};
+    port::TopicCache cache{runtime, control};
+    const auto list = [&] { return cache.list("kafka"); };
+    const auto hung = world.run(list, 10min);
+    EXPECT_TRUE(!hung && hung.error().is(ErrorCode::kTimedOut));
+    delay = 4 * port::TopicCache::kPageLimit;
+    const auto slow = world.run(list, 10min);
+    EXPECT_TRUE(slow && (*slow)->size() == 1);
+    world.run([&] { return cache.close(); });
+    world.run([&] { return control.close(); }, 10min);
+}
 
 }  // namespace
 }  // namespace millrace::kafka::testing
