@@ -92,6 +92,21 @@ TEST_F(Failover, TheLeaderDiesWithItsBookieAndReturns) {
     EXPECT_EQ(nodes_->status().leader, 2u);
 }
 
+TEST_F(Failover, ATakeoverSucceedsWhileEachFreshReadOfZooKeeperTakesOverASecond) {
+    start();
+    metadata::SimulatedOptions& zookeeper = nodes_->ensemble().options();
+    const metadata::SimulatedOptions quick = zookeeper;
+    zookeeper.latency_min = 260ms;
+    zookeeper.latency_max = 261ms;
+    const MonotonicTime began = world_.now();
+    const auto read = [&] { return nodes_->zookeeper().stat("/cluster", {.freshness = metadata::Freshness::kLatest}); };
+    EXPECT_TRUE(world_.run(read).ok());
+    EXPECT_GT(world_.now() - began, 1s);
+    nodes_->kill(3);
+    EXPECT_TRUE(writes_within(1min));
+    zookeeper = quick;
+}
+
 TEST_F(Failover, AQuickRestartOrALostSessionMovesNothing) {
     start();
     const std::vector<cluster::NodeId> before = assigned();
