@@ -131,7 +131,8 @@ Result<void> set_partitions(const CommandLine& line, const StreamName& name, Str
     if (change.partitions_before > 0) {
         remark(line,
                "keys change their partition now, so Kafka's consumers may get a key's new records before its old "
-               "ones. Other readers may too, if a Kafka producer writes that key, or the topic has Kafka's hash");
+               "ones. Other readers may too, if a Kafka producer writes that key, or the topic has Kafka's hash. "
+               "In a queue with key order, a key that moves can be at two workers");
     } else {
         remark(line, conversion_notice(name, words.partitions, change));
         if (!words.confirmed) MR_TRY_VOID(ask_to_confirm("Make it a topic?"));

@@ -115,6 +115,12 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
         } else {
             stored->begin(std::move(head),
                           std::clamp(reset->offset, partition().start(view.start.number()), view.end.number()));
+            if (terms->settings.is_ordered && reset->offset <= 0 &&
+                partition().first_segment.epoch() > name_.topic->partitions.front().first_segment.epoch()) {
+                MR_LOG_WARN("a queue in key order begins an added partition, so a key that moved can be at two workers",
+                            {"group", name_.scope + "/" + escaped_group_id(name_.group)}, {"topic", name_.topic->name},
+                            {"partition", name_.index});
+            }
         }
         (void)coordinator_->store_queue(key_, false);
     }
