@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <set>
 
+#include "client/group/frontier.h"
 #include "client/reader/check_position.h"
 #include "client/reader/run_cutter.h"
 #include "client/streams/saved_position.h"
@@ -13,6 +14,7 @@
 #include "common/model/stored_attributes.h"
 #include "common/model/topic.h"
 #include "common/runtime/at_once.h"
+#include "common/telemetry/log.h"
 #include "common/wire/records.h"
 #include "server/events/tickets.h"
 
@@ -100,6 +102,9 @@ Task<Result<void>> Cursor::find_start(std::string from) {
         MR_CO_TRY_VOID(client::check_position("the position", given, stream));
         if (admit) MR_CO_TRY_VOID(admit(given.offsets.size()));
         MR_CO_TRY_VOID(co_await client::find_saved_position(client_, "the position", given));
+        const auto found = co_await client::group::find_frontier(client_, stream, given.offsets, {});
+        if (!found && found.error().is(ErrorCode::kInvalidArgument))
+            MR_LOG_WARN("a position lacks a segment, so the reader may skip keys", {"stream", stream.to_string()});
         position_ = std::move(given);
     } else {
         auto given = parse_position(from, stream);

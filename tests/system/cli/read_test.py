@@ -78,6 +78,14 @@ class ReadTest(SystemTest):
         self.refused(self.cli("read", "s/t", "--from", "s/t:1.1@0"), 1, "which the stream never had")
         self.assertEqual(self.done(self.cli("read", "s/t", "--from", "s/t:0.0@22")).out, b"one\n")
 
+    def test_a_position_that_lacks_a_segment_gets_a_warning(self):
+        self.done(self.cli("stream", "scale", "s/t", "--seal", "0", "--ranges", "0-0.5,0.5-1"))
+        for option in ("--from", "--until"):
+            self.assertIn("lacks a segment", self.done(self.cli("read", "s/t", option, "s/t:1.1@0")).err)
+            self.assertEqual(self.done(self.cli("read", "s/t", option, "s/t:1.1@0,1.2@0")).err, "")
+        self.standalone.get("/api/v1/streams/s/t/page?from=s/t:1.1@0")
+        self.standalone.logged("lacks a segment")
+
     def test_a_server_that_comes_back_from_an_older_copy(self):
         self.write(b"copied\n" * 10)
         self.standalone.terminate()
