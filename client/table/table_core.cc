@@ -1,9 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/table/table_core.h"
 
+#include <algorithm>
+
 #include "common/runtime/at_once.h"
+#include "common/telemetry/log.h"
 
 namespace millrace::client::table {
+
+static bool expects_a_version(const wire::Message& update) {
+    const auto has_version = [](const wire::TableKey& key) { return key.version >= 0; };
+    if (const auto* const put = std::get_if<wire::UpdateTableEntries>(&update))
+        return std::ranges::any_of(put->entries, has_version, &wire::TableEntry::key);
+    return std::ranges::any_of(std::get<wire::RemoveTableKeys>(update).keys, has_version);
+}
 
 bool SendWindow::try_take(std::size_t bytes) {
     // Small requests queue behind a waiting one, so that they cannot starve it.
@@ -47,7 +57,10 @@ Task<Result<wire::Message>> TableCore::send(Call call) {
         retry.trying();
         auto reply = co_await client_.pool.call(stream_, call.partition, make, retry, options_.timeout, permission);
         window_.give_back(call.update_bytes);
-        if (reply && wire::type_of(*reply) == call.success) co_return reply;
+        const bool is_done = reply && wire::type_of(*reply) == call.success;
+        if (is_done && updates_sent > 1 && !expects_a_version(call.make(0)))
+            MR_LOG_WARN("a repeated update may have overwritten a later one", {"table", layout_.name.to_string()});
+        if (is_done) co_return reply;
         if (reply) co_return refusal(*reply, updates_sent > 1);
         // The store has refused this attempt, so only earlier ones may have taken effect.
         if (reply.error().is(ErrorCode::kNoSpace) && !is_worth_retry(reply.error())) --updates_sent;

@@ -175,9 +175,12 @@ class LostFrameTest(TableCase):
         self.begin("--advertise", "127.0.0.2", ports=(0, proxy.port, 0))
 
         proxy.replies.cut_next(self.UPDATED)
-        version = self.json("put", "k", "1")["version"]
+        put = self.done(self.table("put", "k", "1", "--output", "json"))
+        self.assertIn("may have overwritten a later one", put.err)
         proxy.requests.cut_next(self.UPDATE)
-        version = self.json("put", "k", "2", "--if-version", version)["version"]
+        put = self.done(self.table("put", "k", "2", "--if-version", json.loads(put.out)["version"], "--output", "json"))
+        self.assertEqual(put.err, "")
+        version = json.loads(put.out)["version"]
         proxy.replies.cut_next(self.UPDATED)
         self.refused(self.table("put", "k", "3", "--if-version", version), 1, "the outcome of the update is unknown")
         self.assertEqual(self.out("get", "k"), b"3\n")
