@@ -7,6 +7,7 @@
 
 #include "common/model/copy.h"
 #include "common/runtime/mutant.h"
+#include "common/telemetry/log.h"
 #include "segmentstore/container/topic_admission.h"
 #include "segmentstore/container/topic_outcomes.h"
 #include "segmentstore/state/topic_change.h"
@@ -171,6 +172,8 @@ TransactionOutcome TopicAdmission::end_transaction(std::string_view partition_na
                 return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
             }
             note_commit(memo, transaction, host_.wall_ms(clock_.now()));
+            if (transaction.first.number() >= 0 && transaction.first < partition->start)
+                MR_LOG_WARN("a Kafka transaction commits without its deleted records", {"partition", partition_name});
         }
         const Lsn lsn = admit_end(*partition, std::move(transaction), is_named && commit);
         if (is_named) return {Status::kOk, done(lsn)};

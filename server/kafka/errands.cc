@@ -98,6 +98,9 @@ Task<void> step_partitions(Visit& visit, const Errand& errand, std::span<const s
     for (const Admitted& one : admitted) {
         if (co_await visit.settle(one.container, one.outcome.depends_on, settled_by)) continue;
         codes[one.place] = code_of_step(one.outcome);
+        if (errand.act == Act::kCommit && one.outcome.status == container::Status::kNoSuchSegment)
+            MR_LOG_WARN("a Kafka transaction commits without a deleted topic",
+                        {"partition", errand.parts[one.place].name});
         if (errand.act != Act::kCommit || one.outcome.check != container::TransactionCheck::kAborted) continue;
         torn_commits().add();
         if (const auto dropped = visit.loop().refusals.line(visit.clock().now())) {

@@ -71,6 +71,21 @@ class TransactionCase(KafkaCase):
 
 
 class StandaloneTest(TransactionCase):
+    @tiers.second
+    def test_the_log_names_a_commit_whose_records_were_deleted(self):
+        server = self.kafka_server(*NO_DELAY)
+        self.create_topic("out", len(PARTITIONS))
+        producer, admin = self.producer("copier"), AdminClient(self.settings())
+        for delete, missing in (
+            (lambda: admin.delete_records([TopicPartition("out", 0, 1)]), "its deleted records"),
+            (lambda: admin.delete_topics(["out"]), "a deleted topic"),
+        ):
+            self.work(producer, 1)
+            (deleted,) = delete().values()
+            deleted.result(PATIENCE_S)
+            producer.commit_transaction(PATIENCE_S)
+            server.logged(f"commits without {missing}")
+
     def test_readers_see_only_commits_through_a_kill_a_fence_and_a_timeout(self):
         server = self.kafka_server(*NO_DELAY, *THREE_LOOPS)
         self.create_topic("out", len(PARTITIONS))
