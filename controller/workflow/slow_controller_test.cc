@@ -4,6 +4,8 @@
 // The delayed step must do no harm.
 #include <gtest/gtest.h>
 
+#include "common/telemetry/log.h"
+#include "controller/store/records.h"
 #include "controller/testing/cluster.h"
 
 namespace millrace::controller {
@@ -26,22 +28,49 @@ protected:
         ASSERT_TRUE(cluster_.settle());
         ASSERT_TRUE(cluster_.segments.segments.contains(segment_name(name_, SegmentId::of(number, StreamEpoch{1}))));
     }
-    void delete_and_create_again() {
+    void create_copy() {
+        ASSERT_TRUE(
+            run([this] { return slow_.create_copy(name_, original_, store::to_epoch(original_.current())); }).ok());
+    }
+    void delete_stream() {
+        original_ = *cluster_.record(name_);
         ASSERT_EQ(cluster_.ask(&service::Service::seal_stream, Cluster::info(name_)).status(),
                   pb::UpdateStreamStatus::SUCCESS);
         ASSERT_EQ(cluster_.ask(&service::Service::delete_stream, Cluster::info(name_)).status(),
                   pb::DeleteStreamStatus::SUCCESS);
+    }
+    void delete_and_create_again() {
+        delete_stream();
         ASSERT_EQ(cluster_.create(name_, 1), pb::CreateStreamStatus::SUCCESS);
     }
     // Both controllers begin to create the stream's segment. The slow one's call arrives only after `meanwhile`.
     // Returns how many segments the slow one leaves behind.
     std::size_t create_late(const std::function<void()>& meanwhile) {
+        return step_late(meanwhile, [this](service::Service& service) -> Task<void> {
+            EXPECT_TRUE((co_await service.create_stream(Cluster::config(name_, 1))).ok());
+        });
+    }
+    // Likewise for a deletion. Returns whether the slow one reports harm.
+    bool delete_late(const std::function<void()>& meanwhile) {
+        cluster_.create(name_, 1);
+        original_ = *cluster_.record(name_);
+        cluster_.ask(&service::Service::seal_stream, Cluster::info(name_));
+        bool reports = false;
+        log_line::set_log_observer([&reports](log_line::Level, std::string_view line) {
+            reports = reports || line.find("a delayed deletion") != std::string_view::npos;
+        });
+        step_late(meanwhile, [this](service::Service& service) -> Task<void> {
+            EXPECT_TRUE((co_await service.delete_stream(Cluster::info(name_))).ok());
+        });
+        log_line::set_log_observer({});
+        return reports;
+    }
+    std::size_t step_late(const std::function<void()>& meanwhile,
+                          const std::function<Task<void>(service::Service&)>& change) {
         segments::FakeSegments late;
         workflow::Steps steps{cluster_.node().runtime(), slow_, late};
         late.hold = cluster_.segments.hold = true;
-        cluster_.begin([this](service::Service& service) -> Task<void> {
-            EXPECT_TRUE((co_await service.create_stream(Cluster::config(name_, 1))).ok());
-        });
+        cluster_.begin(change);
         EXPECT_TRUE(cluster_.run_until([this] { return cluster_.segments.held > 0; }));
         cluster_.begin([&](service::Service&) -> Task<void> { (void)co_await steps.next(name_); });
         EXPECT_TRUE(cluster_.run_until([&] { return late.held > 0; }));
@@ -56,6 +85,7 @@ protected:
     }
 
     const StreamName name_{"s", "x"};
+    records::StreamRecord original_;  // of the deleted stream
     Cluster cluster_;
     store::StreamStore slow_{cluster_.metadata, cluster_.world().clock()};
 };
@@ -85,6 +115,22 @@ TEST_F(SlowController, KeepsSegmentsThatTheStreamStillHas) {
 
 TEST_F(SlowController, DeletesWhatItMadeForADeletedStream) {
     EXPECT_EQ(create_late([this] { delete_and_create_again(); }), 0u);
+}
+
+TEST_F(SlowController, KeepsTheSegmentsOfACopyWithTheSameName) {
+    const auto replace = [this] {
+        delete_stream();
+        create_copy();
+    };
+    EXPECT_EQ(create_late(replace), 1u);
+}
+
+TEST_F(SlowController, ReportsALateDeletionBesideACopy) {
+    EXPECT_TRUE(delete_late([this] { create_copy(); }));
+}
+
+TEST_F(SlowController, ReportsNoLateDeletionBesideANewStream) {
+    EXPECT_FALSE(delete_late([this] { cluster_.create(name_, 1); }));
 }
 
 TEST_F(SlowController, DeletesWhatItMadeBehindATruncation) {

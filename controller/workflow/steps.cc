@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/workflow/steps.h"
 
+#include <algorithm>
 #include <chrono>
 #include <map>
 #include <memory>
@@ -63,6 +64,14 @@ void change_state(StreamRecord& record, StreamRecord::State to) {
     record.set_state(to);
 }
 
+// Whether a later stream has the name now, and may use segment numbers below `end`. Only a mirror makes such a stream.
+Task<bool> reuses_numbers(store::StreamStore& streams, StreamName name, metadata::ChangeId created, std::int64_t end) {
+    const Result<store::StoredStream> later = co_await streams.load(name);
+    if (!later || later->created == created) co_return false;
+    const auto origin = co_await streams.epoch(name, std::make_shared<const store::StoredStream>(*later), 0);
+    co_return origin ? std::ranges::min(ids_of(origin->segments)).number() < end : later->record.has_copy();
+}
+
 }  // namespace
 
 Result<Progress> Steps::moved_on(const Result<void>& update, Progress progress) {
@@ -120,7 +129,7 @@ Task<Result<void>> Steps::create_and_update(StreamName name, std::vector<stream:
 }
 
 // Another controller may have finished this step long ago, and deleted the segments since. In that case this step has
-// just recreated them. Deleting is safe, because no later stream or epoch uses their numbers.
+// just recreated them. Only a mirror's copy can use their numbers again.
 Task<Result<void>> Steps::delete_strays(StreamName name, metadata::ChangeId created,
                                         std::vector<stream::Segment> segments) {
     const Result<store::StoredStream> stream = co_await store_.load(name);
@@ -130,6 +139,9 @@ Task<Result<void>> Steps::delete_strays(StreamName name, metadata::ChangeId crea
         MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, stream->record.head()));
         std::erase_if(segments,
                       [&head](const stream::Segment& one) { return head.reading(one) != stream::Reading::kDone; });
+    } else if (stream && !segments.empty()) {
+        if (co_await reuses_numbers(store_, name, created, std::ranges::max(ids_of(segments)).number() + 1L))
+            co_return ok();
     }
     co_return co_await delete_segments(name, ids_of(segments));
 }
@@ -274,15 +286,20 @@ Task<Result<Progress>> Steps::remove(StreamName name, store::StoredStream stream
         // Truncation has already deleted the segments of epochs before the head.
         MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, stream.record.head()));
         MR_CO_TRY(const std::int32_t first, co_await store::epoch_reached(store_, name, shared, head));
-        for (std::int32_t epoch = first; epoch <= stream.current_epoch(); ++epoch) {
-            MR_CO_TRY(const std::vector<stream::Segment> created,
-                      co_await store::segments_met(store_, name, shared, first, epoch));
-            MR_CO_TRY_VOID(co_await delete_segments(name, ids_of(created)));
-        }
-        MR_CO_TRY_VOID(co_await delete_segments(name, ids_of(store::unlisted_segments(stream.record))));
-        StreamRecord now = stream.record;
-        now.mutable_remove()->set_segments_gone(true);
-        const Result<void> updated = co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs);
+        const auto delete_all = [&]() -> Task<Result<void>> {
+            for (std::int32_t epoch = first; epoch <= stream.current_epoch(); ++epoch) {
+                MR_CO_TRY(const std::vector<stream::Segment> created,
+                          co_await store::segments_met(store_, name, shared, first, epoch));
+                MR_CO_TRY_VOID(co_await delete_segments(name, ids_of(created)));
+            }
+            MR_CO_TRY_VOID(co_await delete_segments(name, ids_of(store::unlisted_segments(stream.record))));
+            StreamRecord now = stream.record;
+            now.mutable_remove()->set_segments_gone(true);
+            co_return co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs);
+        };
+        const Result<void> updated = co_await delete_all();
+        if (!updated && co_await reuses_numbers(store_, name, shared->created, shared->record.next_number()))
+            MR_LOG_ERROR("a delayed deletion may have taken segments of a mirror's copy", {"stream", name.to_string()});
         co_return moved_on(updated, Progress::more());
     }
     Result<void> removed = co_await store_.remove_history(name, stream.created);
