@@ -16,6 +16,7 @@ import subprocess
 import sys
 import threading
 import time
+from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, Literal
@@ -24,6 +25,10 @@ from changes import ROOT, git
 
 RECORDS = ROOT / "build/logs/nightly.json"
 SKIP_MARK = re.compile(r": skipped: |^OK \(skipped=")
+# The last lines of unittest or GoogleTest, if a filter has matched nothing or every case has skipped itself.
+NO_CASE_MARK = re.compile(
+    r"^Ran 0 tests |^Ran (\d+) tests? .*\n\nOK \(skipped=\1\)|^\[  PASSED  \] 0 tests", re.MULTILINE
+)
 # The parts "workloads" and "cluster_seeds" use the seeds before this one.
 FIRST_FREE_SEED = 20_001
 SEEDS_AT_ONCE = 100
@@ -94,13 +99,17 @@ def execute(command: str, deadline: float, may_skip: bool = False) -> Verdict:
         # Only a deadline needs a group of its own, in which sudo cannot ask for a password.
         start_new_session=deadline < math.inf,
     )
-    skipped = threading.Event()
+    skipped, ran_no_case = threading.Event(), threading.Event()
 
     def show() -> None:
+        recent: deque[str] = deque(maxlen=3)
         for line in process.stdout or ():
             print(line, end="", flush=True)
             if may_skip and SKIP_MARK.search(line):
                 skipped.set()
+            recent.append(line)
+            if NO_CASE_MARK.search("".join(recent)):
+                ran_no_case.set()
 
     reader = threading.Thread(target=show, daemon=True)
     reader.start()
@@ -117,6 +126,9 @@ def execute(command: str, deadline: float, may_skip: bool = False) -> Verdict:
             process.wait()
     # A process that the command has left behind may keep the pipe open.
     reader.join(SECONDS_TO_CLEAN_UP)
+    if status == 0 and ran_no_case.is_set() and not skipped.is_set():
+        say("the command has run no case; check its filter and its variables")
+        return "FAILED"
     return "FAILED" if status != 0 else "SKIPPED" if skipped.is_set() else "passed"
 
 

@@ -132,6 +132,16 @@ class NightlyTest(SystemTest):
                 (0, "== nightly: all passed, except the skipped: cluster partitions compose"),
             )
 
+    def test_a_command_that_runs_no_case_fails(self):
+        for code in (SKIPPING_CASE, "import unittest; unittest.main()", "print('[  PASSED  ] 0 tests.')"):
+            self.stand_in("server/history_test.py", f"import sys; del sys.argv[1:]\n{code}")
+            self.assertEqual(self.nightly("epochs"), (1, "== nightly: failed: epochs"), code)
+        one_of_two = SKIPPING_CASE.replace(
+            "unittest.main()", "    def test_other(self): pass\nunittest.main(argv=['x'])"
+        )
+        self.stand_in("server/history_test.py", one_of_two)
+        self.assertEqual(self.nightly("epochs"), PASSED)
+
     def test_no_seed_that_has_passed_runs_again(self):
         seeds = self.root / "scripts/seeds.sh"
         seeds.write_text(SEEDS)
