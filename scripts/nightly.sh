@@ -34,7 +34,7 @@
 #   estate      2,000 topics, 1,000 clients and 5,000 groups while three nodes restart in turn; 800 topics in control groups of 512 MiB (needs root); two million offsets
 #   kafka_programs  Kafka Streams, Connect with Debezium, Spark, Flink and LogCompactionTester while nodes die; five programs with transactions; moves from a real broker (needs micromamba)
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
-#   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories, on full disks
+#   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories, on full disks (needs root)
 #   epochs      a stream that keeps 50,000 epochs through kill -9 and then drops them; a stream of 3,000 segments
 #   security    Java and Python with tokens that expire often, also on a cluster; the schema registry; Compose's variants as local processes
 #   console     the web console with 10,000 streams and 10,000 segments, a node that is down, and the screenshot of the docs
@@ -84,7 +84,7 @@ wanted() { [[ " ${parts[*]} " == *" $1 "* ]]; }
 export MILLRACE=$root/build/release/bin/millrace
 
 # A part runs nothing itself. It lists its commands for night_runner.py, each with the variables that the part has set:
-#   check COMMAND...     a test, with a record of its own
+#   check COMMAND...     a test, with a record of its own; it fails if it runs no case
 #   may_skip COMMAND...  a test that succeeds on a machine that cannot run it, which must not count as a pass
 #   prepare COMMAND...   a step that the part's later tests need; it runs once, and only if one of them is due
 list() {
@@ -138,7 +138,7 @@ night_sanitizers() {
         --gtest_filter='*Histories*' --gtest_brief=1
     prepare scripts/build.sh tsan millrace_tests millrace_endtoend_test
     check ctest --test-dir build/tsan --output-on-failure --no-tests=error -j "$(nproc)" -L '^checked$'
-    check ctest --test-dir build/tsan --output-on-failure -j "$(nproc)" -R '^program\.endtoend$'
+    check ctest --test-dir build/tsan --output-on-failure --no-tests=error -j "$(nproc)" -R '^program\.endtoend$'
 }
 night_sanitizers_full() { night_sanitizers in-full; }
 night_loops() {
@@ -233,9 +233,11 @@ night_remedies() {
     may_skip python3 -uB tests/system/remedies/rot_test.py -v
     may_skip python3 -uB tests/system/remedies/server_test.py -v
     local program
-    for program in remedies/{recovery,nodes,damage,restore} cluster/{repair,copies}; do
+    for program in remedies/{recovery,nodes,damage,restore} cluster/repair; do
         REMEDY_ON=topic may_skip python3 -uB "tests/system/${program}_test.py" -v
     done
+    # One of its cases runs only in the part "upgrade". Under may_skip, that would count for this whole part.
+    REMEDY_ON=topic check python3 -B tests/system/cluster/copies_test.py
 }
 night_zones() {
     prepare scripts/build.sh release millrace millrace_check_history millrace_sim_moves_test
@@ -327,7 +329,7 @@ night_erasure() {
     check python3 -B tests/system/server/erasure_test.py
     GROWTH_SIZES=1,10 GROWTH_KILLS=50 check python3 -B tests/system/server/growth_test.py
     check python3 -B tests/system/packaging/released_test.py ClusterSheddingTest
-    check python3 -B tests/system/server/full_disk_test.py SharedObjectsTest SharedDirectoryTest
+    may_skip python3 -uB tests/system/server/full_disk_test.py -v CompactedTopicTest SharedObjectsTest SharedDirectoryTest
 }
 night_epochs() {
     prepare scripts/build.sh release millrace
@@ -367,7 +369,7 @@ night_schemas() {
     TEST_TIER=night check build/schemas/bin/python -B tests/system/schemas/protocol_test.py
     TEST_TIER=night check build/schemas/bin/python -B tests/system/schemas/protobuf_test.py
     prepare scripts/build.sh release millrace_schema_test
-    TEST_TIER=night check ctest --test-dir build/release/common/schema --output-on-failure
+    TEST_TIER=night check build/release/common/schema/millrace_schema_test --gtest_brief=1
 }
 night_mirror() {
     prepare scripts/build.sh release millrace

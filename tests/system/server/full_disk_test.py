@@ -115,7 +115,6 @@ class OnSmallDisk(SystemTest):
         self.serving_again()
 
 
-@tiers.second
 class CompactedTopicTest(KafkaCase, OnSmallDisk):
     def fill(self, keys):
         """Writes to so many keys in turn, until the disk is full."""
@@ -152,9 +151,13 @@ class CompactedTopicTest(KafkaCase, OnSmallDisk):
     def test_it_can_become_one_that_deletes(self):
         self.fill(keys=15_000)
         self.cli("stream", "update", "kafka/state", "--set", "cleanup.policy=compact,delete")
+        truncated = dict(self.records()).keys()
         self.cli("stream", "truncate", "kafka/state", "--at", "tail")
         kcat(self.brokers, "-P", "-t", "state", "-K:", stdin=b"later:fits\n")
-        self.assertEqual(self.records()[-1], [b"later", b"fits"])
+        # Batches of the killed producer have waited for room, and may land before or after this record.
+        kept = dict(self.records())
+        self.assertEqual(kept.get(b"later"), b"fits")
+        self.assertEqual(kept.keys() & truncated, set())
 
 
 @tiers.second
