@@ -269,6 +269,11 @@ bool LiveQueue::seat(Holder holder, std::uint64_t session) {
     return seat.session == session && (!seat.owed.empty() || ready() > 0);
 }
 
+bool LiveQueue::has_seat(Holder holder, std::uint64_t session) const {
+    const auto seat = seats_.find(holder);
+    return seat != seats_.end() && seat->second.session == session;
+}
+
 void LiveQueue::owe(Holder holder, const std::vector<Taken::Range>& ranges) {
     const auto seat = seats_.find(holder);
     if (seat == seats_.end()) return;

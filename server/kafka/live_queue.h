@@ -108,6 +108,7 @@ public:
     // Counts the session as one of the queue's workers. Returns whether take() may have records for it. A new session
     // first gets its member's locked records once more, because clients drop the acknowledgements of a lost one.
     bool seat(Holder holder, std::uint64_t session);
+    bool has_seat(Holder holder, std::uint64_t session) const;
     // The session has ended. Without key order, that frees its locks.
     void leave(Holder holder, std::uint64_t session);
 

@@ -138,6 +138,27 @@ TEST_F(KafkaQueues, KeepAKeyWithItsWorkerThroughACrash) {
     EXPECT_EQ(status().locked(), 0);
 }
 
+TEST_F(KafkaQueues, TakeNoVerdictOnAnOlderCopyOfARecord) {
+    begin({kByKey, {"share.record.lock.duration.ms", "3600000"}});
+    write({"a1", "a2"});
+    Sharer ann = worker("ann");
+    for (const bool fetches_ahead : {true, false}) {
+        EXPECT_THAT(take(ann), ElementsAre("a1#1"));
+        for (const bool serves : {false, true}) {
+            for (std::uint32_t number = 0; number < kContainers; ++number) store().serve(ContainerId{number}, serves);
+            world_.run_for(5s);
+        }
+        if (fetches_ahead) EXPECT_THAT(take(ann), IsEmpty());
+        EXPECT_EQ(settle(ann, 0, kAccept), Code::kShareSessionNotFound);
+        ann.reconnect(*ann.client);
+    }
+    EXPECT_THAT(take(ann), ElementsAre("a1#1"));
+    Sharer reconnected = worker("ann");
+    EXPECT_THAT(take(reconnected, kAccept), ElementsAre("a1#1"));
+    EXPECT_EQ(settle(ann, 0, kAccept), Code::kShareSessionNotFound);
+    EXPECT_THAT(take(reconnected), ElementsAre("a2#1"));
+}
+
 TEST_F(KafkaQueues, CountALockFromItsSync) {
     begin({kByKey, {"share.record.lock.duration.ms", "1000"}});
     write({"a1"});
@@ -339,7 +360,7 @@ TEST_F(KafkaQueues, NeedTheFifthLevel) {
 }
 
 // Goal: no key is at two workers or out of order, and no accepted record comes again, while the server fails.
-// Method: like Kafka's clients, the workers drop their verdicts with a connection. Some records take long.
+// Method: like Kafka's clients, the workers drop their verdicts with a session. Some records take long.
 class QueueFaults : public sim::SeededTest, protected QueueRig {
 protected:
     static constexpr int kRecords = 25;  // of each key
@@ -355,7 +376,7 @@ protected:
     Task<void> work(Sharer& sharer) {
         for (std::vector<Delivery> accepted; !is_done_;) {
             const auto response = co_await sharer.client->call<ShareFetchResponse>(sharer.fetch(2));
-            if (!response) co_return;
+            if (!response || response->error_code == Code::kShareSessionNotFound) co_return;
             for (const auto& partition : response->responses.at(0).partitions) {
                 EXPECT_NE(partition.acknowledge_error_code, Code::kInvalidRecordState);
                 for (const Delivery& one : accepted) {

@@ -51,6 +51,7 @@ public:
 private:
     struct Part {
         QueueName name{};
+        ShareSession::Wanted* wanted = nullptr;
         bool is_named = false;  // by this request
         bool is_fetched = false;
         std::vector<AcknowledgementBatch> batches{};
@@ -74,6 +75,7 @@ private:
     Task<Failure> find_parts();
     Task<void> set_limits();
     Task<void> pass(Visit& visit, Stop& stop);
+    bool is_overtaken(const Part& part, const LiveQueue& queue) const;
     void acknowledge(Part& part);
     void take(Part& part);
     Task<void> wait(MonotonicTime until);
@@ -96,6 +98,7 @@ private:
     bool holds_locks_ = false;
     bool has_failure_ = false;
     bool is_cancelled_ = false;
+    bool is_overtaken_ = false;
 };
 
 Task<Failure> Sharing::enter_session() {
@@ -189,6 +192,8 @@ Task<Failure> Sharing::find_parts() {
             fail(part, std::move(target.failure));
             continue;
         }
+        if (const auto known = session_.partitions.find(key); known != session_.partitions.end())
+            part.wanted = &known->second;
         if (part.is_fetched) session_.partitions.at(key).topic = target.topic;
         usable.push_back(&part);
     }
@@ -253,6 +258,7 @@ Task<ShareFetchResponse> Sharing::run() {
             if (!wants_more() && std::ranges::none_of(stop.parts, &Part::must_step)) continue;
             co_await exchange_.visit(*stop.loop, [&](Visit& visit) { return pass(visit, stop); });
         }
+        if (is_overtaken_) break;
         // franz-go fetches ahead, and its acknowledgements wait behind this request.
         if (holds_locks_)
             until = std::min(
@@ -264,6 +270,10 @@ Task<ShareFetchResponse> Sharing::run() {
     }
     for (Stop& stop : stops_) {
         if (stop.has_steps) co_await exchange_.visit(*stop.loop, [&](Visit& visit) { return sync(visit, stop); });
+    }
+    if (is_overtaken_) {
+        co_await end_share_session(exchange_.loop(), session_);
+        co_return ShareFetchResponse{.error_code = exchange_.note({Code::kShareSessionNotFound})};
     }
     ShareFetchResponse response = reply();
     if (closes()) co_await end_share_session(exchange_.loop(), session_);
@@ -278,9 +288,12 @@ Task<void> Sharing::pass(Visit& visit, Stop& stop) {
         const QueueHandle queue = part->queue ? part->queue : visit.loop().queues->open(part->name, failure);
         if (queue) {
             queue->use();
+            if (is_overtaken_ |= is_overtaken(*part, *queue); is_overtaken_) co_return;
             const bool has_records = part->is_fetched && queue->seat(holder_, session_.number) && wants_more();
             if (part->must_step || has_records) {
                 failure = co_await queue->step(visit, deadline, part->depends_on, [&] {
+                    // The queue may have opened only now.
+                    if (is_overtaken_ |= is_overtaken(*part, *queue); is_overtaken_) return;
                     part->queue = queue;
                     stop.has_steps = true;
                     session_.lock = queue->settings().lock;
@@ -296,6 +309,13 @@ Task<void> Sharing::pass(Visit& visit, Stop& stop) {
     is_cancelled_ = visit.is_cancelled();
     // This saves the usual request a second visit.
     if (&stop == &stops_.back() && (bytes_ > 0 || !wants_more())) co_await sync(visit, stop);
+}
+
+// Once a session has lost its seat, the member's locked records are sent again. A verdict on the first copy would free
+// the key while the client still has the second. So the session must end, which makes the client drop that verdict.
+bool Sharing::is_overtaken(const Part& part, const LiveQueue& queue) const {
+    return part.wanted != nullptr && part.wanted->has_given_records && !closes() && queue.has_locks(holder_) &&
+           queue.settings().is_ordered && !queue.has_seat(holder_, session_.number);
 }
 
 void Sharing::acknowledge(Part& part) {
@@ -322,6 +342,7 @@ void Sharing::take(Part& part) {
     for (const Taken::Range& range : part.taken.ranges)
         records_left_ -= static_cast<std::size_t>(range.last - range.first + 1);
     if (is_alone) records_left_ = 0;
+    if (!part.taken.ranges.empty()) part.wanted->has_given_records = true;
     bytes_ += part.taken.batches.size();
 }
 
@@ -342,7 +363,7 @@ Task<void> Sharing::wait(MonotonicTime until) {
                 queue->watch(*waiter);
             } else if (queue->ready() == 0) {
                 queue->enlist(*waiter);
-            } else if (queue->seat(holder_, session_.number)) {
+            } else if (is_overtaken(*part, *queue) || queue->seat(holder_, session_.number)) {
                 co_return;
             }
             (waiter++)->visit = &visit;

@@ -22,6 +22,7 @@ struct ShareSession {
     struct Wanted {
         TopicHandle topic{};      // null until its queue may know the session
         bool is_fetched = false;  // a forgotten partition stays, because the member may still hold its records
+        bool has_given_records = false;
     };
 
     std::uint64_t number = 0;  // 0: there is none
