@@ -415,6 +415,10 @@ ShareFetchResponse Sharing::reply() {
         if (!failure.message.empty()) message = std::move(failure.message);
     };
     for (auto& [key, part] : parts_) {
+        if (part.taken.failure.code == Code::kNotLeaderOrFollower && part.name.topic) {
+            const ContainerId place = part.name.topic->partitions.at(static_cast<std::size_t>(key.second)).container;
+            exchange_.misdirections().note_refused(place.number(), exchange_.received_at());
+        }
         // Java's consumer may ignore a single error, so each reply repeats it.
         if (!part.is_named && !(part.is_fetched && part.taken.failure) && part.taken.ranges.empty()) continue;
         if (response.responses.empty() || response.responses.back().topic_id != key.first)
