@@ -169,13 +169,13 @@ bool LiveQueue::follow_partition() {
         window_->pass(cursor, start);
         read_failure_ = {};
     }
-    // A cleaning may have removed any record, and nobody may get its bytes afterwards. A compacted partition has only
-    // one segment.
-    if (!view.partition->segments.empty()) {
-        const std::uint64_t cleanings =
-            topics::frames_of(*container_->find(view.partition->segments.back())).truncations;
-        if (std::exchange(cleanings_, cleanings) != cleanings) window_->drop_bytes();
+    // A cleaning of any segment may have removed any record, and nobody may get its bytes afterwards.
+    std::uint64_t cleanings = 0;
+    for (const container::SegmentKey key : view.partition->segments) {
+        const container::SegmentFrames& frames = topics::frames_of(*container_->find(key));
+        if (frames.front_times.cleaned_until.number() > 0) cleanings += frames.truncations + 1;
     }
+    if (std::exchange(cleanings_, cleanings) != cleanings) window_->drop_bytes();
     return true;
 }
 
@@ -271,10 +271,18 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
     auto abort = fetched.aborted.begin();
     std::set<std::int64_t> aborting;
     std::size_t expanded = 0;
+    // A cleaning may have taken records before the window reached them. Their offsets look like those of dropped
+    // markers, so they are logged, but raise no alert.
+    const auto pass_cleaned = [&](std::int64_t until) {
+        if (cleanings_ == 0 || until <= cursor) return;
+        unreported_deleted_ += unfinished_between(std::max(window_->filled(), partition().first_offset), until);
+        window_->pass(cursor, until);
+    };
     for (ByteView rest = joined.view(); !rest.empty() && expanded < kExpandedInOneTurn;) {
         MR_TRY(const BatchHeader header, read_batch_header(rest));
         if (header.size > rest.size()) return Error{ErrorCode::kCorrupt, "a batch is cut off"};
         const std::int64_t end = header.base_offset + header.last_offset_delta + 1;
+        pass_cleaned(header.base_offset);
         for (; abort != fetched.aborted.end() && abort->first_offset < end; ++abort) aborting.insert(abort->producer);
         if (header.control) {
             aborting.erase(header.producer_id);
@@ -283,10 +291,12 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
             MR_TRY(RecordWalk walk, RecordWalk::open(rest, loop_.decompressor));
             expanded += walk.remaining_bytes();
             for (Record record; walk.next(record);) {
+                pass_cleaned(header.base_offset + record.offset_delta);
                 if (!window_->offer(cursor, header.base_offset + record.offset_delta, record, header.log_append_time))
                     return ok();
             }
             MR_TRY_VOID(walk.status());
+            pass_cleaned(end);
         }
         window_->pass(cursor, end);
         rest = rest.subspan(header.size);

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A queue skips no record after a recovery, and no record is too large for its dead letter."""
+"""A queue skips no record after a recovery, follows cleanings, and has a dead letter for a record of any size."""
 
 import re
 import shutil
@@ -80,6 +80,26 @@ class LossesTest(QueueCase):
             self.wait_for_queue(group, waiting=3)
             self.assertEqual([self.finish_one(group), self.finish_one(group)], [1, 2])
             self.assertGreater(self.finish_one(group), 1 << 32)
+
+    def test_a_cleaning_beyond_the_window_is_logged(self) -> None:
+        self.start()
+        self.create_topic("jobs", 1, "--set", "cleanup.policy=compact")
+        self.create_queue("g", "--order", "key")
+        self.produce(16_384, 16_384)
+        kcat(self.brokers, "-P", "-t", "jobs", "-k", "late", stdin=b"old\nold\nnew\n")
+        self.cli("storage", "erase")
+        workers = self.workers("confluent", "g", 1, 0, 0)
+        workers.wait_for(lambda: re.search(r"dropped unfinished.*deleted=2\b", self.node.log_tail()), "the warning")
+
+    def test_no_worker_gets_a_record_that_was_cleaned_from_an_older_segment(self) -> None:
+        self.start()
+        self.create_topic("jobs", 1, "--set", "cleanup.policy=compact")
+        self.create_queue("g", "--order", "key")
+        self.produce(3, 1)
+        self.cli("stream", "update", "kafka/jobs", "--partitions", 2, "--yes")
+        self.assertEqual(self.finish_one("g"), 0)
+        self.cli("storage", "erase")
+        self.assertEqual(self.finish_one("g"), 2)
 
     def test_the_largest_record_gets_a_letter_without_its_value(self) -> None:
         self.start()
