@@ -127,7 +127,11 @@ Task<Result<std::int64_t>> WireSegments::length(std::string segment, Deadline de
 }
 
 Task<Result<void>> WireSegments::ping(Deadline deadline) {
-    MR_CO_TRY_VOID(co_await ask(wire::KeepAlive{}, deadline));
+    // A store ends connections that show no token, and a KeepAlive has none. A store checks the token of a
+    // LocateOffset, and then refuses the request without a look at any container.
+    wire::Message request = wire::KeepAlive{};
+    if (token_) request = wire::LocateOffset{};
+    MR_CO_TRY_VOID(co_await ask(std::move(request), deadline));
     co_return ok();
 }
 

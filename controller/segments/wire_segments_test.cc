@@ -129,6 +129,15 @@ TEST_F(WireSegmentsTest, ASilentStoreTimesOutAndIsAskedAnew) {
     EXPECT_EQ(store_.connections, 2u);
 }
 
+// Otherwise a store with security would expel the connection, and report its own controller as a stranger.
+TEST_F(WireSegmentsTest, APingShowsTheNodesToken) {
+    WireSegments secure{controller_.runtime(), {"store", 12345}, [] { return std::string{"token"}; }};
+    // The scripted store answers no ping.
+    (void)world_.run([&] { return secure.ping(in(1s)); });
+    world_.run([&] { return secure.close(); });
+    EXPECT_EQ(store_.last_token, "token");
+}
+
 TEST_F(WireSegmentsTest, AStoreThatIsNotThereIsNamed) {
     auto nobody = std::make_unique<WireSegments>(controller_.runtime(), Endpoint{"store", 1});
     const Result<void> refused = world_.run([&, this]() -> Task<Result<void>> {

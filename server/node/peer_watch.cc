@@ -21,7 +21,7 @@ class PeerWatch::Peer {
 public:
     Peer(Runtime runtime, rpc::Rpc& rpc, const cluster::View& view, const cluster::Member& member,
          const controller::segments::TokenSource& token)
-        : node{member.id}, clock_{runtime.clock}, rpc_{rpc}, shows_token_{token != nullptr} {
+        : node{member.id}, clock_{runtime.clock}, rpc_{rpc} {
         if (member.controller) controller_ = cluster::controller_inside(member);
         if (!member.data) return;
         const auto report = [&view, id = node](std::string finding) {
@@ -35,7 +35,7 @@ public:
 
     Task<Result<void>> ping(Deadline deadline) {
         Result<void> answer = Error{ErrorCode::kClosed, "the watch has ended"};
-        if (store_) answer = co_await ping_store(deadline);
+        if (store_) answer = co_await store_->ping(deadline);
         // A data port at its limit of connections closes new ones, so the controller's port has the last word.
         if (answer || !controller_ || dropped || deadline.passed(clock_)) co_return answer;
         if (!channel_) channel_ = rpc_.channel(*controller_);
@@ -62,17 +62,8 @@ public:
     bool dropped = false;
 
 private:
-    // A store ends connections that show no token, and a KeepAlive has none. A store checks the token of a
-    // LocateOffset, and then refuses the request without a look at any container.
-    Task<Result<void>> ping_store(Deadline deadline) {
-        if (!shows_token_) co_return co_await store_->ping(deadline);
-        MR_CO_TRY_VOID(co_await store_->ask("", wire::LocateOffset{}, deadline));
-        co_return ok();
-    }
-
     Clock& clock_;
     rpc::Rpc& rpc_;
-    const bool shows_token_;
     std::optional<controller::segments::WireSegments> store_;
     std::optional<Endpoint> controller_;
     std::unique_ptr<rpc::Channel> channel_;
