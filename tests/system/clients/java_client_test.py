@@ -323,7 +323,9 @@ class StandaloneTest(SecureCase):
 
     def test_cases(self):
         transactions = ("transactions", "concurrentTransactions")
-        self.run_cases("administration", "positions", "stalePositions", "segmentReader", *transactions, "backPressure")
+        positions = ("positions", "stalePositions", "partialPosition")
+        self.run_cases("administration", *positions, "segmentReader", *transactions, "backPressure")
+        self.assertEqual(self.java.log.read_text().count("lacks a segment"), 1)
 
     @tiers.second
     def test_edges(self):

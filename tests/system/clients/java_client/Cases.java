@@ -243,6 +243,11 @@ final class Cases {
         streams.truncate(second);
     }
 
+    void partialPosition() {
+        streams.create(stream, StreamConfig.of(2));
+        client.reader(Position.parse(stream + ":0.0@0")).close();
+    }
+
     void stalePositions() {
         streams.create(stream, StreamConfig.of(1));
         EventWriter writer = client.writer(stream);

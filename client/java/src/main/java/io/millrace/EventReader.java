@@ -11,6 +11,7 @@ import java.util.NavigableMap;
 import java.util.TreeMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
+import org.slf4j.LoggerFactory;
 
 /**
  * Reads all segments of a stream as one sequence. Events with the same key arrive in the order in which they were
@@ -44,6 +45,8 @@ public final class EventReader implements AutoCloseable {
             Map<SegmentId, KeyRange> keys = positions.keysOf(start);
             first.removeIf(id -> !isWanted(new Segment(id, keys.get(id))));
         }
+        if (!checked) warnOfGaps(core, start);
+        if (until != null) warnOfGaps(core, until);
         graph = new SegmentGraph(first);
         segments = new SegmentReader(core, stream);
         begin(first);
@@ -91,6 +94,16 @@ public final class EventReader implements AutoCloseable {
                 Code.FAILED_PRECONDITION,
                 "another thread is using the reader. Give each thread a reader of its own, for example in a reader"
                         + " group");
+    }
+
+    private void warnOfGaps(Core core, Position position) {
+        try {
+            Frontier.find(core, stream, position.offsets(), Map.of());
+        } catch (MillraceException failure) {
+            if (failure.code() == Code.INTERRUPTED) throw failure;
+            if (failure.code() != Code.INVALID_ARGUMENT) return;
+            LoggerFactory.getLogger(EventReader.class).warn("a position lacks a segment of stream {}", stream);
+        }
     }
 
     private void enter() {
