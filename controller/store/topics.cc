@@ -281,7 +281,7 @@ Result<void> check_compactable(const StreamRecord& record, bool has_whole_topics
         std::ssize(current) != partitions)
         return refusal(
             "it scales. Give each partition one segment first, with 'millrace stream update --scaling fixed "
-            "--segments " +
+            "--min-segments " +
             std::to_string(partitions) + "'");
     if (record.current().epoch() == 0 || head == current) return ok();
     if (!has_whole_topics) return refusal("it keeps older segments. Run 'millrace cluster finish-upgrade' first");

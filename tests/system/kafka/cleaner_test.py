@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Topics in the real executable: truncated and replaced records leave every file, and Pravega's client copes."""
 
+import re
 import shutil
 import struct
 import subprocess
@@ -85,6 +86,16 @@ class ErasureTest(KafkaCase):
         wait_for(lambda: self.cli("storage", "erase") and not self.consume("open"), "the younger record to expire")
         self.cli("storage", "erase")
         self.assertEqual(self.consume("sealed"), b"0 ann kept\n")
+
+    @tiers.second
+    def test_the_advice_for_compacting_a_scaled_topic_works(self):
+        self.kafka_server(*SMALL)
+        self.create_topic("keyed", 1)
+        self.cli("stream", "scale", "kafka/keyed", "--segments", 2)
+        refusal = run("stream", "update", "kafka/keyed", "--set", "cleanup.policy=compact", controller=self.controller)
+        (advice,) = re.findall(r"'millrace (stream update .*?)'", refusal.err)
+        self.cli(*advice.split(), "kafka/keyed")
+        self.assertEqual(len(self.cli_json("stream", "describe", "kafka/keyed")["segments"]), 1)
 
     def compression_at(self, topic, offset):
         """Returns the number of the compression that the fetched batch has."""
