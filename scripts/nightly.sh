@@ -7,7 +7,7 @@
 #   dear_tests  the tests that tests/tiers.cmake leaves to the night
 #   tidy        clang-tidy on all lines that have changed since the last release
 #   sanitizers  the C++ tests in the address-sanitizer build, the slow simulations with ten seeds, and those that meet threads with the thread sanitizer
-#   loops       the system tests with three event loops, and some of them with the thread sanitizer
+#   loops       the system tests with three event loops, and some of them with the thread sanitizer; 50 kills in a cluster with eight
 #   ports       the tests of the Kafka port and of HTTP, on three event loops, with the thread and the address sanitizer
 #   model       the model of the ledger client, with its rules intact and with each one broken
 #   workloads   simulated crashes and damaged TLS handshakes, 2,000 seeds of each workload
@@ -148,6 +148,7 @@ night_loops() {
     check python3 -B tests/system/server/raw_kill_loop.py 50
     prepare scripts/build.sh tsan millrace
     TEST_TIER=night check scripts/with_sanitizer.sh tsan /usr/bin/python3 -B tests/system/server/loops_test.py LoopsTest
+    MILLRACE_EVENT_LOOPS=8 may_skip python3 -uB tests/system/cluster/cluster_kill_loop.py 50
 }
 night_ports() {
     local preset test
