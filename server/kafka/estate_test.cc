@@ -374,6 +374,26 @@ TEST_F(KafkaCrowd, ListsReserveTheirEncodedSizeAndOutwaitASlowReader) {
     EXPECT_EQ(answered, std::ssize(crowd));
 }
 
+TEST(KafkaTopicCache, AnswersAsSoonAsTheControllerHasStarted) {
+    sim::World world{1};
+    bool has_started = false;
+    port::Options options;
+    options.controller = [&](rpc::Request) -> Task<Result<std::string>> {
+        if (!has_started) co_return Error{ErrorCode::kUnavailable, "the controller is starting"};
+        co_return std::string{};
+    };
+    const Runtime runtime = world.add_node("server").runtime();
+    port::Control control{runtime, options};
+    port::TopicCache cache{runtime, control};
+    for (const bool state : {false, true}) {
+        has_started = state;
+        world.run([&] { return cache.refresh(); });
+        EXPECT_EQ(world.run([&] { return cache.list("kafka"); }).ok(), has_started);
+    }
+    world.run([&] { return cache.close(); });
+    world.run([&] { return control.close(); });
+}
+
 TEST(KafkaTopicCache, TheFirstListWaitsForASlowControllerButNotForEver) {
     sim::World world{1};
     const Runtime runtime = world.add_node("server").runtime();

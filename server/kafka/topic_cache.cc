@@ -79,7 +79,9 @@ Task<void> TopicCache::watch() {
 Task<void> TopicCache::refresh() {
     {
         const MutexLock lock{mutex_};
-        if (is_cut_off_) co_return;  // watch() notices when the store is back
+        // watch() notices when the store is back. But the port opens before the controller, and a check that has
+        // failed during the start must not fail a request afterwards.
+        if (is_cut_off_ && version_) co_return;
     }
     (void)co_await on(main_.executor, [this]() -> Task<bool> {
         co_await check_version();
