@@ -769,7 +769,8 @@ class PageTest(SystemTest):
         with zipfile.ZipFile(shaded) as files:
             own = ("io/millrace/", "META-INF/maven/", "META-INF/services/io.millrace.", "META-INF/proguard/")
             foreign = [name for name in files.namelist() if not name.startswith(own) and not name.endswith("/")]
-            self.assertEqual([name for name in foreign if not re.search("LICENSE|NOTICE|MANIFEST", name)], [])
+            legal = re.compile("LICENSE|NOTICE|MANIFEST|THIRD-PARTY")
+            self.assertEqual([name for name in foreign if not legal.search(name)], [])
         server = self.server()
         done = self.run_program(f"{old}/*:{BUILD}/driver:{shaded}", "Orders", server)
         self.assertEqual((done.returncode, done.stdout), (0, "order 1\norder 2\n"), done.stderr)
