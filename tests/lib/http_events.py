@@ -5,7 +5,7 @@ import http.client
 import json
 import urllib.parse
 
-from lib.harness import connect
+from lib.harness import connect, wait_for
 
 
 def json_lines(pairs):
@@ -19,7 +19,8 @@ class Stream:
         self.rest, self.names = rest, {"scope": scope, "stream": name}
         self.path = f"/api/v1/streams/{scope}/{name}"
         if segments:
-            rest.ask("createScope", {"scopeName": scope})
+            # On a busy machine, the first check of a password can outlast the request.
+            wait_for(lambda: rest.ask("createScope", {"scopeName": scope}).status != 503, f"the scope {scope}")
             policy = {
                 "type": "BY_RATE_IN_EVENTS_PER_SEC",
                 "targetRate": 1000,
