@@ -413,7 +413,6 @@ night_upgrade() {
         check python3 -B tests/system/server/history_test.py HistoryTest ClusterHistoryTest
 }
 night_compose() {
-    # The test compares the image's stripped executable with this one.
     prepare scripts/build.sh release millrace
     IMAGE_FROM_SOURCE=1 may_skip python3 -uB tests/system/packaging/compose_test.py -v
 }

@@ -117,9 +117,10 @@ class ComposeTest(SystemTest):
         self.assertEqual(
             len(self.compose("exec", "-T", "node1", "millrace", "read", "a/b", *inside).splitlines()), 3000
         )
-        lean = "! command -v java && stat -c %s /usr/local/bin/millrace"
-        size = int(self.compose("run", "--rm", "-T", "--entrypoint", "sh", "cli", "-c", lean))
-        self.assertLess(size, Path(MILLRACE).stat().st_size / 2, "the executable is stripped")
+        # The names of an executable's sections lie near its end.
+        lean = "! command -v java && tail -c 8192 /usr/local/bin/millrace | grep -aoE 'symtab|debug_line|shstrtab'"
+        sections = self.compose("run", "--rm", "-T", "--entrypoint", "sh", "cli", "-c", lean).split()
+        self.assertEqual(sections, ["shstrtab"], "the executable is stripped")
         self.rebuild_from_long_term_storage()
 
     def rebuild_from_long_term_storage(self) -> None:
