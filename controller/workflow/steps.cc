@@ -65,8 +65,8 @@ void change_state(StreamRecord& record, StreamRecord::State to) {
 }
 
 // Whether a later stream has the name now, and may use segment numbers below `end`. Only a mirror makes such a stream.
-Task<bool> reuses_numbers(store::StreamStore& streams, StreamName name, metadata::ChangeId created, std::int64_t end) {
-    const Result<store::StoredStream> later = co_await streams.load(name);
+Task<bool> reuses_numbers(store::StreamStore& streams, StreamName name, Result<store::StoredStream> later,
+                          metadata::ChangeId created, std::int64_t end) {
     if (!later || later->created == created) co_return false;
     const auto origin = co_await streams.epoch(name, std::make_shared<const store::StoredStream>(*later), 0);
     co_return origin ? std::ranges::min(ids_of(origin->segments)).number() < end : later->record.has_copy();
@@ -140,7 +140,7 @@ Task<Result<void>> Steps::delete_strays(StreamName name, metadata::ChangeId crea
         std::erase_if(segments,
                       [&head](const stream::Segment& one) { return head.reading(one) != stream::Reading::kDone; });
     } else if (stream && !segments.empty()) {
-        if (co_await reuses_numbers(store_, name, created, std::ranges::max(ids_of(segments)).number() + 1L))
+        if (co_await reuses_numbers(store_, name, stream, created, std::ranges::max(ids_of(segments)).number() + 1L))
             co_return ok();
     }
     co_return co_await delete_segments(name, ids_of(segments));
@@ -298,7 +298,9 @@ Task<Result<Progress>> Steps::remove(StreamName name, store::StoredStream stream
             co_return co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs);
         };
         const Result<void> updated = co_await delete_all();
-        if (!updated && co_await reuses_numbers(store_, name, shared->created, shared->record.next_number()))
+        if (updated) co_return moved_on(updated, Progress::more());
+        const Result<store::StoredStream> later = co_await store_.load(name);
+        if (co_await reuses_numbers(store_, name, later, shared->created, shared->record.next_number()))
             MR_LOG_ERROR("a delayed deletion may have taken segments of a mirror's copy", {"stream", name.to_string()});
         co_return moved_on(updated, Progress::more());
     }
