@@ -69,7 +69,16 @@ Task<bool> reuses_numbers(store::StreamStore& streams, StreamName name, Result<s
                           metadata::ChangeId created, std::int64_t end) {
     if (!later || later->created == created) co_return false;
     const auto origin = co_await streams.epoch(name, std::make_shared<const store::StoredStream>(*later), 0);
-    co_return origin ? std::ranges::min(ids_of(origin->segments)).number() < end : later->record.has_copy();
+    co_return origin ? std::ranges::min(ids_of(origin->segments)).number() < end : !later->record.copied_from().empty();
+}
+
+// A call to a store names only its segment, and cannot be recalled.
+Task<void> report_if_copied(store::StreamStore& streams, StreamName name, metadata::ChangeId created,
+                            std::int64_t end) {
+    const Result<store::StoredStream> later = co_await streams.load(name);
+    if (co_await reuses_numbers(streams, name, later, created, end))
+        MR_LOG_ERROR("a delayed step may have deleted, truncated or sealed segments of a mirror's copy",
+                     {"stream", name.to_string()});
 }
 
 }  // namespace
@@ -91,13 +100,21 @@ Task<Result<Progress>> Steps::next(StreamName name) {
         MR_CO_TRY(const bool unchanged, co_await participant_->prepare_step(name, *stream));
         if (!unchanged) co_return Progress::more();
     }
+    const metadata::ChangeId created = stream->created;
+    const std::int64_t end = record.next_number();
+    const auto watched = [&](Task<Result<Progress>> step) -> Task<Result<Progress>> {
+        Result<Progress> progress = co_await std::move(step);
+        if (!progress || !progress->done) co_await report_if_copied(store_, name, created, end);
+        co_return progress;
+    };
     if (record.has_remove()) co_return co_await remove(name, std::move(*stream));
     if (record.state() == StreamRecord::CREATING) co_return co_await create(name, std::move(*stream));
+    if (record.scale().published()) co_return co_await watched(scale(name, std::move(*stream)));
     if (record.has_scale()) co_return co_await scale(name, std::move(*stream));
     if (record.has_partitioning()) co_return co_await partition(name, std::move(*stream));
     if (record.has_update()) co_return co_await update(name, std::move(*stream));
-    if (record.has_truncate()) co_return co_await truncate(name, std::move(*stream));
-    if (record.has_seal()) co_return co_await seal(name, std::move(*stream));
+    if (record.has_truncate()) co_return co_await watched(truncate(name, std::move(*stream)));
+    if (record.has_seal()) co_return co_await watched(seal(name, std::move(*stream)));
     co_return Progress::all();
 }
 
@@ -139,11 +156,13 @@ Task<Result<void>> Steps::delete_strays(StreamName name, metadata::ChangeId crea
         MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, stream->record.head()));
         std::erase_if(segments,
                       [&head](const stream::Segment& one) { return head.reading(one) != stream::Reading::kDone; });
-    } else if (stream && !segments.empty()) {
-        if (co_await reuses_numbers(store_, name, stream, created, std::ranges::max(ids_of(segments)).number() + 1L))
-            co_return ok();
     }
-    co_return co_await delete_segments(name, ids_of(segments));
+    if (segments.empty()) co_return ok();
+    const std::int64_t end = std::ranges::max(ids_of(segments)).number() + 1L;
+    if (co_await reuses_numbers(store_, name, stream, created, end)) co_return ok();
+    const Result<void> deleted = co_await delete_segments(name, ids_of(segments));
+    co_await report_if_copied(store_, name, created, end);
+    co_return deleted;
 }
 
 Task<Result<Progress>> Steps::scale(StreamName name, store::StoredStream stream) {
@@ -298,10 +317,7 @@ Task<Result<Progress>> Steps::remove(StreamName name, store::StoredStream stream
             co_return co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs);
         };
         const Result<void> updated = co_await delete_all();
-        if (updated) co_return moved_on(updated, Progress::more());
-        const Result<store::StoredStream> later = co_await store_.load(name);
-        if (co_await reuses_numbers(store_, name, later, shared->created, shared->record.next_number()))
-            MR_LOG_ERROR("a delayed deletion may have taken segments of a mirror's copy", {"stream", name.to_string()});
+        if (!updated) co_await report_if_copied(store_, name, shared->created, shared->record.next_number());
         co_return moved_on(updated, Progress::more());
     }
     Result<void> removed = co_await store_.remove_history(name, stream.created);
