@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "controller/cluster/store_links.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/model/segment_name.h"
@@ -8,6 +9,21 @@
 #include "controller/segments/requests.h"
 
 namespace millrace::controller {
+
+namespace {
+
+// Shorter than a call's deadline, because close() cannot end this wait.
+constexpr std::chrono::seconds kSlowZooKeeperWait{10};
+
+Task<Result<void>> confirm_session(Clock& clock, cluster::View& view, metadata::SessionId session, Deadline deadline) {
+    const Deadline limit = Deadline::after(clock, view.is_current() ? kSlowZooKeeperWait : StoreLinks::kProbeTime);
+    MR_CO_TRY_VOID(co_await view.refresh(Deadline{std::min(limit.when(), deadline.when())}));
+    if (view.session()->session() != session)
+        co_return Error{ErrorCode::kFenced, "this controller's session has ended"};
+    co_return ok();
+}
+
+}  // namespace
 
 struct StoreLinks::Link {
     Link(Runtime runtime, const cluster::Member& store, const segments::TokenSource& token,
@@ -99,9 +115,7 @@ Task<Result<void>> StoreLinks::create(std::string segment, segments::CreateOptio
 // A controller that was paused beyond its session could recreate a segment that its successor has deleted since.
 Task<Result<void>> StoreLinks::create_in_session(Segments& store, std::string segment, segments::CreateOptions options,
                                                  Deadline deadline) {
-    MR_CO_TRY_VOID(co_await view_.refresh(Deadline::after(runtime_.clock, kProbeTime)));
-    if (view_.session()->session() != session_)
-        co_return Error{ErrorCode::kFenced, "this controller's session has ended"};
+    MR_CO_TRY_VOID(co_await confirm_session(runtime_.clock, view_, session_, deadline));
     co_return co_await store.create(std::move(segment), options, deadline);
 }
 
@@ -109,12 +123,21 @@ Task<Result<void>> StoreLinks::seal(std::string segment, Deadline deadline) {
     return route<void>(segment, deadline, [=](Segments& store) { return store.seal(segment, deadline); });
 }
 
+// After a pause beyond the session, the segment's name may belong to a mirror's copy.
 Task<Result<void>> StoreLinks::truncate(std::string segment, std::int64_t offset, Deadline deadline) {
-    return route<void>(segment, deadline, [=](Segments& store) { return store.truncate(segment, offset, deadline); });
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    MR_CO_TRY_VOID(co_await confirm_session(runtime_.clock, view_, session_, deadline));
+    const auto call = [&](Segments& store) { return store.truncate(segment, offset, deadline); };
+    co_return co_await route<void>(segment, deadline, call);
 }
 
+// Likewise, but no copy has the name of a transaction's segment.
 Task<Result<void>> StoreLinks::remove(std::string segment, Deadline deadline) {
-    return route<void>(segment, deadline, [=](Segments& store) { return store.remove(segment, deadline); });
+    MR_CO_TRY(const Gate::Pass pass, gate_.enter());
+    if (segment.find("#transaction.") == std::string::npos)
+        MR_CO_TRY_VOID(co_await confirm_session(runtime_.clock, view_, session_, deadline));
+    const auto call = [&](Segments& store) { return store.remove(segment, deadline); };
+    co_return co_await route<void>(segment, deadline, call);
 }
 
 Task<Result<void>> StoreLinks::update_partition(std::string segment, PartitionSettings settings, Deadline deadline) {

@@ -3,6 +3,7 @@
 // A controller's request to create a segment is delayed, while other controllers create and delete that segment. The
 // late controller then dies, so it cannot clean up. A writer that was paused all the time must not find the segment.
 #include "client/table/calls.h"
+#include "common/metadata/testing/one_session.h"
 #include "controller/cluster/store_links.h"
 #include "controller/segments/requests.h"
 #include "controller/store/topics.h"
@@ -82,6 +83,7 @@ protected:
         world_.run([this] { return view_->close(); });
         NodesFixture::TearDown();
     }
+    segments::Segments& links() { return *links_; }
     Deadline soon() const { return Deadline::after(runtime_.clock, 10s); }
 
     // Starts `work`, and lets its held call go on after `meanwhile`.
@@ -189,6 +191,42 @@ TEST_F(LateCreation, BringsNoTableBack) {
     EXPECT_FALSE(exists(create_table_late(Pause::kBeforeCreation, false)));
     EXPECT_FALSE(exists(create_table_late(Pause::kBeforeCreation, true)));
     EXPECT_FALSE(exists(create_table_late(Pause::kBeforeTickets, false)));
+}
+
+TEST_F(LateCreation, WaitsForASlowZooKeeper) {
+    metadata::SimulatedOptions& zookeeper = nodes_->ensemble().options();
+    const metadata::SimulatedOptions quick = zookeeper;
+    zookeeper.latency_min = zookeeper.latency_max = 600ms;
+    const Result<void> created = world_.run([this] { return links().create("s/slow/0.#epoch.0", {}, soon()); });
+    zookeeper = quick;
+    EXPECT_TRUE(created.ok()) << created.error().to_string();
+}
+
+// The segment may belong to a mirror's copy by now.
+TEST_F(LateCreation, AControllerWithoutItsSessionDeletesNothing) {
+    ASSERT_TRUE(writes_within(10s));
+    const std::string segment = segment_name(stream_, SegmentId{0});
+    const std::shared_ptr<metadata::SimulatedMetadataStore> own =
+        world_.run([this] { return nodes_->ensemble().open(runtime_); }).value();
+    world_.run([&]() -> Task<void> {
+        metadata::OneSession sessions{own};
+        cluster::View view{runtime_, sessions, nodes_->state().containers(), "c1"};
+        controller::StoreLinks late{runtime_, view, own->session(), {}};
+        EXPECT_TRUE((co_await view.refresh(soon())).ok());
+        nodes_->ensemble().expire(own->session());
+        // In the second round, the node has a new session.
+        for (int round = 0; round < 2; ++round) {
+            EXPECT_FALSE((co_await late.truncate(segment, 13, soon())).ok());
+            EXPECT_FALSE((co_await late.remove(segment, soon())).ok());
+            sessions.replace({&nodes_->zookeeper(), [](metadata::MetadataStore*) {}});
+        }
+        co_await late.close();
+        co_await view.close();
+        co_await own->close();
+    });
+    const auto left = world_.run([&] { return segments::info(links(), segment, soon()); });
+    ASSERT_TRUE(left.ok());
+    EXPECT_EQ(left->start_offset, 0);
 }
 
 }  // namespace
