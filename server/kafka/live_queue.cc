@@ -363,7 +363,6 @@ Taken LiveQueue::take(const Wish& wish, bool* is_alone) {
 }
 
 std::int64_t LiveQueue::settle(Holder holder, std::int64_t first, std::int64_t end, Outcome outcome) {
-    if (outcome == Outcome::kRenew && !settings().may_renew) return 0;
     return window_->settle(holder, first, end, outcome, coordinator_->now());
 }
 

@@ -79,8 +79,9 @@ Task<Failure> settle_in_queue(Visit& visit, QueueName name, std::span<Settlement
     const Taken nothing;
     co_return co_await step_in_queue(visit, std::move(name), 0, nothing, [settlements](LiveQueue& queue) {
         for (Settlement& one : settlements) {
-            one.was_held = one.offset < INT64_MAX && queue.settle(one.holder, one.offset, one.offset + 1,
-                                                                  static_cast<LiveQueue::Outcome>(one.kind)) > 0;
+            one.was_held =
+                one.offset < INT64_MAX && (one.kind != Settlement::Kind::kRenew || queue.settings().may_renew) &&
+                queue.settle(one.holder, one.offset, one.offset + 1, static_cast<LiveQueue::Outcome>(one.kind)) > 0;
         }
     });
 }

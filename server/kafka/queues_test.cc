@@ -92,6 +92,31 @@ protected:
         EXPECT_EQ(settle(ann, 0, kAccept), Code::kNone);
         return world_.now() < began + 2s;
     }
+    // Whether a quick worker of several partitions loses a lock, while single syncs take longer than that.
+    bool loses_a_lock_to_other_partitions() {
+        begin({kByKey, {"share.record.lock.duration.ms", "1000"}, {"share.renew.acknowledge.enable", "false"}}, 4);
+        for (std::int32_t index = 0; index < 3; ++index)
+            produce(*client_, "t", batch_of(Values(60, "a1"), {}, "a"), index);
+        Sharer ann = worker("ann");
+        EXPECT_THAT(take(ann), ElementsAre("a1#1"));
+        for (std::int32_t index = 0; index < 3; ++index) {
+            ann.judge(index, 0, kRenew);
+            EXPECT_EQ(send(ann, ann.acknowledge()), Code::kInvalidRecordState);
+        }
+        ann.reconnect(connect());
+        node_.disk().faults().stall_one_in = 4;
+        node_.disk().faults().stall_max = 2s;
+        std::size_t taken = 0;
+        for (int turn = 0; turn < 50; ++turn) {
+            for (const Delivery& one : deliveries_of(call<ShareFetchResponse>(*ann.client, ann.fetch(4)))) {
+                if (one.count > 1) return true;
+                ann.judge(one.partition, one.offset, kAccept);
+                ++taken;
+            }
+        }
+        EXPECT_GT(taken, 100u);
+        return false;
+    }
     static double memory_of_groups() {
         return telemetry::gauge("millrace_kafka_groups_memory_bytes",
                                 "Estimated memory of the Kafka groups on this node")
@@ -168,6 +193,13 @@ TEST_F(KafkaQueues, CountALockFromItsSync) {
     EXPECT_THAT(take(ann), ElementsAre("a1#1"));
     for (int turn = 0; turn < 2; ++turn) EXPECT_THAT(take(bob), IsEmpty());
     EXPECT_EQ(settle(ann, 0, kAccept), Code::kNone);
+}
+
+TEST_F(KafkaQueues, KeepALockWhileItsReplyWaits) { EXPECT_FALSE(loses_a_lock_to_other_partitions()); }
+
+TEST_F(KafkaQueues, NoticeALockThatEndsBeforeItsReply) {
+    const sim::ScopedMutant mutant{"queues.lock_runs_before_reply"};
+    EXPECT_TRUE(loses_a_lock_to_other_partitions());
 }
 
 TEST_F(KafkaQueues, FreeTheLocksOfALostConnectionWithoutOrder) {

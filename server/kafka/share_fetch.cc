@@ -9,6 +9,7 @@
 
 #include "common/runtime/at_once.h"
 #include "common/runtime/crossing.h"
+#include "common/runtime/mutant.h"
 #include "server/kafka/coordinators.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/live_queue.h"
@@ -23,6 +24,7 @@ constexpr std::chrono::milliseconds kLargeShareWaitMax{500};
 // Clients ask again at once after an error.
 constexpr std::chrono::milliseconds kShareErrorPause{50};
 constexpr std::chrono::milliseconds kHolderWaitMin{2};
+constexpr std::chrono::milliseconds kUnsentRenewEvery{100};
 constexpr std::size_t kShareBytesMax = 8 << 20;
 // With its seat in the queue.
 constexpr std::size_t kSharedPartitionBytes = 192;
@@ -39,6 +41,20 @@ Failure check_acknowledgements(const std::vector<AcknowledgementBatch>& batches,
         next = last + 1;
     }
     return {};
+}
+
+// A reply waits for its slowest partition, and the locks in the others must not run out meanwhile. So the queue's loop
+// renews them for as long as `unsent` lives.
+void renew_unsent(Loop& loop, const std::weak_ptr<LiveQueue>& place, Holder holder,
+                  const std::weak_ptr<std::vector<Taken::Range>>& unsent) {
+    Clock& clock = loop.runtime.clock;
+    clock.schedule(clock.now() + kUnsentRenewEvery, loop.runtime.executor, [&loop, place, holder, unsent] {
+        const auto ranges = unsent.lock();
+        const QueueHandle queue = place.lock();
+        if (!ranges || !queue || !queue->is_open() || MR_MUTANT("queues.lock_runs_before_reply")) return;
+        for (const auto& one : *ranges) queue->settle(holder, one.first, one.last + 1, LiveQueue::Outcome::kRenew);
+        renew_unsent(loop, place, holder, unsent);
+    });
 }
 
 // Both calls have this form. A ShareAcknowledge asks for no records.
@@ -58,6 +74,7 @@ private:
         bool must_step = false;  // for those, or to close the session
         Failure acknowledged{};
         Taken taken{};
+        std::shared_ptr<std::vector<Taken::Range>> unsent{};
         // Set between a step and its sync, which both run on the queue's loop.
         QueueHandle queue{};
         container::Dependency depends_on{};
@@ -77,7 +94,7 @@ private:
     Task<void> pass(Visit& visit, Stop& stop);
     bool is_overtaken(const Part& part, const LiveQueue& queue) const;
     void acknowledge(Part& part);
-    void take(Part& part);
+    void take(Loop& loop, Part& part);
     Task<void> wait(MonotonicTime until);
     Task<void> sync(Visit& visit, Stop& stop);
     void fail(Part& part, Failure failure);
@@ -298,7 +315,7 @@ Task<void> Sharing::pass(Visit& visit, Stop& stop) {
                     stop.has_steps = true;
                     session_.lock = queue->settings().lock;
                     if (std::exchange(part->must_step, false)) acknowledge(*part);
-                    if (part->is_fetched && wants_more() && !visit.is_cancelled()) take(*part);
+                    if (part->is_fetched && wants_more() && !visit.is_cancelled()) take(visit.loop(), *part);
                 });
             }
             if (!failure && part->is_fetched && part->taken.ranges.empty()) failure = queue->failure();
@@ -325,7 +342,8 @@ void Sharing::acknowledge(Part& part) {
             const std::int64_t from = first + (type - types.begin());
             const std::int64_t end = other == types.end() ? last + 1 : first + (other - types.begin());
             const auto outcome = static_cast<LiveQueue::Outcome>(*std::exchange(type, other));
-            if (part.queue->settle(holder_, from, end, outcome) < end - from && outcome != LiveQueue::Outcome::kGap) {
+            if ((outcome == LiveQueue::Outcome::kRenew && !part.queue->settings().may_renew) ||
+                (part.queue->settle(holder_, from, end, outcome) < end - from && outcome != LiveQueue::Outcome::kGap)) {
                 part.acknowledged = {Code::kInvalidRecordState,
                                      "the member does not hold or may not renew a record; if its lock has expired, "
                                      "raise the group's share.record.lock.duration.ms"};
@@ -335,7 +353,7 @@ void Sharing::acknowledge(Part& part) {
     if (closes()) part.queue->settle(holder_, 0, INT64_MAX, LiveQueue::Outcome::kReturn);
 }
 
-void Sharing::take(Part& part) {
+void Sharing::take(Loop& loop, Part& part) {
     bool is_alone = false;
     part.taken =
         part.queue->take({holder_, session_.number, records_left_, bytes_max_ - bytes_, bytes_ == 0}, &is_alone);
@@ -344,6 +362,9 @@ void Sharing::take(Part& part) {
     if (is_alone) records_left_ = 0;
     if (!part.taken.ranges.empty()) part.wanted->has_given_records = true;
     bytes_ += part.taken.batches.size();
+    if (part.taken.ranges.empty() || parts_.size() == 1) return;
+    part.unsent = std::make_shared<std::vector<Taken::Range>>(part.taken.ranges);
+    renew_unsent(loop, part.queue, holder_, part.unsent);
 }
 
 Task<void> Sharing::wait(MonotonicTime until) {
