@@ -286,8 +286,12 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
         for (; abort != fetched.aborted.end() && abort->first_offset < end; ++abort) aborting.insert(abort->producer);
         if (header.control) {
             aborting.erase(header.producer_id);
-        } else if (!(header.transactional && aborting.contains(header.producer_id)) &&
-                   queue_->next_unfinished(cursor) < end) {
+        } else if (header.transactional && aborting.contains(header.producer_id)) {
+            // Later records of their keys pass these, so no other isolation level may bring them back. The window has
+            // no slots here.
+            if (settings().is_ordered && queue_->runs(cursor, end).empty() && cursor >= window_->filled())
+                queue_->put({{cursor, end, {groups::RecordState::kFinished}}});
+        } else if (queue_->next_unfinished(cursor) < end) {
             MR_TRY(RecordWalk walk, RecordWalk::open(rest, loop_.decompressor));
             expanded += walk.remaining_bytes();
             for (Record record; walk.next(record);) {

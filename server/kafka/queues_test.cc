@@ -6,6 +6,7 @@
 #include "common/telemetry/metrics.h"
 #include "server/kafka/queue_commons.h"
 #include "server/kafka/testing/rig/sharer.h"
+#include "server/kafka/testing/transactor.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
@@ -200,6 +201,27 @@ TEST_F(KafkaQueues, KeepALockWhileItsReplyWaits) { EXPECT_FALSE(loses_a_lock_to_
 TEST_F(KafkaQueues, NoticeALockThatEndsBeforeItsReply) {
     const sim::ScopedMutant mutant{"queues.lock_runs_before_reply"};
     EXPECT_TRUE(loses_a_lock_to_other_partitions());
+}
+
+TEST_F(KafkaQueues, NeverGoBackToAnAbortedRecord) {
+    begin({kByKey, {"share.isolation.level", "read_committed"}});
+    write({"a1"});
+    Transactor writer{"id"};
+    ASSERT_EQ(writer.accept(call<InitProducerIdResponse>(*client_, writer.init())), Code::kNone);
+    call<AddPartitionsToTxnResponse>(*client_, writer.add("t", {0}));
+    client_->send(writer.produce("t", 0, {"b1"}));
+    ASSERT_EQ(acknowledgement(*client_).error_code, Code::kNone);
+    call<EndTxnResponse>(*client_, writer.end(false));
+    write({"a2", "b2"});
+    Sharer ann = worker("ann");
+    Sharer bob = worker("bob");
+    EXPECT_THAT(take(ann), ElementsAre("a1#1"));
+    EXPECT_THAT(take(bob, kAccept), ElementsAre("b2#1"));
+    EXPECT_THAT(take(bob), IsEmpty());
+    EXPECT_EQ(settle(ann, 0, kRelease), Code::kNone);
+    call_controller(group_call(GroupCall::CONFIGURE, {{"share.isolation.level", "read_uncommitted"}})).value();
+    EXPECT_THAT(take(ann), ElementsAre("a1#2"));
+    EXPECT_THAT(take(bob), IsEmpty());
 }
 
 TEST_F(KafkaQueues, FreeTheLocksOfALostConnectionWithoutOrder) {
