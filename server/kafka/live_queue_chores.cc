@@ -5,8 +5,10 @@
 #include <set>
 #include <utility>
 
+#include "common/base/text.h"
 #include "common/model/offset_gap.h"
 #include "common/telemetry/log.h"
+#include "common/wire/event.h"
 #include "proto/records/kafka_groups.pb.h"
 #include "segmentstore/state/partitions.h"
 #include "segmentstore/topics/partition_view.h"
@@ -52,6 +54,14 @@ DeadLetter letter_of(const groups::Window::Slot& slot, const QueueName& name, bo
                            {prefix + "message", is_rejected ? "a worker has rejected the record"
                                                             : "the record has reached the delivery limit"}});
     return letter;
+}
+
+// Only an omitted event has a header there, which gives its size.
+std::int64_t bytes_in_prelude(Record record) {
+    std::size_t size = record.value.value_or(ByteView{}).size();
+    if (const std::optional<RecordHeader> omitted = take_header(record.headers))
+        size = parse_number<std::size_t>(as_text(omitted->value.value_or(ByteView{}))).value_or(0);
+    return static_cast<std::int64_t>(wire::kEventHeaderBytes + size);
 }
 
 }  // namespace
@@ -113,8 +123,9 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
             head.dead = stored->head().dead;
             stored->set_head(std::move(head));
         } else {
-            stored->begin(std::move(head),
-                          std::clamp(reset->offset, partition().start(view.start.number()), view.end.number()));
+            // An added partition has no reset, so all that it has lost was unfinished.
+            const std::int64_t start = reset->number == 0 ? partition().first_offset : view.start.number();
+            stored->begin(std::move(head), std::clamp(reset->offset, partition().start(start), view.end.number()));
             if (terms->settings.is_ordered && reset->offset <= 0 &&
                 partition().first_segment.epoch() > name_.topic->partitions.front().first_segment.epoch()) {
                 MR_LOG_WARN("a queue in key order begins an added partition, so a key that moved can be at two workers",
@@ -164,7 +175,8 @@ bool LiveQueue::follow_partition() {
         std::int64_t unseen = offsets_between(first, start, view.partition->gaps);
         for (const auto& run : queue_->runs(first, start))
             unseen -= offsets_between(run.first, run.end, view.partition->gaps);
-        count_deleted(unseen);
+        // A prelude's offsets count bytes, so its lost part stands for one record.
+        count_deleted(unseen + (window_->filled() < first ? 1 : 0));
         std::int64_t cursor = 0;
         window_->pass(cursor, start);
         read_failure_ = {};
@@ -175,6 +187,9 @@ bool LiveQueue::follow_partition() {
         const container::SegmentFrames& frames = topics::frames_of(*container_->find(key));
         if (frames.front_times.cleaned_until.number() > 0) cleanings += frames.truncations + 1;
     }
+    // The container does not see the truncation of a prelude, but the topic changes with it.
+    if (partition().has_in_prelude(queue_->next_unfinished(0)))
+        cleanings += loop_.shared.topics.generation(name_.scope);
     if (std::exchange(cleanings_, cleanings) != cleanings) window_->drop_bytes();
     return true;
 }
@@ -271,10 +286,12 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
     auto abort = fetched.aborted.begin();
     std::set<std::int64_t> aborting;
     std::size_t expanded = 0;
+    // A hole in a prelude may be older than the group, so it is logged as one record, but raises no alert.
+    const bool is_prelude = partition().has_in_prelude(cursor);
     // A cleaning may have taken records before the window reached them. Their offsets look like those of dropped
     // markers, so they are logged, but raise no alert.
     const auto pass_cleaned = [&](std::int64_t until) {
-        if (cleanings_ == 0 || until <= cursor) return;
+        if (cleanings_ == 0 || until <= cursor || is_prelude) return;
         unreported_deleted_ += unfinished_between(std::max(window_->filled(), partition().first_offset), until);
         window_->pass(cursor, until);
     };
@@ -286,6 +303,7 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
         for (; abort != fetched.aborted.end() && abort->first_offset < end; ++abort) aborting.insert(abort->producer);
         if (header.control) {
             aborting.erase(header.producer_id);
+            if (is_prelude && end > window_->filled()) ++unreported_deleted_;
         } else if (header.transactional && aborting.contains(header.producer_id)) {
             // Later records of their keys pass these, so no other isolation level may bring them back. The window has
             // no slots here.
@@ -295,9 +313,10 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
             MR_TRY(RecordWalk walk, RecordWalk::open(rest, loop_.decompressor));
             expanded += walk.remaining_bytes();
             for (Record record; walk.next(record);) {
-                pass_cleaned(header.base_offset + record.offset_delta);
-                if (!window_->offer(cursor, header.base_offset + record.offset_delta, record, header.log_append_time))
-                    return ok();
+                const std::int64_t offset = header.base_offset + record.offset_delta;
+                if (is_prelude && offset - bytes_in_prelude(record) >= window_->filled()) ++unreported_deleted_;
+                pass_cleaned(offset);
+                if (!window_->offer(cursor, offset, record, header.log_append_time)) return ok();
             }
             MR_TRY_VOID(walk.status());
             pass_cleaned(end);

@@ -9,7 +9,7 @@ from lib import tiers
 from lib.harness import run, wait_for
 from lib.kafka import kcat
 from lib.kafka_wire import crc32c
-from lib.queues import QueueCase
+from lib.queues import QueueCase, keyed_lines
 from lib.rest_client import Rest
 
 CONTAINERS = 2
@@ -100,6 +100,63 @@ class LossesTest(QueueCase):
         self.assertEqual(self.finish_one("g"), 0)
         self.cli("storage", "erase")
         self.assertEqual(self.finish_one("g"), 2)
+
+    def convert(self, events: int) -> None:
+        """Makes a queue of a stream's events."""
+        self.start()
+        self.cli("scope", "create", "kafka", "--if-not-exists")
+        self.cli("stream", "create", "kafka/jobs")
+        self.cli("write", "kafka/jobs", stdin=b"old\n" * events)
+        self.cli("stream", "update", "kafka/jobs", "--partitions", 1, "--yes")
+        self.create_queue("g", "--order", "key")
+        self.finish_one("g")
+
+    def truncate(self) -> None:
+        self.cli("stream", "truncate", "kafka/jobs", "--at", "tail", "--yes")
+
+    def await_drop(self, records: str) -> None:
+        def is_logged() -> bool:
+            self.cli("group", "describe", "kafka/g", "--kafka")
+            return bool(re.search(rf"dropped unfinished.*deleted={records}\b", self.node.log_tail()))
+
+        wait_for(is_logged, "the warning", pause_s=0.2)
+
+    def test_a_truncated_prelude_leaves_the_window(self) -> None:
+        self.convert(3)
+        self.truncate()
+        self.await_drop("2")
+        self.assertEqual(self.rest("takeRecords", scope="kafka", id="g")["records"], [])
+
+    def test_a_truncated_prelude_is_logged_by_the_next_owner(self) -> None:
+        self.convert(3)
+        self.node.kill()
+        self.start()
+        self.truncate()
+        self.produce(1, 1)
+        self.assertEqual(self.finish_one("g"), 10**15)
+        # The count is exact only if a sweep has opened the queue in time.
+        self.await_drop("[12]")
+
+    def test_a_hole_in_a_prelude_is_logged(self) -> None:
+        self.start()
+        self.cli("scope", "create", "kafka", "--if-not-exists")
+        self.cli("stream", "create", "kafka/jobs", "--segments", 2)
+        for name in ("middle", "end"):
+            self.cli("write", "kafka/jobs", "--key-field", 1, stdin=keyed_lines(20, 20))
+            self.cli("read", "kafka/jobs", "--save-position", self.path(name))
+        self.cli("stream", "update", "kafka/jobs", "--partitions", 1, "--yes")
+        self.cli("stream", "truncate", "kafka/jobs", "--at", "@" + self.path("middle"), "--yes")
+        self.create_queue("g")
+        self.await_drop("1")
+
+    def test_a_truncation_of_an_added_partition_is_logged(self) -> None:
+        self.start()
+        self.create_topic("jobs", 1)
+        self.create_queue("g")
+        self.cli("stream", "update", "kafka/jobs", "--partitions", 2, "--yes")
+        kcat(self.brokers, "-P", "-t", "jobs", "-p", "1", stdin=b"job\n" * 5)
+        self.truncate()
+        self.await_drop("5")
 
     def test_the_largest_record_gets_a_letter_without_its_value(self) -> None:
         self.start()
