@@ -189,7 +189,7 @@ bool LiveQueue::follow_partition() {
     }
     // The container does not see the truncation of a prelude, but the topic changes with it.
     if (partition().has_in_prelude(queue_->next_unfinished(0)))
-        cleanings += loop_.shared.topics.generation(name_.scope);
+        cleanings += loop_.shared.topics.generation(name_.topic->stream.to_string());
     if (std::exchange(cleanings_, cleanings) != cleanings) window_->drop_bytes();
     return true;
 }

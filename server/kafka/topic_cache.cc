@@ -227,10 +227,14 @@ Task<Result<TopicList>> TopicCache::match(std::string scope, std::string pattern
     co_return TopicList{found};
 }
 
+// For SCOPE/STREAM instead of a scope, the result ignores the changes that are known to concern other topics.
 std::uint64_t TopicCache::generation(const std::string& scope) {
+    const std::size_t slash = scope.find('/');
     const MutexLock lock{mutex_};
-    scopes_[scope].idle_checks = 0;
-    return generation_;
+    Scope& known = scopes_[scope.substr(0, slash)];
+    known.idle_checks = 0;
+    const auto entry = slash == scope.npos ? known.entries.end() : known.entries.find(scope.substr(slash + 1));
+    return entry == known.entries.end() ? generation_ : std::max(entry->second.changed, known.all_changed);
 }
 
 Task<Result<TopicList>> TopicCache::list(std::string scope) {

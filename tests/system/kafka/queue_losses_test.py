@@ -158,6 +158,19 @@ class LossesTest(QueueCase):
         self.truncate()
         self.await_drop("5")
 
+    def test_other_topics_do_not_make_a_queue_read_its_prelude_again(self) -> None:
+        self.convert(1000)
+
+        def read_after_creating(topic: str) -> float:
+            self.create_topic(topic, 1)
+            kcat(self.brokers, "-L", "-t", topic)
+            self.finish_one("g")
+            return sum(n for name, n in self.node.metrics().items() if "segmentstore_read_bytes_total" in name)
+
+        before = read_after_creating("first")
+        # The prelude has 11,000 bytes, and a delivery counts too.
+        self.assertLess(read_after_creating("second") - before, 5000)
+
     def test_the_largest_record_gets_a_letter_without_its_value(self) -> None:
         self.start()
         self.create_topic("jobs", 1)
