@@ -123,9 +123,11 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
             head.dead = stored->head().dead;
             stored->set_head(std::move(head));
         } else {
-            // An added partition has no reset, so all that it has lost was unfinished.
-            const std::int64_t start = reset->number == 0 ? partition().first_offset : view.start.number();
-            stored->begin(std::move(head), std::clamp(reset->offset, partition().start(start), view.end.number()));
+            // The partition may have lost records since the reset, and follow_partition() must count them. An added
+            // partition has no reset.
+            const std::int64_t start = reset->number == 0 ? partition().start(partition().first_offset)
+                                                          : std::min(reset->offset, view.end.number());
+            stored->begin(std::move(head), start);
             if (terms->settings.is_ordered && reset->offset <= 0 &&
                 partition().first_segment.epoch() > name_.topic->partitions.front().first_segment.epoch()) {
                 MR_LOG_WARN("a queue in key order begins an added partition, so a key that moved can be at two workers",

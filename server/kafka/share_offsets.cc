@@ -82,10 +82,15 @@ Task<Failure> alter_share_offsets(Exchange& exchange, const AlterShareGroupOffse
         if (found.topic) names.push_back(topic.topic_name);
         topics[topic.topic_name] = found;
     }
-    auto ends = co_await on(shared.main.executor, [&] { return shared.admin->find_starts(caller.scope, names, {}); });
-    auto usual =
-        co_await on(shared.main.executor, [&] { return shared.admin->find_starts(caller.scope, names, settings); });
-    if (!ends || !usual) co_return Failure{Code::kCoordinatorLoadInProgress, (ends ? usual : ends).error().detail()};
+    const auto find = [&] { return shared.admin->find_starts(caller.scope, names, settings); };
+    auto usual = co_await on(shared.main.executor, find);
+    settings.start = groups::ShareSettings::Start::kEarliest;
+    auto heads = co_await on(shared.main.executor, find);
+    settings.start = groups::ShareSettings::Start::kLatest;
+    auto ends = co_await on(shared.main.executor, find);
+    for (const auto* const one : {&usual, &heads, &ends}) {
+        if (!*one) co_return Failure{Code::kCoordinatorLoadInProgress, one->error().detail()};
+    }
 
     groups::Starts starts;
     std::string detail;
@@ -103,7 +108,8 @@ Task<Failure> alter_share_offsets(Exchange& exchange, const AlterShareGroupOffse
             response.responses.back().partitions.push_back({index, exchange.note({code})});
             if (code != Code::kNone) continue;
             starts[topic_id].name = topic.topic_name;
-            starts[topic_id].partitions[index].offset = offset;
+            // The queue would report the offsets before the head as lost.
+            starts[topic_id].partitions[index].offset = std::max(offset, (*heads)[topic_id].partitions[index].offset);
             if (detail.size() < 600)
                 detail += " " + topic.topic_name + "-" + std::to_string(index) + ":" + std::to_string(offset);
         }

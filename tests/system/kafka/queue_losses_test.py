@@ -3,10 +3,11 @@
 
 import re
 import shutil
+import struct
 from pathlib import Path
 
 from lib import tiers
-from lib.harness import run, wait_for
+from lib.harness import connect, run, wait_for
 from lib.kafka import kcat
 from lib.kafka_wire import crc32c
 from lib.queues import QueueCase, keyed_lines
@@ -170,6 +171,20 @@ class LossesTest(QueueCase):
         before = read_after_creating("first")
         # The prelude has 11,000 bytes, and a delivery counts too.
         self.assertLess(read_after_creating("second") - before, 5000)
+
+    def test_a_truncation_between_a_reset_and_the_first_worker_is_logged(self) -> None:
+        self.start()
+        self.create_topic("jobs", 1)
+        self.produce(2, 1)
+        self.truncate()
+        # AlterShareGroupOffsets makes the group at offset 0. Unlike the command, it opens no queue.
+        request = struct.pack(">hhihx", 91, 0, 0, -1) + b"\2g\2\5jobs\2" + struct.pack(">iq3x", 0, 0)
+        with connect(self.brokers) as peer:
+            peer.sendall(struct.pack(">i", len(request)) + request)
+            self.assertTrue(peer.recv(1))
+        self.produce(5, 1)
+        self.truncate()
+        self.await_drop("5")
 
     def test_the_largest_record_gets_a_letter_without_its_value(self) -> None:
         self.start()
