@@ -96,11 +96,19 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
     groups::Queue* stored = coordinator_->find_queue(key_);
     // A recovery may have lost the group, or its newest state.
     const bool is_recovered = stored != nullptr && stored->head().recoveries != coordinator_->recoveries();
+    // A paused node may carry out a request long after its caller has given up, so nobody may expect this.
+    const auto report_end = [&](const char* cause, std::int64_t next) {
+        if (!stored->exists() || view.partition == nullptr) return;
+        MR_LOG_WARN("a queue has dropped its progress", {"group", name_.scope + "/" + escaped_group_id(name_.group)},
+                    {"topic", name_.topic->name}, {"partition", name_.index}, {"cause", cause},
+                    {"from", stored->next_unfinished(0)}, {"to", next}, {"locks", stored->locked()});
+    };
     if (!reset || view.partition == nullptr) {
         close_window();
         refusal_ = view.partition == nullptr ? no_partition()
                                              : Failure{Code::kGroupIdNotFound, "no such share group reads the topic"};
         if (stored == nullptr || is_recovered || container_->refusal()) return {};
+        report_end("deletion", view.end.number());
         stored->remove();
         (void)coordinator_->store_queue(key_, false);
         return {};
@@ -127,6 +135,7 @@ Failure LiveQueue::accept(const Result<ShareTerms>& terms) {
             // partition has no reset.
             const std::int64_t start = reset->number == 0 ? partition().start(partition().first_offset)
                                                           : std::min(reset->offset, view.end.number());
+            report_end("reset", start);
             stored->begin(std::move(head), start);
             if (terms->settings.is_ordered && reset->offset <= 0 &&
                 partition().first_segment.epoch() > name_.topic->partitions.front().first_segment.epoch()) {

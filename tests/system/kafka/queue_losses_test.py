@@ -186,6 +186,20 @@ class LossesTest(QueueCase):
         self.truncate()
         self.await_drop("5")
 
+    def test_a_reset_and_a_deletion_log_what_they_drop(self) -> None:
+        self.start()
+        self.create_topic("jobs", 1)
+        self.create_queue("g", "--order", "key")
+        self.produce(3, 1)
+        self.finish_one("g")
+        self.rest("takeRecords", scope="kafka", id="g", wait=60)
+        self.assertNotIn("dropped its progress", self.node.log_tail())
+        self.cli("group", "reset", "kafka/g", "--to", "tail")
+        self.node.logged("dropped its progress group=kafka/g .* cause=reset from=1 to=3 locks=1")
+        self.produce(2, 1)
+        self.cli("group", "delete", "kafka/g")
+        self.node.logged("dropped its progress group=kafka/g .* cause=deletion from=3 to=5 locks=0")
+
     def test_the_largest_record_gets_a_letter_without_its_value(self) -> None:
         self.start()
         self.create_topic("jobs", 1)
