@@ -16,7 +16,7 @@
     <dependency>
       <groupId>com.google.protobuf</groupId>
       <artifactId>protobuf-java</artifactId>
-      <version>3.19.2</version>
+      <version>3.21.7</version>
     </dependency>
     <!-- BookKeeper brings an older epoll library, which does not load beside Pravega's Netty. -->
     <dependency>
