@@ -11,8 +11,8 @@ millrace_library(client
     group/lost_streams.cc group/member.cc
     group/plan.cc group/replay_limits.cc group/replica.cc group/state.cc group/time_windows.cc group/versioned.cc
     queue/queue_calls.cc
-    reader/consumer.cc reader/event_reader.cc reader/handover.cc reader/position.cc reader/reader_core.cc
-    reader/run_cutter.cc reader/segment_fetcher.cc reader/segment_graph.cc segment/append_connection.cc
+    reader/beyond_head.cc reader/consumer.cc reader/event_reader.cc reader/handover.cc reader/position.cc
+    reader/reader_core.cc reader/run_cutter.cc reader/segment_fetcher.cc reader/segment_graph.cc segment/append_connection.cc
     segment/append_pool.cc segment/locations.cc segment/request_connection.cc segment/retry.cc segment/segment_link.cc
     segment/segment_pool.cc state/revisioned_segment.cc state/state_log.cc streams/saved_position.cc
     streams/segment_questions.cc streams/stream_admin.cc streams/stream_cut.cc streams/stream_manager.cc

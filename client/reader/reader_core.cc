@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/reader/beyond_head.h"
 #include "client/reader/check_position.h"
 #include "client/streams/saved_position.h"
 #include "client/streams/stream_admin.h"
@@ -23,6 +24,7 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
 
     StreamAdmin admin{client};
     Position start;
+    std::map<SegmentId, std::int64_t> later_starts;
     std::optional<Error> skipped;
     if (options.position) {
         start = *options.position;
@@ -37,6 +39,7 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
         MR_CO_TRY(start, co_await admin.tail(stream));
     } else {
         MR_CO_TRY(start, co_await admin.head(stream));
+        later_starts = co_await find_starts_beyond(client, start);
     }
     if (options.until) {
         const std::string what = "the position to end at";
@@ -51,6 +54,7 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
         }
     }
     auto reader = std::make_shared<ReaderCore>(client, std::move(stream), std::move(options), std::move(start));
+    reader->later_starts_ = std::move(later_starts);
     if (skipped) reader->handover_.push(Failure{std::move(*skipped), false});
     const auto begun = co_await reader->begin();
     if (!begun) {
@@ -159,9 +163,12 @@ Task<void> ReaderCore::segment_ended(SegmentId segment, bool at_until) {
     const SegmentGraph::Change change = graph_->ended(segment, next);
     PositionChange position;
     position.forget = change.forget;
-    for (const SegmentId begun : change.begin) position.set.emplace_back(begun, 0);
+    const auto start_of = [this](SegmentId begun) {
+        return later_starts_.contains(begun) ? later_starts_.at(begun) : 0;
+    };
+    for (const SegmentId begun : change.begin) position.set.emplace_back(begun, start_of(begun));
     if (!position.forget.empty() || !position.set.empty()) handover_.push(std::move(position));
-    for (const SegmentId begun : change.begin) begin_fetching(begun, 0);
+    for (const SegmentId begun : change.begin) begin_fetching(begun, start_of(begun));
     // Wake the fetchers: with fewer segments, each may read further ahead.
     room_.notify_all();
     if (graph_->finished()) handover_.push(EndOfStream{});

@@ -54,6 +54,8 @@ private:
     const StreamName stream_;
     const ReaderOptions options_;
     const Position start_;
+    // A reader from the head has not missed the records before these positions: they were gone when it opened.
+    std::map<SegmentId, std::int64_t> later_starts_;
     Handover handover_;
     FetchContext context_;
     std::optional<SegmentGraph> graph_;

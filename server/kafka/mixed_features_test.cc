@@ -366,9 +366,7 @@ private:
             for (const auto until = runtime.clock.now() + 5s; outcome && runtime.clock.now() < until;) {
                 const auto next = consumer.poll();
                 if (!next) co_await reader->wait_arrived(until);
-                // The head cannot pass a new partition's deleted records while an older segment keeps some.
-                if (next && !*next && !(partitions_ > first_partitions_ && next->error().is(ErrorCode::kTruncated)))
-                    outcome = next->error();
+                if (next && !*next) outcome = next->error();
                 if (next && *next) seen.insert(std::stoul(std::string{as_text((*next)->event.payload)}));
             }
             co_await reader->stop();
@@ -446,7 +444,6 @@ private:
     std::vector<Sender> senders_;
     std::vector<Sharer> workers_;
     std::int32_t partitions_ = random_.one_in(2) ? 1 : 2;
-    const std::int32_t first_partitions_ = partitions_;
     bool compacts_ = false;
     bool deletes_ = true;
     std::int64_t age_ms_ = -1;
@@ -463,6 +460,9 @@ INSTANTIATE_TEST_SUITE_P(Seeds, LongOverlaps, sim::seeds(2), sim::seed_name);
 INSTANTIATE_TEST_SUITE_P(Seeds, MixedFeatures, sim::seeds(12), sim::seed_name);
 // These delete records before a commit whose first batches are cleaned.
 INSTANTIATE_TEST_SUITE_P(Overhangs, MixedFeatures, ::testing::Values(std::uint64_t{10126}, std::uint64_t{10333}),
+                         sim::seed_name);
+// These cut a segment whose predecessor keeps records, after a transaction has overlapped a scale.
+INSTANTIATE_TEST_SUITE_P(BeyondTheHead, MixedFeatures, ::testing::Values(std::uint64_t{151}, std::uint64_t{727}),
                          sim::seed_name);
 
 }  // namespace
