@@ -21,6 +21,12 @@ void put_u64(std::byte* at, std::uint64_t value) {
     std::memcpy(at, &value, sizeof value);
 }
 
+// Doubles a full list, but not beyond the expected events: the writer's memory limit does not count unused entries.
+template <class List>
+void make_room(List& list, std::size_t expected_events) {
+    if (list.size() == list.capacity()) list.reserve(std::min(2 * list.size(), expected_events));
+}
+
 }  // namespace
 
 void Block::clear() {
@@ -53,6 +59,7 @@ void Block::grow(std::size_t framed) {
 void Block::keep(double position, Acknowledged acknowledged) {
     if (acknowledged) {
         memory_bytes_ += memory_bytes(0, true) - memory_bytes(0, false);
+        make_room(callbacks_, positions_.capacity());
         callbacks_.emplace_back(static_cast<std::uint32_t>(positions_.size()), std::move(acknowledged));
     }
     positions_.push_back(position);
@@ -89,6 +96,7 @@ void Block::keep_key(std::string_view key) {
         kept_keys_.back().end_event = end;
         return;
     }
+    make_room(kept_keys_, positions_.capacity());
     kept_keys_.push_back({end - 1, end, key.size()});
     keys_.append(as_bytes(key));
     memory_bytes_ += sizeof(KeptKey) + key.size();
