@@ -3,6 +3,7 @@
 
 import json
 import os
+import subprocess
 import time
 import unittest
 import urllib.request
@@ -13,7 +14,7 @@ from confluent_kafka import OFFSET_BEGINNING, Producer, TopicPartition
 
 from lib import tiers
 from lib.erasure import files_with
-from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
+from lib.harness import MILLRACE, PATIENCE_S, run, spawn, wait_for
 from lib.raw_frames import Connection, Refused
 from lib.topic_mirror import Side, TopicMirrorCase, drain
 
@@ -282,6 +283,27 @@ class DeletionTest(RetentionCase):
             self.assertEqual(files_with(values([offset - 1], 8), self.running.directory), set())
         self.running.kill()
         self.done(run("admin", "verify", self.running.directory))
+
+    def test_a_reader_from_the_head_reports_only_later_deletions(self) -> None:
+        # These exceed the read-ahead of 16 MiB, so a full pipe holds the reader in the first segment.
+        old, new = values(range(40), 500_000), values(range(40, 50))
+        self.side.create("t", 1)
+        write(self.side, "t", old, batch=1)
+        self.cli("stream", "update", "shop/t", "--partitions", 2)
+        self.assertEqual(self.side.partitions("t"), 2)  # refreshes the admin client's metadata
+        write(self.side, "t", new, 1)
+        self.side.truncate("t", 1, 3)
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "bufsize": 0}
+        early = self.enterContext(spawn("read", "shop/t", controller=self.controller, **pipes))
+        self.addCleanup(early.kill)
+        first = early.stdout.read(1)
+        self.side.truncate("t", 1, 6)
+        rest, warnings = early.communicate(timeout=PATIENCE_S)
+        self.assertEqual((early.returncode, warnings.count(b"truncated away")), (0, 1), warnings)
+        late = self.done(run("read", "shop/t", controller=self.controller))
+        self.assertEqual(late.err, "")
+        for out in (first + rest, late.out):
+            self.assertEqual([line[:8] for line in out.splitlines()], [value[:8] for value in old + new[6:]])
 
     def test_the_command_asks_before_consumers_lose_more(self) -> None:
         self.side.create("t", 1)
