@@ -123,6 +123,22 @@ TEST_F(CleanerTest, KeepsALastTombstoneUntilARecordFollowsOrAnOperatorErases) {
     }
 }
 
+TEST_F(CleanerTest, DropsARecordWithoutAKeyEvenAtTheEnd) {
+    cleaning = {.erase_every = 6h, .check_every = 10min};
+    start({});
+    produce({{"ann", std::nullopt}});
+    const TestRecords keyless{{std::nullopt, "secret"}};
+    for (const std::string& last : {as_events(keyless), as_record_frames(keyless)}) {
+        configure({});
+        commit(append(last));
+        configure({.compacts = true, .deletes = false, .delete_retention_ms = 10 * kDayMs});
+        world.run_for(13h);
+        EXPECT_THAT(offsets(), ElementsAre(0));
+        erase();
+        EXPECT_FALSE(has_in_files("secret"));
+    }
+}
+
 TEST_F(CleanerTest, CleansWhenTheTailIsAsLargeAsTheFrontAndSparesNewRecords) {
     cleaning.tail_bytes_min = 1000;
     start({.compacts = true});

@@ -312,7 +312,7 @@ private:
     bool keeps(RecordOffset offset, const kafka::Record& record, std::optional<std::int64_t> cleaned_ms) const {
         if (offset < start_.offset) return false;
         // A record without a key is older than the topic's compaction. Kafka drops it too.
-        if (record.key ? replaced_->is_replaced(*record.key, offset) : offset != rules_.last) return false;
+        if (!record.key || replaced_->is_replaced(*record.key, offset)) return false;
         if (!record.value && MR_MUTANT("topics.tombstone_goes_at_once")) return false;
         if (!cleaned_ms) return true;
         return *cleaned_ms > rules_.records_expire_ms &&
@@ -367,8 +367,7 @@ private:
             placed_.push_back({EventPosition{position - place.event - bytes}, offset, bytes});
             parts.back().bytes += record.size;
             const bool is_overdue =
-                replaced_ &&
-                (!record.key || (!record.value && cleaned_ms && *cleaned_ms <= rules_.tombstones_expire_ms));
+                replaced_ && !record.value && cleaned_ms && *cleaned_ms <= rules_.tombstones_expire_ms;
             if (is_overdue) writer_->note_overdue();
             parts.back().has_tombstone = parts.back().has_tombstone || (!record.value && !is_overdue);
             ++kept;

@@ -31,8 +31,7 @@ struct CleaningRules {
     // Records and tombstones go if they were first cleaned at or before these times.
     std::int64_t records_expire_ms = -1;
     std::int64_t tombstones_expire_ms = -1;
-    // The record at this offset ends the partition. As in Kafka, it stays although it has no key, or is an old
-    // tombstone.
+    // The record at this offset ends the partition. As in Kafka, it stays although it is an old tombstone.
     RecordOffset last{-1};
     // Whether the cleaning ends with its first full map of keys.
     bool is_brief = false;
