@@ -71,6 +71,8 @@ TruncateOutcome TopicAdmission::truncate_topic(const Segment& wanted, const Topi
     if (needs_front || needs_positions) truncation = {0, later, state.front, state.front_times};
     FrontTimes& times = truncation.front_times;
     times.cleaned_from = std::clamp(cleaned_from, times.cleaned_from, times.cleaned_until);
+    // Only the batches of later commits remain in the front, and no cleaning has seen those.
+    if (has_pending && later.event >= later.frame.event) times.cleaned_ms = 0;
     times.is_uncut = false;
     times.hidden = hidden;
     const Lsn lsn = admit_cut(segment, truncation);

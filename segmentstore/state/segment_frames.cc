@@ -41,10 +41,11 @@ OffsetRange SegmentFrames::offsets(SegmentKey key) const {
 
 EventPosition SegmentFrames::first_position() const {
     if (front_times.cleaned_until == start.event) return front_times.cleaned_from;
-    // A reader must get an error for the records that a cleaning has left without positions. Only a cut that hides
-    // records can leave another front in this state.
-    const bool lacks_positions = front != SegmentKey{} && start.event >= start.frame.event &&
-                                 start.offset < start.frame.offset && front_times.hidden == HiddenRecords{};
+    // A reader must get an error for the records that a cleaning has left without positions. Another front in
+    // this state has only batches of later commits, and so no time, or follows a cut that hides records.
+    const bool lacks_positions = front != SegmentKey{} && front_times.cleaned_ms > 0 &&
+                                 start.event >= start.frame.event && start.offset < start.frame.offset &&
+                                 front_times.hidden == HiddenRecords{};
     return lacks_positions ? EventPosition{0} : start.event;
 }
 

@@ -805,6 +805,8 @@ TEST(ElasticModelSeeds, DeleteRecordsTakesTheRestOfACutCommit) {
     for (const std::uint64_t seed : {2486, 5076}) EXPECT_EQ(ElasticModel{seed}.mixed().run(), "") << seed;
 }
 
+TEST(ElasticModelSeeds, AFrontOfPendingBatchesHasNoCleanedRecords) { EXPECT_EQ(ElasticModel{1385}.mixed().run(), ""); }
+
 TEST_P(ElasticModelTest, CutsAtOffsetsForAllReaders) {
     ElasticModel model{seed()};
     EXPECT_EQ((seed() % 3 == 0 ? model : model.mixed()).run_with_offset_cuts(), "");
