@@ -34,6 +34,8 @@ TEST_P(ContainerOwners, KeepTheirShelvedSegments) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, ContainerOwners, sim::seeds(60), sim::seed_name);
+// This one asks for a snapshot while the previous one lacks its anchor.
+INSTANTIATE_TEST_SUITE_P(Unanchored, ContainerOwners, ::testing::Values(std::uint64_t{732}), sim::seed_name);
 
 TEST(OwnersWorkloadTest, GivesTheSameEventsForTheSameSeed) {
     for (std::uint64_t seed = 100; seed < 103; ++seed) {

@@ -230,7 +230,8 @@ MonotonicTime Mover::next_check_time() const {
     MonotonicTime look = now + options_.max_age;
     if (const auto late = snapshots_.late_removal()) look = std::min(look, std::max(*late, now));
     if (snapshot_postponed_) look = std::min(look, proved_at_ + postponed_at_most(options_));
-    if (proof_due_) look = std::min(look, proved_at_ + options_.retry);
+    // A full log may keep the previous snapshot from its anchor. A time in the past would then make the mover spin.
+    if (proof_due_) look = std::min(look, (snapshots_.unanchored() ? now : proved_at_) + options_.retry);
     return look;
 }
 
