@@ -31,7 +31,9 @@ Task<Result<void>> add_starts(ClientCore& client, const Position& head, std::map
     SegmentQuestions ask{client};
     const auto visit = [&](std::size_t i) -> Task<Result<void>> {
         const SegmentId segment = generation[i];
-        if (!head.offsets.contains(segment)) {
+        // The head enters a successor at 0, even if an earlier deletion has cut it.
+        const auto in_head = head.offsets.find(segment);
+        if (in_head == head.offsets.end() || (in_head->second == 0 && segment.epoch() > StreamEpoch{0})) {
             MR_CO_TRY(const auto info, co_await ask.info(head.stream, segment));
             MR_CO_TRY(const auto first, co_await ask.first_position(head.stream, segment, info.start_offset, 0));
             if (first > 0) starts[segment] = first;

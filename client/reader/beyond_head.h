@@ -12,7 +12,7 @@
 
 namespace millrace::client {
 
-// Returns the first position of each descendant of the head that has lost its beginning. It omits distant descendants,
+// Returns the first position of each segment that has lost more than the head says. It omits distant descendants,
 // and stops at an error. That is safe, because a reader reports a truncation in a segment that the result lacks.
 Task<std::map<SegmentId, std::int64_t>> find_starts_beyond(ClientCore& client, Position head);
 

@@ -40,6 +40,9 @@ Task<Result<std::shared_ptr<ReaderCore>>> ReaderCore::open(ClientCore& client, S
     } else {
         MR_CO_TRY(start, co_await admin.head(stream));
         later_starts = co_await find_starts_beyond(client, start);
+        for (auto& [segment, offset] : start.offsets) {
+            if (later_starts.contains(segment)) offset = later_starts.at(segment);
+        }
     }
     if (options.until) {
         const std::string what = "the position to end at";

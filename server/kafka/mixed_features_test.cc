@@ -461,9 +461,9 @@ INSTANTIATE_TEST_SUITE_P(Seeds, MixedFeatures, sim::seeds(12), sim::seed_name);
 // These delete records before a commit whose first batches are cleaned.
 INSTANTIATE_TEST_SUITE_P(Overhangs, MixedFeatures, ::testing::Values(std::uint64_t{10126}, std::uint64_t{10333}),
                          sim::seed_name);
-// These cut a segment whose predecessor keeps records, after a transaction has overlapped a scale.
-INSTANTIATE_TEST_SUITE_P(BeyondTheHead, MixedFeatures, ::testing::Values(std::uint64_t{151}, std::uint64_t{727}),
-                         sim::seed_name);
+// These cut a segment whose predecessor keeps records, after a growth, or a transaction during a scale.
+INSTANTIATE_TEST_SUITE_P(BeyondTheHead, MixedFeatures,
+                         ::testing::Values(std::uint64_t{53}, std::uint64_t{151}, std::uint64_t{727}), sim::seed_name);
 
 }  // namespace
 }  // namespace millrace::kafka::testing
