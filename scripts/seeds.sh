@@ -29,6 +29,7 @@
 #   tls             damaged TLS handshakes at a listener
 #   ledger          the model of the ledger client, for a thousand times COUNT; the log lists the planted mistakes that it noticed
 # The seeds run on all cores. A failure prints the command that replays its seed. MILLRACE_FIRST_SEED=n begins elsewhere.
+# A batch of up to 250 seeds fails if it takes over five minutes plus 20 s for each seed.
 # At the end: what it took in core-hours, and which unlikely places were reached (probes.py). --list prints the workloads.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
@@ -87,10 +88,13 @@ run_seeds() {
     else
         # Batches keep all cores busy, and a seed that aborts takes only the rest of its batch along.
         local first=${MILLRACE_FIRST_SEED:-1} batch=$((count < 1000 ? (count + 3) / 4 : 250)) offset
-        # shellcheck disable=SC2016 # the inner shell expands $0
+        # A seed that hangs would block the whole night. SIGABRT makes it print its replay command.
+        local seconds=$((300 + 20 * batch))
+        # shellcheck disable=SC2016 # the inner shell expands $0 and $1
         for ((offset = 0; offset < count; offset += batch)); do
             echo "MILLRACE_FIRST_SEED=$((first + offset)) MILLRACE_SEEDS=$((count - offset < batch ? count - offset : batch))"
-        done | xargs -P "$(nproc)" -I '{}' bash -c '{} nice "$0" --gtest_filter="Seeds/*" || exit 1' "$root/build/release/$1"
+        done | xargs -P "$(nproc)" -I '{}' bash -c '{} timeout --verbose --foreground -s ABRT "$1" nice "$0" --gtest_filter="Seeds/*" || exit 1' \
+            "$root/build/release/$1" "$seconds"
     fi
 }
 failed=0
@@ -105,7 +109,7 @@ for program in "${programs[@]}"; do
     if ((status == 0)); then
         say "${program##*/}: $(grep -cE '^\[       OK \]| (clean:|VIOLATION) ' "$log") cases passed in $((SECONDS - begin)) s"
     else
-        grep -E '^replay:|^\[  FAILED  \]|^none .* VIOLATION|^[a-z].* clean:' "$log" | sort -u | head -n 20 >&2 || tail -n 20 "$log" >&2
+        grep -E '^replay:|^timeout:|^\[  FAILED  \]|^none .* VIOLATION|^[a-z].* clean:' "$log" | sort -u | head -n 20 >&2 || tail -n 20 "$log" >&2
         say "${program##*/}: FAILED after $((SECONDS - begin)) s (log: $log)"
         failed=1
     fi
