@@ -358,8 +358,8 @@ private:
                 static_cast<std::int64_t>(container::kFramePrefixBytes + record.value.value_or(ByteView{}).size());
             const bool is_truncated = std::exchange(position, position + bytes) < start_.event;
             if (replaced_ ? replaced_->is_marked(number++) || !keeps(offset, record, cleaned_ms) : is_truncated) {
-                if (replaced_ && !record.value && offset >= start_.offset && offset + 1 == partition_end_)
-                    warn_of_last_tombstone();
+                const bool is_last = offset >= start_.offset && offset + 1 == partition_end_;
+                if (replaced_ && is_last && (!record.value || !record.key)) warn_of_last_record();
                 return true;
             }
             if (parts.empty() || parts.back().bytes + record.size > kRebuiltBytes) parts.emplace_back();
@@ -402,8 +402,8 @@ private:
         return true;
     }
 
-    void warn_of_last_tombstone() const {
-        MR_LOG_WARN("the tombstone at the end of a partition is erased", {"segment", segment_->name},
+    void warn_of_last_record() const {
+        MR_LOG_WARN("the record at the end of a partition is erased", {"segment", segment_->name},
                     {"advice", "if a program such as Faust waits for that offset, write another record"});
     }
 

@@ -57,7 +57,7 @@ class RestoreTest(TwoSides):
         self.assertLess(len(kept), 2 * len(KEYS))
         self.assertLess(kept[-1].offset + 1, self.target.bounds(changelog)[0][1], "the changelog must end in a gap")
         if not passes_gaps:
-            self.assertTrue(self.target_server.logged("tombstone at the end .* write another record"))
+            self.assertTrue(self.target_server.logged("record at the end .* write another record"))
             self.target.write(changelog, [{"key": '"unused"', "value": None}])
         self.count(script, self.target, 4)
 
