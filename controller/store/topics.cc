@@ -170,7 +170,9 @@ bool changes_topic(const StreamRecord& was, const StreamRecord& now) {
                           record.topic().settings_version(), record.topic().ages_by_offset(),
                           record.topic().sizes_by_offset(),  std::move(preludes)};
     };
-    return (is_visible_topic(was) || is_visible_topic(now)) && seen(was) != seen(now);
+    // Queues keep a prelude's records in memory, and a truncation can take some without moving its start.
+    const bool has_cut_prelude = was.topic().has_prelude() && was.has_truncate() && !now.has_truncate();
+    return (is_visible_topic(was) || is_visible_topic(now)) && (has_cut_prelude || seen(was) != seen(now));
 }
 
 std::vector<SegmentId> segment_for_each_partition(const StreamRecord& record) {

@@ -199,6 +199,7 @@ std::size_t LiveQueue::ready() const {
 
 Task<Failure> LiveQueue::step(Visit& visit, Deadline deadline, container::Dependency& on, std::function<void()> step) {
     if (!is_open()) co_await wait_for(visit, deadline.when(), [this] { return is_open() || failure(); });
+    if (is_in_prelude()) co_await loop_.shared.topics.refresh();
     bool has_run = false;
     if (is_open()) {
         visit.when_ready(RequestKind::kAdds, container_->id(), 0, [&](const ContainerHandle& ready) {

@@ -140,6 +140,8 @@ private:
     Task<void> ask();
     Failure accept(const Result<ShareTerms>& terms);
     void close_window();
+    // There, follow_partition() sees a truncation only once the cache of topics has seen it.
+    bool is_in_prelude() const { return is_open() && partition().has_in_prelude(queue_->next_unfinished(0)); }
     // Removes what the partition has lost. Returns false if it is gone.
     bool follow_partition();
     std::int64_t unfinished_between(std::int64_t first, std::int64_t end) const;

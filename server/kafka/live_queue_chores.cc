@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/kafka/batch_builder.h"
 #include "common/model/offset_gap.h"
 #include "common/telemetry/log.h"
 #include "common/wire/event.h"
@@ -199,8 +200,7 @@ bool LiveQueue::follow_partition() {
         if (frames.front_times.cleaned_until.number() > 0) cleanings += frames.truncations + 1;
     }
     // The container does not see the truncation of a prelude, but the topic changes with it.
-    if (partition().has_in_prelude(queue_->next_unfinished(0)))
-        cleanings += loop_.shared.topics.generation(name_.topic->stream.to_string());
+    if (is_in_prelude()) cleanings += loop_.shared.topics.generation(name_.topic->stream.to_string());
     if (std::exchange(cleanings_, cleanings) != cleanings) window_->drop_bytes();
     return true;
 }
@@ -310,7 +310,7 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
         MR_TRY(const BatchHeader header, read_batch_header(rest));
         if (header.size > rest.size()) return Error{ErrorCode::kCorrupt, "a batch is cut off"};
         const std::int64_t end = header.base_offset + header.last_offset_delta + 1;
-        pass_cleaned(header.base_offset);
+        pass_cleaned(is_gap_marker(header) ? end : header.base_offset);
         for (; abort != fetched.aborted.end() && abort->first_offset < end; ++abort) aborting.insert(abort->producer);
         if (header.control) {
             aborting.erase(header.producer_id);
@@ -339,6 +339,7 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
 }
 
 Task<void> LiveQueue::write_letters() {
+    if (is_in_prelude()) co_await loop_.shared.topics.refresh();
     if (!is_open() || container_->refusal() || !follow_partition()) co_return;
     const std::uint64_t generation = generation_;
     const std::string target = settings().dead_letters;

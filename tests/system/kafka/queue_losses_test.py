@@ -92,6 +92,18 @@ class LossesTest(QueueCase):
         workers = self.workers("confluent", "g", 1, 0, 0)
         workers.wait_for(lambda: re.search(r"dropped unfinished.*deleted=2\b", self.node.log_tail()), "the warning")
 
+    def test_a_cleaning_of_the_last_record_is_logged(self) -> None:
+        self.start()
+        self.create_topic("jobs", 1)
+        self.create_queue("g")
+        self.produce(1, 1)
+        kcat(self.brokers, "-P", "-t", "jobs", stdin=b"without a key\n")
+        self.cli("stream", "update", "kafka/jobs", "--set", "cleanup.policy=compact")
+        self.cli("storage", "erase")
+        self.assertEqual(self.finish_one("g"), 0)
+        self.await_drop("1")
+        self.assertRegex(self.node.log_tail(), "record at the end .* write another record")
+
     def test_no_worker_gets_a_record_that_was_cleaned_from_an_older_segment(self) -> None:
         self.start()
         self.create_topic("jobs", 1, "--set", "cleanup.policy=compact")
@@ -102,14 +114,14 @@ class LossesTest(QueueCase):
         self.cli("storage", "erase")
         self.assertEqual(self.finish_one("g"), 2)
 
-    def convert(self, events: int) -> None:
+    def convert(self, events: int, *options: str) -> None:
         """Makes a queue of a stream's events."""
         self.start()
         self.cli("scope", "create", "kafka", "--if-not-exists")
         self.cli("stream", "create", "kafka/jobs")
         self.cli("write", "kafka/jobs", stdin=b"old\n" * events)
         self.cli("stream", "update", "kafka/jobs", "--partitions", 1, "--yes")
-        self.create_queue("g", "--order", "key")
+        self.create_queue("g", "--order", "key", *options)
         self.finish_one("g")
 
     def truncate(self) -> None:
@@ -125,8 +137,60 @@ class LossesTest(QueueCase):
     def test_a_truncated_prelude_leaves_the_window(self) -> None:
         self.convert(3)
         self.truncate()
-        self.await_drop("2")
         self.assertEqual(self.rest("takeRecords", scope="kafka", id="g")["records"], [])
+        self.await_drop("2")
+
+    def test_a_truncated_prelude_reaches_no_dead_letter(self) -> None:
+        self.convert(3, "--dead-letters", "failed")
+        (record,) = self.rest("takeRecords", scope="kafka", id="g", wait=60)["records"]
+        self.truncate()
+        self.rest("settleRecords", {"reject": [record["receipt"]]}, scope="kafka", id="g")
+        self.wait_for_queue("g", dead=1)
+        self.assertNotIn(b"old", self.cli("read", "kafka/failed"))
+
+    def fill_two_segments(self) -> None:
+        """Leaves a stream with one event in a first segment, and twenty in its two successors."""
+        self.start()
+        self.cli("scope", "create", "kafka", "--if-not-exists")
+        self.cli("stream", "create", "kafka/jobs")
+        self.cli("write", "kafka/jobs", stdin=b"old\n")
+        self.cli("stream", "scale", "kafka/jobs", "--segments", 2)
+        self.cli("write", "kafka/jobs", "--key-field", 1, stdin=keyed_lines(20, 20))
+
+    def check_deletion_from_window(self, delete) -> None:
+        """The workers must get exactly the records that a consumer still gets."""
+
+        def offsets() -> list[int]:
+            return sorted(map(int, kcat(self.brokers, "-C", "-e", "-t", "jobs", "-f", "%o ").split()))
+
+        self.cli("stream", "update", "kafka/jobs", "--partitions", 1, "--yes")
+        self.create_queue("g", "--set", "millrace.share.retry.ms=0")
+        before, receipts = offsets(), []
+        for _ in before:
+            receipts.append(self.rest("takeRecords", scope="kafka", id="g", wait=60)["records"][0]["receipt"])
+        self.rest("settleRecords", {"release": receipts}, scope="kafka", id="g")
+        delete()
+        kept = offsets()
+        self.assertTrue(0 < len(kept) < len(before))
+        self.assertEqual(sorted(self.finish_one("g") for _ in kept), kept)
+        self.assertEqual(self.rest("takeRecords", scope="kafka", id="g")["records"], [])
+
+    def test_a_truncation_that_keeps_the_start_of_a_prelude_reaches_the_window(self) -> None:
+        self.fill_two_segments()
+        self.cli("stream", "truncate", "kafka/jobs", "--at", "kafka/jobs:1.1@0,1.2@0", "--yes")
+        self.cli("read", "kafka/jobs", "--save-position", self.path("end"))
+        cut = re.sub(r"1\.1@\d+", "1.1@0", Path(self.path("end")).read_text(encoding="utf-8").strip())
+        self.check_deletion_from_window(lambda: self.cli("stream", "truncate", "kafka/jobs", "--at", cut, "--yes"))
+
+    def test_delete_records_in_a_prelude_reaches_the_window(self) -> None:
+        def delete_records() -> None:
+            request = struct.pack(">hhihih4siiqi", 21, 0, 0, -1, 1, 4, b"jobs", 1, 0, 10**15 - 1, 60_000)
+            with connect(self.brokers) as peer:
+                peer.sendall(struct.pack(">i", len(request)) + request)
+                self.assertTrue(peer.recv(1))
+
+        self.fill_two_segments()
+        self.check_deletion_from_window(delete_records)
 
     def test_a_truncated_prelude_is_logged_by_the_next_owner(self) -> None:
         self.convert(3)
