@@ -142,7 +142,7 @@ MonotonicTime LiveQueue::tend() {
         window_->expire(coordinator_->now());
         if (window_->due() != groups::Time::max())
             until = std::min(until, time + (window_->due() - coordinator_->now()));
-        if (!is_writing_ && time >= write_at_ && !window_->next_letters(1).empty())
+        if (!is_writing_ && time >= write_at_ && !may_miss_truncation() && !window_->next_letters(1).empty())
             start(is_writing_, &LiveQueue::write_letters);
         (void)store();
     }
@@ -189,6 +189,8 @@ Failure LiveQueue::failure() const {
     if (!window_) return now() < began_ + kStepLimit ? Failure{} : terms_failure_;
     if (coordinator_->is_log_full())
         return {Code::kKafkaStorageError, "the log of the queues is full until long-term storage has taken it"};
+    if (may_miss_truncation())
+        return {Code::kKafkaStorageError, "the metadata store does not answer, so the topic's prelude must wait"};
     return window_->ready() == 0 ? read_failure_ : Failure{};
 }
 
@@ -199,7 +201,6 @@ std::size_t LiveQueue::ready() const {
 
 Task<Failure> LiveQueue::step(Visit& visit, Deadline deadline, container::Dependency& on, std::function<void()> step) {
     if (!is_open()) co_await wait_for(visit, deadline.when(), [this] { return is_open() || failure(); });
-    if (is_in_prelude()) co_await loop_.shared.topics.refresh();
     bool has_run = false;
     if (is_open()) {
         visit.when_ready(RequestKind::kAdds, container_->id(), 0, [&](const ContainerHandle& ready) {
@@ -295,6 +296,7 @@ void LiveQueue::leave(Holder holder, std::uint64_t session) {
 }
 
 groups::Window::Slots LiveQueue::choose(const Wish& wish) {
+    if (may_miss_truncation()) return {};
     const std::size_t bytes_max =
         std::min({wish.bytes_max, kTakenBytesMax, loop_.shared.cached_memory.bytes_max() / 3});
     std::size_t count = std::min(wish.records_max, ready());

@@ -79,11 +79,15 @@ public:
     Failure failure() const;
     std::size_t ready() const;
     bool has_locks(Holder holder) const { return is_open() && queue_->has_locks(holder); }
+    // The queue then learns of a truncation only from the cache of topics, so refresh that before take().
+    bool is_in_prelude() const { return is_open() && partition().has_in_prelude(queue_->next_unfinished(0)); }
 
     // A worker is there, so the window keeps the records' bytes for a while.
     void use();
     // The window reads the new records once, also without workers. With `asks`, the queue first asks for its terms.
     void catch_up(bool asks);
+    // Removes what the partition has lost. Returns false if it is gone. REQUIRES: is_open().
+    bool follow_partition();
     // Whether the queue has nothing more to ask or to read now.
     bool is_current();
     // Whether the group has answered since catch_up(true), and the effect is admitted to the log.
@@ -140,10 +144,7 @@ private:
     Task<void> ask();
     Failure accept(const Result<ShareTerms>& terms);
     void close_window();
-    // There, follow_partition() sees a truncation only once the cache of topics has seen it.
-    bool is_in_prelude() const { return is_open() && partition().has_in_prelude(queue_->next_unfinished(0)); }
-    // Removes what the partition has lost. Returns false if it is gone.
-    bool follow_partition();
+    bool may_miss_truncation() const { return is_in_prelude() && loop_.shared.topics.is_cut_off(); }
     std::int64_t unfinished_between(std::int64_t first, std::int64_t end) const;
     void account();
     std::optional<std::int64_t> next_read() const;

@@ -340,7 +340,7 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
 
 Task<void> LiveQueue::write_letters() {
     if (is_in_prelude()) co_await loop_.shared.topics.refresh();
-    if (!is_open() || container_->refusal() || !follow_partition()) co_return;
+    if (!is_open() || container_->refusal() || may_miss_truncation() || !follow_partition()) co_return;
     const std::uint64_t generation = generation_;
     const std::string target = settings().dead_letters;
     std::vector<std::int64_t> offsets;

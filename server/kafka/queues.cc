@@ -20,6 +20,9 @@ Task<Failure> step_in_queue(Visit& visit, QueueName name, Holder taker, const Ta
     const QueueHandle queue = visit.loop().queues->open(name, failure);
     if (!queue) co_return failure;
     queue->use();
+    if (taker != 0 && queue->is_in_prelude()) co_await visit.loop().shared.topics.refresh();
+    // After a deletion, the window drops its records here, and the taker waits until it has read them again.
+    if (taker != 0 && queue->is_open()) (void)queue->follow_partition();
     if (taker != 0 && queue->ready() == 0) {
         queue->poke();
         co_await queue->wait_for(visit, visit.clock().now() + std::chrono::seconds{1},

@@ -112,6 +112,8 @@ private:
     std::size_t bytes_max_ = 0;
     std::size_t bytes_ = 0;
     int misses_left_ = 8;  // each unknown id costs a question to the metadata store
+    bool needs_fresh_topics_ = false;
+    bool has_fresh_topics_ = false;
     bool holds_locks_ = false;
     bool has_failure_ = false;
     bool is_cancelled_ = false;
@@ -276,6 +278,12 @@ Task<ShareFetchResponse> Sharing::run() {
             co_await exchange_.visit(*stop.loop, [&](Visit& visit) { return pass(visit, stop); });
         }
         if (is_overtaken_) break;
+        // The acknowledgements are applied by now, so a slow metadata store cannot make their locks expire.
+        has_fresh_topics_ = std::exchange(needs_fresh_topics_, false) && bytes_ == 0;
+        if (has_fresh_topics_) {
+            co_await exchange_.shared().topics.refresh();
+            continue;
+        }
         // franz-go fetches ahead, and its acknowledgements wait behind this request.
         if (holds_locks_)
             until = std::min(
@@ -354,6 +362,9 @@ void Sharing::acknowledge(Part& part) {
 }
 
 void Sharing::take(Loop& loop, Part& part) {
+    // The later partitions wait too, or they could starve one with a prelude.
+    needs_fresh_topics_ |= !has_fresh_topics_ && part.queue->is_in_prelude();
+    if (needs_fresh_topics_) return;
     bool is_alone = false;
     part.taken =
         part.queue->take({holder_, session_.number, records_left_, bytes_max_ - bytes_, bytes_ == 0}, &is_alone);

@@ -72,6 +72,11 @@ public:
     // Makes later calls see every change that preceded this one, if the metadata store answers. Without it they lag by
     // about kCheckEvery.
     Task<void> refresh();
+    // Whether that store has failed to answer the last check.
+    bool is_cut_off() {
+        const MutexLock lock{mutex_};
+        return is_cut_off_;
+    }
 
     // These check no permission. Errors: kNotFound; kInUse (the name belongs to another stream); others are transient.
     Task<Result<TopicHandle>> find(std::string scope, std::string name);

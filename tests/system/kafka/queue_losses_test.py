@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """A queue skips no record after a recovery, follows cleanings, and has a dead letter for a record of any size."""
 
+import os
 import re
 import shutil
+import signal
 import struct
 from pathlib import Path
 
@@ -10,6 +12,7 @@ from lib import tiers
 from lib.harness import connect, run, wait_for
 from lib.kafka import kcat
 from lib.kafka_wire import crc32c
+from lib.nodes import needs_zookeeper
 from lib.queues import QueueCase, keyed_lines
 from lib.rest_client import Rest
 
@@ -140,6 +143,11 @@ class LossesTest(QueueCase):
         self.assertEqual(self.rest("takeRecords", scope="kafka", id="g")["records"], [])
         self.await_drop("2")
 
+    def test_a_worker_that_will_not_wait_gets_a_prelude_after_a_change_of_its_topic(self) -> None:
+        self.convert(3)
+        self.cli("stream", "update", "kafka/jobs", "--set", "max.message.bytes=100000")
+        self.assertTrue(self.rest("takeRecords", scope="kafka", id="g")["records"])
+
     def test_a_truncated_prelude_reaches_no_dead_letter(self) -> None:
         self.convert(3, "--dead-letters", "failed")
         (record,) = self.rest("takeRecords", scope="kafka", id="g", wait=60)["records"]
@@ -147,6 +155,33 @@ class LossesTest(QueueCase):
         self.rest("settleRecords", {"reject": [record["receipt"]]}, scope="kafka", id="g")
         self.wait_for_queue("g", dead=1)
         self.assertNotIn(b"old", self.cli("read", "kafka/failed"))
+
+    @needs_zookeeper
+    def test_without_zookeeper_a_prelude_takes_verdicts_and_delivers_nothing(self) -> None:
+        nodes = self.kafka_cluster("--containers", "3", session_s=30)
+        self.rest = Rest(nodes[1].http)
+        self.cli("scope", "create", "kafka", "--if-not-exists")
+        self.cli("stream", "create", "kafka/jobs")
+        self.cli("write", "kafka/jobs", stdin=b"old\n" * 10)
+        self.cli("stream", "update", "kafka/jobs", "--partitions", 1, "--yes")
+        self.create_queue("g", "--set", "share.record.lock.duration.ms=3600000")
+        (record,) = self.rest("takeRecords", scope="kafka", id="g", wait=60)["records"]
+        zookeeper = nodes.ensemble.zookeeper.process
+        zookeeper.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, zookeeper.pid, os.WSTOPPED | os.WNOWAIT)
+
+        def is_refused() -> bool:
+            # The first request may use up its time while it looks for the topic.
+            reply = self.rest.ask("takeRecords", scope="kafka", id="g")
+            self.assertFalse(reply.body.get("records"))
+            return reply.status == 503 and "prelude must wait" in reply.body["message"]
+
+        wait_for(is_refused, "the refusal")
+        self.assertTrue(self.rest("settleRecords", {"accept": [record["receipt"]]}, scope="kafka", id="g")["done"])
+        zookeeper.send_signal(signal.SIGCONT)
+        # Each event takes 11 bytes, so four remain.
+        self.cli("stream", "truncate", "kafka/jobs", "--at", "kafka/jobs:0.0@66", "--yes")
+        self.check_work("g", 4, self.workers("confluent", "g", 1, 0, 0))
 
     def fill_two_segments(self) -> None:
         """Leaves a stream with one event in a first segment, and twenty in its two successors."""

@@ -30,7 +30,7 @@ def consume(worker: int) -> None:
         while not ends.is_set():
             for record in consumer.poll(0.2):
                 assert not record.error(), record.error()
-                work(worker, record.key().decode(), record.partition(), record.offset())
+                work(worker, (record.key() or b"").decode(), record.partition(), record.offset())
         consumer.commit_sync()
 
 
