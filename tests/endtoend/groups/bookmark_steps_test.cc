@@ -131,6 +131,8 @@ protected:
             case Rival::kRepeat:
                 return (void)world_.run_until([&] { return round.outcome.has_value(); }, 30s);
             case Rival::kDirectCommit:
+                // The binding may be in flight. A check that overtakes it misses the state before the decision.
+                world_.run_for(10ms);
                 // An unbound transaction is the caller's to commit.
                 if (is_bound(first)) (void)run(calls.commit(round.transactions[0]->id(), "", {}));
                 return open_as_rival(round);
@@ -222,7 +224,9 @@ protected:
 
     std::string walk(Rival rival) {
         seen_.clear();
-        for (std::uint64_t step = 0;; ++step) {
+        // The requests of background work count too, and make a strike come early. So each step gets two strikes.
+        for (std::uint64_t strike = 0;; ++strike) {
+            const std::uint64_t step = strike / 2;
             const std::optional<std::string> fault = strike_at(step, rival);
             if (!fault) return step < 6 ? "the commit has too few steps" : "";
             if (!fault->empty()) return *fault;
