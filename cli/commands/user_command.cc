@@ -184,6 +184,25 @@ void remark_if_no_administrator(const CommandLine& line, const auth::Users& user
     if (!has_one) remark(line, "the file has no administrator; 'millrace user grant NAME --admin' makes one");
 }
 
+// The owner of "pay" also owns "payroll", and a topic's "pay_" is "pay.". Users with the same prefix are one team.
+void remark_if_prefixes_overlap(const CommandLine& line, const auth::Users& users, const std::string& name,
+                                const std::vector<auth::Role>& granted) {
+    const auto owns = [](const auth::Rule& wide, const auth::Rule& narrow) {
+        return auth::owns_by_prefix({narrow}, narrow.as_resource()) &&
+               auth::owns_by_prefix({wide}, narrow.as_resource());
+    };
+    for (const auth::Role& role : granted) {
+        for (const auto& [other, user] : users.all()) {
+            const auto theirs = std::ranges::find_if(user->rules, [&](const auth::Rule& rule) {
+                return rule != role.main && (owns(rule, role.main) || owns(role.main, rule));
+            });
+            if (other == name || theirs == user->rules.end()) continue;
+            return remark(line, role.main.pattern + " overlaps " + theirs->pattern + " of user " + other +
+                                    ", so both users can read and delete the names that fit both");
+        }
+    }
+}
+
 int add_user(const CommandLine& line, const UserArguments& arguments) {
     const auto roles = roles_of(arguments, true);
     if (!roles) return fail_usage(line, roles.error());
@@ -212,6 +231,7 @@ int add_user(const CommandLine& line, const UserArguments& arguments) {
         return auth::with_user(file.text, user);
     });
     if (!after) return fail(line, after.error());
+    remark_if_prefixes_overlap(line, *after, user.name, *roles);
     const std::string rules = password->generated.empty() ? ", with " + rules_as_sentence(user) : "";
     return report_user(line, user, "user " + user.name + " added" + rules, password->generated);
 }
@@ -312,7 +332,9 @@ int change_user_rules(const CommandLine& line, const UserArguments& arguments, b
     });
     if (!after) return fail(line, after.error());
     const auth::User& user = *after->find(*arguments.name);
-    if (!granting) {
+    if (granting) {
+        remark_if_prefixes_overlap(line, *after, user.name, *roles);
+    } else {
         for (const auth::Role& role : *roles) {
             const Permission left = auth::permission_on(user.rules, role.main.as_resource());
             if (role.main.permission != Permission::kNone && includes(left, role.main.permission))

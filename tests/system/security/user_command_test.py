@@ -57,6 +57,16 @@ class FileTest(SystemTest):
             self.done(self.user("grant", "ann", option, "s/x"))
             self.assertIn(left, self.done(self.user("revoke", "ann", option, "s/x")).err)
 
+    def test_warns_of_a_prefix_that_overlaps_another_users(self):
+        self.done(self.user("add", "root", "--no-password", "--admin", "--write", "s"))
+        self.done(self.user("add", "ann", "--no-password", "--prefix", "s/pay_"))
+        self.assertEqual(self.done(self.user("add", "twin", "--no-password", "--prefix", "s/pay_")).err, "")
+        warning = "overlaps prn::/scope:s/stream:pay_* of user ann"
+        self.assertIn(warning, self.done(self.user("add", "bob", "--no-password", "--prefix", "s/pay.")).err)
+        for prefix in ("s/pay", "s/pay_roll"):
+            self.assertIn(warning, self.done(self.user("grant", "bob", "--prefix", prefix)).err)
+        self.assertEqual(self.done(self.user("grant", "bob", "--prefix", "s/pay-", "--prefix", "t/pay_")).err, "")
+
     def prompt(self, *answers):
         """Runs `user add` on a terminal. Returns the exit code and the screen."""
         ours, theirs = pty.openpty()
