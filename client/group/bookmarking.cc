@@ -19,6 +19,23 @@ std::string marker_prefix(const Lease& lease) {
 
 }  // namespace
 
+std::vector<std::string> readers_without_bookmark(const State& state) {
+    std::set<std::string> prefixes;
+    for (const auto& [key, value] : state.distances) {
+        if (key.find(kMarkerInfix) != std::string::npos) prefixes.insert(key.substr(0, key.rfind('.') + 1));
+    }
+    if (prefixes.empty()) return {};
+    std::set<std::string> marked;
+    for (const Lease& lease : all_leases(state)) {
+        if (lease.holds(state) && prefixes.contains(marker_prefix(lease))) marked.insert(lease.reader);
+    }
+    std::vector<std::string> readers;
+    for (const auto& [reader, offsets] : state.assigned) {
+        if (!marked.contains(reader)) readers.push_back(reader);
+    }
+    return readers;
+}
+
 std::vector<Bookmarking::Marker> Bookmarking::markers() const {
     const State& state = replica_.state();
     std::set<std::string> in_force;

@@ -13,6 +13,9 @@
 
 namespace millrace::client::group {
 
+// Returns the readers that have no bookmark, if any other reader has one or has left its marker.
+std::vector<std::string> readers_without_bookmark(const State& state);
+
 class Bookmarking {
 public:
     // `changed` runs after each background call.

@@ -6,6 +6,7 @@
 // Clients with one broken rule test the workload itself.
 #include <gtest/gtest.h>
 
+#include "common/telemetry/log.h"
 #include "tests/endtoend/groups/bookmark_world.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
@@ -169,6 +170,35 @@ TEST(BookmarkGroups, AResetOutdatesTheBookmarkOfADeadReader) {
     EXPECT_EQ(living.rejoins, 1);
     EXPECT_EQ(test.must(payloads_of(test.operator_process.core, kOutputs[0])).size(), 20U);
     EXPECT_EQ(test.must(client::list_bookmarks(test.operator_process.core, "s")).size(), 1U);
+}
+
+TEST(BookmarkGroups, EachReaderWarnsOnceOfAReaderWithoutABookmark) {
+    BookmarkWorld test{1, false};
+    test.must(test.groups.create(kGroup, {.streams = {{kFirst}}}));
+    int warnings = 0;
+    log_line::set_level(log_line::Level::kWarn);
+    log_line::set_log_observer([&warnings](log_line::Level, std::string_view line) {
+        if (line.find("has no bookmark") == line.npos) return;
+        EXPECT_NE(line.find("group=s/g reader=plain"), line.npos) << line;
+        ++warnings;
+    });
+    const auto new_warnings = [&] {
+        test.world.run_for(20s);
+        return std::exchange(warnings, 0);
+    };
+    GroupApp& plain = test.start_reader({.name = "plain"});
+    EXPECT_EQ(new_warnings(), 0) << "nobody has a bookmark";
+    GroupApp& first = test.start_in_group({});
+    EXPECT_EQ(new_warnings(), 2);
+    test.leave(plain);
+    GroupApp& second = test.start_in_group({.name = "plain"});
+    EXPECT_EQ(new_warnings(), 0) << "all have one";
+    test.kill_program(first);
+    EXPECT_EQ(new_warnings(), 0) << "a takeover";
+    test.kill_program(second);
+    test.start_reader({.name = "plain"});
+    EXPECT_EQ(new_warnings(), 1) << "the marker belongs to an earlier reader of that name";
+    log_line::set_log_observer({});
 }
 
 std::string first_symptom(const char* mistake, bool in_group) {

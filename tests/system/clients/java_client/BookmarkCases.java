@@ -211,6 +211,12 @@ final class BookmarkCases {
         equal(ALL, output());
     }
 
+    void mixedGroup() {
+        GroupReader plain = client.groups().join(group, new GroupReader.Options().name("plain"));
+        new Copier("copier").close();
+        plain.close();
+    }
+
     /** A reader dies between its commit and the record that stores its offsets, so only its bookmark has them. */
     void groupRecovers() {
         try (DeadReader dead = new DeadReader(options, group, "dead");

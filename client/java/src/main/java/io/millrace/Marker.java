@@ -4,6 +4,8 @@ package io.millrace;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -36,6 +38,19 @@ record Marker(String reader, String session, long number) {
                 .filter(one -> leases.stream().noneMatch(one::belongsTo)
                         || all.stream().anyMatch(other -> other.reader.equals(one.reader) && other.number > one.number))
                 .toList();
+    }
+
+    /** Returns the readers that have no bookmark, if any other reader has one or has left its marker. */
+    static Set<String> readersWithout(GroupState state) {
+        List<Marker> all = all(state);
+        if (all.isEmpty()) return Set.of();
+        Set<String> readers = new TreeSet<>(state.assigned.keySet());
+        for (Lease lease : Lease.all(state)) {
+            if (lease.holds(state) && all.stream().anyMatch(one -> one.belongsTo(lease))) {
+                readers.remove(lease.reader());
+            }
+        }
+        return readers;
     }
 
     boolean belongsTo(Lease lease) {

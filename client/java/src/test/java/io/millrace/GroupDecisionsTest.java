@@ -61,6 +61,17 @@ public class GroupDecisionsTest {
     }
 
     @Test
+    public void aReaderLacksABookmarkOnlyBesideAMarkerOfAnotherStay() {
+        beat(mine);
+        apply(new AddReader("pravega"));
+        assertEquals(Set.of(), Marker.readersWithout(state));
+        apply(new Marker("me", "1", 0).addition());
+        assertEquals(Set.of("me", "pravega"), Marker.readersWithout(state));
+        apply(new Marker("me", mine.session(), 1).addition());
+        assertEquals(Set.of("pravega"), Marker.readersWithout(state));
+    }
+
+    @Test
     public void noSegmentMovesWhileACheckpointWaitsForTheReader() {
         state.unassigned.putAll(Map.of(segment(A, 0, 0), 0L, segment(A, 0, 1), 0L));
         beat(mine);
