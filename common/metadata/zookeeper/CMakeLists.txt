@@ -2,7 +2,7 @@
 #
 # metadata/zookeeper: the metadata store of a cluster, in an Apache ZooKeeper ensemble.
 millrace_library(metadata_zookeeper
-  SOURCES library_log.cc node_names.cc server_addresses.cc server_socket.cc zookeeper_address.cc
+  SOURCES library_log.cc node_names.cc server_addresses.cc server_socket.cc server_version.cc zookeeper_address.cc
     zookeeper_metadata_store.cc
   USES metadata telemetry runtime base
   LIBRARIES zookeeper::zookeeper_mt)

@@ -18,6 +18,7 @@
 #include "common/metadata/testing/version_wrap.h"
 #include "common/metadata/zookeeper/library_log.h"
 #include "common/metadata/zookeeper/node_names.h"
+#include "common/metadata/zookeeper/server_version.h"
 #include "common/metadata/zookeeper/testing/connection_proxy.h"
 #include "common/metadata/zookeeper/testing/real_server.h"
 #include "common/runtime/asio/asio_runtime.h"
@@ -766,6 +767,20 @@ TEST(NodeNames, LeadThereAndBack) {
         EXPECT_EQ(NodeNames{}.in_zookeeper(outside), outside);
     }
     EXPECT_FALSE(names.in_store("/clusters").has_value());
+}
+
+TEST(ServerVersion, IsUnsafeOnlyInAnEnsembleOfCertainReleases) {
+    const auto answer = [](const std::string& version, const std::string& mode) {
+        return "Zookeeper version: " + version + "-5a02a05e, built on 2022-02-25 08:49 UTC\nMode: " + mode + "\n";
+    };
+    for (const char* version : {"3.4.14", "3.7.2", "3.8.0", "3.8.4", "3.9.0", "3.9.1", "3.9.3"}) {
+        EXPECT_EQ(unsafe_version_in(answer(version, "follower")), version);
+        EXPECT_EQ(unsafe_version_in(answer(version, "standalone")), "");
+    }
+    for (const char* version : {"3.8.5", "3.8.10", "3.9.2", "3.9.4", "3.10.0", "4.0.0", "3.8", "v3", ""})
+        EXPECT_EQ(unsafe_version_in(answer(version, "leader")), "") << version;
+    EXPECT_EQ(unsafe_version_in("srvr is not executed because it is not in the whitelist.\n"), "");
+    EXPECT_EQ(unsafe_version_in(""), "");
 }
 
 TEST(LibraryLog, HasTheReason) {

@@ -11,6 +11,7 @@
 
 #include "common/cluster/records.h"
 #include "common/metadata/tree_rules.h"
+#include "common/metadata/zookeeper/server_version.h"
 #include "common/metadata/zookeeper/zookeeper_metadata_store.h"
 #include "common/telemetry/log.h"
 #include "controller/cluster/cluster_changes.h"
@@ -163,6 +164,8 @@ Task<Result<void>> NodeServer::start() {
     MR_CO_TRY_VOID(co_await process_.open_http());
 
     MR_CO_TRY_VOID(co_await sessions_.start());
+    for (const Endpoint& server : zookeeper_.address.servers)
+        process_.spawn([this, server] { return metadata::warn_of_unsafe_version(runtime_, server); });
     if (!settings_.is_store) health_.degraded("cluster", "waits for the first segment store to make the cluster");
     MR_CO_TRY(Cluster joined, co_await join(identity));
     cluster_ = to_hex(joined.id());

@@ -80,6 +80,10 @@ class FirstClusterTest(SystemTest):
         nodes = [self.start_node(number) for number in NUMBERS]
         for node, host in zip(nodes, self.hosts.values(), strict=True):
             self.assertEqual(node.wait_until_ready().console(), f"http://{host}:10090/")
+        # Debian 12 has this version.
+        if apache.ZOOKEEPER_JAR.with_name("zookeeper-3.8.0.jar").exists():
+            for host in self.hosts.values():
+                nodes[0].logged(rf"can lose a committed write.* server={host}:{ZOOKEEPER_PORT} version=3\.8\.0\s")
 
         def millrace(*command, stdin=b""):
             controllers = ",".join(node.controller for node in nodes)
