@@ -6,6 +6,16 @@
   <groupId>millrace</groupId>
   <artifactId>bookies</artifactId>
   <version>1</version>
+  <dependencyManagement>
+    <dependencies>
+      <!-- BookKeeper asks for 3.9.3, whose ensembles can lose a committed write (ZOOKEEPER-4925). -->
+      <dependency>
+        <groupId>org.apache.zookeeper</groupId>
+        <artifactId>zookeeper</artifactId>
+        <version>3.9.4</version>
+      </dependency>
+    </dependencies>
+  </dependencyManagement>
   <dependencies>
     <dependency>
       <groupId>org.apache.bookkeeper</groupId>
