@@ -7,6 +7,7 @@
 
 #include "common/base/text.h"
 #include "common/runtime/mutant.h"
+#include "common/telemetry/log.h"
 #include "server/node/cluster_bookies.h"
 
 namespace millrace::server {
@@ -24,7 +25,15 @@ void LossAcceptance::follow() {
             if (sheds_ledgers && std::ranges::count(member.report.troubles, "disk", &cluster::Trouble::part) > 0)
                 in_doubt_.insert(built_in_bookie(node));
         }
-        if (now - current_at_ <= kDelayMax) gate_.spawn(runtime_.executor, [this, call] { return accept(call); });
+        if (now - current_at_ <= kDelayMax) {
+            gate_.spawn(runtime_.executor, [this, call] { return accept(call); });
+        } else {
+            // No takeover could fence this node's bookie, so its logs may have gone on beside their successors.
+            MR_LOG_WARN(
+                "'millrace cluster trust-disks' ran while this node was cut off; events that it acknowledged "
+                "meanwhile may be lost",
+                {"seconds", std::chrono::floor<std::chrono::seconds>(now - current_at_).count()});
+        }
     }
     if (view_.is_current()) current_at_ = now;
     if (now >= report_until_) losses_.clear();

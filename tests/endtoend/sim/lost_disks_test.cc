@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/telemetry/log.h"
 #include "server/node/cluster_operator.h"
 #include "tests/endtoend/sim/nodes_fixture.h"
 #include "tests/sim/scoped_mutant.h"
@@ -129,6 +130,27 @@ TEST_F(LostDisks, OfRemovedNodesCostNoEventOfTheThird) {
     EXPECT_FALSE(serves_any_within(20s));
     ASSERT_TRUE(trust_disks().ok()) << nodes_->describe();
     expect_whole_cluster();
+}
+
+TEST_F(LostDisks, RemovedNodesThatStillRunWarnWhenTheyReturn) {
+    for (const std::uint32_t node : {4, 5}) nodes_->start(node);
+    for (const std::uint32_t node : {1, 2}) {
+        nodes_->cut_from_zookeeper(node, 3min);
+        for (const char* other : {"node3", "node4", "node5", "client"})
+            world_.network().partition("node" + std::to_string(node), other);
+    }
+    int warnings = 0;
+    log_line::set_log_observer([&warnings](log_line::Level, std::string_view line) {
+        warnings += line.find("ran while this node was cut off") != line.npos;
+    });
+    world_.run_for(40s);
+    for (const std::uint32_t node : {1, 2}) EXPECT_TRUE(change({.kind = kRemove, .node = node}).ok());
+    EXPECT_TRUE(trust_disks().ok()) << nodes_->describe();
+    EXPECT_EQ(warnings, 0);
+    world_.network().heal_all();
+    world_.run_for(3min);
+    log_line::set_log_observer({});
+    EXPECT_EQ(warnings, 2);
 }
 
 TEST_F(LostDisks, OneReplacedAndOneRemovedCostNoEventOfTheThird) {
