@@ -32,6 +32,7 @@ std::string conversion_notice(const StreamName& name, std::int32_t partitions, c
         "bytes.\n"
         "  They get an event above 8 MiB as an empty value.\n"
         "  Writers and readers go on as after a scale, but byte streams and synchronizers cannot use a topic.\n"
+        "  A routing key that is not valid UTF-8 moves, so its new events may be read before its old ones.\n"
         "  New transactions wait until the open ones have ended, for at most 30 seconds.\n"
         "  A partition has at most 64 segments, and all of them share one core.";
     if (change.containers < change.containers_before) {

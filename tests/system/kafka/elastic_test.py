@@ -217,7 +217,7 @@ class ConversionTest(ElasticCase):
         command = ("stream", "update", "s/t", "--partitions", "1")
         refusal = run(*command, controller=self.controller)
         self.assertEqual(refusal.code, 1)
-        for words in ("cannot be undone", "above 8 MiB as an empty value", "1 container instead of", "--yes"):
+        for words in ("cannot be undone", "above 8 MiB as an empty value", "UTF-8", "1 container instead of", "--yes"):
             self.assertIn(words, refusal.err)
         for answer, code in ((b"n\n", 1), (b"y\n", 0)):
             self.assertNotIn("topic", self.cli_json("stream", "describe", "s/t"))
