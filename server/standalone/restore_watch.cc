@@ -48,7 +48,8 @@ Task<void> RestoreWatch::note_start(segmentstore::SegmentStore& store, std::uint
         MR_LOG_WARN("the data directory is a copy or restored, so the offsets of topics get a gap",
                     {"remedy",
                      "move back each position or Flink checkpoint that was saved after the copy, because it can skip "
-                     "events once its stream has grown"});
+                     "events once its stream has grown. Commit no transaction that began before this start, because it "
+                     "may lack events, or its id may now name another"});
     }
     co_await renew_origin();
     const Deadline deadline = Deadline::after(runtime_.clock, kGapsWaitMax);

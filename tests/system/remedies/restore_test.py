@@ -65,6 +65,7 @@ class RestoreTest(RestoreCase):
         self.restore(server)
         server.start()
         wait_for(lambda: "can skip events" in Path(server.log_path).read_text(), "the warning about saved positions")
+        server.logged("Commit no transaction that began before")
         self.acknowledged[STREAM] += kept
         self.count()
         self.assertEqual(self.attempt("read", STREAM, "--from", "@" + self.path("too-new")).code, 1)
