@@ -12,6 +12,7 @@
 #include "server/frontend/kafka_groups.h"
 #include "server/os/child.h"
 #include "server/os/clocks.h"
+#include "server/os/machine.h"
 #include "server/os/signals.h"
 
 namespace millrace::cli {
@@ -24,6 +25,8 @@ constexpr std::size_t kRecordVariableBytes = 16 * 1024;
 constexpr std::chrono::milliseconds kTakeWait{400};
 constexpr std::chrono::milliseconds kProgramCheckEvery{50};
 constexpr std::chrono::seconds kTroubleRemarkEvery{10};
+// A program takes up to five descriptors here. It inherits their limit, so few programs leave that at the usual 1,024.
+constexpr std::size_t kProgramsInUsualLimit = 128;
 
 Child::Variables variables_of(const QueueRecord& record) {
     const std::optional<std::string>& key = record.event.key;
@@ -150,6 +153,7 @@ private:
 
 int work_on_queue(const CommandLine& line, Queue& queue, const WorkOptions& options) {
     catch_stop_signals();
+    if (options.parallel > kProgramsInUsualLimit) raise_descriptor_limit();
     Workers workers{line, queue, options};
     AsioRuntime runtime{{.disk_threads = 1, .blocking_threads = options.parallel, .seed = std::nullopt}};
     const auto work = [&](std::size_t) {

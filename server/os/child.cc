@@ -27,6 +27,13 @@ std::vector<char*> pointers_to(std::vector<std::string>& texts) {
     return pointers;
 }
 
+// When one end of a pipe closes, the kernel signals the owner of the other. A dying process closes them in any order,
+// so both ends need this. Unlike PR_SET_PDEATHSIG, it reaches the program's children too.
+bool tether_own_group(const Descriptor& end) {
+    return ::fcntl(end.number(), F_SETOWN, -::getpgrp()) == 0 && ::fcntl(end.number(), F_SETSIG, SIGKILL) == 0 &&
+           ::fcntl(end.number(), F_SETFL, O_ASYNC) == 0;
+}
+
 }  // namespace
 
 Result<std::string> find_program(const std::string& name) {
@@ -64,8 +71,10 @@ Result<void> Child::start(const std::string& path, std::vector<std::string> argu
     // If the parent has left this signal ignored, the kernel discards exit statuses.
     std::signal(SIGCHLD, SIG_DFL);
     const pid_t parent = ::getpid();
-    // The child reports a failure through a pipe, because vfork() shares no memory under emulators and sanitizers.
     std::array<int, 2> ends{};
+    if (::pipe2(ends.data(), O_CLOEXEC) != 0) return failure(errno);
+    tether_ = {Descriptor{ends[0]}, Descriptor{ends[1]}};
+    // The child reports a failure through a pipe, because vfork() shares no memory under emulators and sanitizers.
     if (::pipe2(ends.data(), O_CLOEXEC) != 0) return failure(errno);
     const Descriptor report{ends[0]};
     // posix_spawn() cannot ask for a signal at the parent's death, and fork() runs the handlers of all libraries.
@@ -76,6 +85,8 @@ Result<void> Child::start(const std::string& path, std::vector<std::string> argu
         ::pthread_sigmask(SIG_SETMASK, &none, nullptr);
         if (::setpgid(0, 0) == 0 && ::prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && ::getppid() == parent &&
             ::dup2(file.number(), STDIN_FILENO) >= 0) {
+            // A sandbox may lack these calls, and the program must still run there.
+            (void)(tether_own_group(tether_[0]) && tether_own_group(tether_[1]));
             ::syscall(SYS_close_range, STDERR_FILENO + 1, ends[1] - 1, 0);
             ::syscall(SYS_close_range, ends[1] + 1, ~0U, 0);
             ::execve(path.c_str(), argv.data(), envp.data());
@@ -101,6 +112,8 @@ std::optional<int> Child::wait(std::chrono::milliseconds at_most) {
     ::poll(&ended, 1, static_cast<int>(at_most.count()));
     int status = 0;
     if (::waitpid(id_, &status, WNOHANG) != id_) return std::nullopt;
+    if (status != 0) ::kill(-id_, SIGKILL);
+    for (const Descriptor& end : tether_) ::fcntl(end.number(), F_SETFL, 0);
     id_ = -1;
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }

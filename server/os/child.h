@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Runs another program, without a shell. It has a process group of its own, so a terminal's Ctrl-C does not reach it.
+// The kernel kills that group if this process ends before the program, even by SIGKILL.
 // Thread rule: the thread that has started it. The kernel kills the program when that thread ends.
 #pragma once
 
+#include <array>
 #include <chrono>
 #include <map>
 #include <optional>
@@ -33,11 +35,13 @@ public:
     Result<void> start(const std::string& path, std::vector<std::string> arguments, const Variables& variables,
                        std::string_view input);
     // Returns the exit status, or 128 plus the number of a signal. Returns nothing while the program runs.
+    // Unless the status is 0, this kills the rest of the program's process group.
     std::optional<int> wait(std::chrono::milliseconds at_most);
 
 private:
     int id_ = -1;
     Descriptor ended_;
+    std::array<Descriptor, 2> tether_;  // a pipe that kills the process group when it closes
 };
 
 }  // namespace millrace

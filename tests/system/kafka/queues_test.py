@@ -210,6 +210,26 @@ class CommandTest(WorkersCase):
         work.finish()
         self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
 
+    def test_the_children_of_a_program_end_with_its_worker_and_with_its_failure_but_not_with_its_success(self) -> None:
+        def child_of(script: str) -> tuple[Program, Path]:
+            self.cli("group", "reset", "kafka/g_1", "--kafka", "--to", "head")
+            work = self.work("""while [ -e keep ]; do sleep 0.1; done & echo '{"pid":' $! '}'; """ + script)
+            return work, Path(f"/proc/{work.wait_for(work.events, 'a child')[0]['pid']}/cwd")
+
+        self.start()
+        self.write("a")
+        Path(self.path("keep")).touch()
+        for number in (signal.SIGINT, signal.SIGHUP, signal.SIGKILL):
+            work, child = child_of("wait")
+            wait_for(lambda w=work, n=number: w.process.send_signal(n) or w.process.poll(), "the worker's end")
+            wait_for(lambda c=child: not c.exists(), f"the child's end after {number.name}")
+        work, child = child_of("[ $RECORD_DELIVERIES = 2 ]")
+        self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
+        wait_for(lambda: not child.exists(), "the child's end after a failure")
+        work.process.terminate()
+        work.finish()
+        self.assertTrue(Path(f"/proc/{work.events()[1]['pid']}/cwd").exists())
+
     @tiers.night
     def test_a_long_program_keeps_its_lock(self) -> None:
         self.start("--set", "share.record.lock.duration.ms=5000")
