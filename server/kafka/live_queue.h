@@ -80,7 +80,11 @@ public:
     std::size_t ready() const;
     bool has_locks(Holder holder) const { return is_open() && queue_->has_locks(holder); }
     // The queue then learns of a truncation only from the cache of topics, so refresh that before take().
-    bool is_in_prelude() const { return is_open() && partition().has_in_prelude(queue_->next_unfinished(0)); }
+    bool is_in_prelude() const {
+        // A lock or a dead letter may outlive its record, and lie before the prelude's start.
+        const std::int64_t start = partition().start(partition().first_offset);
+        return is_open() && partition().has_in_prelude(queue_->next_unfinished(start));
+    }
 
     // A worker is there, so the window keeps the records' bytes for a while.
     void use();

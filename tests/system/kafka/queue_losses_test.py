@@ -143,6 +143,18 @@ class LossesTest(QueueCase):
         self.assertEqual(self.rest("takeRecords", scope="kafka", id="g")["records"], [])
         self.await_drop("2")
 
+    def test_a_lock_before_the_start_of_a_prelude_hides_no_truncation(self) -> None:
+        self.convert(5, "--set", "share.record.lock.duration.ms=3600000")
+        self.cli("group", "update", "kafka/g", "--order", "none")
+        self.assertTrue(self.rest("takeRecords", scope="kafka", id="g", wait=60)["records"])
+        # Each event takes 11 bytes, so this takes the locked one.
+        self.cli("stream", "truncate", "kafka/jobs", "--at", "kafka/jobs:0.0@22", "--yes")
+        self.node.kill()
+        self.start()
+        self.finish_one("g")
+        self.truncate()
+        self.assertEqual(self.rest("takeRecords", scope="kafka", id="g")["records"], [])
+
     def test_a_worker_that_will_not_wait_gets_a_prelude_after_a_change_of_its_topic(self) -> None:
         self.convert(3)
         self.cli("stream", "update", "kafka/jobs", "--set", "max.message.bytes=100000")
