@@ -458,7 +458,7 @@ private:
         std::set<SegmentId> filled;
         for (auto& [id, start] : starts) {
             const SegmentState& segment = segments_.at(segment_name(name, id));
-            start = segment.start;
+            start = std::max(start, segment.first_position());
             if (segment.length > start) filled.insert(id);
         }
         history.raise_head(starts, filled);
@@ -510,7 +510,7 @@ private:
             if (record.has_copy()) segment.policy.scale_type = kCopyScaleType;
             if (is_current) recovered.end[id] = segment.length;
             recovered.complete_ms = std::min(recovered.complete_ms, segment.complete_ms);
-            recovered.bytes += segment.length - segment.start;
+            recovered.bytes += segment.length - std::max(start, segment.first_position());
         }
         if (record.has_topic()) describe_partitions(name, history);
         if (missing > 0 && !is_whole()) {

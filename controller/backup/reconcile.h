@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <limits>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -42,6 +43,10 @@ struct SegmentState {
     bool voids_writers = false;         // set by reconcile(): its stream may lack parts of requests that it confirms
     bool is_mirrored = false;           // it belongs to a copy, or a mirror has appended to it
     std::int64_t modified_ms = 0;       // the wall time of its last change; 0: unknown
+    // A cleaning moves `start`, but readers still get the records that it has kept, from this position on.
+    std::optional<std::int64_t> cleaned_from{};
+
+    std::int64_t first_position() const { return cleaned_from.value_or(start); }
 };
 // By name.
 using SegmentStates = std::map<std::string, SegmentState>;

@@ -34,7 +34,7 @@ void Reconciler::drop_predecessor(const StreamName& name, const records::StreamR
         const auto segment = segments_.find(segment_name(name, id));
         const SegmentState& state = segment->second;
         if (std::cmp_greater_equal(id.number(), retired) || state.modified_ms <= 0) return false;
-        const bool has_events = state.length > state.start;
+        const bool has_events = state.length > state.first_position();
         const bool is_older = state.modified_ms < record.created_ms();
         if (is_older && !state.is_mirrored && !is_replayed(segment->first)) {
             if (has_events) ++dropped;

@@ -344,6 +344,8 @@ void cut_to_storage(ContainerId id, container::Snapshot snapshot, const std::set
             into.states[segment.name].is_cut = lost > 0 || segment.length != stored_length;
             into.states[segment.name].is_mirrored = is_mirrored(segment);
             into.states[segment.name].modified_ms = segment.last_modified_ms;
+            if (is_topic && frames->second.first_position().number() < kept_start)
+                into.states[segment.name].cleaned_from = frames->second.first_position().number();
         }
         image.segments.push_back(std::move(segment));
     }

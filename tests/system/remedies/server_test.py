@@ -81,6 +81,27 @@ class ServerRecoveryTest(ServerCase):
         self.cli("storage", "erase")
         self.cli("admin", "verify", server.directory)
 
+    def test_a_cleaning_is_not_taken_for_a_truncation(self) -> None:
+        port = reserve_port()
+        server = self.start("--kafka-port", str(port), "--kafka-scope", "s")
+        for topic in ("s/cleaned", "s/grown"):
+            self.cli("stream", "create", topic, "--partitions", "1", "--set", "cleanup.policy=compact")
+            self.cli("write", topic, "--key-field", "1", stdin=b"k0 replaced")
+            self.write(40, stream=topic)
+        # The first segment is then sealed, and has records only in its front.
+        self.cli("stream", "update", "s/grown", "--partitions", "2")
+        later = [b"later%d" % number for number in range(20)]
+        self.cli("write", "s/grown", "--key-field", "1", stdin=b"\n".join(later))
+        self.acknowledged["s/grown"] += later
+        self.cli("storage", "erase")
+        self.cli("storage", "flush")
+        server.terminate()
+        self.assertNotIn("truncation", self.recover(server, has_directory=False))
+        for topic in ("grown", "cleaned"):
+            with self.subTest(topic):
+                self.expect(kcat(f"127.0.0.1:{port}", "-C", "-t", topic, "-e"), self.acknowledged[f"s/{topic}"])
+                self.count(f"s/{topic}")
+
     @tiers.night
     def test_a_directory_that_is_older_than_its_storage(self) -> None:
         server = self.start()
