@@ -228,6 +228,17 @@ class StandaloneTest(RotCase):
         consumed = kcat(self.brokers, "-C", "-t", "stream", "-e").split()
         self.assertEqual(consumed, lines_of("stream", 0) + lines_of("stream", 2))
 
+    def test_a_queue_logs_the_lost_records_that_it_passes(self) -> None:
+        self.cli("group", "create", "kafka/jobs", "--stream", "kafka/topic", "--share")
+        self.running.kill()
+        flip(self.objects(b"topic-1-0")[0], b"topic-1-0")
+        self.running.start()
+        self.accept()
+        worked = self.cli("work", "kafka/jobs", "--until-idle", "100ms", "--", "sh", "-c", "cat; echo")
+        self.assertEqual(worked.split(), lines_of("topic", 0) + lines_of("topic", 2))
+        self.running.terminate()
+        self.assertRegex(Path(self.running.log_path).read_text(), "dropped unfinished records .* deleted=20 ")
+
     def consume(self) -> bytes:
         line = kcat(self.brokers, "-G", "billing", "-X", "auto.offset.reset=earliest", "-c", 1, "topic").strip()
         self.cli("storage", "flush")
