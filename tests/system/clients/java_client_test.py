@@ -210,6 +210,7 @@ class RecordTest(JavaTest):
         for name in ("roundTrip", "plainWrites", "withKafka", "otherStreams"):
             self.java.do("record", name, fault=self.step)
         self.assertEqual(self.consume("withKafka", "%k %h %T %s", "-o", "-1"), ["key trace=1,trace=2 1234 value"])
+        self.assertIn("topic kafka/plainWrites stores no key", self.java.log.read_text())
 
     @tiers.second
     def test_a_stream_becomes_a_topic_under_its_writers_and_readers(self):

@@ -150,6 +150,16 @@ class OurRecordsTest(KafkaCase):
         self.assertEqual(from_ours(follower.event()), records[1])
         self.assertIn("15 MiB", topic.append(b"\n" * 20_000, 413, format="lines", key="k" * 1000)["message"])
 
+    @tiers.second
+    def test_a_writer_warns_when_an_event_leaves_no_room_for_its_key(self):
+        self.topic("full")
+        write = ("write", "kafka/full", "--framing=length", "--key=k")
+        for size, warnings in ((8 * MIB - 22, 0), (8 * MIB - 21, 1)):
+            events = 2 * (size.to_bytes(4, "big") + bytes(size))
+            done = self.done(run(*write, controller=self.controller, stdin=events))
+            self.assertEqual(done.err.count("the topic stores no key"), warnings, done.err)
+        self.assertEqual(kcat(self.brokers, "-C", "-e", "-t", "full", "-f", "%K "), b"1 1 -1 -1 ")
+
     def test_another_stream_refuses_headers_and_stores_no_key(self):
         stream = Stream(self.rest, "plain", 1, "kafka")
         remedy = "millrace stream update kafka/plain --partitions 1"

@@ -6,6 +6,8 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ThreadLocalRandom;
 import org.jspecify.annotations.Nullable;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /**
  * Writes events to a stream. An acknowledged event is durable. Events are stored exactly once, and in order for each
@@ -36,8 +38,11 @@ public final class EventWriter implements AutoCloseable {
         }
     }
 
+    private static final Logger LOG = LoggerFactory.getLogger(EventWriter.class);
+
     private final WriterCore writer;
     private final Loop loop;
+    private volatile boolean hasDroppedKey;
 
     EventWriter(WriterCore writer) {
         this.writer = writer;
@@ -69,9 +74,14 @@ public final class EventWriter implements AutoCloseable {
     public void write(@Nullable String routingKey, byte[] payload, Callback callback) {
         if (payload == null) throw MillraceException.invalid("an event's payload is null");
         double key = routingKey == null ? ThreadLocalRandom.current().nextDouble() : RoutingHash.of(routingKey);
-        byte[] frame = routingKey != null && isTopic()
-                ? RecordFrames.encode(EventRecord.of(routingKey, payload), System.currentTimeMillis())
-                : null;
+        byte[] frame = null;
+        if (routingKey != null && isTopic()) {
+            frame = RecordFrames.encode(EventRecord.of(routingKey, payload), System.currentTimeMillis());
+            if (frame == null && !hasDroppedKey) {
+                hasDroppedKey = true;
+                LOG.warn("an event and its key exceed 8 MiB, so topic {} stores no key", writer.stream);
+            }
+        }
         if (frame == null) {
             stage(key, routingKey, 0, payload, callback);
         } else {
