@@ -30,7 +30,7 @@ constexpr std::chrono::seconds kSettingsAgeMax{15};
 // The store expands each batch to check it, so that size counts too.
 std::size_t weight_of(const Run& run) { return std::max(run.bytes, run.batches.size()); }
 
-// Under "compact,delete", a Millrace expires cleaned records and tombstones without moving the partition's start.
+// Under "compact,delete", a Millrace below feature level 5 expires cleaned records without moving the start.
 std::int64_t record_life_ms(const TopicCopy& topic) {
     const PartitionSettings settings = to_partition_settings(topic.settings, 0);
     const bool expires = settings.compacts && settings.deletes && settings.retention_ms >= 0;
@@ -308,6 +308,7 @@ void PartitionCopies::give_order(PartitionCopy& partition, std::optional<std::in
     orders_[partition.name] = {from, partition.order};
     partition.is_confirmed = false;
     partition.doubted_until = 0;
+    partition.settled_until = 0;
     partition.fault.reset();
     for (const Run& run : std::exchange(partition.ready, {})) free(run);
 }
@@ -400,8 +401,14 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
         partition.ready.pop_front();
     } while (!partition.ready.empty() && weight_of(run) + weight_of(partition.ready.front()) <= kRequestBytesMax);
 
+    // The source may have stopped compacting before it got these records, and the copy's cleaner must not take them.
+    if (!run.batches.empty() && partition.topic.compacts() && run.end > partition.settled_until) {
+        partition.settled_until = std::max(partition.confirmed.end, partition.newest->bounds.end);
+        co_await wait_for_settings(partition, clock().now());
+    }
+    // An outage of either side also holds up the settings, and the source may have shortened the life of tombstones.
     if (run.has_gap && wall_ms() - partition.complete_ms > kTombstoneLifeMinMs)
-        co_await wait_for_recent_settings(partition);
+        co_await wait_for_settings(partition, std::max(partition.ordered_at, clock().now() - kSettingsAgeMax));
     if (!is_wanted(partition)) {
         free(run);
         co_return ok();
@@ -442,9 +449,7 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     co_return ok();
 }
 
-// An outage of either side also holds up the settings, and the source may have shortened the life of tombstones since.
-Task<void> PartitionCopies::wait_for_recent_settings(PartitionCopy& partition) {
-    const MonotonicTime oldest = std::max(partition.ordered_at, clock().now() - kSettingsAgeMax);
+Task<void> PartitionCopies::wait_for_settings(PartitionCopy& partition, MonotonicTime oldest) {
     while (is_wanted(partition) && partition.topic.settings_asked_at < oldest) {
         partition.topic.wants_settings = true;
         co_await partition.changed.wait();

@@ -71,6 +71,7 @@ struct PartitionCopy {
     Run confirmed;               // the end and the last record of all runs that have passed the witness
     MonotonicTime ordered_at;
     std::int64_t doubted_until = 0;  // the controller knows that tombstones before this offset may be missing
+    std::int64_t settled_until = 0;  // the copy's settings are newer than the records before this offset
     std::deque<Run> ready;
     std::optional<Error> fault;  // follows the ready runs
     Signal changed;
@@ -154,7 +155,8 @@ private:
     // Both succeed only when the copy is to end.
     Task<Result<void>> follow(PartitionCopy& partition);
     Task<Result<void>> append_ready(PartitionCopy& partition);
-    Task<void> wait_for_recent_settings(PartitionCopy& partition);
+    // Waits until the copy has settings that the source had at that time or later.
+    Task<void> wait_for_settings(PartitionCopy& partition, MonotonicTime oldest);
     // Stores the range in the controller, before the copy passes it. kInvalidArgument: the target cannot do so.
     Task<Result<void>> note_skip(PartitionCopy& partition, std::int64_t begin, std::int64_t end, bool is_cleaned);
     // Notes that the backlog may lack tombstones, unless another mirror has kept the copy complete.

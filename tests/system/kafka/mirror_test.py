@@ -105,6 +105,15 @@ class CopyTest(TwoSides):
         self.assertEqual(len(self.cli("read", "shop/orders").splitlines()), 25)
 
     @tiers.second
+    def test_a_copy_cleans_no_record_that_its_source_got_after_compaction_ended(self):
+        mirror = self.copy_orders({"cleanup.policy": "compact"})
+        self.source.change("orders", "cleanup.policy", "delete")
+        self.source.write("orders", [{"key": "ann", "value": "first"}, {"key": "ann", "value": "second"}])
+        self.wait_for_copy(mirror, "orders")
+        self.cli("storage", "erase")
+        self.assertEqual([one.value for one in self.target.read("orders")[0][-2:]], [b"first", b"second"])
+
+    @tiers.second
     def test_a_stream_that_became_a_topic_keeps_its_sparse_offsets(self):
         for command, events in (
             (("scope", "create", "kafka"), b""),
