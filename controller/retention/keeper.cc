@@ -178,7 +178,9 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
         if (!cuts.empty() && ends_beyond(cuts.back(), topic, &PartitionCuts::Partition::end))
             co_return co_await start_over();
     }
-    if (by_offsets && by_time && stream->record.topic().ages_by_offset()) {
+    // A cut by position cannot take cleaned records, so an older limit of a compacted topic needs offsets too.
+    if (by_offsets && by_time &&
+        (stream->record.topic().ages_by_offset() || store::partition_settings(stream->record.topic()).compacts)) {
         for (const PartitionCuts::Partition& partition : topic.partitions()) next.add_ends(partition.end);
         next.set_limit_ms(age_of(policy));
         next.set_is_first(cuts.empty() || cuts.back().limit_ms() != next.limit_ms());

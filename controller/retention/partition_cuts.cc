@@ -107,7 +107,7 @@ Task<Result<stream::Cut>> PartitionCuts::behind_prelude(std::size_t index) {
     co_return co_await store::find_cut(store_, name_, stream_, std::move(cut));
 }
 
-Task<Result<PartitionCuts::Within>> PartitionCuts::within(std::size_t index, const stream::Cut& cut) {
+Task<Result<PartitionCuts::Within>> PartitionCuts::within(std::size_t index, const stream::Cut& cut, bool is_read) {
     const Partition& partition = partitions_[index];
     for (const stream::Segment& segment : partition.prelude) {
         const std::int64_t position = std::max(position_in(cut, segment), position_in(*head_, segment));
@@ -122,8 +122,11 @@ Task<Result<PartitionCuts::Within>> PartitionCuts::within(std::size_t index, con
         if (last && segment.id.epoch() > *last) break;
         const std::int64_t position = position_in(cut, segment);
         if (position == Query::kAll) continue;
-        MR_CO_TRY(const std::int64_t first,
-                  co_await ask_segment(segment.id, {Query::Kind::kFirstKept, position, offset}));
+        MR_CO_TRY(std::int64_t first, co_await ask_segment(segment.id, {Query::Kind::kFirstKept, position, offset}));
+        if (first == Query::kCleaned && is_read && position > position_in(*head_, segment)) {
+            // The next byte belongs to the same event, and lies in the tail if that event does.
+            MR_CO_TRY(first, co_await ask_segment(segment.id, {Query::Kind::kFirstKept, position + 1, offset}));
+        }
         if (first == Query::kCleaned && position > position_in(*head_, segment)) found.cleaned = segment.id;
         if (first == Query::kYounger)
             last = segment.id.epoch();

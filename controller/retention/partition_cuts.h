@@ -62,8 +62,9 @@ public:
     Task<Result<void>> for_each(std::function<Task<Result<void>>(std::size_t)> work);
     Task<Result<std::int64_t>> ask(std::size_t index, Query::Kind kind, std::int64_t number = 0);
 
-    // The most that can go without an event at or behind the cut. REQUIRES: measure().
-    Task<Result<Within>> within(std::size_t index, const stream::Cut& cut);
+    // The most that can go without an event at or behind the cut. With `is_read`, a reader has come there, so a
+    // position at the end of cleaned records lies behind them. REQUIRES: measure().
+    Task<Result<Within>> within(std::size_t index, const stream::Cut& cut, bool is_read = false);
     // The same for the prelude alone.
     Reach prelude_before(std::size_t index, const stream::Cut& cut) const;
     // The cut that has passed this partition's prelude as far as a cut can, and nothing else.

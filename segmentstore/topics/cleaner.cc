@@ -327,8 +327,10 @@ CleaningRules Cleaner::rules_for(const container::Segment& segment, Urgency urge
         is_due = is_due || (oldest_ms > 0 && now_ms - oldest_ms - margin_ms >= life_ms);
         return now_ms - life_ms;
     };
-    // The controller applies no retention to a sealed stream or a mirror's copy either.
-    const bool has_retention = !partition.open.empty() && !is_copy(segment.policy);
+    // Once the controller can cut among cleaned records, it alone expires them, because only it knows the subscribers.
+    // It applies no retention to a sealed stream or a mirror's copy.
+    const bool has_retention =
+        !container_.may_use(feature::kOffsetCuts) && !partition.open.empty() && !is_copy(segment.policy);
     const bool is_held = shared_.options.holds_retention && shared_.options.holds_retention();
     if (has_retention && !is_held && settings.deletes && settings.retention_ms >= 0)
         rules.records_expire_ms = expire(frames.front_times.cleaned_ms, settings.retention_ms);

@@ -170,7 +170,15 @@ TEST_F(CleanerTest, KeepsToBothCompactionLags) {
     EXPECT_THAT(offsets(), ElementsAre(1, 2));
 }
 
-TEST_F(CleanerTest, RetentionDropsCleanedRecordsByTheServersTime) {
+TEST_F(CleanerTest, LeavesRetentionToAControllerThatCutsAtOffsets) {
+    start({.compacts = true, .deletes = true, .retention_ms = 0});
+    produce({{"key", "unread"}});
+    for (int round = 0; round < 2; ++round) clean();
+    EXPECT_THAT(offsets(), ElementsAre(0));
+}
+
+TEST_F(CleanerTest, RetentionDropsCleanedRecordsByTheServersTimeAtTheFourthLevel) {
+    tiering.level = [] { return kFourthLevel; };
     cleaning.check_every = 10min;
     start({.compacts = true, .deletes = true, .retention_ms = kDayMs});
     produce({{"old", "1", now_ms() + 100 * kDayMs}});

@@ -76,7 +76,7 @@ class ErasureTest(KafkaCase):
 
     @tiers.second
     def test_cleaned_records_do_not_expire_in_a_sealed_topic(self):
-        self.kafka_server(*SMALL)
+        self.kafka_server(*SMALL, "--retention-period-seconds", "1")
         for topic in ("sealed", "open"):
             self.create_topic(topic, 1, "--set", "cleanup.policy=compact,delete", "--set", "retention.ms=1000")
             self.produce(topic, b"ann:kept\n")

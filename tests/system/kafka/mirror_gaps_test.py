@@ -9,7 +9,7 @@ import signal
 import time
 
 from lib import tiers
-from lib.harness import PATIENCE_S, run, wait_for
+from lib.harness import PATIENCE_S
 from lib.topic_mirror import Side, TwoSides, numbered
 
 BRIEF_TOMBSTONES = {"cleanup.policy": "compact", "delete.retention.ms": "1"}
@@ -88,7 +88,7 @@ class GapTest(TwoSides):
         mirror.close()
         self.finish_a_backlog_with_a_gap()
 
-    def test_records_and_tombstones_that_the_cleaner_has_expired(self):
+    def test_records_and_tombstones_that_a_cleaner_may_have_expired(self):
         topics = ("empty", "orders")
         settings = {"cleanup.policy": "compact,delete", "retention.ms": "10000", "max.compaction.lag.ms": "1000"}
         for topic in topics:
@@ -99,20 +99,16 @@ class GapTest(TwoSides):
         for topic in topics:
             self.wait_for_copy(mirror, topic)
         mirror.close()
-        self.write_and_let_expire(*topics)
+        self.leave_old_gaps(*topics)
         for topic in topics:
             with self.subTest(topic):
                 self.refused(self.run_mirror("--finish", topics=topic), 1, "may have dropped", " retention.ms")
 
-    def write_and_let_expire(self, *topics):
+    def leave_old_gaps(self, *topics):
+        """Below feature level 5, a source expires cleaned records without moving its start, which looks the same."""
         for topic in topics:
-            self.source.write(topic, [{"key": "deleted"}, {"key": "unread", "value": "2"}])
-
-        def all_have_expired():
-            self.done(run("storage", "erase", controller=self.source_server.controller))
-            return all(self.source.read(topic) == [[]] for topic in topics)
-
-        wait_for(all_have_expired, "the expiry", pause_s=1)
+            self.leave_a_gap(topic)
+        time.sleep(TOMBSTONE_LIFE_MIN_S)
 
     def test_a_retention_that_was_shortened_while_the_target_was_down(self):
         self.source.create("orders", 1, {"cleanup.policy": "compact,delete", "max.compaction.lag.ms": "1000"})
@@ -123,7 +119,7 @@ class GapTest(TwoSides):
         # Meanwhile the mirror reads the old settings once more, and then waits for the target.
         time.sleep(SETTINGS_EVERY_S + 3)
         self.source.change("orders", "retention.ms", "10000")
-        self.write_and_let_expire("orders")
+        self.leave_old_gaps("orders")
         self.target_server.start()
         mirror.wait_for(lambda: "may have dropped tombstones" in mirror.out.read_text(), "its doubt")
 

@@ -183,6 +183,27 @@ class AgeTest(RetentionCase):
         abort(self.side, "t", values(range(5, 10)))
         shrunk(self.side, "t", 0)
 
+    @tiers.second
+    def test_cleaned_records_wait_until_a_subscriber_has_read_them(self) -> None:
+        self.side.create("t", 1, {"cleanup.policy": "compact,delete", "retention.ms": "1"})
+        self.cli("group", "create", "shop/slow", "t", "--subscriber")
+        write(self.side, "t", values(range(5)))
+        for _ in range(2):
+            self.cli("storage", "erase")
+        self.assertEqual(self.events("t", "--group", "slow", "--count", 2), values(range(2)))
+        self.pass_rounds()
+        self.assertEqual(self.events("t", "--group", "slow"), values(range(2, 5)))
+        shrunk(self.side, "t", 0)
+
+    @tiers.second
+    def test_cleaned_records_expire_under_a_limit_that_a_plain_stream_had(self) -> None:
+        self.cli("stream", "create", "shop/t", "--retention", "4s")
+        self.cli("stream", "update", "shop/t", "--partitions", 1, "--yes")
+        self.side.change("t", "cleanup.policy", "compact,delete")
+        write(self.side, "t", values(range(5)))
+        self.cli("storage", "erase")
+        shrunk(self.side, "t", 0)
+
     @tiers.night
     def test_a_copy_of_a_millrace_ignores_timestamps_as_its_source_does(self) -> None:
         target = self.controller
