@@ -73,6 +73,7 @@ Task<void> Cleaner::close() {
 std::vector<SegmentHandle> Cleaner::candidates() const {
     std::vector<SegmentHandle> segments;
     for (const auto& [name, partition] : container_.partitions().all()) {
+        const auto first = std::ssize(segments);
         for (const container::SegmentKey key : partition.segments) {
             SegmentHandle segment = container_.find(key);
             const container::SegmentFrames& frames = frames_of(*segment);
@@ -80,6 +81,11 @@ std::vector<SegmentHandle> Cleaner::candidates() const {
                 frames.start.event > frames.start.frame.event || may_store_cut_aborts(frames))
                 segments.push_back(std::move(segment));
         }
+        // A cleaning rewrites the older fronts that have its keys. So first cleanings begin with the newest segment.
+        std::ranges::sort(segments.begin() + first, segments.end(), {}, [this](const SegmentHandle& one) {
+            const bool is_first = !has_clean_front(container_, *one);
+            return std::pair{!is_first, is_first ? ~one->key.number() : one->key.number()};
+        });
     }
     return segments;
 }

@@ -106,16 +106,41 @@ TEST(ElasticPartition, ALaterSegmentIsWrittenOnceAndEachOfItsMapsCleansTheOlderF
         for (int key = 0; key < keys; ++key) rig.commit(rig.offer(as_batch({{std::to_string(key), "value"}})));
     };
     write(5);
+    rig.configure({.compacts = true});
+    rig.clean();
     rig.commit(rig.create(ElasticRig::name_of(1, 1), {0, 1}));
     rig.commit(rig.container->seal(kPartition));
     write(60);
+    const CleanerMetrics metrics;
+    const std::uint64_t cleanings = metrics.cleanings.value();
+    const std::uint64_t dropped = metrics.dropped_records.value();
+    rig.clean();
+    EXPECT_EQ(metrics.cleanings.value() - cleanings, 2u);
+    EXPECT_EQ(metrics.dropped_records.value() - dropped, 5u);
+}
+
+TEST(ElasticPartition, TheFirstCleaningWritesEachOfManySegmentsOnce) {
+    constexpr std::int32_t kSegments = 12;
+    ElasticRig rig;
+    rig.start_with(1);
+    for (std::int32_t epoch = 0; epoch < kSegments; ++epoch) {
+        if (epoch > 0) {
+            rig.commit(rig.create(ElasticRig::name_of(epoch, epoch), {0, 1}));
+            rig.commit(rig.container->seal(ElasticRig::name_of(epoch - 1, epoch - 1)));
+        }
+        // Each two segments share a key.
+        for (std::int32_t other = 0; other < kSegments; ++other) {
+            const std::string key = std::to_string(std::min(epoch, other) * kSegments + std::max(epoch, other));
+            rig.commit(rig.offer(as_batch({{key, "value"}})));
+        }
+    }
     rig.configure({.compacts = true});
     const CleanerMetrics metrics;
     const std::uint64_t cleanings = metrics.cleanings.value();
     const std::uint64_t dropped = metrics.dropped_records.value();
     rig.clean();
-    EXPECT_EQ(metrics.cleanings.value() - cleanings, 3u);
-    EXPECT_EQ(metrics.dropped_records.value() - dropped, 5u);
+    EXPECT_EQ(metrics.cleanings.value() - cleanings, std::uint64_t{kSegments});
+    EXPECT_EQ(metrics.dropped_records.value() - dropped, std::uint64_t{kSegments * (kSegments - 1) / 2});
 }
 
 TEST(ElasticPartition, RefusesBatchesOnceItsStreamIsSealedInPart) {
