@@ -203,6 +203,17 @@ TEST_F(ReconcileTest, TheHeadFollowsALaterTruncation) {
     EXPECT_THAT(audit(recovered.cluster), IsEmpty());
 }
 
+TEST_F(ReconcileTest, TheHeadStaysBeforeCleanedRecords) {
+    scale(old_, kName, 0, false);
+    write_everywhere(old_);
+    SegmentStates cleaned = states_of(old_);
+    for (auto& [name, state] : cleaned) state.cleaned_from = std::exchange(state.start, state.length);
+    Recovered recovered{nodes_of(old_), cleaned};
+    EXPECT_EQ(recovered.findings(), "");
+    EXPECT_EQ(recovered.cluster.head(kName), old_.head(kName));
+    for (const auto& [name, state] : cleaned) EXPECT_TRUE(recovered.find(name).has_value()) << name;
+}
+
 TEST_F(ReconcileTest, AStreamThatIsNewerThanTheCopyIsRebuilt) {
     Recovered recovered{{}, states_of(old_)};
     EXPECT_THAT(recovered.findings(), HasSubstr("stream s/t: it was created after"));
