@@ -8,6 +8,7 @@
 
 #include "cli/mirror/copy_calls.h"
 #include "cli/mirror/kafka/ages.h"
+#include "common/model/copy.h"
 #include "common/runtime/at_once.h"
 #include "common/runtime/backoff.h"
 
@@ -430,8 +431,9 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     const Note note{run.last ? run.last : last_before, partition.complete_ms, life_ms};
     Result<bool> stored = true;
     const std::size_t size = run.batches.size();
-    if (run.end > partition.end || run.start > partition.start || !partition.note ||
-        life_ms != partition.note->tombstone_life_ms || (partition.topic.compacts() && note != partition.note)) {
+    const bool only_notes = run.end <= partition.end && run.start <= partition.start;
+    if (!only_notes || !partition.note || life_ms != partition.note->tombstone_life_ms ||
+        (partition.topic.compacts() && note != partition.note)) {
         wire::CopyBatches request;
         request.expected_end = partition.end;
         request.new_end = run.end;
@@ -442,6 +444,8 @@ Task<Result<void>> PartitionCopies::append_ready(PartitionCopy& partition) {
     }
     buffered_bytes_ -= size;
     freed_.notify_all();
+    // A finish can overtake the renewal of a note, and the copy then lacks nothing.
+    if (only_notes && !stored && stored.error().detail().find(kIsNoCopy) != std::string::npos) co_return ok();
     MR_CO_TRY_VOID(stored);
     if (partition.end != run.end) co_return another_mirror();
     if (*stored) partition.topic.copied_bytes += run.bytes;

@@ -114,6 +114,13 @@ class CopyTest(TwoSides):
         self.assertEqual([one.value for one in self.target.read("orders")[0][-2:]], [b"first", b"second"])
 
     @tiers.second
+    def test_a_finish_that_overtakes_the_renewal_of_a_note_stops_no_copy(self):
+        mirror = self.copy_orders({"cleanup.policy": "compact", "delete.retention.ms": "10000"})
+        self.done(self.run_mirror("--finish"))
+        mirror.finish()
+        self.assertEqual(self.target.read("orders"), self.copied)
+
+    @tiers.second
     def test_a_stream_that_became_a_topic_keeps_its_sparse_offsets(self):
         for command, events in (
             (("scope", "create", "kafka"), b""),
