@@ -179,6 +179,14 @@ Task<Result<void>> PartitionCuts::take_from_all(std::size_t index, Reach reach) 
     return take(index, std::move(reach));
 }
 
+void PartitionCuts::hold(std::size_t index, const stream::Cut& cut) {
+    for (const auto* const segments : {&partitions_[index].prelude, &partitions_[index].segments}) {
+        for (const stream::Segment& segment : *segments) {
+            if (position_in(cut, segment) != Query::kAll) held_.insert(segment.id);
+        }
+    }
+}
+
 Task<Result<records::StreamCutRecord>> PartitionCuts::advanced_head(const Deletable& deletable) {
     records::StreamCutRecord moved;
     for (stream::CutEntry entry :
@@ -197,7 +205,7 @@ Task<Result<void>> PartitionCuts::plan(records::StreamRecord& record, Deletable 
         const stream::Deletable named = also ? also(segment) : stream::Deletable{};
         const auto taken = positions_.find(segment.id);
         if (taken == positions_.end() || named.position >= taken->second) return named;
-        return stream::Deletable{taken->second, taken->second == Query::kAll};
+        return stream::Deletable{taken->second, taken->second == Query::kAll && !held_.contains(segment.id)};
     };
     MR_CO_TRY(records::StreamCutRecord moved, co_await advanced_head(deletable));
     MR_CO_TRY(const stream::Cut cut, co_await store::find_cut(store_, name_, stream_, moved));

@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "controller/segments/segments.h"
@@ -77,6 +78,9 @@ public:
     // The same for a user, whose deletion counts even below the partition's start: retention and cuts by position
     // leave the records of later commits to some stream clients.
     Task<Result<void>> take_from_all(std::size_t index, Reach reach);
+    // Keeps the head in the segments that a reader at the cut has not finished, even if all their records go. The
+    // reader could not tell a deleted segment from a loss.
+    void hold(std::size_t index, const stream::Cut& cut);
     // Gives `record` the intent that deletes the parts that were taken, and what `also` names. If nothing would change,
     // it does so only with `always`.
     Task<Result<void>> plan(records::StreamRecord& record, Deletable also = {}, bool always = false);
@@ -97,6 +101,7 @@ private:
     std::vector<Partition> partitions_;
     std::vector<std::int64_t> starts_;             // as in TruncateIntent
     std::map<SegmentId, std::int64_t> positions_;  // up to which each segment goes, or Query::kAll
+    std::set<SegmentId> held_;
     bool takes_from_all_ = false;
 };
 

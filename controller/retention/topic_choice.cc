@@ -204,6 +204,7 @@ Task<Result<void>> TopicChoice::wait_for(Choice::Release release, const Reaches&
     const Reaches released = co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
         if (forced[index].covers(wanted[index])) co_return forced[index];
         MR_CO_TRY(PartitionCuts::Within found, co_await partitions_.within(index, *place, true));
+        if (found.reach.covers(forced[index])) partitions_.hold(index, *place);
         found.reach.widen(forced[index]);
         if (!found.reach.covers(wanted[index])) outcome_.kept_for = release.group;
         co_return found.reach;

@@ -196,6 +196,21 @@ class AgeTest(RetentionCase):
         shrunk(self.side, "t", 0)
 
     @tiers.second
+    def test_a_subscriber_at_the_end_of_a_sealed_segment_meets_no_truncation(self) -> None:
+        self.side.create("t", 1, {"retention.ms": "1"})
+        self.cli("group", "create", "shop/slow", "t", "--subscriber")
+        write(self.side, "t", values(range(3)))
+        self.assertEqual(self.events("t", "--group", "slow"), values(range(3)))
+        for segments in (2, 1):
+            self.cli("stream", "scale", "shop/t", "--segments", segments)
+        write(self.side, "t", values(range(3, 5)))
+        shrunk(self.side, "t", 2)
+        self.pass_rounds()
+        rest = self.done(run("read", "shop/t", "--group", "slow", controller=self.controller))
+        self.assertEqual((rest.out.splitlines(), rest.err), (values(range(3, 5)), ""))
+        shrunk(self.side, "t", 0)
+
+    @tiers.second
     def test_cleaned_records_expire_under_a_limit_that_a_plain_stream_had(self) -> None:
         self.cli("stream", "create", "shop/t", "--retention", "4s")
         self.cli("stream", "update", "shop/t", "--partitions", 1, "--yes")
