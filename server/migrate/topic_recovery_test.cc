@@ -404,6 +404,34 @@ TEST_F(TopicRecovery, KeepsTheFrontThatItsSegmentUses) {
     EXPECT_EQ(partition(result).start, RecordOffset{0});
 }
 
+TEST_F(TopicRecovery, KeepsTheCleanedRangeBeforeALostObject) {
+    produce(2);
+    const auto segment = owner().find(name);
+    const SegmentFrames before = segment->topic->committed;
+    const Bytes kept{TestBatch{2, 1}.frame(3)};
+    const auto front = owner().topics().create_front(*segment, {}).front;
+    owner().topics().append_to_front(*front, {&kept, 1});
+    ASSERT_EQ(world.run([&] { return owner().topics().finish_front(front); }), container::Status::kOk);
+    const container::FrontTimes times{.cleaned_from = container::EventPosition{1000},
+                                      .cleaned_until = before.end.event};
+    const container::TopicCut cut{before.end, before.end.event, {}};
+    ASSERT_EQ(owner().topics().switch_front(*segment, front.get(), before.start, cut, times).status,
+              container::Status::kOk);
+    tier();
+    produce(3);
+    tier();
+    const container::ObjectId first = newest_object();
+    produce(1);
+    tier();
+    lose(first);
+    const Recovered result = recovered({});
+    EXPECT_EQ(listed(result, name), std::vector{batch(6)});
+    EXPECT_TRUE(result.segments.at(name).frames->has_cleaned_range());
+    EXPECT_EQ(result.salvaged.states.at(name).first_position(), 1000);
+    const sim::ScopedMutant mutant{"recover.lost_head_hides_cleaned_records"};
+    EXPECT_FALSE(recover({}).segments.at(name).frames->has_cleaned_range());
+}
+
 TEST_F(TopicRecovery, FollowsTheTruncationsAndPartitionsOfTheMetadata) {
     produce(5);
     tier();

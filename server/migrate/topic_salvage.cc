@@ -132,6 +132,12 @@ Task<Result<KeptFrames>> recount_topics(const RowSource& source, container::Snap
         MR_CO_TRY(const EventPosition readable, co_await after_broken_commits(frames, source.reader_of(row)));
         if (readable > frames.start.event) frames.start.event = frames.front_times.skipped_until = readable;
     }
+    // A cleaned range counts only while it ends at the start. Readers report the part that its front does not list.
+    for (auto& [key, frames] : kept) {
+        if (frames.front != SegmentKey{} && topics.segments.at(key).has_cleaned_range() &&
+            !MR_MUTANT("recover.lost_head_hides_cleaned_records"))
+            frames.front_times.cleaned_until = frames.start.event;
+    }
     std::erase_if(snapshot.segments, [&](const SnapshotSegment& row) {
         const auto found = topics.segments.find(row.key);
         return found != topics.segments.end() && found->second.role == TopicRole::kFront && !kept.contains(row.key);
