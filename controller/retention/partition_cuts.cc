@@ -136,6 +136,12 @@ Task<Result<PartitionCuts::Within>> PartitionCuts::within(std::size_t index, con
     co_return found;
 }
 
+Task<Result<bool>> PartitionCuts::reaches(std::int64_t offset, SegmentId segment, const stream::Cut& cut) {
+    MR_CO_TRY(const std::int64_t reached, co_await ask_segment(segment, {Query::Kind::kPositionOf, offset}));
+    co_return std::ranges::none_of(
+        cut.entries(), [&](const stream::CutEntry& one) { return one.segment.id == segment && one.offset > reached; });
+}
+
 Task<Result<std::int64_t>> PartitionCuts::forced_start(std::size_t index, const stream::Cut& cut, std::int64_t done) {
     std::int64_t forced = 0;
     for (const stream::Segment& segment : partitions_[index].segments) {

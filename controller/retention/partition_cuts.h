@@ -68,6 +68,8 @@ public:
     Task<Result<Within>> within(std::size_t index, const stream::Cut& cut, bool is_read = false);
     // The same for the prelude alone.
     Reach prelude_before(std::size_t index, const stream::Cut& cut) const;
+    // Whether a cut at the offset takes the segment's records up to its position in `cut`.
+    Task<Result<bool>> reaches(std::int64_t offset, SegmentId segment, const stream::Cut& cut);
     // The cut that has passed this partition's prelude as far as a cut can, and nothing else.
     Task<Result<stream::Cut>> behind_prelude(std::size_t index);
     // The start that a truncation at the cut forces on the partition, after a cut at the offset `done`, or -1.

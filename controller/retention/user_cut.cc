@@ -21,7 +21,11 @@ Task<Result<UserCut>> UserCut::find(PartitionCuts& topic, const stream::Cut& cut
         if (!within.cleaned || meaning.time_ms() <= 0) co_return ok();
         // The store knows only the time of the newest cleaned record, so all of them go, or none.
         MR_CO_TRY(const std::int64_t old, co_await topic.ask(index, Query::Kind::kStoredBefore, meaning.time_ms()));
-        if (old > 0) within = {{std::min(old, stable)}};
+        if (old <= 0) co_return ok();
+        within.reach = {std::min(old, stable)};
+        // That offset may pass only the partition's older segments.
+        MR_CO_TRY(const bool takes_all, co_await topic.reaches(within.reach.offset, *within.cleaned, cut));
+        if (takes_all) within.cleaned.reset();
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await topic.for_each(find_in));

@@ -5,6 +5,7 @@ import re
 import shutil
 import struct
 import subprocess
+import time
 import unittest
 
 from lib import tiers
@@ -73,6 +74,37 @@ class ErasureTest(KafkaCase):
         for _ in range(2):
             self.cli(*truncate, "tail")
         self.assertEqual(self.consume("keyed"), b"")
+
+    @tiers.second
+    def test_a_time_among_the_cleaned_records_of_a_later_segment_leaves_them_to_all(self):
+        def next_time():
+            """The time index counts whole seconds."""
+            second = int(time.time()) + 2
+            wait_for(lambda: time.time() > second, "the next second")
+            return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))
+
+        def produce(lines):
+            kcat(self.brokers, "-P", "-t", "keyed", "-p", 0, "-K:", stdin=lines)
+
+        def expect(values):
+            self.assertEqual(kcat(self.brokers, "-C", "-t", "keyed", "-e"), values)
+            self.assertEqual(self.cli("read", "kafka/keyed"), values)
+
+        self.kafka_server(*SMALL)
+        self.create_topic("keyed", 1, "--set", "cleanup.policy=compact,delete")
+        produce(b"ann:first\n")
+        self.cli("stream", "update", "kafka/keyed", "--partitions", "2")
+        produce(b"bob:old\n")
+        between = next_time()
+        produce(b"eve:new\n")
+        self.cli("storage", "erase")
+        truncate = ("stream", "truncate", "kafka/keyed", "--at")
+        self.refused(run(*truncate, between, controller=self.controller), 1, "DeleteRecords")
+        expect(b"old\nnew\n")
+        behind = next_time()
+        produce(b"joe:newest\n")
+        self.cli(*truncate, behind)
+        expect(b"newest\n")
 
     @tiers.second
     def test_cleaned_records_do_not_expire_in_a_sealed_topic(self):
