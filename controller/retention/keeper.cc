@@ -178,9 +178,12 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
         if (!cuts.empty() && ends_beyond(cuts.back(), topic, &PartitionCuts::Partition::end))
             co_return co_await start_over();
     }
-    // A cut by position cannot take cleaned records, so an older limit of a compacted topic needs offsets too.
-    if (by_offsets && by_time &&
-        (stream->record.topic().ages_by_offset() || store::partition_settings(stream->record.topic()).compacts)) {
+    bool needs_ends = by_offsets && by_time;
+    // A cut by position cannot take cleaned records, so an older limit needs offsets too while there may be any.
+    if (needs_ends && !stream->record.topic().ages_by_offset() &&
+        !store::partition_settings(stream->record.topic()).compacts)
+        needs_ends = co_await topic.begins_with_cleaned();
+    if (needs_ends) {
         for (const PartitionCuts::Partition& partition : topic.partitions()) next.add_ends(partition.end);
         next.set_limit_ms(age_of(policy));
         next.set_is_first(cuts.empty() || cuts.back().limit_ms() != next.limit_ms());

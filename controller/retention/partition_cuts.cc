@@ -89,6 +89,20 @@ Task<Result<void>> PartitionCuts::for_each(std::function<Task<Result<void>>(std:
     co_return co_await for_each_at_once(executor, partitions_.size(), work, kPartitionsAtOnce);
 }
 
+Task<bool> PartitionCuts::begins_with_cleaned() {
+    bool found = false;
+    (void)co_await for_each([&](std::size_t index) -> Task<Result<void>> {
+        const Partition& partition = partitions_[index];
+        if (found || partition.segments.empty()) co_return ok();
+        const stream::Segment& oldest = partition.segments.front();
+        const Result<std::int64_t> first =
+            co_await ask_segment(oldest.id, {Query::Kind::kFirstKept, position_in(*head_, oldest), partition.end});
+        if (first && *first == Query::kCleaned) found = true;
+        co_return ok();
+    });
+    co_return found;
+}
+
 Reach PartitionCuts::prelude_before(std::size_t index, const stream::Cut& cut) const {
     Reach reach;
     for (const stream::Segment& segment : partitions_[index].prelude) {

@@ -62,6 +62,9 @@ public:
     }
     Task<Result<void>> for_each(std::function<Task<Result<void>>(std::size_t)> work);
     Task<Result<std::int64_t>> ask(std::size_t index, Query::Kind kind, std::int64_t number = 0);
+    // Whether the oldest segment of any partition has cleaned records. One that does not answer has none, because a
+    // cut by position then reports its error. REQUIRES: measure().
+    Task<bool> begins_with_cleaned();
 
     // The most that can go without an event at or behind the cut. With `is_read`, a reader has come there, so a
     // position at the end of cleaned records lies behind them. REQUIRES: measure().

@@ -219,6 +219,16 @@ class AgeTest(RetentionCase):
         self.cli("storage", "erase")
         shrunk(self.side, "t", 0)
 
+    @tiers.second
+    def test_cleaned_records_expire_under_an_old_limit_after_compaction_has_ended(self) -> None:
+        self.cli("stream", "create", "shop/t", "--retention", "1s")
+        self.cli("stream", "update", "shop/t", "--partitions", 1, "--yes")
+        self.side.change("t", "cleanup.policy", "compact")
+        write(self.side, "t", values(range(5)))
+        self.cli("storage", "erase")
+        self.side.change("t", "cleanup.policy", "delete")
+        shrunk(self.side, "t", 0)
+
     @tiers.night
     def test_a_copy_of_a_millrace_ignores_timestamps_as_its_source_does(self) -> None:
         target = self.controller
