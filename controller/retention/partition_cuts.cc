@@ -98,6 +98,8 @@ Task<bool> PartitionCuts::begins_with_cleaned() {
         const Result<std::int64_t> first =
             co_await ask_segment(oldest.id, {Query::Kind::kFirstKept, position_in(*head_, oldest), partition.end});
         if (first && *first == Query::kCleaned) found = true;
+        // A timeout for each partition would hold up the whole round.
+        if (!first && first.error().is(ErrorCode::kTimedOut)) co_return first.error();
         co_return ok();
     });
     co_return found;
