@@ -106,15 +106,17 @@ private:
             if (!settle(record, Queue::Verdict::kRenew, record.lock / 2)) return std::optional<int>{};
             locked_at = asked_at;
         }
+        const Time life = record.lock * 9 / 10;
         Child child;
+        child.resume_parent_at(locked_at + life);
         MR_TRY_VOID(child.start(options_.path, line_.program, variables_of(record), as_text(record.event.payload)));
         while (true) {
             if (const std::optional<int> status = child.wait(kProgramCheckEvery)) return status;
             const Time asked_at = now();
             if (asked_at < locked_at + record.lock / 4) continue;
-            if (!settle(record, Queue::Verdict::kRenew, locked_at + record.lock * 9 / 10 - asked_at))
-                return child.wait({});
+            if (!settle(record, Queue::Verdict::kRenew, locked_at + life - asked_at)) return child.wait({});
             locked_at = asked_at;
+            child.resume_parent_at(locked_at + life);
         }
     }
 

@@ -118,7 +118,19 @@ std::optional<int> Child::wait(std::chrono::milliseconds at_most) {
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
 
+void Child::resume_parent_at(std::chrono::nanoseconds when) {
+    sigevent event{};
+    event.sigev_notify = SIGEV_SIGNAL;
+    event.sigev_signo = SIGCONT;
+    if (timer_t made{}; !alarm_ && ::timer_create(CLOCK_MONOTONIC, &event, &made) == 0) alarm_ = made;
+    const auto seconds = std::chrono::floor<std::chrono::seconds>(when);
+    const itimerspec once{{}, {seconds.count(), (when - seconds).count()}};
+    // A sandbox may lack timers, and the program must still run there.
+    if (alarm_) ::timer_settime(*alarm_, TIMER_ABSTIME, &once, nullptr);
+}
+
 Child::~Child() {
+    if (alarm_) ::timer_delete(*alarm_);
     if (id_ <= 0) return;
     ::kill(-id_, SIGKILL);
     ::kill(id_, SIGKILL);  // it may have left its group

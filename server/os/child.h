@@ -7,6 +7,7 @@
 
 #include <array>
 #include <chrono>
+#include <ctime>
 #include <map>
 #include <optional>
 #include <string>
@@ -37,11 +38,15 @@ public:
     // Returns the exit status, or 128 plus the number of a signal. Returns nothing while the program runs.
     // Unless the status is 0, this kills the rest of the program's process group.
     std::optional<int> wait(std::chrono::milliseconds at_most);
+    // Ctrl-Z and SIGSTOP suspend this process, but not the program. The kernel then resumes this process at `when`, a
+    // time of now_ns(), so that it can kill the program. Each call replaces the previous one, and may precede start().
+    void resume_parent_at(std::chrono::nanoseconds when);
 
 private:
     int id_ = -1;
     Descriptor ended_;
     std::array<Descriptor, 2> tether_;  // a pipe that kills the process group when it closes
+    std::optional<timer_t> alarm_;
 };
 
 }  // namespace millrace

@@ -210,6 +210,14 @@ class CommandTest(WorkersCase):
         work.finish()
         self.wait_for_queue("g_1", waiting=0, locked=0, dead=0)
 
+    def test_a_program_ends_with_its_lock_while_its_worker_is_suspended(self) -> None:
+        self.start("--set", "share.record.lock.duration.ms=2000")
+        self.write("a")
+        # The program itself suspends its worker, so a slow machine cannot end it earlier.
+        work = self.work("""echo '{"pid":' $$ '}'; kill -STOP $PPID; exec sleep 3600""")
+        program = Path(f"/proc/{work.wait_for(work.events, 'a program')[0]['pid']}/cwd")
+        wait_for(lambda: not program.exists(), "the program's end")
+
     def test_the_children_of_a_program_end_with_its_worker_and_with_its_failure_but_not_with_its_success(self) -> None:
         def child_of(script: str) -> tuple[Program, Path]:
             self.cli("group", "reset", "kafka/g_1", "--kafka", "--to", "head")
