@@ -9,13 +9,15 @@
 
 #include "common/base/text.h"
 #include "proto/controller/kafka_groups.h"
+#include "server/frontend/kafka_pages.h"
 
 namespace millrace::server {
+namespace {
 
-Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& controller,
-                                                    records::KafkaGroupsRequest request) {
+Task<Result<records::KafkaGroups>> ask_kafka_groups_once(client::ControllerClient& controller,
+                                                         records::KafkaGroupsRequest request) {
     using Request = records::KafkaGroupsRequest;
-    const bool lists = request.action() == Request::LIST || request.action() == Request::LIST_TRANSACTIONS;
+    const bool lists = is_paged(request);
     if (!lists || !request.scope().empty()) MR_CO_TRY_VOID(check_internal_name("scope", request.scope()));
     records::KafkaGroups reply;
     if (lists && request.scope().starts_with('_')) co_return reply;
@@ -40,6 +42,16 @@ Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& co
         co_return reply;
     co_return Error{ErrorCode::kBadRequest, "the controller's description of Kafka's groups is malformed",
                     Fate::kUnknown};
+}
+
+}  // namespace
+
+Task<Result<records::KafkaGroups>> ask_kafka_groups(client::ControllerClient& controller,
+                                                    records::KafkaGroupsRequest request) {
+    const auto ask = [&controller](records::KafkaGroupsRequest one) {
+        return ask_kafka_groups_once(controller, std::move(one));
+    };
+    return is_paged(request) ? ask_all_pages(std::move(request), ask) : ask(std::move(request));
 }
 
 nlohmann::ordered_json kafka_group_as_json(const records::KafkaGroup& group, bool in_detail) {

@@ -15,7 +15,8 @@ millrace_library(kafka_port
 add_subdirectory(testing)
 millrace_test(kafka_port SOURCES access_test.cc admin_test.cc faults_test.cc groups_test.cc produce_test.cc records_test.cc session_test.cc
     callers_test.cc rosters_test.cc transactions_test.cc
-  USES kafka_port_testing LABELS sim SECOND *KafkaTransactions.ACrash* *KafkaTransactions.ManyPartitions*)
+  USES kafka_port_testing LABELS sim SECOND *KafkaTransactions.ACrash* *KafkaTransactions.ManyPartitions*
+    *KafkaGroups.AListThatExceeds*)
 millrace_test(kafka_estate SOURCES estate_test.cc USES kafka_port_testing LABELS sim)
 millrace_test(kafka_preludes SOURCES pieces_test.cc preludes_test.cc USES kafka_port_testing LABELS sim)
 millrace_test(kafka_queues SOURCES queues_test.cc USES kafka_port_testing LABELS sim)

@@ -10,6 +10,7 @@
 #include "common/runtime/at_once.h"
 #include "common/telemetry/audit.h"
 #include "proto/controller/kafka_groups.h"
+#include "server/frontend/kafka_pages.h"
 #include "server/kafka/queues.h"
 
 namespace millrace::kafka::port {
@@ -75,13 +76,12 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
     if (!request.ParseFromString(call.body) || !Request::Action_IsValid(request.action()) ||
         !Request::Place_IsValid(request.to()))
         co_return Error{ErrorCode::kInvalidArgument, "the request is not a KafkaGroupsRequest"};
-    const bool lists = request.action() == Request::LIST || request.action() == Request::LIST_TRANSACTIONS ||
-                       request.action() == Request::FIND_UNENDED;
+    const bool lists = server::is_paged(request) || request.action() == Request::FIND_UNENDED;
     const bool asks_partitions = request.action() == Request::FIND_ENDS || request.action() == Request::QUEUES ||
                                  request.action() == Request::REFRESH_QUEUES;
     if (!(lists || asks_partitions) || !request.scope().empty())
         MR_CO_TRY_VOID(check_user_name("scope", request.scope()));
-    if (request.group().size() > groups::kGroupIdBytesMax)
+    if (!server::is_paged(request) && request.group().size() > groups::kGroupIdBytesMax)
         co_return Error{ErrorCode::kInvalidArgument, "a Kafka group's id has at most 1,024 bytes"};
     caller.scope = request.scope();
     const bool is_internal = request.forwarded() || asks_partitions || request.action() == Request::TERMS ||
@@ -92,13 +92,13 @@ Task<Result<std::string>> GroupAdmin::handle(rpc::Request call) {
                        : request.action() == Request::ABORT_TRANSACTION ? &GroupAdmin::abort_transaction
                        : lists                                          ? &GroupAdmin::list
                                                                         : &GroupAdmin::serve_group;
-    auto answer =
-        co_await (is_internal ? local_.answer(std::move(request)) : (this->*serve)(caller, std::move(request)));
+    auto answer = co_await (is_internal ? local_.answer(request) : (this->*serve)(caller, request));
     // Clients take that code for a server without a Kafka port.
     if (!answer && answer.error().is(ErrorCode::kUnsupported))
         co_return Error{ErrorCode::kFailedPrecondition, answer.error().detail()};
     MR_CO_TRY(records::KafkaGroups reply, std::move(answer));
     hide_unreadable_topics(caller, reply);
+    if (server::is_paged(request)) server::keep_page(reply, request);
     co_return reply.SerializeAsString();
 }
 
@@ -138,7 +138,9 @@ Task<records::KafkaGroups> GroupAdmin::ask_all(Request request) {
     const ClusterMap cluster = shared_.options.cluster();
     records::KafkaGroups all;
     const auto ask = [&](std::size_t index) -> Task<Result<void>> {
-        const Result<records::KafkaGroups> reply = co_await ask_node(cluster, cluster.nodes[index], request);
+        const auto ask_once = [&](Request one) { return ask_node(cluster, cluster.nodes[index], std::move(one)); };
+        const Result<records::KafkaGroups> reply =
+            co_await (server::is_paged(request) ? server::ask_all_pages(request, ask_once) : ask_once(request));
         if (reply)
             all.MergeFrom(*reply);
         else
@@ -154,32 +156,23 @@ Task<records::KafkaGroups> GroupAdmin::ask_all(Request request) {
 }
 
 GroupAdmin::Answer GroupAdmin::list(const Caller& caller, Request request) {
-    records::KafkaGroups all = co_await ask_all(std::move(request));
+    records::KafkaGroups all = co_await ask_all(request);
     auto& found = *all.mutable_groups();
     found.erase(std::remove_if(found.begin(), found.end(), [&](const auto& one) { return !may_see(caller, one); }),
                 found.end());
-    const auto name_of = [](const records::KafkaGroup& one) { return std::tie(one.scope(), one.id()); };
-    std::sort(found.begin(), found.end(), [&](const auto& a, const auto& b) { return name_of(a) < name_of(b); });
-    // Two nodes list a group whose container moves between their answers.
-    found.erase(
-        std::unique(found.begin(), found.end(), [&](const auto& a, const auto& b) { return name_of(a) == name_of(b); }),
-        found.end());
+    // Only this page needs statuses. They enlarge it, so handle() cuts it again.
+    server::keep_page(all, request);
     co_await add_queue_statuses(shared_, all, false);
-    fit_into_message(all);
     co_return all;
 }
 
 GroupAdmin::Answer GroupAdmin::list_transactions(const Caller& caller, Request request) {
     records::KafkaGroups all = co_await ask_all(std::move(request));
-    std::map<std::pair<std::string, std::string>, records::KafkaTransaction> sorted;
-    for (records::KafkaTransaction& one : *all.mutable_transactions()) {
+    for (records::KafkaTransaction& one : std::exchange(*all.mutable_transactions(), {})) {
         if (!may_see_id(caller, one.scope(), one.id(), one.user())) continue;
         hide_unreadable_parts(caller, one);
-        sorted[{one.scope(), one.id()}].Swap(&one);
+        all.add_transactions()->Swap(&one);
     }
-    all.clear_transactions();
-    for (auto& [name, one] : sorted) all.add_transactions()->Swap(&one);
-    fit_into_message(all);
     co_return all;
 }
 

@@ -2,10 +2,12 @@
 //
 // Kafka's groups through the port, and the call that the command line uses for them.
 #include "common/base/base64.h"
+#include "common/kafka/groups/group.h"
 #include "common/telemetry/metrics.h"
 #include "proto/controller/kafka_groups.h"
 #include "proto/records/kafka_groups.pb.h"
 #include "segmentstore/groups/group_log.h"
+#include "server/frontend/kafka_pages.h"
 #include "server/kafka/testing/rig/port_fixture.h"
 
 namespace millrace::kafka::testing {
@@ -339,6 +341,66 @@ TEST_P(KafkaGroups, TellsAStaticLeaderThatRestartsThatItStillLeads) {
     EXPECT_EQ(call<JoinGroupResponse>(client, request, 8).leader, second.member_id);
     ++request.session_timeout_ms;
     EXPECT_EQ(call<JoinGroupResponse>(client, request).error_code, Code::kInvalidSessionTimeout);
+}
+
+TEST_P(KafkaGroups, AListThatExceedsAMessageComesInPages) {
+    start();
+    Client& client = connect();
+    create(client, "t");
+    Values ids;
+    for (int number = 10'000; number < 14'200; ++number) {
+        ids.push_back(std::to_string(number).append(groups::kGroupIdBytesMax - 5, '/'));
+        ASSERT_EQ(commit(client, ids.back(), 0), Code::kNone);
+    }
+    const auto ask = [this](Admin request) -> Task<Result<records::KafkaGroups>> {
+        MR_CO_TRY(
+            const std::string bytes,
+            co_await controller_call({std::string{proto::kKafkaGroupsMethod}, request.SerializeAsString(), {}, {}}));
+        records::KafkaGroups page;
+        EXPECT_LE(bytes.size(), rpc::kMaxMessageBytes);
+        EXPECT_TRUE(page.ParseFromString(bytes));
+        co_return page;
+    };
+    for (const bool is_node : {false, true}) {
+        Admin request;
+        request.set_forwarded(is_node);
+        const auto all = world_.run([&] { return server::ask_all_pages(request, ask); }, 20min).value();
+        EXPECT_THAT(all.troubles(), IsEmpty());
+        EXPECT_TRUE(std::ranges::equal(all.groups(), ids, {}, [](const auto& one) { return one.id(); }));
+    }
+    // An older client asks only once.
+    EXPECT_THAT(admin(Admin::LIST, "").value().troubles(), ElementsAre(HasSubstr("too long")));
+}
+
+TEST_P(KafkaGroups, PagesCrossScopesAndEndAtAServerThatRepeatsTheFirst) {
+    records::KafkaGroups whole;
+    for (int number = 9000; number > 0; --number) {
+        records::KafkaTransaction& one = *whole.add_transactions();
+        one.set_scope(number % 2 == 0 ? "a" : "a-b");
+        one.set_id(std::to_string(number).append(1000, 'x'));
+    }
+    for (const bool repeats : {false, true}) {
+        const auto ask = [&](Admin request) -> Task<Result<records::KafkaGroups>> {
+            records::KafkaGroups page = whole;
+            server::keep_page(page, repeats ? Admin{} : request);
+            co_return page;
+        };
+        const auto all = world_.run([&] { return server::ask_all_pages({}, ask); }, 20min).value();
+        EXPECT_EQ(all.troubles_size(), repeats ? 1 : 0);
+        EXPECT_THAT(all.transactions_size(), repeats ? ::testing::Matcher<int>{::testing::Lt(4200)} : 9000);
+    }
+}
+
+TEST_P(KafkaGroups, TheStatusesOfAShareGroupDoNotRepeatItsId) {
+    start();
+    create(connect(), "t", 20);
+    Admin request;
+    request.add_topics()->set_name("t");
+    const std::string id(groups::kGroupIdBytesMax, 'g');
+    ASSERT_TRUE(admin(Admin::CREATE_SHARE, id, request).ok());
+    const records::KafkaGroups described = admin(Admin::DESCRIBE, id).value();
+    EXPECT_FALSE(described.groups(0).lag_unknown());
+    EXPECT_LT(described.ByteSizeLong(), 4 * id.size());
 }
 
 INSTANTIATE_TEST_SUITE_P(Loops, KafkaGroups, ::testing::Values(1, 3));

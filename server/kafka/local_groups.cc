@@ -157,23 +157,6 @@ Error unavailable_groups(const Failure& failure) {
 
 }  // namespace
 
-void fit_into_message(records::KafkaGroups& reply) {
-    std::size_t bytes = 0;
-    const auto beyond = std::ranges::find_if(reply.transactions(), [&](const records::KafkaTransaction& one) {
-        return (bytes += one.ByteSizeLong() + 8) > rpc::kMaxMessageBytes / 8 * 7;
-    });
-    if (beyond != reply.transactions().end()) {
-        reply.mutable_transactions()->erase(beyond, reply.transactions().end());
-        reply.add_troubles("the list of Kafka's transactions is too long; name a scope, or use kafka-transactions.sh");
-    }
-    const auto first_dropped = std::ranges::find_if(reply.groups(), [&](const records::KafkaGroup& one) {
-        return (bytes += one.ByteSizeLong() + 8) > rpc::kMaxMessageBytes / 8 * 7;
-    });
-    if (first_dropped == reply.groups().end()) return;
-    reply.mutable_groups()->erase(first_dropped, reply.groups().end());
-    reply.add_troubles("the list of Kafka's groups is too long; name a scope, or use kafka-consumer-groups.sh");
-}
-
 void LocalGroups::describe_metrics() {
     publish_group_lags({{{{"group", "other"}, {"kind", "kafka"}}, 0}});
     (void)group_memory();
@@ -354,11 +337,7 @@ Task<Result<records::KafkaGroups>> LocalGroups::answer(GroupsRequest request) {
         co_return co_await describe_queues(shared_, *this, std::move(request));
     std::set<Orphan> orphans;
     records::KafkaGroups reply;
-    if (request.action() == GroupsRequest::LIST) {
-        reply = co_await list(request.scope(), kLagLimit, orphans);
-        fit_into_message(reply);
-        co_return reply;
-    }
+    if (request.action() == GroupsRequest::LIST) co_return co_await list(request.scope(), kLagLimit, orphans);
     if (request.action() == GroupsRequest::COPY) co_return co_await store_copied(std::move(request));
     const groups::GroupKey key{request.scope(), request.group()};
     if (request.action() == GroupsRequest::DELETE) {

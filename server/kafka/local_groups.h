@@ -73,7 +73,4 @@ private:
 
 groups::Starts to_starts(const google::protobuf::RepeatedPtrField<records::KafkaGroup::Topic>& topics);
 
-// Drops groups from the end until the reply fits into a message, and says so.
-void fit_into_message(records::KafkaGroups& reply);
-
 }  // namespace millrace::kafka::port

@@ -167,8 +167,15 @@ Task<records::KafkaGroups> describe_queues(Shared& shared, LocalGroups& local, r
         failure ? reply.add_troubles("a node's queues do not answer: " + failure.message) : reply.MergeFrom(part);
         co_return ok();
     });
-    // The caller then asks for the missing groups one by one.
-    for (std::size_t bytes = reply.ByteSizeLong(); bytes > rpc::kMaxMessageBytes / 8 * 7;
+    // The caller knows these names, and they would fill the reply about a group with thousands of partitions.
+    for (records::KafkaQueue& one : *reply.mutable_queues()) {
+        if (request.group().empty()) break;
+        one.clear_scope();
+        one.clear_group();
+        one.clear_topic();
+    }
+    // Another node then asks for the missing groups one by one.
+    for (std::size_t bytes = reply.ByteSizeLong(); request.forwarded() && bytes > rpc::kMaxMessageBytes / 8 * 7;
          reply.mutable_queues()->RemoveLast())
         bytes -= reply.queues().rbegin()->ByteSizeLong();
     co_return reply;
