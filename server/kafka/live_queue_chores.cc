@@ -299,14 +299,14 @@ Result<void> LiveQueue::absorb(const topics::Fetched& fetched, std::int64_t& cur
     std::size_t expanded = 0;
     // A hole in a prelude may be older than the group, so it is logged as one record, but raises no alert.
     const bool is_prelude = partition().has_in_prelude(cursor);
-    const auto has_losses = [this] {
-        return std::ranges::any_of(container_->partitions().find(partition().name)->segments,
-                                   [this](container::SegmentKey key) { return !container_->losses(key).empty(); });
-    };
+    const bool may_lack_records =
+        cleanings_ > 0 ||
+        std::ranges::any_of(container_->partitions().find(partition().name)->segments,
+                            [this](container::SegmentKey key) { return !container_->losses(key).empty(); });
     // A cleaning or an accepted loss may have taken records before the window reached them. Their offsets look like
     // those of dropped markers, so they are logged, but raise no alert.
     const auto pass_cleaned = [&](std::int64_t until) {
-        if (until <= cursor || is_prelude || (cleanings_ == 0 && !has_losses())) return;
+        if (until <= cursor || is_prelude || !may_lack_records) return;
         unreported_deleted_ += unfinished_between(std::max(window_->filled(), partition().first_offset), until);
         window_->pass(cursor, until);
     };
