@@ -467,7 +467,10 @@ private:
         for (const auto& [id, start] : starts) {
             const auto kept = readable.find(id);
             if (kept == readable.end()) segments_.erase(segment_name(name, id));
-            has_gap = has_gap || (kept != readable.end() && kept->second != start);
+            // A topic's cut may lie beyond its head without any loss, and a reader from the head begins behind it.
+            if (kept != readable.end() && kept->second != start &&
+                !segments_.at(segment_name(name, id)).policy.partition)
+                has_gap = true;
         }
         if (has_gap) {
             note("stream", name, "a truncation is recovered only in part, so readers will get a truncation error");

@@ -580,6 +580,22 @@ TEST_F(TopicRecovery, TakesTheNewerSettings) {
     EXPECT_TRUE((Recovered{old_copy, mixed}.cluster.retention_set(kTopicStream)));
 }
 
+TEST_F(TopicRecovery, ACutBeyondTheHeadIsNoPartialTruncation) {
+    answer_about_segments(live_);
+    create(1);
+    live_.ask(&service::Service::partition_topic, partition_request("a_b", 2));
+    write_everywhere(live_);
+    SegmentStates tiered = states_of(live_);
+    // DeleteRecords has cut the new partition, while its predecessor keeps the records of the old one.
+    const SegmentId added{live_.record(kTopicStream)->topic().partitions(1).first_segment()};
+    tiered.at(segment_name(kTopicStream, added)).start = 40;
+    for (const LogCoverage logs : {LogCoverage::kNone, LogCoverage::kWhole}) {
+        const Recovered recovered{nodes_of(live_), tiered, logs};
+        EXPECT_EQ(recovered.findings(), "");
+        for (const auto& [name, state] : tiered) EXPECT_EQ(recovered.states.at(name).start, state.start) << name;
+    }
+}
+
 // Goal: whatever a stream has done since the copy, its topic comes back with every stored segment under its old id.
 // Method: a seed converts, scales, truncates and adds partitions; copies are taken in between, and in mid-change. The
 // recovery then lacks no segment, or some.
