@@ -300,8 +300,8 @@ int handle_losses(const CommandLine& line, const ClusterArguments& arguments, bo
     if (!problems.empty()) {
         problems.emplace_back(
             "no acceptance covers that. Restore the objects from a backup, or else scale the streams whose writers "
-            "fail, "
-            "and truncate or delete what cannot be read");
+            "fail, and truncate or delete what cannot be read. If the writers of a compacted topic fail, run "
+            "'millrace admin recover --node-dir' instead, which keeps all its records");
     }
     if (!arguments.code && !found->ranges.empty()) {
         problems.push_back(

@@ -311,6 +311,7 @@ TEST_F(PastWritersTest, ARecallGivesUpOnAHangingStorageAndNamesALostObject) {
     EXPECT_TRUE(error.detail().starts_with("data is lost") &&
                 error.detail().find(name.to_string()) != std::string::npos)
         << error.detail();
+    EXPECT_NE(error.detail().find("admin recover"), std::string::npos) << "a compacted topic refuses the scale";
     storage.put(name, bytes);
     EXPECT_TRUE(recall(kName, numbered_writer(2)).ok());
 }

@@ -24,7 +24,8 @@ Error past_unreadable(const Segment& segment, storage::ObjectName object, const 
     return {ErrorCode::kCorrupt,
             "data is lost: the past writers and times of segment '" + segment.name + "' are in object " +
                 object.to_string() + ", which is " + (error.is(ErrorCode::kNotFound) ? "missing" : "damaged") +
-                ". Restore the object from a backup, or scale the stream so that it gets new segments"};
+                ". Restore the object from a backup, or scale the stream so that it gets new segments. A compacted "
+                "topic does not scale; 'millrace admin recover --node-dir' keeps all its records"};
 }
 
 }  // namespace
