@@ -143,7 +143,7 @@ Task<Result<PartitionCuts::Within>> PartitionCuts::within(std::size_t index, con
             // The next byte belongs to the same event, and lies in the tail if that event does.
             MR_CO_TRY(first, co_await ask_segment(segment.id, {Query::Kind::kFirstKept, position + 1, offset}));
         }
-        if (first == Query::kCleaned && position > position_in(*head_, segment)) found.cleaned = segment.id;
+        if (first == Query::kCleaned && position > position_in(*head_, segment)) found.cleaned.insert(segment.id);
         if (first == Query::kYounger)
             last = segment.id.epoch();
         else

@@ -44,7 +44,7 @@ public:
     };
     struct Within {
         Reach reach{};
-        std::optional<SegmentId> cleaned{};  // the cut moves the head in this segment, but not past its cleaned records
+        std::set<SegmentId> cleaned{};  // the cut moves the head in these, but not past their cleaned records
     };
     using Deletable = std::function<stream::Deletable(const stream::Segment&)>;
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "common/base/text.h"
 #include "controller/store/records.h"
@@ -18,14 +19,16 @@ Task<Result<UserCut>> UserCut::find(PartitionCuts& topic, const stream::Cut& cut
         within.reach.offset = stable;
         if (meaning.is_tail()) co_return ok();
         MR_CO_TRY(within, co_await topic.within(index, cut));
-        if (!within.cleaned || meaning.time_ms() <= 0) co_return ok();
+        if (within.cleaned.empty() || meaning.time_ms() <= 0) co_return ok();
         // The store knows only the time of the newest cleaned record, so all of them go, or none.
         MR_CO_TRY(const std::int64_t old, co_await topic.ask(index, Query::Kind::kStoredBefore, meaning.time_ms()));
         if (old <= 0) co_return ok();
         within.reach = {std::min(old, stable)};
         // That offset may pass only the partition's older segments.
-        MR_CO_TRY(const bool takes_all, co_await topic.reaches(within.reach.offset, *within.cleaned, cut));
-        if (takes_all) within.cleaned.reset();
+        for (const SegmentId segment : std::exchange(within.cleaned, {})) {
+            MR_CO_TRY(const bool takes_all, co_await topic.reaches(within.reach.offset, segment, cut));
+            if (!takes_all) within.cleaned.insert(segment);
+        }
         co_return ok();
     };
     MR_CO_TRY_VOID(co_await topic.for_each(find_in));
@@ -57,9 +60,7 @@ Task<Result<void>> UserCut::plan(PartitionCuts& topic, const stream::Cut& cut, r
         co_return co_await topic.plan(record, before_cut, true);
     }
     std::set<SegmentId> held;
-    for (const PartitionCuts::Within& one : partitions) {
-        if (one.cleaned) held.insert(*one.cleaned);
-    }
+    for (const PartitionCuts::Within& one : partitions) held.insert(one.cleaned.begin(), one.cleaned.end());
     records::StreamCutRecord head;
     for (const stream::CutEntry& entry : cut.entries()) {
         head.add_segments(entry.segment.id.value);
@@ -75,7 +76,8 @@ Result<void> UserCut::check_complete() const {
     constexpr std::size_t kNamedMax = 10;
     std::vector<std::string> missed;
     for (std::size_t index = 0; index < partitions.size() && missed.size() <= kNamedMax; ++index) {
-        if (partitions[index].cleaned) missed.push_back(missed.size() < kNamedMax ? std::to_string(index) : "and more");
+        if (!partitions[index].cleaned.empty())
+            missed.push_back(missed.size() < kNamedMax ? std::to_string(index) : "and more");
     }
     if (missed.empty()) return ok();
     return Error{ErrorCode::kFailedPrecondition,

@@ -107,6 +107,21 @@ class ErasureTest(KafkaCase):
         expect(b"newest\n")
 
     @tiers.second
+    def test_a_truncation_leaves_the_cleaned_records_of_each_parallel_segment_to_all(self):
+        self.kafka_server(*SMALL)
+        self.create_topic("keyed", 1)
+        self.cli("stream", "scale", "kafka/keyed", "--segments", "3")
+        self.produce("keyed", b"".join(b"%d:%d\n" % (key, key) for key in range(30)))
+        self.cli("read", "kafka/keyed", "--save-position", self.path("position"))
+        self.cli("stream", "update", "kafka/keyed", "--scaling", "fixed", "--min-segments", "1")
+        self.cli("stream", "update", "kafka/keyed", "--set", "cleanup.policy=compact,delete")
+        self.cli("storage", "erase")
+        truncate = ("stream", "truncate", "kafka/keyed", "--at", "@" + self.path("position"))
+        self.refused(run(*truncate, controller=self.controller), 1, "DeleteRecords")
+        for values in (kcat(self.brokers, "-C", "-t", "keyed", "-e"), self.cli("read", "kafka/keyed")):
+            self.assertCountEqual(map(int, values.split()), range(30))
+
+    @tiers.second
     def test_cleaned_records_do_not_expire_in_a_sealed_topic(self):
         self.kafka_server(*SMALL, "--retention-period-seconds", "1")
         for topic in ("sealed", "open"):
