@@ -76,7 +76,8 @@ Result<void> check_cleaned_records(const CommandLine& line, const StreamDescript
     return ok();
 }
 
-Result<void> confirm_excess(const CommandLine& line, const std::vector<std::int64_t>& excess, bool confirmed) {
+Result<void> confirm_excess(const CommandLine& line, StreamManager& streams, const StreamName& name,
+                            const std::vector<std::int64_t>& excess, bool confirmed) {
     std::vector<std::string> losses;
     for (std::size_t index = 0; index < excess.size(); ++index) {
         if (excess[index] > 0)
@@ -85,6 +86,9 @@ Result<void> confirm_excess(const CommandLine& line, const std::vector<std::int6
     if (losses.empty()) return ok();
     remark(line, "Kafka's consumers read in another order, so they also lose records behind this position: up to " +
                      join(losses, ", ") + ". Kafka's DeleteRecords cuts at an exact offset");
+    if (describe_compacted(streams, name))
+        remark(line,
+               "the topic is compacted, so its next cleaning takes those of transactions from stream readers too");
     return confirmed ? ok() : ask_to_confirm("Truncate?");
 }
 
@@ -106,7 +110,7 @@ Result<Position> truncate_at(const CommandLine& line, const StreamName& name, St
         excess = co_await client::excess_of(controller, truncation);
     }));
     if (!excess) return excess.error();
-    MR_TRY_VOID(confirm_excess(line, *excess, confirmed));
+    MR_TRY_VOID(confirm_excess(line, streams, name, *excess, confirmed));
     if (excess->empty() || place.position) {
         const auto compacted = excess->empty() ? describe_compacted(streams, name) : std::nullopt;
         MR_TRY_VOID(streams.truncate(name, position));

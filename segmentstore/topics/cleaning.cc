@@ -360,6 +360,9 @@ private:
             if (replaced_ ? replaced_->is_marked(number++) || !keeps(offset, record, cleaned_ms) : is_truncated) {
                 const bool is_last = offset >= start_.offset && offset + 1 == partition_end_;
                 if (replaced_ && is_last && (!record.value || !record.key)) warn_of_last_record();
+                // A cut by position leaves such a record to stream readers if its commit lies behind the cut.
+                if (positions_ && head.is_transactional() && offset < start_.offset && offset >= expired_before_)
+                    warn_of_later_commit();
                 return true;
             }
             if (parts.empty() || parts.back().bytes + record.size > kRebuiltBytes) parts.emplace_back();
@@ -407,6 +410,13 @@ private:
                     {"advice", "if a program such as Faust waits for that offset, write another record"});
     }
 
+    void warn_of_later_commit() {
+        if (std::exchange(warned_of_commit_, true)) return;
+        MR_LOG_WARN(
+            "stream readers may lose a transaction's records that a truncation took only from Kafka's consumers",
+            {"segment", segment_->name}, {"before", start_.offset.number()});
+    }
+
     FrontSwitch switch_to(const TopicCut& cut, EventPosition skipped_until) {
         return {std::move(writer_), start_, cut, skipped_until, dropped_};
     }
@@ -416,6 +426,7 @@ private:
     const SegmentHandle segment_;
     const CleaningHooks hooks_;
     const RecordOffset deleted_before_ = frames_of(*segment_).front_times.hidden.deleted_before;
+    const RecordOffset expired_before_ = frames_of(*segment_).front_times.hidden.expired_before;
     const RecordOffset partition_end_ = partition_of(container_, *segment_).end;
     const TopicCut start_ = frames_of(*segment_).start;
     const SegmentHandle front_ = front_of(container_, *segment_);
@@ -429,6 +440,7 @@ private:
     std::uint64_t walked_ = 0;          // the records before the present frame
     std::optional<CutCommit> cut_commit_;
     bool drops_uncut_batch_ = false;
+    bool warned_of_commit_ = false;
     std::map<std::int64_t, RecordOffset> pending_;  // the first offset of a transaction, by its producer
     kafka::Decompressor decompressor_;
     RecordReader records_{decompressor_};
