@@ -25,7 +25,7 @@ Result<std::int64_t> number_in(const Result<RecordOffset>& offset) {
     return offset->number();
 }
 
-// Whether Kafka's consumers may get records from this offset on that lie before the segment's start.
+// Whether any reader may get records from this offset on that lie before the segment's start.
 bool has_cleaned_records(const container::Container& container, const container::Segment& segment, RecordOffset from) {
     const container::SegmentFrames& frames = frames_of(segment);
     if (frames.start.event > frames.start.frame.event && frames.start.event <= frames.front_times.skipped_until)
@@ -49,7 +49,10 @@ Task<Result<std::int64_t>> position_after_cut(container::Container& container, S
     if (segment->committed.sealed && frames.end.offset <= offset) co_return PartitionQuery::kAll;
     MR_CO_TRY(const TopicCut cut, co_await find_cut_for_all(container, segment, std::min(offset, frames.end.offset)));
     // The head stays before cleaned records, so that a truncation at their end still counts as one.
-    const bool stays = offset < frames.start.frame.offset && has_cleaned_records(container, *segment, offset);
+    // It also stays before an untouched gap, because a subscriber that has released nothing stands at the head.
+    const bool keeps_gap = offset <= frames.start.offset && frames.has_cleaned_range();
+    const bool stays =
+        offset < frames.start.frame.offset && (keeps_gap || has_cleaned_records(container, *segment, offset));
     const bool lists_more =
         frames.has_cleaned_range() && cut.event == frames.start.event && cut.event > cut.frame.event;
     if (!stays && !lists_more) co_return cut.event.number();
@@ -60,9 +63,11 @@ Task<Result<std::int64_t>> position_after_cut(container::Container& container, S
 // Lost frames give both of the next two their most cautious answer, because a truncation is the way past them.
 Task<Result<std::int64_t>> first_kept(container::Container& container, SegmentHandle segment, EventPosition position) {
     const container::SegmentFrames& frames = frames_of(*segment);
-    if (position <= frames.start.event &&
-        has_cleaned_records(container, *segment, partition_of(container, *segment).start))
+    // A cut in a parallel segment may have raised the partition's start above records that stream clients still get.
+    if (position <= frames.start.event && has_cleaned_records(container, *segment, frames.start.offset))
         co_return PartitionQuery::kCleaned;
+    // A cut would turn the gap before the start into a truncation, and a subscriber there would report a loss.
+    if (position < frames.start.event && frames.has_cleaned_range()) co_return frames.start.offset.number();
     const std::uint64_t truncations = frames.truncations;
     const Result<RecordOffset> first =
         co_await find_first_kept(container, segment, std::min(position, frames.end.event));

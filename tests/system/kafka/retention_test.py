@@ -9,6 +9,7 @@ import unittest
 import urllib.request
 from collections.abc import Iterable
 from datetime import UTC, datetime
+from pathlib import Path
 
 from confluent_kafka import OFFSET_BEGINNING, Producer, TopicPartition
 
@@ -196,6 +197,29 @@ class AgeTest(RetentionCase):
         shrunk(self.side, "t", 0)
 
     @tiers.second
+    def test_a_subscriber_before_replaced_records_meets_no_truncation(self) -> None:
+        topics = {"unread": 0, "begun": 1}
+        settings = {"cleanup.policy": "compact,delete", "retention.ms": "1", "delete.retention.ms": "0"}
+        for topic, count in topics.items():
+            self.side.create(topic, 1, settings)
+            self.cli("group", "create", f"shop/{topic}-slow", topic, "--subscriber")
+            write(self.side, topic, values(range(3)))
+            if count:
+                self.assertEqual(self.events(topic, "--group", f"{topic}-slow", "--count", count), values(range(count)))
+            self.side.write(topic, ({"key": value[:8]} for value in values(range(3))))
+        for _ in range(2):
+            self.cli("storage", "erase")
+        for topic in topics:
+            self.assertEqual(consumed(self.side, topic), [])
+            write(self.side, topic, values(range(3, 5)))
+        self.pass_rounds()
+        for topic in topics:
+            with self.subTest(topic):
+                rest = self.done(run("read", f"shop/{topic}", "--group", f"{topic}-slow", controller=self.controller))
+                self.assertEqual((rest.out.splitlines(), rest.err), (values(range(3, 5)), ""))
+                shrunk(self.side, topic, 0)
+
+    @tiers.second
     def test_a_subscriber_at_the_end_of_a_sealed_segment_meets_no_truncation(self) -> None:
         self.side.create("t", 1, {"retention.ms": "1"})
         self.cli("group", "create", "shop/slow", "t", "--subscriber")
@@ -378,6 +402,57 @@ class DeletionTest(RetentionCase):
         self.assertEqual(consumed(self.side, "t"), [b"old", b"new", b"newest"])
         self.cli("stream", "truncate", "shop/t", "--at", times[1])
         self.assert_holds("t", [b"newest"])
+
+    @tiers.second
+    def test_a_cut_warns_that_a_cleaning_takes_a_later_commit_from_stream_clients(self) -> None:
+        self.side.create("t", 1, {"cleanup.policy": "compact,delete"})
+        producer = begin(self.side, "late")
+        send(producer, "t", values([0]))
+        write(self.side, "t", values([1, 2]))
+        producer.commit_transaction(PATIENCE_S)
+        self.events("t", "--count", 1, "--save-position", self.path("here"))
+        truncate = ("stream", "truncate", "shop/t", "--at", "@" + self.path("here"))
+        self.refused(run(*truncate, controller=self.controller), 1, "from stream readers too")
+        self.cli(*truncate, "--yes")
+        self.cli("storage", "erase")
+        self.assert_holds("t", values([2]))
+        self.running.logged("stream readers may lose a transaction's records")
+
+    def clean_records_below_the_start(self) -> tuple[str, list[bytes]]:
+        """Empties one of two segments, which has the newest record. Returns that cut, and the other's records."""
+        self.side.create("t", 1)
+        self.cli("stream", "scale", "shop/t", "--segments", 2)
+        write(self.side, "t", values(range(12)))
+        self.events("t", "--save-position", self.path("tail"))
+        first, second = Path(self.path("tail")).read_text().strip().split(",")
+        cut = f"{first},{second.partition('@')[0]}@0"
+        self.cli("stream", "truncate", "shop/t", "--at", cut, "--yes")
+        kept = self.events("t")
+        self.assertEqual(consumed(self.side, "t"), [])
+        self.assertGreater(len(kept), 1)
+        self.cli("stream", "update", "shop/t", "--scaling", "fixed", "--min-segments", 1)
+        self.side.change("t", "cleanup.policy", "compact,delete")
+        self.cli("storage", "erase")
+        return cut, kept
+
+    @tiers.second
+    def test_a_cut_spares_the_cleaned_records_that_only_stream_clients_get(self) -> None:
+        cut, kept = self.clean_records_below_the_start()
+        behind_first = cut.removesuffix("@0") + f"@{8 + len(kept[0])}"
+        truncated = run("stream", "truncate", "shop/t", "--at", behind_first, "--yes", controller=self.controller)
+        self.assertEqual(self.events("t"), kept)
+        self.refused(truncated, 1, "DeleteRecords")
+        self.cli("stream", "truncate", "shop/t", "--at", "tail")
+        self.assertEqual(self.events("t"), [])
+
+    @tiers.second
+    def test_a_subscriber_holds_the_cleaned_records_that_only_stream_clients_get(self) -> None:
+        _, kept = self.clean_records_below_the_start()
+        self.cli("group", "create", "shop/slow", "t", "--subscriber")
+        self.side.change("t", "retention.ms", "1")
+        self.pass_rounds()
+        self.assertEqual(self.events("t", "--group", "slow"), kept)
+        wait_for(lambda: not self.events("t"), "the retention of t", pause_s=0.3)
 
     @tiers.night
     def test_delete_records_is_exact_in_a_prelude_that_has_scaled(self) -> None:
