@@ -346,6 +346,8 @@ CleaningRules Cleaner::rules_for(const container::Segment& segment, Urgency urge
     if (settings.compacts && frames.front_times.due_ms == kOnlyLastIsDue && urgency != Urgency::kRoutine)
         is_due = is_due || urgency == Urgency::kNow || frames_of(*front).end.offset < partition.end;
     is_due = is_due || (urgency != Urgency::kRoutine && frames_of(*front).start.offset < frames.start.offset);
+    // Stream readers miss the intact records that a lost list has named, until a cleaning lists them again.
+    is_due = is_due || (urgency != Urgency::kRoutine && has_lost_lists(container_, segment));
     return rules;
 }
 

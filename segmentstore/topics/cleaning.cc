@@ -127,6 +127,10 @@ private:
         positions_.emplace(*writer_, frames_of(*segment_));
         if (lacks_positions(container_, *segment_))
             MR_CO_TRY_VOID(co_await positions_->make_up_positions(tail_, front_));
+        if (front_is_clean_ && has_lost_lists(container_, *segment_)) {
+            StoredFrames lists{container_, front_, kTailAhead};
+            MR_CO_TRY_VOID(co_await positions_->survey_lists(lists));
+        }
         co_return ok();
     }
 

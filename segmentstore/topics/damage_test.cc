@@ -104,6 +104,41 @@ public:
         if (has_failed) values.emplace_back("failed");
         return values;
     }
+    // The keys that a reader gets which takes gaps. A notice of a loss appears as "lost".
+    Values streamed_keys() {
+        Values found;
+        for (std::int64_t at = 0; at < segment()->visible_length();) {
+            const container::ReadOutcome outcome = read(at, 4 << 20, ReadForm::kSparse);
+            const std::string reply = bytes_of(outcome);
+            if (reply.empty()) {
+                MR_CHECK(outcome.resumes_at > at);
+                found.emplace_back("lost");
+                at = outcome.resumes_at;
+            }
+            for (ByteView rest = as_bytes(reply); !rest.empty();) {
+                if (wire::is_gap(rest)) {
+                    at += wire::gap_positions(rest);
+                    rest = rest.subspan(wire::kGapFrameBytes);
+                    continue;
+                }
+                const wire::RecordHead head = wire::parse_record_head(rest).value();
+                found.emplace_back(head.key.value());
+                at += 8 + static_cast<std::int64_t>(head.value_bytes.value());
+                rest = rest.subspan(head.size + *head.value_bytes);
+            }
+        }
+        return found;
+    }
+    // Sequence 0 begins the producer's only transaction.
+    void add_pending(std::int64_t producer, std::int32_t sequence, const std::string& key, std::size_t bytes = 1) {
+        if (sequence == 0) commit(container->topics().begin_transaction(kName, {producer, 0, 1}, 600'000));
+        commit(offer(batch_of(
+            {{key, std::string(bytes, 'x')}},
+            {.transactional = true, .producer_id = producer, .producer_epoch = 0, .base_sequence = sequence})));
+    }
+    void commit_pending(std::int64_t producer) {
+        commit(container->topics().end_transaction(kName, {producer, 0, 1}, true));
+    }
     void produce_windows(const Values& values) {
         for (const std::string& value : values) {
             produce({{value, value}});
@@ -559,6 +594,146 @@ TEST_F(DamageTest, ACompactedTopicIsCleanedAgainAfterALossInItsFront) {
     clean();
     EXPECT_EQ(consumed(), Values{"b"});
 }
+
+TEST_F(DamageTest, AnErasureListsTheCleanedRecordsWhoseListIsLostThoughNoRecordFollows) {
+    start({.compacts = true});
+    produce({{"intact", "value"}});
+    produce({{"damaged", std::string(1'200'000, 'x')}});
+    // One list names both records, and lies in the front's second extent.
+    clean();
+    flip(front_of(*container, *segment())->tiered.extents().back());
+    restart();
+    accept();
+    EXPECT_EQ(consumed(), Values{"value"});
+    EXPECT_EQ(streamed_keys(), Values{"lost"});
+    clean();
+    EXPECT_EQ(streamed_keys(), Values{"intact"});
+}
+
+TEST(DamageInAFront, HidesNoRecordOfTheSegmentThatALostListHasNamed) {
+    for (const std::size_t padding : {0, 1'200'000}) {
+        for (const bool is_open : {false, true}) {
+            SCOPED_TRACE(std::to_string(padding) + (is_open ? " open" : ""));
+            DamageRig rig;
+            rig.start({.compacts = true});
+            rig.add_pending(1, 0, "early");
+            rig.add_pending(1, 1, "damaged", padding);
+            // The cleaning stops at this open transaction, but its lists reach the other one's commit.
+            rig.add_pending(2, 0, "later");
+            rig.produce({{"plain", "x"}});
+            rig.add_pending(1, 2, "late");
+            rig.commit_pending(1);
+            rig.clean();
+            if (!is_open) rig.commit_pending(2);
+            rig.flush();
+            rig.flip(front_of(*rig.container, *rig.segment())->tiered.extents().back());
+            rig.restart();
+            rig.accept();
+            rig.clean();
+            if (is_open) rig.commit_pending(2);
+            Values intact{"plain", "late", "later"};
+            if (padding > 0) intact.insert(intact.begin(), "early");
+            EXPECT_EQ(rig.consumed().size(), intact.size());
+            EXPECT_EQ(rig.streamed_keys(), intact);
+            rig.clean();
+            EXPECT_EQ(rig.streamed_keys(), intact);
+        }
+    }
+}
+
+TEST_F(DamageTest, ARecordWithALaterListLeavesTheLostPositionsToTheOthers) {
+    start({.compacts = true});
+    for (const std::int32_t number : {0, 1, 2}) add_pending(1, number, "long" + std::to_string(number), 1'024'000);
+    produce({{"intact", std::string(1'024'000, 'x')}});
+    produce({{"damaged", std::string(200'000, 'x')}});
+    for (const char* key : {"damaged too", "last"}) produce({{key, std::string(1'024'000, 'x')}});
+    commit_pending(1);
+    clean();
+    for (const TieredExtent& extent : extents(front_of(*container, *segment())->name)) {
+        if (extent.offset <= 4'500'000 && extent.end() > 4'500'000) flip(extent);
+    }
+    restart();
+    accept();
+    clean();
+    EXPECT_EQ(streamed_keys(), (Values{"intact", "last", "long0", "long1", "long2"}));
+}
+
+// No damage is needed here: a list fills up among the records that the first cleaning has left in the segment.
+TEST_F(DamageTest, AFullListOfUncleanedRecordsOutlastsLaterCleanings) {
+    start({.compacts = true});
+    add_pending(1, 0, "early");
+    add_pending(2, 0, "later");
+    produce({{"large", std::string(600'000, 'x')}});
+    commit_pending(1);
+    clean();
+    commit_pending(2);
+    Values keys{"large", "early", "later"};
+    for (const char* key : {"a", "b", "c"}) {
+        produce({{keys.emplace_back(key), "x"}});
+        clean();
+        EXPECT_EQ(streamed_keys(), keys);
+    }
+}
+
+// Overlapping transactions and cleanings come in any order, and each front may lose an extent.
+void check_losses_in_fronts(std::uint64_t seed) {
+    DamageRig rig{seed};
+    rig.start({.compacts = true});
+    Random& random = rig.world.random();
+    std::array<std::int32_t, 2> sequences{};
+    std::array<std::int64_t, 2> ended{};
+    std::array<bool, 2> is_open{};
+    const auto end = [&](std::size_t one) {
+        if (!std::exchange(is_open.at(one), false)) return;
+        const container::TransactionName name{static_cast<std::int64_t>(one), 0, ++ended.at(one)};
+        rig.commit(rig.container->topics().end_transaction(rig.kName, name, random.next() % 4 > 0));
+    };
+    for (int step = 0; step < 40; ++step) {
+        const std::string key = "k" + std::to_string(random.next() % 30);
+        const TestRecords records{{key, key + std::string(random.next() % 6 == 0 ? 500'000 : 1, ' ')}};
+        const std::size_t one = random.next() % 2;
+        const auto producer = static_cast<std::int64_t>(one);
+        const std::uint64_t choice = random.next() % 12;
+        if (choice < 2) {
+            rig.produce(records);
+        } else if (choice < 8) {
+            if (!std::exchange(is_open.at(one), true))
+                rig.commit(
+                    rig.container->topics().begin_transaction(rig.kName, {producer, 0, ended.at(one) + 1}, 900'000));
+            rig.commit(rig.offer(rig.batch_of(records, {.transactional = true,
+                                                        .producer_id = producer,
+                                                        .producer_epoch = 0,
+                                                        .base_sequence = sequences.at(one)++})));
+        } else if (choice < 10) {
+            end(one);
+        } else {
+            rig.clean();
+            rig.flush();
+            const SegmentHandle front = front_of(*rig.container, *rig.segment());
+            if (!front || random.next() % 2 == 0) continue;
+            const std::vector<TieredExtent> extents = front->tiered.extents();
+            const TieredExtent lost = extents.at(random.next() % extents.size());
+            rig.flip(lost);
+            rig.restart();
+            rig.accept();
+        }
+    }
+    end(0);
+    end(1);
+    ASSERT_TRUE(rig.try_clean()) << rig.cleaner->erasure_obstacle();
+    Values wanted = rig.consumed();
+    for (std::string& value : wanted) value.resize(value.find(' '));
+    Values got = rig.streamed_keys();
+    // An intact list still names the records of lost batches, so the reader reports those.
+    std::erase(got, "lost");
+    std::ranges::sort(wanted);
+    std::ranges::sort(got);
+    EXPECT_EQ(got, wanted);
+}
+
+class LossesInFronts : public sim::SeededTest {};
+TEST_P(LossesInFronts, LeaveAllReadersTheSameRecords) { check_losses_in_fronts(seed()); }
+INSTANTIATE_TEST_SUITE_P(Seeds, LossesInFronts, sim::seeds(20), sim::seed_name);
 
 // An extent that is readable at times lets a cleaning begin. Its loss is accepted after so many steps.
 bool keeps_the_newest_records_with_a_loss_after(int steps) {

@@ -56,6 +56,17 @@ bool lacks_positions(const container::Container& container, const container::Seg
            (front && frames_of(*front).end.offset > frames.start.offset);
 }
 
+bool has_lost_lists(const container::Container& container, const container::Segment& segment) {
+    const container::SegmentFrames& frames = frames_of(segment);
+    const SegmentHandle front = front_of(container, segment);
+    if (!front || !frames.has_cleaned_range()) return false;
+    const container::Losses& losses = container.losses(front->key);
+    for (const container::Loss* loss = losses.next(0); loss != nullptr; loss = losses.next(loss->to.stored.number())) {
+        if (loss->to.event > loss->from.event) return true;
+    }
+    return frames_of(*front).end.event < frames.front_times.cleaned_until;
+}
+
 Task<Result<EventPosition>> first_cleaned_after(container::Container& container, SegmentHandle segment, TopicCut cut) {
     const container::SegmentFrames& frames = frames_of(*segment);
     if (segment->committed.deleted || frames.front_times.cleaned_until != std::max(cut.event, frames.start.event))
@@ -96,34 +107,80 @@ Task<Result<void>> FrontPositions::make_up_positions(StoredFrames& tail, Segment
     co_return ok();
 }
 
+Task<Result<void>> FrontPositions::survey_lists(StoredFrames& front) {
+    RecordOffset lost_at{0};
+    for (EventPosition at = front.state().start.frame.event; at < front.state().end.event;) {
+        MR_CO_TRY(const TopicPlace place, co_await find_place(front, at));
+        FrameHead head;
+        while (!front.head(place, head)) MR_CO_TRY_VOID(co_await front.load());
+        at = place.event + head.event_bytes;
+        if (head.type != TopicFrame::kPositions) {
+            if (at > start_.frame.event) break;
+            lost_at = place.offset;
+            continue;
+        }
+        std::vector<PlacedRecord> listed;
+        while (!read_positions(front, place, head, listed)) MR_CO_TRY_VOID(co_await front.load());
+        for (const PlacedRecord& one : listed) {
+            if (one.offset < lost_at) named_.insert(one.offset);
+        }
+    }
+    co_return ok();
+}
+
 bool FrontPositions::pass_cleaned(StoredFrames& front, const TopicPlace& place, const FrameHead& head,
                                   std::span<const PlacedRecord> kept) {
     if (made_up_) {
         place_all({}, head, head.event_bytes, kept);
     } else if (head.type == TopicFrame::kPositions) {
+        if (ignores_lists_) return true;
         std::vector<PlacedRecord> listed;
         if (!read_positions(front, place, head, listed)) return false;
+        listed_until_ = place.event + head.event_bytes;
         for (const PlacedRecord& one : listed) {
-            // The cleaning has yet to judge the records that lie in the segment itself.
-            if (unlisted_.erase(one.offset) > 0 || one.offset >= std::max(start_.frame.offset, start_.offset)) add(one);
+            // The cleaning has yet to judge the records that lie behind the list, as those of the segment itself do.
+            const bool is_ahead = one.offset >= std::max(place.offset, start_.offset) &&
+                                  (one.offset < front.state().end.offset || one.offset >= start_.frame.offset);
+            if (is_ahead) named_.insert(one.offset);
+            holds_lists_ = holds_lists_ || is_ahead;
+            if (unlisted_.erase(one.offset) > 0 || is_ahead) add(one);
         }
     } else if (head.event_bytes > 0) {
-        place_orphans(place.event + head.event_bytes);
+        // Positions only rise, so a later list would take the room of the records that end_cleaned() lists again.
+        ignores_lists_ = place.event + head.event_bytes > start_.frame.event;
+        if (!ignores_lists_) place_orphans(place.event + head.event_bytes);
     } else {
         for (const PlacedRecord& one : kept) unlisted_.emplace_hint(unlisted_.end(), one.offset, one.event_bytes);
     }
     return true;
 }
 
+void FrontPositions::end_cleaned() {
+    if (floor_ != start_.event || std::max(listed_until_, from_) >= floor_) return place_orphans(floor_);
+    // The last lists are lost, and may have named records of the segment. Those are newer than the front's, which
+    // therefore end as early as the segment's positions begin, if they fit there.
+    EventPosition packed = std::max(end_, from_);
+    for (const auto& [offset, bytes] : unlisted_) packed = packed + (named_.contains(offset) ? 0 : bytes);
+    place_orphans(std::min(std::max(packed, start_.frame.event), floor_));
+    floor_ = from_;
+}
+
 // The records whose list is lost take the last positions that it covered.
 void FrontPositions::place_orphans(EventPosition until) {
-    auto last = unlisted_.begin();
-    for (; last != unlisted_.end() && last->second <= until - std::max(end_, from_); ++last)
-        until = until + -last->second;
-    for (auto one = unlisted_.begin(); one != last; one = unlisted_.erase(one)) add({until, one->first, one->second});
+    std::vector<PlacedRecord> orphans;
+    for (const auto& [offset, bytes] : unlisted_) {
+        if (named_.contains(offset) || bytes > until - std::max(end_, from_)) continue;
+        until = until + -bytes;
+        orphans.push_back({{}, offset, bytes});
+    }
+    for (const PlacedRecord& one : orphans) {
+        unlisted_.erase(one.offset);
+        add({until, one.offset, one.event_bytes});
+    }
 }
 
 void FrontPositions::pass(const TopicPlace& place, const FrameHead& head, std::span<const PlacedRecord> kept) {
+    if (place.event >= start_.event) release_lists();
     if (head.is_transactional()) {
         Pending& own = pending_[head.producer.id];
         for (const PlacedRecord& one : kept)
@@ -147,7 +204,10 @@ void FrontPositions::place_all(const TopicPlace& place, const FrameHead& head, s
     }
     for (PlacedRecord one : kept) {
         one.position = end + (one.position.number() - bytes);
-        if (one.position >= std::max(begin, floor_)) add(one);
+        // Orphans of a lost commit never had positions, and must not push a record out of the cleaned range.
+        const bool has_room =
+            made_up_ || one.position >= start_.event || std::max(one.position, end_) + one.event_bytes <= start_.event;
+        if (has_room && one.position >= std::max(begin, floor_) && !named_.contains(one.offset)) add(one);
     }
 }
 
@@ -162,13 +222,22 @@ void FrontPositions::add(PlacedRecord record) {
 void FrontPositions::write(EventPosition until) {
     ByteBuffer frame;
     container::encode_positions_frame(std::exchange(written_, until), until, list_, frame);
-    writer_.add_pending(frame.view());
+    if (holds_lists_)
+        held_.push_back(std::move(frame));
+    else
+        writer_.add_pending(frame.view());
     list_.clear();
     listed_bytes_ = 0;
 }
 
+void FrontPositions::release_lists() {
+    holds_lists_ = false;
+    for (const ByteBuffer& frame : std::exchange(held_, {})) writer_.add_pending(frame.view());
+}
+
 Result<void> FrontPositions::finish(EventPosition until, container::FrontTimes& times) {
     if (end_ > until) return Error{ErrorCode::kCorrupt, "its cleaned records exceed their positions"};
+    release_lists();
     if (!list_.empty() || !writer_.is_empty()) write(until);
     times.cleaned_from = from_;
     times.cleaned_until = until;

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <vector>
 
 #include "segmentstore/topics/front_writer.h"
@@ -19,6 +20,8 @@ bool read_positions(StoredFrames& front, const TopicPlace& place, const FrameHea
                     std::vector<PlacedRecord>& records);
 // Whether a cleaning below feature::kWholeTopics has left records without positions.
 bool lacks_positions(const container::Container& container, const container::Segment& segment);
+// Whether an accepted loss or a recovery has taken lists from the segment's front.
+bool has_lost_lists(const container::Container& container, const container::Segment& segment);
 // Returns where the cleaned range begins after this cut at an offset: behind the deleted records that no kept one
 // precedes. Returns 0 if no such range remains. Errors: those of StoredFrames::load(), except kCorrupt.
 Task<Result<EventPosition>> first_cleaned_after(container::Container& container, SegmentHandle segment, TopicCut cut);
@@ -31,10 +34,12 @@ public:
     // Call this first if lacks_positions(). These records get the positions just below the segment's start, so none
     // lies before a reader that has yet to get it.
     Task<Result<void>> make_up_positions(StoredFrames& tail, SegmentHandle front);
+    // Call this first if has_lost_lists(), so that the records of later lists keep their positions.
+    Task<Result<void>> survey_lists(StoredFrames& front);
     // The positions of `kept` count from the frame's first record. Returns false as the calls of StoredFrames do.
     bool pass_cleaned(StoredFrames& front, const TopicPlace& place, const FrameHead& head,
                       std::span<const PlacedRecord> kept);
-    void end_cleaned() { place_orphans(floor_); }
+    void end_cleaned();
     void pass(const TopicPlace& place, const FrameHead& head, std::span<const PlacedRecord> kept);
     // Sets the cleaned range of `times`. Errors: kCorrupt.
     Result<void> finish(EventPosition until, container::FrontTimes& times);
@@ -51,6 +56,7 @@ private:
     void place_orphans(EventPosition until);
     void add(PlacedRecord record);
     void write(EventPosition until);
+    void release_lists();
 
     FrontWriter& writer_;
     const TopicCut start_;
@@ -59,10 +65,16 @@ private:
     std::optional<EventPosition> made_up_;           // the next position for a record that has lost its own
     std::map<RecordOffset, std::int64_t> unlisted_;  // the sizes of the old front's records whose list is still to come
     std::map<std::int64_t, Pending> pending_;        // by producer
+    std::set<RecordOffset> named_;                   // the records whose intact list lies before them, or behind a loss
     std::vector<PlacedRecord> list_;
     std::int64_t listed_bytes_ = 0;
+    // A list must follow its batches, so those that name records ahead wait until the old cleaned range has passed.
+    bool holds_lists_ = false;
+    std::vector<ByteBuffer> held_;
     EventPosition written_{};
-    EventPosition end_{};  // of the last record
+    EventPosition end_{};           // of the last record
+    EventPosition listed_until_{};  // by the old front's last usable list
+    bool ignores_lists_ = false;    // a lost list has named records of the segment
 };
 
 }  // namespace millrace::topics
