@@ -127,7 +127,8 @@ TransactionOutcome TopicAdmission::begin_transaction(std::string_view partition_
         return {Status::kInvalidArgument, fact(topics.newest)};
     if (!is_open && partition->transactions.size() >= Partitions::kTransactionsMax)
         return {Status::kConditionFailed, fact(topics.newest), TransactionCheck::kTooMany};
-    TopicTable::Memo::Hold& hold = table_.topics().memos.find(partition_name)->second.hold;
+    TopicTable::Memo& memo = table_.topics().memos.find(partition_name)->second;
+    TopicTable::Memo::Hold& hold = memo.hold;
     if (!is_open && clock_.now() < hold.until && !hold.passing.contains(ticket_of(name))) {
         const MonotonicTime limit = clock_.now() + std::min(kBeginWaitMax, std::chrono::milliseconds{timeout_ms / 4});
         hold.patient_until = std::min(hold.patient_until, limit);
@@ -135,6 +136,9 @@ TransactionOutcome TopicAdmission::begin_transaction(std::string_view partition_
     }
     if (const auto refused = host_.refusal()) return {*refused};
     if (is_open) admit_end(*partition, open->second, false);
+    // Flink's pool of ids takes a new epoch for each transaction, and after a stall such an id would look brisk.
+    if (producer != partition->producers.end() && name.epoch > producer->second.epoch)
+        memo.last_commits.erase(name.producer);
     admit_partition_change(*partition,
                            {.kind = PartitionChange::Kind::kBegin, .transaction = name, .timeout_ms = timeout_ms});
     return {Status::kOk, done(host_.admitted())};
@@ -285,7 +289,12 @@ bool TopicAdmission::is_diverted(std::string_view name, const Partition& partiti
         return false;
     const TopicTable::Memo& memo = table_.topics().memos.find(name)->second;
     if (memo.diversion.takes_all || awaits_seal(partition, transaction)) return true;
-    if (is_brisk(memo, transaction)) return false;
+    // A later transaction may stay open until this one has committed, so this one must not wait for it.
+    const auto is_later_and_stays = [&](const auto& one) {
+        return one.second.begun_ms > transaction.begun_ms && needs_old_segments(partition, one.second) &&
+               !is_brisk(memo, one.second);
+    };
+    if (is_brisk(memo, transaction) || std::ranges::any_of(partition.transactions, is_later_and_stays)) return false;
     // Once a commit depends on the seal, the diversion goes on, also under a new owner.
     const auto waits = [&partition](const auto& one) { return awaits_seal(partition, one.second); };
     return memo.diversion.takes_slow || (host_.may_note_gaps() && std::ranges::any_of(partition.transactions, waits));

@@ -26,10 +26,11 @@ TestRecords keyed_records(int count, std::size_t value_bytes = 20) {
     return records;
 }
 
-container::CheckedBatch pending_batch(std::int64_t producer, std::int32_t sequence, const std::string& value) {
+container::CheckedBatch pending_batch(std::int64_t producer, std::int32_t sequence, const std::string& value,
+                                      std::int16_t epoch = 0) {
     return ElasticRig::batch_of(
         {{"k", value}},
-        {.transactional = true, .producer_id = producer, .producer_epoch = 0, .base_sequence = sequence});
+        {.transactional = true, .producer_id = producer, .producer_epoch = epoch, .base_sequence = sequence});
 }
 
 TEST(ElasticPartition, GivesAConsumerTheProducersBatchAndEachSegmentItsLoad) {
@@ -386,6 +387,47 @@ TEST_F(KafkaTransactions, ADivertedOneCommitsAfterTheSealAndABriskOneAtOnce) {
     commit(container->seal(kName));
     end({2, 0, 1}, true);
     EXPECT_EQ(bytes_of(read_in(name_of(1, 1), 0, 100)).substr(8), "diverted");
+}
+
+// Flink's next transaction ends only after the previous commit has returned.
+class TransactionsInTurns : public KafkaTransactions {
+protected:
+    // Producer 3 has a short commit behind it, and producer 1 holds a scale up.
+    void create_successor() {
+        commit(begin({1, 0, 1}));
+        world.run_for(60s);
+        end({1, 0, 1}, true);
+        commit(begin({1, 0, 2}));
+        commit(begin({3, 0, 1}));
+        end({3, 0, 1}, true);
+        commit(create(name_of(1, 1), {}));
+    }
+    void expect_commit_while_the_next_is_open(const TransactionName& name) {
+        end({1, 0, 2}, true);
+        if (container->topics().divert(kName, false) == wire::PartitionQuery::kNoneLeft) commit(container->seal(kName));
+        EXPECT_EQ(container->topics().end_transaction(kName, name, true).check, TransactionCheck::kDone);
+    }
+};
+
+TEST_F(TransactionsInTurns, AReusedIdIsNotBriskInItsNewEpoch) {
+    create_successor();
+    container->topics().divert(kName, false);
+    commit(begin({2, 0, 1}));
+    commit(offer(pending_batch(2, 0, "first")));
+    commit(begin({3, 1, 2}));
+    commit(offer(pending_batch(3, 0, "next", 1)));
+    expect_commit_while_the_next_is_open({2, 0, 1});
+}
+
+TEST_F(TransactionsInTurns, ALateBatchStaysWithALaterTransactionInTheOldSegments) {
+    create_successor();
+    commit(begin({2, 0, 1}));
+    world.run_for(1s);
+    commit(begin({4, 0, 1}));
+    commit(offer(pending_batch(4, 0, "next")));
+    container->topics().divert(kName, false);
+    commit(offer(pending_batch(2, 0, "first")));
+    expect_commit_while_the_next_is_open({2, 0, 1});
 }
 
 TEST_F(KafkaTransactions, TheDeletedBatchesOfAnOpenOneLeaveTheFiles) {
