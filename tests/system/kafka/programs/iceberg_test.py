@@ -49,11 +49,17 @@ class IcebergTest(StormCase):
             return True
         return False
 
+    def give_coordinator_offsets(self):
+        """Runs the manual's command. Unlike auto.offset.reset=earliest, it does not hide a lost offset."""
+        start = "kafka-consumer-groups.sh --bootstrap-server localhost:9092"
+        self.tool("consumer.group.ConsumerGroupCommand", *recipe("sh", {start: "", "\\": ""}, "Iceberg").split())
+
     def test_each_order_is_one_row(self):
         self.class_path = f"{jars('connect')}/*"
         shutil.copytree(jars("iceberg"), self.path("plugins/iceberg"))
         self.start_storm()
         self.add_topic(CONTROL, PARTITIONS)
+        self.give_coordinator_offsets()
         connector = json.loads(recipe("json", {"/srv/lake": self.directory}, section="Iceberg"))
         # These settings only shorten waits.
         connector["config"] |= {"iceberg.control.commit.interval-ms": 2000, "iceberg.control.commit.timeout-ms": 5000}
