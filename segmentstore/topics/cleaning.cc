@@ -116,6 +116,10 @@ private:
         if (positions_) {
             MR_CO_TRY_VOID(co_await list_overhang(until, readable));
             MR_CO_TRY_VOID(positions_->finish(readable, writer_->times()));
+            if (const std::size_t unlisted = positions_->unlisted(); unlisted > 0) {
+                MR_LOG_ERROR("stream readers miss cleaned records that Kafka's consumers get",
+                             {"segment", segment_->name}, {"records", unlisted}, {"advice", "write those keys again"});
+            }
         }
         co_return switch_to({until, readable, start_.offset}, readable > until.event ? readable : EventPosition{0});
     }

@@ -235,6 +235,11 @@ void FrontPositions::release_lists() {
     for (const ByteBuffer& frame : std::exchange(held_, {})) writer_.add_pending(frame.view());
 }
 
+std::size_t FrontPositions::unlisted() const {
+    const auto has_no_list = [this](const auto& one) { return !named_.contains(one.first); };
+    return static_cast<std::size_t>(std::ranges::count_if(unlisted_, has_no_list));
+}
+
 Result<void> FrontPositions::finish(EventPosition until, container::FrontTimes& times) {
     if (end_ > until) return Error{ErrorCode::kCorrupt, "its cleaned records exceed their positions"};
     release_lists();

@@ -41,6 +41,8 @@ public:
                       std::span<const PlacedRecord> kept);
     void end_cleaned();
     void pass(const TopicPlace& place, const FrameHead& head, std::span<const PlacedRecord> kept);
+    // The number of the old front's records that have found no position.
+    std::size_t unlisted() const;
     // Sets the cleaned range of `times`. Errors: kCorrupt.
     Result<void> finish(EventPosition until, container::FrontTimes& times);
 
