@@ -12,7 +12,7 @@
 namespace millrace::server {
 namespace {
 
-// An older client does not ask for the next page, so it must show this as a trouble. Nobody may change the words.
+// Clients recognise this exact text, and ask for the next page. An older client shows it to the user instead.
 constexpr std::string_view kMorePages = "the list is too long for one reply; name a scope, or upgrade the client";
 
 using ListedName = std::pair<std::string_view, std::string_view>;
