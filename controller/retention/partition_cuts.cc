@@ -135,19 +135,26 @@ Task<Result<PartitionCuts::Within>> PartitionCuts::within(std::size_t index, con
     std::int64_t& offset = found.reach.offset;
     std::optional<StreamEpoch> last;  // the segments of later epochs have only higher offsets
     for (const stream::Segment& segment : partition.segments) {
-        if (last && segment.id.epoch() > *last) break;
         const std::int64_t position = position_in(cut, segment);
         if (position == Query::kAll) continue;
-        MR_CO_TRY(std::int64_t first, co_await ask_segment(segment.id, {Query::Kind::kFirstKept, position, offset}));
-        if (first == Query::kCleaned && is_read && position > position_in(*head_, segment)) {
+        const bool moves_head = position > position_in(*head_, segment);
+        std::int64_t first = Query::kYounger;
+        if (!last || segment.id.epoch() <= *last) {
+            MR_CO_TRY(first, co_await ask_segment(segment.id, {Query::Kind::kFirstKept, position, offset}));
+        }
+        if (first == Query::kCleaned && is_read && moves_head) {
             // The next byte belongs to the same event, and lies in the tail if that event does.
             MR_CO_TRY(first, co_await ask_segment(segment.id, {Query::Kind::kFirstKept, position + 1, offset}));
         }
-        if (first == Query::kCleaned && position > position_in(*head_, segment)) found.cleaned.insert(segment.id);
-        if (first == Query::kYounger)
-            last = segment.id.epoch();
-        else
+        if (first != Query::kYounger)
             offset = std::clamp<std::int64_t>(first, 0, offset);
+        else if (!last)
+            last = segment.id.epoch();
+        // A younger segment cannot lower the offset, but the head must not pass its cleaned records either.
+        if (first == Query::kYounger && moves_head && !is_read) {
+            MR_CO_TRY(first, co_await ask_segment(segment.id, {Query::Kind::kFirstKept, position, partition.end}));
+        }
+        if (first == Query::kCleaned && moves_head) found.cleaned.insert(segment.id);
     }
     co_return found;
 }

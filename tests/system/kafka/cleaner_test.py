@@ -110,6 +110,9 @@ class ErasureTest(KafkaCase):
     def test_a_truncation_leaves_the_cleaned_records_of_each_parallel_segment_to_all(self):
         self.kafka_server(*SMALL)
         self.create_topic("keyed", 1)
+        # With this record, the new segments begin above offset 0.
+        self.produce("keyed", b"early:truncated\n")
+        self.cli("stream", "truncate", "kafka/keyed", "--at", "tail")
         self.cli("stream", "scale", "kafka/keyed", "--segments", "3")
         self.produce("keyed", b"".join(b"%d:%d\n" % (key, key) for key in range(30)))
         self.cli("read", "kafka/keyed", "--save-position", self.path("position"))
