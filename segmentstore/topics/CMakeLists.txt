@@ -10,4 +10,4 @@ millrace_test(topics SOURCES cleaner_test.cc partition_model_test.cc reads_test.
   USES topics sim LABELS sim)
 millrace_test(replays SOURCES replay_test.cc USES topics sim LABELS sim SANITIZER none OPTIMIZED)
 millrace_test(damage SOURCES damage_test.cc USES topics sim LABELS sim)
-millrace_test(elastic_topics SOURCES elastic_model_test.cc elastic_test.cc USES topics sim LABELS sim)
+millrace_test(elastic_topics SOURCES elastic_model_test.cc elastic_test.cc tombstones_test.cc USES topics sim LABELS sim)

@@ -40,11 +40,19 @@ EventPosition tail_begin(const container::SegmentFrames& frames) {
 // Whether another segment may have older records than this one's front, which no cleaning has seen.
 bool follows_uncleaned(const container::Container& container, const container::Segment& segment) {
     const PartitionView view{container, frames_of(segment).partition};
-    if (view.status != Status::kOk || view.needs_shelves(view.start)) return true;
+    const RecordOffset front_end = frames_of(segment).start.frame.offset;
+    // An open transaction has no events yet, and a scale may have diverted it to a later segment.
+    if (view.status != Status::kOk || view.stable < front_end) return true;
+    // Stream clients also get shelved records below the partition's start. Empty segments never leave their shelves.
+    const auto& shelved = container.shelves().partitions();
+    if (const auto found = shelved.find(view.name); found != shelved.end() && found->second.event_bytes > 0)
+        return true;
     return std::ranges::any_of(view.partition->segments, [&](container::SegmentKey key) {
-        const container::SegmentFrames& other = frames_of(*container.find(key));
-        return key != segment.key && other.start.offset < frames_of(segment).start.frame.offset &&
-               other.end.event > tail_begin(other);
+        const SegmentHandle other = container.find(key);
+        const container::SegmentFrames& frames = frames_of(*other);
+        // A cleaning moves only the first frame of the start.
+        const RecordOffset first = has_clean_front(container, *other) ? frames.start.frame.offset : frames.start.offset;
+        return key != segment.key && first < front_end && frames.end.event > tail_begin(frames);
     });
 }
 

@@ -443,32 +443,6 @@ TEST_F(KafkaTransactions, TheDeletedBatchesOfAnOpenOneLeaveTheFiles) {
     EXPECT_EQ(bytes_of(read(14, 100)).substr(8), "kept");
 }
 
-TEST(GrownPartition, LosesAValueOnAShelfBeforeItsTombstoneExpires) {
-    ElasticRig rig;
-    rig.tiering.sealed_kept = 0;
-    rig.tiering.shelf_rows_min = 1;
-    rig.cleaning.key_map_bytes = 300;
-    rig.start_with(1);
-    rig.produce({{"gone", "value"}, {"stays", "value"}});
-    rig.commit(rig.create(ElasticRig::name_of(1, 1), {}));
-    rig.commit(rig.container->seal(kPartition));
-    rig.produce({{"gone", std::nullopt}});
-    // The tombstone's key is not in the cleaning's last map.
-    for (int batch = 0; batch < 3; ++batch) rig.produce(keyed_records(20));
-    for (int round = 0; round < 20 && rig.partition().shelved == 0; ++round) {
-        rig.produce({{"last", "value"}});
-        rig.world.run_for(20min);
-    }
-    ASSERT_EQ(rig.partition().shelved, 1u);
-    rig.commit(rig.container->topics().configure_partition(ElasticRig::name_of(1, 1),
-                                                           {.version = 1, .compacts = true, .delete_retention_ms = 0}));
-    for (int round = 0; round < 2; ++round) rig.erase();
-    rig.crash();
-    const TestRecords left = poll(rig.fetch(0)).value().records;
-    ASSERT_EQ(left.size(), 22u);
-    EXPECT_EQ(left[0].key, "stays");
-}
-
 TEST(CleanedRecords, ComeInBoundedRepliesAndInTheOrderOfTheirCommits) {
     ElasticRig rig;
     rig.settings.compacts = true;
