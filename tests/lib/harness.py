@@ -24,6 +24,10 @@ MILLRACE = os.environ.get("MILLRACE", os.path.join(ROOT, "build", "release", "bi
 os.environ.pop("MILLRACE_PROFILE", None)
 os.environ["XDG_CONFIG_HOME"] = os.devnull
 
+# A script's background job ignores SIGINT. The programs that a test interrupts would inherit that, and never end.
+if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+
 # The limit is generous, so that a loaded machine does not fail a test. A wait ends as soon as its condition holds.
 PATIENCE_S = 120
 
