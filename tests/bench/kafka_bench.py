@@ -246,7 +246,7 @@ class Bench:
     def rate(self) -> None:
         for shape in self.arguments.shapes:
             half = 0
-            for number in range(self.arguments.long_rounds):
+            for number in range(self.arguments.long_rounds or self.arguments.rounds):
                 full, paced = {}, {}
                 # Kafka begins the first round, because its rate there decides the steady load of all turns.
                 for system in rotated(self.systems, number + 1):
@@ -353,10 +353,10 @@ class Bench:
 
 
 def parse() -> argparse.Namespace:
-    parser = BenchParser(__doc__, SCENARIOS, rounds=3)
+    parser = BenchParser(__doc__, SCENARIOS)
     parser.add_argument("--nodes", type=int, choices=SHAPES, default=3, help="one node has only rate; default: 3")
     parser.add_argument("--seconds", type=float, default=30, help="length of a turn at full speed; default: 30")
-    parser.add_argument("--long-rounds", type=positive, default=2, help="for rate, instead of --rounds; default: 2")
+    parser.add_argument("--long-rounds", type=positive, help="for rate, instead of --rounds")
     parser.add_argument("--shapes", nargs="+", metavar="NAME", help="for rate, such as 100-12 or 1000-1000-lz4")
     parser.add_argument("--cold", action="store_true", help="skip the warm-up, to test the benchmark itself")
     arguments = parser.parse()

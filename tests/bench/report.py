@@ -9,7 +9,7 @@ Runs the parts one after the other, by default all, and writes these files into 
     PART.log        what each program printed
 
 --quick runs short versions that test the report itself, and their figures mean nothing. The benchmarks need 30 GB of
-disk (8 with --quick) below OUT_DIRECTORY or --work, and remove their data at the end. A whole run takes over two hours
+disk (8 with --quick) below OUT_DIRECTORY or --work, and remove their data at the end. A whole run takes over four hours
 on two cores. Run it through report.sh, which builds first, or set MILLRACE to an executable in a build directory.
 
 With --publish, each finished part also goes into docs/figures/data, and from there into the README and the manual.
@@ -53,9 +53,9 @@ ROUNDS_MIN = 5
 BUSY_CORES = 0.2
 BUSY_SECONDS = 10
 # A part that takes longer than this for each round hangs. The longest one needs less than half of it.
-ROUND_MINUTES_MAX = 20
+ROUND_MINUTES_MAX = 40
 JAVA = ("java", "mvn")
-KAFKA_QUICK = ("--cold", "--seconds", "1", "--long-rounds", "1", "--shapes", "100-12")
+KAFKA_QUICK = ("--cold", "--seconds", "1", "--shapes", "100-12")
 
 
 class Part:
@@ -168,15 +168,13 @@ PARTS = [
         ("--seconds", "0.2", "--warm-ups", "0", "steady"),
     ),
     Isolated("kafka-defaults", "kafka_bench", ("defaults",), ("--cold", "--seconds", "5", "defaults"), needs=["kcat"]),
-    # Their turns last 30 s, so they keep their own, fewer rounds.
     Isolated(
         "kafka-cluster",
         "kafka_bench",
         ("rate", "read", "transactions", "kill", "idle"),
         (*KAFKA_QUICK, "rate"),
-        rounds=0,
     ),
-    Isolated("kafka-server", "kafka_bench", ("--nodes", "1"), (*KAFKA_QUICK, "--nodes", "1"), rounds=0),
+    Isolated("kafka-server", "kafka_bench", ("--nodes", "1"), (*KAFKA_QUICK, "--nodes", "1")),
     Part("estate", "estate_bench", (), ("--topics", "40", "--seconds", "2"), needs=["java"]),
     Part("queues", "queue_bench", (), ("--millions", "1", "--seconds", "5"), needs=(*JAVA, "kcat")),
     Isolated("java-client", "java_client_bench", (), ("--seconds", "0.2", "--warm-ups", "0", "--segments", "1")),
