@@ -25,12 +25,12 @@ protected:
         create_successor();
         seal_predecessor();
     }
-    void shelve() {
-        for (int round = 0; round < 20 && partition().shelved == 0; ++round) {
+    void shelve(std::size_t segments = 1) {
+        for (int round = 0; round < 20 && partition().shelved < segments; ++round) {
             produce({{"last", "value"}});
             world.run_for(20min);
         }
-        ASSERT_EQ(partition().shelved, 1u);
+        ASSERT_EQ(partition().shelved, segments);
     }
     void compact(std::int64_t lag_max_ms = PartitionSettings{}.max_compaction_lag_ms) {
         settings = {.version = 1, .compacts = true, .delete_retention_ms = 0};
@@ -99,11 +99,7 @@ TEST_F(TombstonesTest, AnEmptySegmentOnAShelfKeepsNone) {
     grow();
     grow();
     produce({{"secret", std::nullopt}});
-    for (int round = 0; round < 20 && partition().shelved < 2; ++round) {
-        produce({{"last", "value"}});
-        world.run_for(20min);
-    }
-    ASSERT_EQ(partition().shelved, 2u);
+    shelve(2);
     compact();
     erase_twice();
     erase_twice();
