@@ -37,6 +37,14 @@ EventPosition tail_begin(const container::SegmentFrames& frames) {
     return start.event <= frames.front_times.skipped_until ? std::min(start.event, start.frame.event) : start.event;
 }
 
+// Whether the segment has records that no cleaning has seen. Aborted ones have no events.
+bool has_tail(const container::SegmentFrames& frames) {
+    const TopicCut& start = frames.start;
+    return frames.end.event > tail_begin(frames) ||
+           (frames.has_transactions && frames.end.stored > start.frame.stored &&
+            frames.end.offset > std::max(start.offset, start.frame.offset));
+}
+
 // Whether another segment may have older records than this one's front, which no cleaning has seen.
 bool follows_uncleaned(const container::Container& container, const container::Segment& segment) {
     const PartitionView view{container, frames_of(segment).partition};
@@ -45,14 +53,16 @@ bool follows_uncleaned(const container::Container& container, const container::S
     if (view.status != Status::kOk || view.stable < front_end) return true;
     // Stream clients also get shelved records below the partition's start. Empty segments never leave their shelves.
     const auto& shelved = container.shelves().partitions();
-    if (const auto found = shelved.find(view.name); found != shelved.end() && found->second.event_bytes > 0)
-        return true;
+    if (const auto found = shelved.find(view.name); found != shelved.end()) {
+        if (found->second.event_bytes > 0 || (found->second.stored_bytes > 0 && view.needs_shelves(view.start)))
+            return true;
+    }
     return std::ranges::any_of(view.partition->segments, [&](container::SegmentKey key) {
         const SegmentHandle other = container.find(key);
         const container::SegmentFrames& frames = frames_of(*other);
         // A cleaning moves only the first frame of the start.
         const RecordOffset first = has_clean_front(container, *other) ? frames.start.frame.offset : frames.start.offset;
-        return key != segment.key && first < front_end && frames.end.event > tail_begin(frames);
+        return key != segment.key && first < front_end && has_tail(frames);
     });
 }
 
@@ -265,12 +275,13 @@ Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
             MR_CO_TRY_VOID(co_await take_back_shelved(frames.partition, urgency));
         if (segment->committed.deleted) co_return ok();
     }
-    MR_CO_TRY(const EventPosition until, co_await due_part_of_tail(segment, settings, urgency));
+    MR_CO_TRY(const std::optional<EventPosition> until, co_await due_part_of_tail(segment, settings, urgency));
+    const auto is_ahead = [&] { return until && *until >= std::max(tail_begin(frames), frames.start.frame.event); };
     StoredPosition limit{0};
     EventPosition limit_event{0};
-    if (until > tail_begin(frames) && until >= frames.start.frame.event) {
+    if (is_ahead()) {
         StoredFrames stored{container_, segment, 64 * 1024};
-        MR_CO_TRY(const TopicPlace due, co_await find_place(stored, until));
+        MR_CO_TRY(const TopicPlace due, co_await find_place(stored, *until));
         MR_CO_TRY(const TopicPlace decided, co_await first_pending(stored, due));
         limit = decided.stored;
         limit_event = decided.event;
@@ -283,8 +294,7 @@ Task<Result<void>> Cleaner::clean(SegmentHandle segment, Urgency urgency) {
         // A front with the rest of a batch belongs to the tail, unless it also has batches that may still commit.
         const SegmentHandle front = front_of(container_, *segment);
         const bool has_rest = frames.start.event < frames.start.frame.event && !frames_of(*front).has_transactions;
-        const bool tail_is_due = until > tail_begin(frames) && until >= frames.start.frame.event &&
-                                 (limit > frames.start.frame.stored || has_rest);
+        const bool tail_is_due = is_ahead() && (limit > frames.start.frame.stored || has_rest);
         const bool erases = urgency != Urgency::kRoutine && !MR_MUTANT("topics.cut_batch_stays");
         bool cut_is_due = stores_cut_batch(container_, *segment) && (tail_is_due || erases);
         bool front_is_due = false;
@@ -359,14 +369,14 @@ CleaningRules Cleaner::rules_for(const container::Segment& segment, Urgency urge
     return rules;
 }
 
-Task<Result<EventPosition>> Cleaner::due_part_of_tail(SegmentHandle segment, PartitionSettings settings,
-                                                      Urgency urgency) {
+Task<Result<std::optional<EventPosition>>> Cleaner::due_part_of_tail(SegmentHandle segment, PartitionSettings settings,
+                                                                     Urgency urgency) {
     const container::SegmentFrames& frames = frames_of(*segment);
     const CleanerOptions& options = shared_.options;
     const MonotonicTime now = shared_.runtime.clock.now();
-    const EventPosition nothing = tail_begin(frames);
+    const std::optional<EventPosition> nothing;
     Note& note = notes_.at(segment->key);
-    if (!settings.compacts || frames.end.event == nothing) {
+    if (!settings.compacts || !has_tail(frames)) {
         note.tail_since.reset();
         co_return nothing;
     }
@@ -389,6 +399,9 @@ Task<Result<EventPosition>> Cleaner::due_part_of_tail(SegmentHandle segment, Par
     if (!MR_MUTANT("topics.cleans_within_lag")) spared_ms = std::max(spared_ms, settings.min_compaction_lag_ms);
     if (spared_ms == 0) co_return frames.end.event;
     note.not_before = now + std::min(milliseconds{spared_ms / 8}, kLaggingCheckMax);
+    // The time index knows only events, so aborted records alone age from the cleaner's first look at them.
+    if (frames.end.event == tail_begin(frames))
+        co_return in_ms(now - *note.tail_since) >= spared_ms ? frames.end.event : nothing;
 
     // The time index has the server's time, so a producer's timestamps cannot hasten or delay a cleaning.
     const std::int64_t time_ms = std::max<std::int64_t>(std::max<std::int64_t>(wall_ms(), 0) - spared_ms, 0);

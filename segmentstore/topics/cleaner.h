@@ -61,8 +61,9 @@ private:
     Task<Result<void>> clean(SegmentHandle segment, Urgency urgency);
     // Takes back the segments that were shelved before the topic became compacted.
     Task<Result<void>> take_back_shelved(std::string partition, Urgency urgency);
-    // The position up to which the tail should be cleaned now; the segment's start if it should stay.
-    Task<Result<EventPosition>> due_part_of_tail(SegmentHandle segment, PartitionSettings settings, Urgency urgency);
+    // The position up to which the tail should be cleaned now, with the aborted batches that follow there.
+    Task<Result<std::optional<EventPosition>>> due_part_of_tail(SegmentHandle segment, PartitionSettings settings,
+                                                                Urgency urgency);
     // The rules for the front. Sets `is_due` if they drop enough to justify a cleaning.
     CleaningRules rules_for(const container::Segment& segment, Urgency urgency, bool& is_due) const;
     Task<Result<void>> wait_for_turn(container::SegmentKey segment);

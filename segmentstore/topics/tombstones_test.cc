@@ -42,6 +42,13 @@ protected:
         erase();
         erase();
     }
+    void abort_a_secret() {
+        const container::TransactionName name{1, 0, 1};
+        commit(container->topics().begin_transaction(kName, name, 900'000));
+        commit(offer(batch_of({{"secret", "value"}},
+                              {.transactional = true, .producer_id = 1, .producer_epoch = 0, .base_sequence = 0})));
+        commit(container->topics().end_transaction(kName, name, false));
+    }
     bool stores(std::string_view text) const { return files().find(text) != std::string::npos; }
     std::string newest() const { return name_of(epoch_, epoch_); }
 
@@ -139,6 +146,41 @@ TEST_F(TombstonesTest, OneWaitsForAnOlderValueInADivertedTransaction) {
     commit(container->topics().end_transaction(kName, diverted, true));
     erase_twice();
     erase_twice();
+    EXPECT_FALSE(stores("secret"));
+}
+
+TEST_F(TombstonesTest, AnAbortedValueAtTheEndOfAnOlderSegmentGoesToo) {
+    compact();
+    produce({{"stays", "value"}});
+    erase();
+    abort_a_secret();
+    grow();
+    produce({{"secret", std::nullopt}, {"last", "value"}});
+    erase_twice();
+    EXPECT_FALSE(stores("secret"));
+    crash();
+    EXPECT_EQ(poll(fetch(0)).value().records.at(0).key, "stays");
+}
+
+TEST_F(TombstonesTest, AnAbortedValueOnAShelfGoesToo) {
+    abort_a_secret();
+    grow();
+    produce({{"secret", std::nullopt}});
+    shelve();
+    compact();
+    erase_twice();
+    EXPECT_FALSE(stores("secret"));
+}
+
+TEST_F(TombstonesTest, AnAbortedValueWaitsForTheCompactionLag) {
+    settings = {.version = 1, .compacts = true};
+    settings.min_compaction_lag_ms = 3'600'000;
+    commit(container->topics().configure_partition(newest(), settings));
+    abort_a_secret();
+    erase();
+    EXPECT_TRUE(stores("secret"));
+    world.run_for(1h);
+    erase();
     EXPECT_FALSE(stores("secret"));
 }
 
