@@ -115,8 +115,10 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         if (record.has_topic()) MR_CO_TRY_VOID(store::change_config(now, config));
         *now.mutable_config() = config;
         if (record.has_topic() && store_.allows(feature::kOffsetCuts) &&
-            store::retention_policy(config) != store::retention_policy(record.config()))
+            store::retention_policy(config) != store::retention_policy(record.config())) {
             store::renew_limit(*now.mutable_topic(), "retention.ms");
+            now.mutable_topic()->set_is_policy_new(true);
+        }
         const bool fits = store::fits_config(now);
         if (same && fits) co_return answer(pb::UpdateStreamStatus::SUCCESS);
         const bool has_room = stream->current_epoch() < stream->last_epoch &&

@@ -161,6 +161,28 @@ class SizeTest(RetentionCase):
         self.assert_newest(consumed(side, "overlapping"), 240, 190)
 
     @tiers.second
+    def test_a_size_for_the_whole_topic_reaches_cleaned_records(self) -> None:
+        options = {"least": "--retention", "most": "--keep-at-most", "replaced": "--keep-at-most"}
+        for topic in options:
+            self.side.create(topic, 2, {"cleanup.policy": "compact,delete"})
+            write(self.side, topic, values(range(50)), 1)
+            write(self.side, topic, values(range(50)) * 9 if topic == "replaced" else values(range(450)))
+        self.cli("storage", "erase")
+        for topic, option in options.items():
+            self.cli("stream", "update", f"shop/{topic}", option, f"{LIMIT}B")
+        for topic in ("least", "most"):
+            self.assert_newest(shrunk(self.side, topic, 190), 450, 170)
+        self.pass_rounds()
+        # The first keeps a small partition's share, and only the records that are left count for the last.
+        for topic, least, most in (("least", 50, 50), ("most", 19, 25), ("replaced", 50, 50)):
+            with self.subTest(topic):
+                kept = [consumed(self.side, topic, partition) for partition in range(2)]
+                self.assert_newest(kept[1], 50, least)
+                self.assertLessEqual(len(kept[1]), most)
+                self.assertGreaterEqual(len(kept[0] + kept[1]), 100 if topic == "replaced" else 194)
+                self.assertCountEqual(self.events(topic), kept[0] + kept[1])
+
+    @tiers.second
     def test_a_subscriber_and_an_open_transaction_keep_their_records(self) -> None:
         for topic in ("read", "open"):
             self.side.create(topic, 1, SIZED)
@@ -489,6 +511,10 @@ class UpgradeTest(RetentionCase):
         for topic in ("skewed", "keys"):
             self.side.create(topic, 2, SIZED)
         self.side.create("aged", 1, {"retention.ms": "1"})
+        self.side.create("cleaned", 1, {"cleanup.policy": "compact,delete"})
+        write(self.side, "cleaned", values(range(450)))
+        self.cli("storage", "erase")
+        self.side.change("cleaned", "retention.bytes", str(LIMIT))
         self.restart(MILLRACE)
         write(self.side, "skewed", values(range(10)), 1)
         self.pass_rounds()
@@ -504,6 +530,7 @@ class UpgradeTest(RetentionCase):
         self.pass_rounds()
         self.assert_newest(consumed(self.side, "skewed"), 1000, 396)
         self.assertEqual(len(consumed(self.side, "keys")), 1000)
+        self.assertEqual(len(consumed(self.side, "cleaned")), 450)
         self.assertEqual(shrunk(self.side, "aged", 5), values(range(5, 10)))
 
         self.side.change("aged", "retention.ms", "1")
