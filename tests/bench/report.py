@@ -172,7 +172,7 @@ PARTS = [
         "kafka-cluster",
         "kafka_bench",
         ("rate", "read", "transactions", "kill", "idle"),
-        (*KAFKA_QUICK, "rate"),
+        ("rate", *KAFKA_QUICK),
     ),
     Isolated("kafka-server", "kafka_bench", ("--nodes", "1"), (*KAFKA_QUICK, "--nodes", "1")),
     Part("estate", "estate_bench", (), ("--topics", "40", "--seconds", "2"), needs=["java"]),
