@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <array>
-#include <numeric>
 
 #include "controller/retention/tail.h"
 #include "controller/store/copied_ages.h"
@@ -170,7 +169,7 @@ Task<Result<Reach>> TopicChoice::leaving(std::size_t index, std::int64_t bytes) 
 Task<Result<TopicChoice::Reaches>> TopicChoice::as_stream(stream::RetentionPolicy policy) {
     // Positions also count the records that a cleaning has dropped, and cannot cut among those that it has kept.
     if ((topic_.is_policy_new() || topic_.sizes_by_offset()) && store::partition_settings(topic_).compacts)
-        co_return co_await in_proportion(std::max(policy.least, policy.most));
+        co_return co_await levelled(std::max(policy.least, policy.most));
     const Choice& c = whole_;
     Choice choice{c.store, c.finder, c.old_bytes, c.name, c.stream, policy, c.head, c.cuts, c.marks, c.end, c.tail};
     MR_CO_TRY(Choice::Outcome chosen, co_await choice.run({}));
@@ -178,20 +177,20 @@ Task<Result<TopicChoice::Reaches>> TopicChoice::as_stream(stream::RetentionPolic
     co_return co_await taken_from_all(std::move(*chosen.cut));
 }
 
-Task<TopicChoice::Reaches> TopicChoice::in_proportion(std::int64_t bytes) {
+Task<TopicChoice::Reaches> TopicChoice::levelled(std::int64_t bytes) {
     std::vector<std::int64_t> sizes(count_);
     // A partition that does not answer counts as empty, so the others keep more.
     co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
         MR_CO_TRY(sizes[index], co_await partitions_.ask(index, Query::Kind::kBytes));
         co_return Reach{};
     });
-    const std::int64_t total = std::reduce(sizes.begin(), sizes.end());
-    if (total <= bytes) co_return Reaches(count_);
-    const double kept = static_cast<double>(bytes) / static_cast<double>(total);
-    co_return co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
-        if (sizes[index] <= 0) co_return Reach{};
-        co_return co_await leaving(index, static_cast<std::int64_t>(kept * static_cast<double>(sizes[index])) + 1);
-    });
+    std::ranges::sort(sizes);
+    for (auto others = std::ssize(sizes); const std::int64_t size : sizes) {
+        const std::int64_t level = bytes / others-- + 1;
+        if (size >= level) co_return co_await apply([&](std::size_t index) { return leaving(index, level); });
+        bytes -= size;
+    }
+    co_return Reaches(count_);
 }
 
 Task<TopicChoice::Reaches> TopicChoice::taken_from_all(stream::Cut cut) {

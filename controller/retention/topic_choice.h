@@ -40,8 +40,9 @@ private:
     Task<Result<Reach>> leaving(std::size_t index, std::int64_t bytes);
     // The part that a stream's policy takes from both kinds of reader.
     Task<Result<Reaches>> as_stream(stream::RetentionPolicy policy);
-    // Each partition loses the same fraction of its stored bytes, so that all together keep `bytes`.
-    Task<Reaches> in_proportion(std::int64_t bytes);
+    // Cuts the largest partitions to one size, so that all together keep `bytes`. Equal fractions would not settle: the
+    // others would pay again in each round for a partition that cannot shrink.
+    Task<Reaches> levelled(std::int64_t bytes);
     Task<Reaches> taken_from_all(stream::Cut cut);
     // Narrows `wanted` to what the group has released, or `forced` takes anyway.
     Task<Result<void>> wait_for(Choice::Release release, const Reaches& forced, Reaches& wanted);

@@ -37,6 +37,12 @@ std::int64_t without_framing(std::int64_t stored_bytes, std::int64_t offsets) {
     return stored_bytes - batches * std::int64_t{container::kBatchBeginsAt} - stored_bytes / kBytesPerIndexByte;
 }
 
+// A front stays whole after a cut among its records, so this can be too high.
+std::int64_t counted_bytes(const container::Container& container, std::string_view partition) {
+    const Description whole = Partitions::describe(container, partition);
+    return without_framing(whole.stored_bytes, whole.end_offset - whole.start_offset);
+}
+
 // A frame that the offset divides counts as a whole.
 Task<Result<std::int64_t>> bytes_before(container::Container& container, SegmentHandle holder, RecordOffset offset) {
     StoredFrames frames{container, std::move(holder), kLimitAhead};
@@ -112,9 +118,11 @@ Task<Result<RecordOffset>> first_young(container::Container& container, SegmentH
 
 }  // namespace
 
-std::int64_t counted_bytes(const container::Container& container, std::string_view partition) {
-    const Description whole = Partitions::describe(container, partition);
-    return without_framing(whole.stored_bytes, whole.end_offset - whole.start_offset);
+Task<Result<std::int64_t>> kept_bytes(container::Container& container, std::string_view partition) {
+    const RecordOffset start = PartitionView{container, partition}.start;
+    if (start == RecordOffset{0}) co_return counted_bytes(container, partition);
+    MR_CO_TRY(const SegmentWindow oldest, co_await oldest_segments(container, partition));
+    co_return co_await bytes_from(container, partition, oldest, start);
 }
 
 Task<Result<RecordOffset>> offset_leaving(container::Container& container, std::string_view partition,

@@ -9,8 +9,8 @@
 
 namespace millrace::topics {
 
-// The size of the partition's frames, without the bytes that a broker of Kafka would not store.
-std::int64_t counted_bytes(const container::Container& container, std::string_view partition);
+// The size of the partition's frames from its start on, without the bytes that a broker of Kafka would not store.
+Task<Result<std::int64_t>> kept_bytes(container::Container& container, std::string_view partition);
 
 // Both return 0 if no record may go. Errors: those of StoredFrames::load().
 Task<Result<RecordOffset>> offset_leaving(container::Container& container, std::string_view partition,
