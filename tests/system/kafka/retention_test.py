@@ -29,13 +29,7 @@ def values(numbers: Iterable[int], size: int = 1000) -> list[bytes]:
     return [(b"<%d>" % number).ljust(size, b".") for number in numbers]
 
 
-def send(
-    producer: Producer,
-    topic: str,
-    records: list[bytes],
-    partition: int = 0,
-    timestamp: int = 0,
-) -> None:
+def send(producer: Producer, topic: str, records: list[bytes], partition: int = 0, timestamp: int = 0) -> None:
     producer.list_topics(topic, PATIENCE_S)
     for value in records:
         producer.produce(topic, value, value[:8], partition, timestamp=timestamp)
@@ -51,18 +45,12 @@ def write(
     compression: str = "none",
     batch: int = 10,
 ) -> None:
-    settings = {
-        "enable.idempotence": False,
-        "batch.num.messages": batch,
-        "compression.type": compression,
-    }
+    settings = {"enable.idempotence": False, "batch.num.messages": batch, "compression.type": compression}
     send(side.producer(**settings), topic, records, partition, timestamp)
 
 
 def begin(side: Side, name: str) -> Producer:
-    producer: Producer = side.producer(
-        **{"transactional.id": name, "batch.num.messages": 10}
-    )
+    producer: Producer = side.producer(**{"transactional.id": name, "batch.num.messages": 10})
     producer.list_topics(timeout=PATIENCE_S)
     producer.init_transactions(PATIENCE_S)
     producer.begin_transaction()
@@ -87,21 +75,13 @@ def abort(side: Side, topic: str, records: list[bytes]) -> None:
 def consumed(side: Side, topic: str, partition: int = 0) -> list[bytes]:
     """Includes aborted records, as Java's default does."""
     count = side.partitions(topic)
-    with side.consumer(
-        **{"isolation.level": "read_uncommitted", "auto.offset.reset": "earliest"}
-    ) as consumer:
-        consumer.assign(
-            [TopicPartition(topic, index, OFFSET_BEGINNING) for index in range(count)]
-        )
+    with side.consumer(**{"isolation.level": "read_uncommitted", "auto.offset.reset": "earliest"}) as consumer:
+        consumer.assign([TopicPartition(topic, index, OFFSET_BEGINNING) for index in range(count)])
         return [one.value for one in drain(consumer, count)[partition]]
 
 
 def shrunk(side: Side, topic: str, most: int, partition: int = 0) -> list[bytes]:
-    wait_for(
-        lambda: len(consumed(side, topic, partition)) <= most,
-        f"the retention of {topic}",
-        pause_s=0.3,
-    )
+    wait_for(lambda: len(consumed(side, topic, partition)) <= most, f"the retention of {topic}", pause_s=0.3)
     return consumed(side, topic, partition)
 
 
@@ -171,12 +151,7 @@ class SizeTest(RetentionCase):
         write(side, "converted", values(range(400, 450)))
         for topic in ("cleaned", "converted"):
             side.change(topic, "retention.bytes", str(LIMIT))
-        for topic, written in {
-            "overlapping": 240,
-            "scaled": 450,
-            "cleaned": 450,
-            "converted": 450,
-        }.items():
+        for topic, written in {"overlapping": 240, "scaled": 450, "cleaned": 450, "converted": 450}.items():
             with self.subTest(topic):
                 kept = shrunk(side, topic, 215)
                 self.assert_newest(kept, written, 190)
@@ -198,21 +173,12 @@ class SizeTest(RetentionCase):
         send(begin(side, "open"), "open", values(range(450)))
         for topic in ("least", "most", "replaced", "open"):
             self.cli(
-                "stream",
-                "update",
-                f"shop/{topic}",
-                "--retention" if topic == "least" else "--keep-at-most",
-                "200KB",
+                "stream", "update", f"shop/{topic}", "--retention" if topic == "least" else "--keep-at-most", "200KB"
             )
         for topic in ("least", "most"):
             self.assert_newest(shrunk(side, topic, 165), 450, 144)
         self.pass_rounds()
-        for topic, least in (
-            ("least", 144),
-            ("most", 144),
-            ("replaced", 50),
-            ("open", 0),
-        ):
+        for topic, least in (("least", 144), ("most", 144), ("replaced", 50), ("open", 0)):
             with self.subTest(topic):
                 self.assertEqual(consumed(side, topic, 1), values(range(50)))
                 self.assertGreaterEqual(len(self.events(topic)), 50 + least)
@@ -251,16 +217,12 @@ class AgeTest(RetentionCase):
 
     @tiers.second
     def test_cleaned_records_wait_until_a_subscriber_has_read_them(self) -> None:
-        self.side.create(
-            "t", 1, {"cleanup.policy": "compact,delete", "retention.ms": "1"}
-        )
+        self.side.create("t", 1, {"cleanup.policy": "compact,delete", "retention.ms": "1"})
         self.cli("group", "create", "shop/slow", "t", "--subscriber")
         write(self.side, "t", values(range(5)))
         for _ in range(2):
             self.cli("storage", "erase")
-        self.assertEqual(
-            self.events("t", "--group", "slow", "--count", 2), values(range(2))
-        )
+        self.assertEqual(self.events("t", "--group", "slow", "--count", 2), values(range(2)))
         self.pass_rounds()
         self.assertEqual(self.events("t", "--group", "slow"), values(range(2, 5)))
         shrunk(self.side, "t", 0)
@@ -268,20 +230,13 @@ class AgeTest(RetentionCase):
     @tiers.second
     def test_a_subscriber_before_replaced_records_meets_no_truncation(self) -> None:
         topics = {"unread": 0, "begun": 1}
-        settings = {
-            "cleanup.policy": "compact,delete",
-            "retention.ms": "1",
-            "delete.retention.ms": "0",
-        }
+        settings = {"cleanup.policy": "compact,delete", "retention.ms": "1", "delete.retention.ms": "0"}
         for topic, count in topics.items():
             self.side.create(topic, 1, settings)
             self.cli("group", "create", f"shop/{topic}-slow", topic, "--subscriber")
             write(self.side, topic, values(range(3)))
             if count:
-                self.assertEqual(
-                    self.events(topic, "--group", f"{topic}-slow", "--count", count),
-                    values(range(count)),
-                )
+                self.assertEqual(self.events(topic, "--group", f"{topic}-slow", "--count", count), values(range(count)))
             self.side.write(topic, ({"key": value[:8]} for value in values(range(3))))
         for _ in range(2):
             self.cli("storage", "erase")
@@ -291,24 +246,12 @@ class AgeTest(RetentionCase):
         self.pass_rounds()
         for topic in topics:
             with self.subTest(topic):
-                rest = self.done(
-                    run(
-                        "read",
-                        f"shop/{topic}",
-                        "--group",
-                        f"{topic}-slow",
-                        controller=self.controller,
-                    )
-                )
-                self.assertEqual(
-                    (rest.out.splitlines(), rest.err), (values(range(3, 5)), "")
-                )
+                rest = self.done(run("read", f"shop/{topic}", "--group", f"{topic}-slow", controller=self.controller))
+                self.assertEqual((rest.out.splitlines(), rest.err), (values(range(3, 5)), ""))
                 shrunk(self.side, topic, 0)
 
     @tiers.second
-    def test_a_subscriber_at_the_end_of_a_sealed_segment_meets_no_truncation(
-        self,
-    ) -> None:
+    def test_a_subscriber_at_the_end_of_a_sealed_segment_meets_no_truncation(self) -> None:
         self.side.create("t", 1, {"retention.ms": "1"})
         self.cli("group", "create", "shop/slow", "t", "--subscriber")
         write(self.side, "t", values(range(3)))
@@ -318,9 +261,7 @@ class AgeTest(RetentionCase):
         write(self.side, "t", values(range(3, 5)))
         shrunk(self.side, "t", 2)
         self.pass_rounds()
-        rest = self.done(
-            run("read", "shop/t", "--group", "slow", controller=self.controller)
-        )
+        rest = self.done(run("read", "shop/t", "--group", "slow", controller=self.controller))
         self.assertEqual((rest.out.splitlines(), rest.err), (values(range(3, 5)), ""))
         shrunk(self.side, "t", 0)
 
@@ -334,9 +275,7 @@ class AgeTest(RetentionCase):
         shrunk(self.side, "t", 0)
 
     @tiers.second
-    def test_cleaned_records_expire_under_an_old_limit_after_compaction_has_ended(
-        self,
-    ) -> None:
+    def test_cleaned_records_expire_under_an_old_limit_after_compaction_has_ended(self) -> None:
         self.cli("stream", "create", "shop/t", "--retention", "1s")
         self.cli("stream", "update", "shop/t", "--partitions", 1, "--yes")
         self.side.change("t", "cleanup.policy", "compact")
@@ -360,33 +299,21 @@ class AgeTest(RetentionCase):
     def test_copied_records_keep_the_age_that_they_had_in_a_millrace(self) -> None:
         """An age that counted from the copy would take the old and the new records together."""
         limit_s, topics, target = 30, ("finished", "lost", "converted"), self.controller
-        self.kafka_server(
-            "--retention-period-seconds", "24h", "--kafka-scope", "shop", name="source"
-        )
+        self.kafka_server("--retention-period-seconds", "24h", "--kafka-scope", "shop", name="source")
         self.source = Side(self.brokers)
         self.cli("scope", "create", "shop")
         for topic in topics[:2]:
             self.source.create(topic, 1)
             write(self.source, topic, values(range(5)))
         self.make_prelude("converted", values(range(5)))
-        wait_for(
-            lambda: not self.events("converted", "--since", "20s"),
-            "the records to age",
-            pause_s=1,
-        )
+        wait_for(lambda: not self.events("converted", "--since", "20s"), "the records to age", pause_s=1)
         for topic in topics:
             write(self.source, topic, [b"new"], timestamp=1000)
             self.source.change(topic, "retention.ms", str(1000 * limit_s))
         self.controller = target
-        self.refused(
-            self.run_mirror("--finish", "--groups", "nobody"), 1, "nothing was finished"
-        )
+        self.refused(self.run_mirror("--finish", "--groups", "nobody"), 1, "nothing was finished")
         self.done(self.run_mirror("--finish", "--source-lost", topics="lost"))
-        self.done(
-            self.run_mirror(
-                "--finish", "--accept", "retention", topics="finished|converted"
-            )
-        )
+        self.done(self.run_mirror("--finish", "--accept", "retention", topics="finished|converted"))
         for topic in topics:
             self.assertEqual(shrunk(self.side, topic, 1), [b"new"], topic)
 
@@ -400,11 +327,7 @@ class AgeTest(RetentionCase):
             write(self.side, topic, values(range(5)))
         abort(self.side, "aborted", values(range(5, 10)))
         self.make_prelude("converted", values(range(5)))
-        wait_for(
-            lambda: not self.events("converted", "--since", f"{limit_s}s"),
-            "the records to age",
-            pause_s=2,
-        )
+        wait_for(lambda: not self.events("converted", "--since", f"{limit_s}s"), "the records to age", pause_s=2)
         self.cli("storage", "erase")
         for topic in topics:
             write(self.side, topic, [b"new"])
@@ -422,11 +345,7 @@ class DeletionTest(RetentionCase):
         abort(self.side, "cli", [b"secret-aborted"])
         self.cli("stream", "truncate", "shop/cli", "--at", "tail")
         url = f"http://{self.running.http}/api/v1/streams/shop/rest/truncate"
-        request = urllib.request.Request(
-            url,
-            json.dumps({"at": "tail"}).encode(),
-            {"Content-Type": "application/json"},
-        )
+        request = urllib.request.Request(url, json.dumps({"at": "tail"}).encode(), {"Content-Type": "application/json"})
         urllib.request.urlopen(request, timeout=PATIENCE_S).close()
         for topic in ("cli", "rest"):
             self.assert_holds(topic, [])
@@ -434,9 +353,7 @@ class DeletionTest(RetentionCase):
         self.assertEqual(files_with([b"secret-"], self.running.directory), set())
 
     @tiers.second
-    def test_a_deletion_reaches_the_records_that_retention_leaves_to_pravegas_readers(
-        self,
-    ) -> None:
+    def test_a_deletion_reaches_the_records_that_retention_leaves_to_pravegas_readers(self) -> None:
         self.side.create("t", 1)
         overlap(self.side, "t")
         self.side.change("t", "retention.bytes", str(LIMIT))
@@ -464,9 +381,7 @@ class DeletionTest(RetentionCase):
             self.assert_holds("t", values(range(offset, 100)))
             self.cli("storage", "erase")
             self.assertEqual(self.side.bounds("t"), [(offset, 101)])
-            self.assertEqual(
-                files_with(values([offset - 1], 8), self.running.directory), set()
-            )
+            self.assertEqual(files_with(values([offset - 1], 8), self.running.directory), set())
         self.running.kill()
         self.done(run("admin", "verify", self.running.directory))
 
@@ -476,29 +391,20 @@ class DeletionTest(RetentionCase):
         self.side.create("t", 1)
         write(self.side, "t", old, batch=1)
         self.cli("stream", "update", "shop/t", "--partitions", 2)
-        self.assertEqual(
-            self.side.partitions("t"), 2
-        )  # refreshes the admin client's metadata
+        self.assertEqual(self.side.partitions("t"), 2)  # refreshes the admin client's metadata
         write(self.side, "t", new, 1)
         self.side.truncate("t", 1, 3)
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "bufsize": 0}
-        early = self.enterContext(
-            spawn("read", "shop/t", controller=self.controller, **pipes)
-        )
+        early = self.enterContext(spawn("read", "shop/t", controller=self.controller, **pipes))
         self.addCleanup(early.kill)
         first = early.stdout.read(1)
         self.side.truncate("t", 1, 6)
         rest, warnings = early.communicate(timeout=PATIENCE_S)
-        self.assertEqual(
-            (early.returncode, warnings.count(b"truncated away")), (0, 1), warnings
-        )
+        self.assertEqual((early.returncode, warnings.count(b"truncated away")), (0, 1), warnings)
         late = self.done(run("read", "shop/t", controller=self.controller))
         self.assertEqual(late.err, "")
         for out in (first + rest, late.out):
-            self.assertEqual(
-                [line[:8] for line in out.splitlines()],
-                [value[:8] for value in old + new[6:]],
-            )
+            self.assertEqual([line[:8] for line in out.splitlines()], [value[:8] for value in old + new[6:]])
 
     def test_the_command_asks_before_consumers_lose_more(self) -> None:
         self.side.create("t", 1)
@@ -523,26 +429,13 @@ class DeletionTest(RetentionCase):
         self.cli("storage", "erase")
         write(self.side, "t", [b"newest"])
         for _ in range(2):
-            self.refused(
-                run(
-                    "stream",
-                    "truncate",
-                    "shop/t",
-                    "--at",
-                    times[0],
-                    controller=self.controller,
-                ),
-                1,
-                "remain",
-            )
+            self.refused(run("stream", "truncate", "shop/t", "--at", times[0], controller=self.controller), 1, "remain")
         self.assertEqual(consumed(self.side, "t"), [b"old", b"new", b"newest"])
         self.cli("stream", "truncate", "shop/t", "--at", times[1])
         self.assert_holds("t", [b"newest"])
 
     @tiers.second
-    def test_a_cut_warns_that_a_cleaning_takes_a_later_commit_from_stream_clients(
-        self,
-    ) -> None:
+    def test_a_cut_warns_that_a_cleaning_takes_a_later_commit_from_stream_clients(self) -> None:
         self.side.create("t", 1, {"cleanup.policy": "compact,delete"})
         producer = begin(self.side, "late")
         send(producer, "t", values([0]))
@@ -550,9 +443,7 @@ class DeletionTest(RetentionCase):
         producer.commit_transaction(PATIENCE_S)
         self.events("t", "--count", 1, "--save-position", self.path("here"))
         truncate = ("stream", "truncate", "shop/t", "--at", "@" + self.path("here"))
-        self.refused(
-            run(*truncate, controller=self.controller), 1, "from stream readers too"
-        )
+        self.refused(run(*truncate, controller=self.controller), 1, "from stream readers too")
         self.cli(*truncate, "--yes")
         self.cli("storage", "erase")
         self.assert_holds("t", values([2]))
@@ -570,37 +461,23 @@ class DeletionTest(RetentionCase):
         kept = self.events("t")
         self.assertEqual(consumed(self.side, "t"), [])
         self.assertGreater(len(kept), 1)
-        self.cli(
-            "stream", "update", "shop/t", "--scaling", "fixed", "--min-segments", 1
-        )
+        self.cli("stream", "update", "shop/t", "--scaling", "fixed", "--min-segments", 1)
         self.side.change("t", "cleanup.policy", "compact,delete")
         self.cli("storage", "erase")
         return cut, kept
 
     @tiers.second
-    def test_a_cut_spares_the_cleaned_records_that_only_stream_clients_get(
-        self,
-    ) -> None:
+    def test_a_cut_spares_the_cleaned_records_that_only_stream_clients_get(self) -> None:
         cut, kept = self.clean_records_below_the_start()
         behind_first = cut.removesuffix("@0") + f"@{8 + len(kept[0])}"
-        truncated = run(
-            "stream",
-            "truncate",
-            "shop/t",
-            "--at",
-            behind_first,
-            "--yes",
-            controller=self.controller,
-        )
+        truncated = run("stream", "truncate", "shop/t", "--at", behind_first, "--yes", controller=self.controller)
         self.assertEqual(self.events("t"), kept)
         self.refused(truncated, 1, "DeleteRecords")
         self.cli("stream", "truncate", "shop/t", "--at", "tail")
         self.assertEqual(self.events("t"), [])
 
     @tiers.second
-    def test_a_subscriber_holds_the_cleaned_records_that_only_stream_clients_get(
-        self,
-    ) -> None:
+    def test_a_subscriber_holds_the_cleaned_records_that_only_stream_clients_get(self) -> None:
         _, kept = self.clean_records_below_the_start()
         self.cli("group", "create", "shop/slow", "t", "--subscriber")
         self.side.change("t", "retention.ms", "1")
@@ -628,9 +505,7 @@ class DeletionTest(RetentionCase):
             self.assert_holds("t", [one.value for one in records[first:]])
 
 
-@unittest.skipUnless(
-    os.environ.get("OLDER_MILLRACE"), "needs version 0.5.0 in OLDER_MILLRACE"
-)
+@unittest.skipUnless(os.environ.get("OLDER_MILLRACE"), "needs version 0.5.0 in OLDER_MILLRACE")
 @tiers.night
 class UpgradeTest(RetentionCase):
     def restart(self, executable: str) -> None:
@@ -655,10 +530,7 @@ class UpgradeTest(RetentionCase):
         write(self.side, "skewed", values(range(1000)))
         self.side.write(
             "keys",
-            [
-                {"partition": 0, "key": key, "value": b"v"}
-                for key in values(range(1000))
-            ],
+            [{"partition": 0, "key": key, "value": b"v"} for key in values(range(1000))],
             **{"batch.num.messages": 10},
         )
         write(self.side, "aged", values(range(5)))
@@ -686,36 +558,21 @@ class RealKafkaTest(RetentionCase):
         # Kafka deletes whole files, and these are its smallest.
         file_bytes, limit = 1 << 20, 2 << 20
         for side in (kafka, self.side):
-            side.create(
-                "sized",
-                4,
-                {"retention.bytes": str(limit), "segment.bytes": str(file_bytes)},
-            )
+            side.create("sized", 4, {"retention.bytes": str(limit), "segment.bytes": str(file_bytes)})
             overlap(side, "sized")
-            write(
-                side, "sized", values(range(10_000)), 1, compression="zstd", batch=500
-            )
+            write(side, "sized", values(range(10_000)), 1, compression="zstd", batch=500)
             write(side, "sized", values(range(6000)), 2)
             side.write(
                 "sized",
-                [
-                    {"partition": 3, "key": key, "value": b"v"}
-                    for key in values(range(6000))
-                ],
+                [{"partition": 3, "key": key, "value": b"v"} for key in values(range(6000))],
                 **{"batch.num.messages": 10},
             )
             side.create("aged", 1, {"retention.ms": "1000"})
             abort(side, "aged", values(range(100)))
         for side, slack in ((kafka, file_bytes), (self.side, limit // 16)):
             for partition in (2, 3):
-                self.assertGreaterEqual(
-                    len(shrunk(side, "sized", (limit + slack) // 1000, partition)),
-                    limit // 1025,
-                )
-            self.assertEqual(
-                [len(consumed(side, "sized", partition)) for partition in (0, 1)],
-                [240, 10_000],
-            )
+                self.assertGreaterEqual(len(shrunk(side, "sized", (limit + slack) // 1000, partition)), limit // 1025)
+            self.assertEqual([len(consumed(side, "sized", partition)) for partition in (0, 1)], [240, 10_000])
             shrunk(side, "aged", 0)
 
         # The newer records keep Kafka's file, and with it the expired ones.
@@ -730,16 +587,8 @@ class RealKafkaTest(RetentionCase):
         own_id = self.kafka_config({"client.id": "move"})
         for how in ("--dry-run", "--finish"):
             refused = self.run_mirror(how, *own_id, topics="moved|expiring")
-            self.refused(
-                refused,
-                1,
-                "retention would delete the offsets 0 to 0 of partition 0 of moved",
-            )
-        self.done(
-            self.run_mirror(
-                "--finish", "--accept", "records,retention", topics="expiring"
-            )
-        )
+            self.refused(refused, 1, "retention would delete the offsets 0 to 0 of partition 0 of moved")
+        self.done(self.run_mirror("--finish", "--accept", "records,retention", topics="expiring"))
         self.done(self.run_mirror("--finish", "--source-lost", topics="moved"))
         self.assertEqual(shrunk(self.side, "moved", 1), [b"young"])
         write(self.side, "expiring", [b"written here"], timestamp=1000)
