@@ -167,7 +167,8 @@ class TableRecoveryTest(SystemTest):
             self.store.terminate()
 
     def test_checkpoints_are_incremental_and_space_comes_back(self):
-        self.begin(age="1s")
+        # On a slow machine, compaction replaces objects before the deletion, and these would stay for their grace.
+        self.begin(age="1s", more=("--compaction-grace-seconds=0",))
         self.write_checkpoint(range(2000))
         whole = self.metric("checkpoint_bytes_total")
         self.write_checkpoint([5000])
