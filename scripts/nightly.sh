@@ -298,7 +298,7 @@ night_kafka() {
     CGO_ENABLED=0 prepare go build -C tests/system/kafka/franz_scram -o "$root/build/kafka-clients/franz-scram"
     prepare npm install --prefix build/kafka-clients --loglevel=error --no-audit --no-fund --ignore-scripts kafkajs@2.2.4
     export TEST_TIER=night JAVA_CLIENT_BUILD=$root/build/release/java-client
-    for test in records security streams tools failover elastic elastic_clients oracle histories ends habits whole_topics retention page stale_leader; do check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
+    for test in records security streams tools failover elastic elastic_clients oracle histories ends habits whole_topics retention deletion page stale_leader; do check build/schemas/bin/python -B "tests/system/kafka/${test}_test.py"; done
     check python3 -B tests/system/cluster/cluster_script_test.py -k kafka
 }
 
