@@ -133,7 +133,8 @@ Result<void> set_partitions(const CommandLine& line, const StreamName& name, Str
         remark(line,
                "keys change their partition now, so Kafka's consumers may get a key's new records before its old "
                "ones. Other readers may too, if a Kafka producer writes that key, or the topic has Kafka's hash. "
-               "In a queue with key order, a key that moves can be at two workers");
+               "In a queue with key order, a key that moves can be at two workers. On a compacted topic, its old value "
+               "stays in the old partition, even after a tombstone in the new one");
     } else {
         remark(line, conversion_notice(name, words.partitions, change));
         if (!words.confirmed) MR_TRY_VOID(ask_to_confirm("Make it a topic?"));
