@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <numeric>
 
 #include "controller/retention/tail.h"
 #include "controller/store/copied_ages.h"
@@ -24,6 +25,17 @@ std::int64_t end_at(const records::RetentionCutRecord& cut, std::size_t index) {
     return std::cmp_less(index, cut.ends_size()) ? cut.ends(static_cast<int>(index)) : -1;
 }
 
+// The size to which the largest partitions shrink, so that all together keep `bytes`.
+std::int64_t common_size(std::vector<std::int64_t> sizes, std::int64_t bytes) {
+    std::ranges::sort(sizes);
+    for (auto others = std::ssize(sizes); const std::int64_t size : sizes) {
+        const std::int64_t level = bytes / others-- + 1;
+        if (size >= level) return level;
+        bytes -= size;
+    }
+    return INT64_MAX;
+}
+
 }  // namespace
 
 TopicChoice::TopicChoice(const Choice& whole, segments::Segments& segments, Clock& clock, PartitionCuts& partitions,
@@ -41,7 +53,9 @@ Task<Result<TopicChoice::Outcome>> TopicChoice::run(std::vector<Choice::Release>
     const bool by_time = policy.by == stream::RetentionPolicy::By::kTime;
     Reaches wanted(count_);
     Reaches forced(count_);  // by the bound "at most"
-    if (policy.most > 0 && (policy.least <= 0 || !releases.empty())) {
+    const bool limits_wait = policy.most > 0 && policy.least > 0 && !releases.empty();
+    const bool levels_unread = limits_wait && !by_time && is_levelled();
+    if (policy.most > 0 && (policy.least <= 0 || limits_wait) && !levels_unread) {
         auto bound = by_time ? by_age(stream::cut_for_maximum(policy, ages_.marks, whole_.end))
                              : as_stream({.by = policy.by, .most = std::max(policy.most, policy.least)});
         MR_CO_TRY(forced, co_await std::move(bound));
@@ -64,6 +78,11 @@ Task<Result<TopicChoice::Outcome>> TopicChoice::run(std::vector<Choice::Release>
     }
     // An open transaction stays whole.
     for (std::size_t index = 0; index < count_; ++index) wanted[index].narrow({partitions_.partitions()[index].stable});
+    if (levels_unread && !std::ranges::all_of(wanted, &Reach::is_empty)) {
+        // The released records go anyway, so they must not cost a subscriber unread ones.
+        MR_CO_TRY(Reaches going, co_await released_part(releases, wanted));
+        forced = co_await levelled(std::max(policy.most, policy.least), std::move(going));
+    }
     for (Choice::Release& release : releases) MR_CO_TRY_VOID(co_await wait_for(std::move(release), forced, wanted));
     co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
         MR_CO_TRY_VOID(co_await partitions_.take(index, wanted[index]));
@@ -166,10 +185,13 @@ Task<Result<Reach>> TopicChoice::leaving(std::size_t index, std::int64_t bytes) 
     co_return partitions_.prelude_before(index, cut);
 }
 
+// Positions also count the records that a cleaning has dropped, and cannot cut among those that it has kept.
+bool TopicChoice::is_levelled() const {
+    return (topic_.is_policy_new() || topic_.sizes_by_offset()) && store::partition_settings(topic_).compacts;
+}
+
 Task<Result<TopicChoice::Reaches>> TopicChoice::as_stream(stream::RetentionPolicy policy) {
-    // Positions also count the records that a cleaning has dropped, and cannot cut among those that it has kept.
-    if ((topic_.is_policy_new() || topic_.sizes_by_offset()) && store::partition_settings(topic_).compacts)
-        co_return co_await levelled(std::max(policy.least, policy.most));
+    if (is_levelled()) co_return co_await levelled(std::max(policy.least, policy.most), Reaches(count_));
     const Choice& c = whole_;
     Choice choice{c.store, c.finder, c.old_bytes, c.name, c.stream, policy, c.head, c.cuts, c.marks, c.end, c.tail};
     MR_CO_TRY(Choice::Outcome chosen, co_await choice.run({}));
@@ -177,20 +199,24 @@ Task<Result<TopicChoice::Reaches>> TopicChoice::as_stream(stream::RetentionPolic
     co_return co_await taken_from_all(std::move(*chosen.cut));
 }
 
-Task<TopicChoice::Reaches> TopicChoice::levelled(std::int64_t bytes) {
-    std::vector<std::int64_t> sizes(count_);
-    // A partition that does not answer counts as empty, so the others keep more.
-    co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
-        MR_CO_TRY(sizes[index], co_await partitions_.ask(index, Query::Kind::kBytes));
-        co_return Reach{};
-    });
-    std::ranges::sort(sizes);
-    for (auto others = std::ssize(sizes); const std::int64_t size : sizes) {
-        const std::int64_t level = bytes / others-- + 1;
-        if (size >= level) co_return co_await apply([&](std::size_t index) { return leaving(index, level); });
-        bytes -= size;
+Task<TopicChoice::Reaches> TopicChoice::levelled(std::int64_t bytes, Reaches going) {
+    std::vector<std::int64_t> sizes;
+    // An exact size may need reads from long-term storage, so upper bounds come first.
+    for (const bool is_exact : {false, true}) {
+        // A partition that does not answer counts as empty, so the others keep more.
+        sizes.assign(count_, 0);
+        co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
+            const std::int64_t from = std::max(partitions_.partitions()[index].start, going[index].offset);
+            MR_CO_TRY(sizes[index], co_await partitions_.ask(index, Query::Kind::kBytes, is_exact ? from : 0));
+            co_return Reach{};
+        });
+        if (std::reduce(sizes.begin(), sizes.end()) <= bytes) co_return Reaches(count_);
     }
-    co_return Reaches(count_);
+    const std::int64_t level = common_size(sizes, bytes);
+    co_return co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
+        if (sizes[index] < level) co_return Reach{};
+        co_return co_await leaving(index, level);
+    });
 }
 
 Task<TopicChoice::Reaches> TopicChoice::taken_from_all(stream::Cut cut) {
@@ -202,8 +228,7 @@ Task<TopicChoice::Reaches> TopicChoice::taken_from_all(stream::Cut cut) {
     });
 }
 
-Task<Result<void>> TopicChoice::wait_for(Choice::Release release, const Reaches& forced, Reaches& wanted) {
-    if (std::ranges::all_of(wanted, &Reach::is_empty)) co_return ok();
+Task<Result<stream::Cut>> TopicChoice::place_of(const Choice::Release& release) {
     Result<stream::Cut> place = whole_.head;
     if (release.cut.segments_size() > 0)
         place = co_await store::find_cut(whole_.store, whole_.name, whole_.stream, release.cut);
@@ -219,11 +244,30 @@ Task<Result<void>> TopicChoice::wait_for(Choice::Release release, const Reaches&
         const std::vector places{*place};
         place = co_await whole_.finder.released(whole_.head, end, places);
     }
-    if (!place) co_return place.error();
+    co_return place;
+}
+
+Task<Result<TopicChoice::Reaches>> TopicChoice::released_part(const std::vector<Choice::Release>& releases,
+                                                              Reaches wanted) {
+    for (const Choice::Release& release : releases) {
+        MR_CO_TRY(const stream::Cut place, co_await place_of(release));
+        const Reaches released = co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
+            if (wanted[index].is_empty()) co_return Reach{};
+            MR_CO_TRY(const PartitionCuts::Within found, co_await partitions_.within(index, place, true));
+            co_return found.reach;
+        });
+        combine(wanted, &Reach::narrow, released);
+    }
+    co_return wanted;
+}
+
+Task<Result<void>> TopicChoice::wait_for(Choice::Release release, const Reaches& forced, Reaches& wanted) {
+    if (std::ranges::all_of(wanted, &Reach::is_empty)) co_return ok();
+    MR_CO_TRY(const stream::Cut place, co_await place_of(release));
     const Reaches released = co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
         if (forced[index].covers(wanted[index])) co_return forced[index];
-        MR_CO_TRY(PartitionCuts::Within found, co_await partitions_.within(index, *place, true));
-        if (found.reach.covers(forced[index])) partitions_.hold(index, *place);
+        MR_CO_TRY(PartitionCuts::Within found, co_await partitions_.within(index, place, true));
+        if (found.reach.covers(forced[index])) partitions_.hold(index, place);
         found.reach.widen(forced[index]);
         if (!found.reach.covers(wanted[index])) outcome_.kept_for = release.group;
         co_return found.reach;

@@ -38,12 +38,15 @@ private:
     Task<Result<Reaches>> by_wall_time();
     Task<Result<Reaches>> by_size(stream::RetentionPolicy policy);
     Task<Result<Reach>> leaving(std::size_t index, std::int64_t bytes);
+    bool is_levelled() const;
     // The part that a stream's policy takes from both kinds of reader.
     Task<Result<Reaches>> as_stream(stream::RetentionPolicy policy);
     // Cuts the largest partitions to one size, so that all together keep `bytes`. Equal fractions would not settle: the
-    // others would pay again in each round for a partition that cannot shrink.
-    Task<Reaches> levelled(std::int64_t bytes);
+    // others would pay again in each round for a partition that cannot shrink. The records in `going` do not count.
+    Task<Reaches> levelled(std::int64_t bytes, Reaches going);
     Task<Reaches> taken_from_all(stream::Cut cut);
+    Task<Result<stream::Cut>> place_of(const Choice::Release& release);
+    Task<Result<Reaches>> released_part(const std::vector<Choice::Release>& releases, Reaches wanted);
     // Narrows `wanted` to what the group has released, or `forced` takes anyway.
     Task<Result<void>> wait_for(Choice::Release release, const Reaches& forced, Reaches& wanted);
 

@@ -105,7 +105,7 @@ Task<Result<std::int64_t>> answer_once(ContainerHandle container, SegmentHandle 
         case kEnd:
             co_return view.end.number();
         case kBytes:
-            co_return co_await kept_bytes(*container, partition);
+            co_return co_await kept_bytes(*container, partition, RecordOffset{query.number});
         case kLeavingBytes:
             co_return number_in(co_await offset_leaving(*container, partition, query.number));
         case kStoredBefore:

@@ -118,11 +118,11 @@ Task<Result<RecordOffset>> first_young(container::Container& container, SegmentH
 
 }  // namespace
 
-Task<Result<std::int64_t>> kept_bytes(container::Container& container, std::string_view partition) {
-    const RecordOffset start = PartitionView{container, partition}.start;
-    if (start == RecordOffset{0}) co_return counted_bytes(container, partition);
+Task<Result<std::int64_t>> kept_bytes(container::Container& container, std::string_view partition, RecordOffset from) {
+    if (from <= RecordOffset{0}) co_return counted_bytes(container, partition);
     MR_CO_TRY(const SegmentWindow oldest, co_await oldest_segments(container, partition));
-    co_return co_await bytes_from(container, partition, oldest, start);
+    co_return co_await bytes_from(container, partition, oldest,
+                                  std::min(from, PartitionView{container, partition}.end));
 }
 
 Task<Result<RecordOffset>> offset_leaving(container::Container& container, std::string_view partition,

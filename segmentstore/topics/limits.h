@@ -9,8 +9,9 @@
 
 namespace millrace::topics {
 
-// The size of the partition's frames from its start on, without the bytes that a broker of Kafka would not store.
-Task<Result<std::int64_t>> kept_bytes(container::Container& container, std::string_view partition);
+// The size of the partition's frames from an offset on, without the bytes that a broker of Kafka would not store. The
+// offset 0 needs no read, but also counts the cleaned records that a front still holds after their cut.
+Task<Result<std::int64_t>> kept_bytes(container::Container& container, std::string_view partition, RecordOffset from);
 
 // Both return 0 if no record may go. Errors: those of StoredFrames::load().
 Task<Result<RecordOffset>> offset_leaving(container::Container& container, std::string_view partition,

@@ -98,7 +98,7 @@ public:
         if (query.kind == kCut || query.kind == kDelete)
             MR_CO_TRY_VOID(co_await truncate(segment, query.number, deadline));
         if (query.kind == kStable || query.kind == kEnd) co_return end;
-        if (query.kind == kBytes) co_return end - start;
+        if (query.kind == kBytes) co_return end - std::clamp(query.number, start, end);
         co_return std::max(start, std::min(query.kind == kLeavingBytes ? end - query.number : query.number, end));
     }
 

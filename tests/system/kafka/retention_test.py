@@ -82,6 +82,22 @@ class SizeTest(RetentionCase):
         self.assert_newest(consumed(side, "most", 2), 1600, 220)
 
     @tiers.second
+    def test_released_records_cost_a_subscriber_no_unread_ones(self) -> None:
+        self.side.create("t", 2, {"cleanup.policy": "compact,delete"})
+        self.cli("group", "create", "shop/slow", "t", "--subscriber")
+        self.cli("stream", "update", "shop/t", "--retention", "10MB")
+        write(self.side, "t", values(range(250)))
+        self.assertEqual(len(self.events("t", "--group", "slow")), 250)
+        write(self.side, "t", values(range(220)), 1)
+        self.pass_rounds()
+        self.cli("stream", "update", "shop/t", "--retention", "100KB", "--keep-at-most", "300KB")
+        self.assert_newest(shrunk(self.side, "t", 60), 250, 49)
+        self.pass_rounds()
+        self.assertEqual(consumed(self.side, "t", 1), values(range(220)))
+        write(self.side, "t", values(range(220, 400)), 1)
+        self.assert_newest(shrunk(self.side, "t", 270, 1), 400, 230)
+
+    @tiers.second
     def test_a_subscriber_and_an_open_transaction_keep_their_records(self) -> None:
         for topic in ("read", "open"):
             self.side.create(topic, 1, SIZED)
