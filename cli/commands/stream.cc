@@ -224,6 +224,21 @@ int scale_stream(const CommandLine& line, const StreamArguments& arguments) {
     });
 }
 
+// A topic shows the sum of its partitions' retention.bytes as its policy, and the server takes a repeated policy for no
+// change. So a size that the user repeats takes a step through a larger one, and then applies to the whole topic.
+Result<void> update_policy(const StreamName& name, StreamManager& streams, const PolicyWords& words,
+                           const StreamConfig& before, const StreamConfig& config) {
+    const RetentionPolicy& policy = config.retention;
+    if ((words.retention || words.keep_at_least) && policy == before.retention &&
+        policy.by == RetentionPolicy::By::kBytes && policy.most == 0 && policy.least < INT64_MAX) {
+        MR_TRY(const StreamDescription stream, streams.describe(name));
+        StreamConfig larger = config;
+        ++larger.retention.least;
+        if (stream.topic) MR_TRY_VOID(streams.update_configuration(name, larger));
+    }
+    return streams.update_configuration(name, config);
+}
+
 int update_stream(const CommandLine& line, const StreamArguments& arguments) {
     const auto settings = parse_settings(arguments.topic);
     if (!settings) return fail_usage(line, settings.error());
@@ -245,7 +260,7 @@ int update_stream(const CommandLine& line, const StreamArguments& arguments) {
         if (!config) return fail_usage(line, config.error());
         for (const std::string& doubt : doubtful_amounts(arguments.policy, config->retention)) remark(line, doubt);
         const auto updated = has_partitions      ? set_partitions(line, name, streams, arguments.topic)
-                             : settings->empty() ? streams.update_configuration(name, *config)
+                             : settings->empty() ? update_policy(name, streams, arguments.policy, *before, *config)
                                                  : streams.change_topic_settings(name, *settings);
         if (!updated) return fail(line, updated.error());
         if (standard_output_closed()) return kDone;

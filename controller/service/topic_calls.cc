@@ -205,6 +205,7 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     if (!request.copy_of().empty()) MR_CO_TRY_VOID(store::mark_as_copy(record, request.copy_of()));
     if (store_.allows(feature::kOffsetCuts)) {
         for (const std::string_view limit : {"retention.ms", "retention.bytes"}) store::renew_limit(topic, limit);
+        topic.set_is_policy_new(true);
     }
     MR_CO_TRY_VOID(configure_topic(record, request));
     if (!store_.allows(feature::kTopicDefaults)) {
@@ -349,6 +350,12 @@ Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
         for (const TopicRequest::Change& change : request.settings()) {
             if (store_.allows(feature::kOffsetCuts)) store::renew_limit(*now.mutable_topic(), change.name());
         }
+        // A replacement can bring a default back without naming it.
+        const auto size_in = [](const StreamRecord& one) {
+            return number_of(store::settings_of(one.topic()), "retention.bytes");
+        };
+        if (store_.allows(feature::kOffsetCuts) && size_in(now) != size_in(stream.record))
+            store::renew_limit(*now.mutable_topic(), "retention.bytes");
         const records::Topic changed = to_topic(now);
         if (request.validate_only()) co_return changed;
         if (busy(stream.record)) {

@@ -244,8 +244,9 @@ void follow_partition_count(StreamRecord& record, std::int64_t before) {
     const TopicSettings settings = settings_of(record.topic());
     const std::optional<RetentionPolicy> policy = policy_of(settings, partition_count(record));
     if (policy == policy_of(settings, before)) return;
-    // A policy with more detail than retention.bytes stays, and the setting follows it.
-    if (retention_policy(record.config()) == policy_of(settings, before))
+    // A size for the whole topic stays, and the setting follows it. Without the flags, only its detail reveals it.
+    const bool is_for_whole = record.topic().is_policy_new() && !record.topic().sizes_by_offset();
+    if (!is_for_whole && retention_policy(record.config()) == policy_of(settings, before))
         put_policy(*record.mutable_config(), policy);
     else
         follow_policy(*record.mutable_topic(), retention_policy(record.config()), partition_count(record));

@@ -98,6 +98,27 @@ class SizeTest(RetentionCase):
         self.assert_newest(shrunk(self.side, "t", 270, 1), 400, 230)
 
     @tiers.second
+    def test_a_size_for_the_whole_topic_is_no_multiple_of_retention_bytes(self) -> None:
+        side = self.side
+        side.create("repeated", 4, {"retention.bytes": "50000"})
+        self.cli("stream", "update", "shop/repeated", "--retention", "200KB")
+        side.create("grown", 2, {})
+        self.cli("stream", "update", "shop/grown", "--retention", "200KB")
+        compacts = ("--set", "cleanup.policy=compact,delete")
+        self.cli("stream", "create", "shop/created", "--partitions", 2, "--retention", "200KB", *compacts)
+        for topic in ("grown", "created"):
+            self.cli("stream", "update", f"shop/{topic}", "--partitions", 6)
+        for topic in ("repeated", "grown", "created"):
+            write(side, topic, values(range(150)))
+        self.cli("storage", "erase")
+        self.pass_rounds()
+        for topic in ("repeated", "grown", "created"):
+            with self.subTest(topic):
+                self.assertEqual(len(consumed(side, topic)), 150)
+                write(side, topic, values(range(150, 300)))
+                self.assert_newest(shrunk(side, topic, 220), 300, 190)
+
+    @tiers.second
     def test_a_subscriber_and_an_open_transaction_keep_their_records(self) -> None:
         for topic in ("read", "open"):
             self.side.create(topic, 1, SIZED)
