@@ -79,9 +79,9 @@ Task<Result<TopicChoice::Outcome>> TopicChoice::run(std::vector<Choice::Release>
     // An open transaction stays whole.
     for (std::size_t index = 0; index < count_; ++index) wanted[index].narrow({partitions_.partitions()[index].stable});
     if (levels_unread && !std::ranges::all_of(wanted, &Reach::is_empty)) {
-        // The released records go anyway, so they must not cost a subscriber unread ones.
-        MR_CO_TRY(Reaches going, co_await released_part(releases, wanted));
-        forced = co_await levelled(std::max(policy.most, policy.least), std::move(going));
+        // The bound only limits the wait, so released records must not cost a subscriber unread ones.
+        MR_CO_TRY(Reaches released, co_await released_by_all(releases));
+        forced = co_await levelled(std::max(policy.most, policy.least), std::move(released));
     }
     for (Choice::Release& release : releases) MR_CO_TRY_VOID(co_await wait_for(std::move(release), forced, wanted));
     co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
@@ -161,6 +161,8 @@ Task<Result<TopicChoice::Reaches>> TopicChoice::by_wall_time() {
 Task<Result<TopicChoice::Reaches>> TopicChoice::by_size(stream::RetentionPolicy policy) {
     const std::int64_t bytes = number_of(store::settings_of(topic_), "retention.bytes");
     if (bytes < 0) co_return Reaches(count_);
+    // The common size is never below a partition's share.
+    if (!topic_.sizes_by_offset() && is_levelled()) co_return co_await levelled(policy.least, Reaches(count_));
     Reaches excess = co_await apply([&](std::size_t index) { return leaving(index, bytes); });
     if (topic_.sizes_by_offset() || std::ranges::all_of(excess, &Reach::is_empty)) co_return excess;
     MR_CO_TRY(const Reaches agreed, co_await as_stream({.by = policy.by, .least = policy.least}));
@@ -199,14 +201,14 @@ Task<Result<TopicChoice::Reaches>> TopicChoice::as_stream(stream::RetentionPolic
     co_return co_await taken_from_all(std::move(*chosen.cut));
 }
 
-Task<TopicChoice::Reaches> TopicChoice::levelled(std::int64_t bytes, Reaches going) {
+Task<TopicChoice::Reaches> TopicChoice::levelled(std::int64_t bytes, Reaches uncounted) {
     std::vector<std::int64_t> sizes;
     // An exact size may need reads from long-term storage, so upper bounds come first.
     for (const bool is_exact : {false, true}) {
         // A partition that does not answer counts as empty, so the others keep more.
         sizes.assign(count_, 0);
         co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
-            const std::int64_t from = std::max(partitions_.partitions()[index].start, going[index].offset);
+            const std::int64_t from = std::max(partitions_.partitions()[index].start, uncounted[index].offset);
             MR_CO_TRY(sizes[index], co_await partitions_.ask(index, Query::Kind::kBytes, is_exact ? from : 0));
             co_return Reach{};
         });
@@ -247,18 +249,17 @@ Task<Result<stream::Cut>> TopicChoice::place_of(const Choice::Release& release) 
     co_return place;
 }
 
-Task<Result<TopicChoice::Reaches>> TopicChoice::released_part(const std::vector<Choice::Release>& releases,
-                                                              Reaches wanted) {
+Task<Result<TopicChoice::Reaches>> TopicChoice::released_by_all(const std::vector<Choice::Release>& releases) {
+    Reaches by_all(count_, Reach{Query::kAll});
     for (const Choice::Release& release : releases) {
         MR_CO_TRY(const stream::Cut place, co_await place_of(release));
         const Reaches released = co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
-            if (wanted[index].is_empty()) co_return Reach{};
             MR_CO_TRY(const PartitionCuts::Within found, co_await partitions_.within(index, place, true));
             co_return found.reach;
         });
-        combine(wanted, &Reach::narrow, released);
+        combine(by_all, &Reach::narrow, released);
     }
-    co_return wanted;
+    co_return by_all;
 }
 
 Task<Result<void>> TopicChoice::wait_for(Choice::Release release, const Reaches& forced, Reaches& wanted) {

@@ -42,11 +42,11 @@ private:
     // The part that a stream's policy takes from both kinds of reader.
     Task<Result<Reaches>> as_stream(stream::RetentionPolicy policy);
     // Cuts the largest partitions to one size, so that all together keep `bytes`. Equal fractions would not settle: the
-    // others would pay again in each round for a partition that cannot shrink. The records in `going` do not count.
-    Task<Reaches> levelled(std::int64_t bytes, Reaches going);
+    // others would pay again in each round for a partition that cannot shrink.
+    Task<Reaches> levelled(std::int64_t bytes, Reaches uncounted);
     Task<Reaches> taken_from_all(stream::Cut cut);
     Task<Result<stream::Cut>> place_of(const Choice::Release& release);
-    Task<Result<Reaches>> released_part(const std::vector<Choice::Release>& releases, Reaches wanted);
+    Task<Result<Reaches>> released_by_all(const std::vector<Choice::Release>& releases);
     // Narrows `wanted` to what the group has released, or `forced` takes anyway.
     Task<Result<void>> wait_for(Choice::Release release, const Reaches& forced, Reaches& wanted);
 

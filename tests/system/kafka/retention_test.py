@@ -90,12 +90,12 @@ class SizeTest(RetentionCase):
         self.assertEqual(len(self.events("t", "--group", "slow")), 250)
         write(self.side, "t", values(range(220)), 1)
         self.pass_rounds()
-        self.cli("stream", "update", "shop/t", "--retention", "100KB", "--keep-at-most", "300KB")
-        self.assert_newest(shrunk(self.side, "t", 60), 250, 49)
+        self.cli("stream", "update", "shop/t", "--retention", "200KB", "--keep-at-most", "300KB")
+        self.assert_newest(shrunk(self.side, "t", 110), 250, 98)
         self.pass_rounds()
         self.assertEqual(consumed(self.side, "t", 1), values(range(220)))
         write(self.side, "t", values(range(220, 400)), 1)
-        self.assert_newest(shrunk(self.side, "t", 270, 1), 400, 230)
+        self.assert_newest(shrunk(self.side, "t", 310, 1), 400, 290)
 
     @tiers.second
     def test_a_size_for_the_whole_topic_is_no_multiple_of_retention_bytes(self) -> None:
