@@ -117,6 +117,9 @@ Result<void> configure_topic(StreamRecord& record, const TopicRequest& request) 
         config.set_retention_type(record.config().retention_type());
         config.set_retention_param(record.config().retention_param());
         config.set_retention_max(0);
+    } else if (store::retention_policy(config)->by == stream::RetentionPolicy::By::kSize) {
+        // This size is for the whole topic, even if it equals the sum of retention.bytes.
+        record.mutable_topic()->clear_sizes_by_offset();
     }
     return store::change_config(record, std::move(config));
 }

@@ -245,11 +245,12 @@ void follow_partition_count(StreamRecord& record, std::int64_t before) {
     const std::optional<RetentionPolicy> policy = policy_of(settings, partition_count(record));
     if (policy == policy_of(settings, before)) return;
     // A size for the whole topic stays, and the setting follows it. Without the flags, only its detail reveals it.
-    const bool is_for_whole = record.topic().is_policy_new() && !record.topic().sizes_by_offset();
-    if (!is_for_whole && retention_policy(record.config()) == policy_of(settings, before))
-        put_policy(*record.mutable_config(), policy);
-    else
-        follow_policy(*record.mutable_topic(), retention_policy(record.config()), partition_count(record));
+    const std::optional<RetentionPolicy> was = retention_policy(record.config());
+    if (!record.topic().sizes_by_offset() && (record.topic().is_policy_new() || was != policy_of(settings, before)))
+        return follow_policy(*record.mutable_topic(), was, partition_count(record));
+    put_policy(*record.mutable_config(), policy);
+    // A bound on the wait for subscribers stays, unless the new size exceeds it.
+    if (was && policy && was->most > 0) record.mutable_config()->set_retention_max(std::max(was->most, policy->least));
 }
 
 bool stores_must_learn(const StreamRecord& was, const StreamRecord& now) {

@@ -102,21 +102,32 @@ class SizeTest(RetentionCase):
         side = self.side
         side.create("repeated", 4, {"retention.bytes": "50000"})
         self.cli("stream", "update", "shop/repeated", "--retention", "200KB")
+        equal = ("--set", "retention.bytes=50000", "--retention", "200KB")
+        self.cli("stream", "create", "shop/equal", "--partitions", 4, *equal)
         side.create("grown", 2, {})
         self.cli("stream", "update", "shop/grown", "--retention", "200KB")
         compacts = ("--set", "cleanup.policy=compact,delete")
         self.cli("stream", "create", "shop/created", "--partitions", 2, "--retention", "200KB", *compacts)
         for topic in ("grown", "created"):
             self.cli("stream", "update", f"shop/{topic}", "--partitions", 6)
-        for topic in ("repeated", "grown", "created"):
+        topics = ("repeated", "equal", "grown", "created")
+        for topic in topics:
             write(side, topic, values(range(150)))
         self.cli("storage", "erase")
         self.pass_rounds()
-        for topic in ("repeated", "grown", "created"):
+        for topic in topics:
             with self.subTest(topic):
                 self.assertEqual(len(consumed(side, topic)), 150)
                 write(side, topic, values(range(150, 300)))
                 self.assert_newest(shrunk(side, topic, 220), 300, 190)
+
+    def test_retention_bytes_that_repeats_a_share_survives_new_partitions(self) -> None:
+        self.side.create("t", 2, {})
+        self.cli("stream", "update", "shop/t", "--retention", "200KB", "--keep-at-most", "1MB")
+        self.cli("stream", "update", "shop/t", "--set", "retention.bytes=100000")
+        described = self.cli("stream", "update", "shop/t", "--partitions", 8)
+        self.assertIn(b"retention.bytes=100000", described)
+        self.assertIn(b"at least 800000B and at most 1000000B", described)
 
     @tiers.second
     def test_a_subscriber_and_an_open_transaction_keep_their_records(self) -> None:
