@@ -230,10 +230,12 @@ Result<void> update_policy(const StreamName& name, StreamManager& streams, const
                            const StreamConfig& before, const StreamConfig& config) {
     const RetentionPolicy& policy = config.retention;
     if ((words.retention || words.keep_at_least) && policy == before.retention &&
-        policy.by == RetentionPolicy::By::kBytes && policy.most == 0 && policy.least < INT64_MAX) {
+        policy.by == RetentionPolicy::By::kBytes && policy.least > 0 &&
+        std::max(policy.least, policy.most) < INT64_MAX) {
         MR_TRY(const StreamDescription stream, streams.describe(name));
         StreamConfig larger = config;
         ++larger.retention.least;
+        if (policy.most > 0) ++larger.retention.most;
         if (stream.topic) MR_TRY_VOID(streams.update_configuration(name, larger));
     }
     return streams.update_configuration(name, config);

@@ -97,6 +97,24 @@ Result<void> apply_changes(StreamRecord& record, const TopicRequest& request, bo
     return ok();
 }
 
+// Puts the limits that the request sets under the rules of feature level 5.
+void renew_limits(const StreamRecord& was, StreamRecord& now, const TopicRequest& request) {
+    const TopicSettings before = store::settings_of(was.topic());
+    const TopicSettings after = store::settings_of(now.topic());
+    for (const std::string_view limit : {"retention.ms", "retention.bytes"}) {
+        // A replacement must repeat every setting that stays, and can bring a default back without naming it.
+        const bool is_named = !request.replace_settings() &&
+                              std::ranges::count(request.settings(), limit, &TopicRequest::Change::name) > 0;
+        if (is_named || number_of(before, limit) != number_of(after, limit))
+            store::renew_limit(*now.mutable_topic(), limit);
+    }
+    // A lone "at most" that equals the sum of retention.bytes would hide that setting from retention.
+    const auto policy = store::retention_policy(now.config());
+    if (now.topic().sizes_by_offset() && policy && policy->by == stream::RetentionPolicy::By::kSize &&
+        policy->least <= 0)
+        now.mutable_config()->set_retention_param(policy->most);
+}
+
 // Gives a new stream's record its configuration and its settings.
 Result<void> configure_topic(StreamRecord& record, const TopicRequest& request) {
     MR_TRY_VOID(check_partition_count(request.partitions()));
@@ -350,15 +368,7 @@ Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
         if (stream.record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream.record);
         StreamRecord now = stream.record;
         MR_CO_TRY_VOID(apply_changes(now, request, store_.allows(feature::kWholeTopics)));
-        for (const TopicRequest::Change& change : request.settings()) {
-            if (store_.allows(feature::kOffsetCuts)) store::renew_limit(*now.mutable_topic(), change.name());
-        }
-        // A replacement can bring a default back without naming it.
-        const auto size_in = [](const StreamRecord& one) {
-            return number_of(store::settings_of(one.topic()), "retention.bytes");
-        };
-        if (store_.allows(feature::kOffsetCuts) && size_in(now) != size_in(stream.record))
-            store::renew_limit(*now.mutable_topic(), "retention.bytes");
+        if (store_.allows(feature::kOffsetCuts)) renew_limits(stream.record, now, request);
         const records::Topic changed = to_topic(now);
         if (request.validate_only()) co_return changed;
         if (busy(stream.record)) {

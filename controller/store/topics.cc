@@ -237,6 +237,10 @@ void follow_policy(records::TopicRecord& topic, const std::optional<RetentionPol
         else
             settings["retention.bytes"] = std::to_string((bound - 1) / partitions + 1);
     }
+    // An absent limit would return to its default when a client next replaces the settings.
+    for (const records::TopicDefaultRecord& one : topic.defaults()) {
+        if (one.name() == "retention.ms" || one.name() == "retention.bytes") settings.emplace(one.name(), "-1");
+    }
     put_settings(topic, settings);
 }
 

@@ -5,13 +5,28 @@ import os
 import time
 import unittest
 
+from confluent_kafka.admin import ConfigResource, ConfigSource
+
 from lib import tiers
 from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.topic_mirror import Side
-from lib.topic_retention import LIMIT, RetentionCase, abort, begin, consumed, overlap, send, shrunk, values, write
+from lib.topic_retention import (
+    EACH_SECOND,
+    LIMIT,
+    RetentionCase,
+    abort,
+    begin,
+    consumed,
+    overlap,
+    send,
+    shrunk,
+    values,
+    write,
+)
 
 SIZED = {"retention.bytes": str(LIMIT)}
 HOUR_MS = 3_600_000
+OWN_SETTING = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
 
 
 class SizeTest(RetentionCase):
@@ -128,6 +143,43 @@ class SizeTest(RetentionCase):
         described = self.cli("stream", "update", "shop/t", "--partitions", 8)
         self.assertIn(b"retention.bytes=100000", described)
         self.assertIn(b"at least 800000B and at most 1000000B", described)
+
+    @tiers.second
+    def test_a_repeated_size_changes_its_meaning_beside_at_most(self) -> None:
+        for topic in ("whole", "each"):
+            self.side.create(topic, 2, {})
+        self.cli("stream", "update", "shop/whole", "--retention", "200KB", "--keep-at-most", "1MB")
+        self.cli("stream", "update", "shop/each", "--keep-at-most", "200KB")
+        for topic in ("whole", "each"):
+            self.side.change(topic, "retention.bytes", "100000")
+        self.cli("stream", "update", "shop/whole", "--retention", "200KB")
+        write(self.side, "whole", values(range(150)))
+        write(self.side, "each", values(range(50)), 1)
+        write(self.side, "each", values(range(450)))
+        self.pass_rounds()
+        with self.subTest("whole"):
+            self.assertEqual(len(consumed(self.side, "whole")), 150)
+        self.assertEqual(len(consumed(self.side, "each", 1)), 50)
+        self.assert_newest(shrunk(self.side, "each", 110), 450, 98)
+
+    @tiers.second
+    def test_a_client_that_sends_the_settings_back_deletes_nothing(self) -> None:
+        defaults = ("--kafka-topic-defaults", "retention.bytes=50000")
+        self.kafka_server(*EACH_SECOND, "--kafka-scope", "shop", *defaults, name="defaults")
+        self.cli("scope", "create", "shop")
+        side = self.side = Side(self.brokers)
+        topics = ("none", "7d", "400KB")
+        for topic in topics:
+            side.create(topic, 4, {})
+            self.cli("stream", "update", f"shop/{topic}", "--retention", topic)
+            wait_for(lambda topic=topic: side.setting(topic, "retention.bytes") != "50000", "the new settings")
+            (described,) = side.admin.describe_configs([ConfigResource("topic", topic)]).values()
+            own = {name: one.value for name, one in described.result(PATIENCE_S).items() if one.source == OWN_SETTING}
+            resource = ConfigResource("topic", topic, {**own, "max.message.bytes": "2000000"})
+            side.admin.alter_configs([resource])[resource].result(PATIENCE_S)
+            write(side, topic, values(range(300)))
+        self.pass_rounds()
+        self.assertEqual([len(consumed(side, topic)) for topic in topics], [300] * 3)
 
     @tiers.second
     def test_a_subscriber_and_an_open_transaction_keep_their_records(self) -> None:
