@@ -12,6 +12,7 @@ namespace millrace::kafka {
 inline constexpr std::string_view kMirrorClientId = "millrace-mirror";
 inline constexpr std::string_view kTopicIdSetting = "millrace.topic.id";
 inline constexpr std::string_view kTopicHashSetting = "millrace.topic.hash";
+inline constexpr std::string_view kTopicSizeSetting = "millrace.topic.size";
 // No topic can have this name. Its settings list the scope's reader groups and bookmarks.
 inline constexpr std::string_view kReadersResource = "millrace:readers";
 // Added to a time in ListOffsets, this asks by the records' age and not by their timestamps.

@@ -224,6 +224,10 @@ void renew_limit(records::TopicRecord& topic, std::string_view setting) {
     if (setting == "retention.bytes") topic.set_sizes_by_offset(true);
 }
 
+bool has_whole_size(const records::TopicRecord& topic) {
+    return !topic.sizes_by_offset() && number_of(settings_of(topic), "retention.bytes") >= 0;
+}
+
 void follow_policy(records::TopicRecord& topic, const std::optional<RetentionPolicy>& policy, std::int64_t partitions) {
     TopicSettings settings = settings_of(topic);
     // A stream's policy promises its bytes to the whole stream, however they are spread.
@@ -250,7 +254,9 @@ void follow_partition_count(StreamRecord& record, std::int64_t before) {
     if (policy == policy_of(settings, before)) return;
     // A size for the whole topic stays, and the setting follows it. Without the flags, only its detail reveals it.
     const std::optional<RetentionPolicy> was = retention_policy(record.config());
-    if (!record.topic().sizes_by_offset() && (record.topic().is_policy_new() || was != policy_of(settings, before)))
+    // A copy has its source's setting already.
+    if (has_whole_size(record.topic()) && !record.has_copy() &&
+        (record.topic().is_policy_new() || was != policy_of(settings, before)))
         return follow_policy(*record.mutable_topic(), was, partition_count(record));
     put_policy(*record.mutable_config(), policy);
     // A bound on the wait for subscribers stays, unless the new size exceeds it.

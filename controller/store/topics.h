@@ -50,6 +50,8 @@ Result<void> change_config(records::StreamRecord& record, records::ConfigRecord 
 // Notes that a user has set this setting, so that a limit no longer waits for the stream's rule.
 // REQUIRES: feature::kOffsetCuts.
 void renew_limit(records::TopicRecord& topic, std::string_view setting);
+// Whether retention.bytes is only a partition's share of a size for the whole topic.
+bool has_whole_size(const records::TopicRecord& topic);
 // Sets retention.ms or retention.bytes to what the policy means, and removes the other.
 void follow_policy(records::TopicRecord& topic, const std::optional<stream::RetentionPolicy>& policy,
                    std::int64_t partitions);

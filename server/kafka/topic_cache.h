@@ -50,6 +50,7 @@ struct Topic {
     StreamName stream{};
     std::int32_t replicas = 0;             // 0: nobody has chosen a replication factor
     std::vector<std::string> inherited{};  // the names in `settings` that have the server's defaults
+    bool is_size_whole = false;            // see records::Topic
 };
 inline TopicId id_of(const Topic& topic) { return to_topic_id(topic.id); }
 using TopicHandle = std::shared_ptr<const Topic>;

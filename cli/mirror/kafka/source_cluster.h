@@ -30,6 +30,7 @@ struct SourceConfig {
     std::vector<std::string> left_out;  // the topic's other settings, as NAME=VALUE
     std::string id;                     // empty unless the source is a Millrace
     std::string hash;                   // also empty for version 0.5
+    bool is_size_whole = false;         // see records::Topic
 };
 
 struct SourceGroup {

@@ -37,7 +37,9 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
                         topic.name + ": " + (topic.trouble.empty() ? "a partition has no leader" : topic.trouble)};
     }
     const std::int64_t expired_ms = topic.retention_ms() >= 0 ? now_ms - topic.retention_ms() : 0;
-    const std::int64_t bytes = topic.limit("retention.bytes");
+    // Under a size for the whole topic, one partition may hold all of it.
+    const std::int64_t shares = topic.is_size_whole ? std::ssize(topic.partitions) : 1;
+    const std::int64_t bytes = std::min(topic.limit("retention.bytes"), INT64_MAX / shares) * shares;
     records::CopyRequest request;
     for (std::size_t index = 0; index < topic.copied_partitions && (expired_ms > 0 || bytes >= 0); ++index) {
         records::CopyLimit& limit = *request.add_limits();

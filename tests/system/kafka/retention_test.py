@@ -182,6 +182,34 @@ class SizeTest(RetentionCase):
         self.assertEqual([len(consumed(side, topic)) for topic in topics], [300] * 3)
 
     @tiers.second
+    def test_a_finished_copy_applies_a_size_as_its_source_does(self) -> None:
+        topics, target = ("whole", "later", "grown", "each"), self.controller
+        self.kafka_server("--retention-period-seconds", "24h", "--kafka-scope", "shop", name="source")
+        self.source, source = Side(self.brokers), self.controller
+        self.cli("scope", "create", "shop")
+        for topic in topics:
+            self.source.create(topic, 2 if topic == "grown" else 4, {"retention.bytes": "50000"})
+            write(self.source, topic, values(range(40)))
+        for topic in ("whole", "grown", "each"):
+            self.cli("stream", "update", f"shop/{topic}", "--retention", "200KB")
+        self.controller = target
+        self.refused(self.run_mirror("--finish", "--groups", "nobody"), 1, "nothing was finished")
+        self.assertEqual(self.side.partitions("grown"), 2)
+        self.controller = source
+        self.cli("stream", "update", "shop/later", "--retention", "200KB")
+        self.cli("stream", "update", "shop/grown", "--partitions", 4)
+        self.source.change("each", "retention.bytes", "50000")
+        self.controller = target
+        self.done(self.run_mirror("--finish"))
+        for topic in topics:
+            write(self.side, topic, values(range(40, 150)))
+        self.assert_newest(shrunk(self.side, "each", 60), 150, 49)
+        self.pass_rounds()
+        for topic in topics[:3]:
+            with self.subTest(topic):
+                self.assertEqual(len(consumed(self.side, topic)), 150)
+
+    @tiers.second
     def test_a_subscriber_and_an_open_transaction_keep_their_records(self) -> None:
         for topic in ("read", "open"):
             self.side.create(topic, 1, SIZED)
