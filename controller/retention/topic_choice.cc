@@ -54,10 +54,14 @@ Task<Result<TopicChoice::Outcome>> TopicChoice::run(std::vector<Choice::Release>
     Reaches wanted(count_);
     Reaches forced(count_);  // by the bound "at most"
     const bool limits_wait = policy.most > 0 && policy.least > 0 && !releases.empty();
-    const bool levels_unread = limits_wait && !by_time && is_levelled();
+    is_levelled_ = co_await needs_levels();
+    const bool levels_unread = limits_wait && !by_time && is_levelled_;
     if (policy.most > 0 && (policy.least <= 0 || limits_wait) && !levels_unread) {
-        auto bound = by_time ? by_age(stream::cut_for_maximum(policy, ages_.marks, whole_.end))
-                             : as_stream({.by = policy.by, .most = std::max(policy.most, policy.least)});
+        // With the smallest "at least", a stream gives up all released records before it counts the excess.
+        const stream::RetentionPolicy at_most{
+            .by = policy.by, .least = limits_wait ? 1 : 0, .most = std::max(policy.most, policy.least)};
+        auto bound =
+            by_time ? by_age(stream::cut_for_maximum(policy, ages_.marks, whole_.end)) : as_stream(at_most, releases);
         MR_CO_TRY(forced, co_await std::move(bound));
     }
     if (by_time) {
@@ -162,10 +166,10 @@ Task<Result<TopicChoice::Reaches>> TopicChoice::by_size(stream::RetentionPolicy 
     const std::int64_t bytes = number_of(store::settings_of(topic_), "retention.bytes");
     if (bytes < 0) co_return Reaches(count_);
     // The common size is never below a partition's share.
-    if (!topic_.sizes_by_offset() && is_levelled()) co_return co_await levelled(policy.least, Reaches(count_));
+    if (!topic_.sizes_by_offset() && is_levelled_) co_return co_await levelled(policy.least, Reaches(count_));
     Reaches excess = co_await apply([&](std::size_t index) { return leaving(index, bytes); });
     if (topic_.sizes_by_offset() || std::ranges::all_of(excess, &Reach::is_empty)) co_return excess;
-    MR_CO_TRY(const Reaches agreed, co_await as_stream({.by = policy.by, .least = policy.least}));
+    MR_CO_TRY(const Reaches agreed, co_await as_stream({.by = policy.by, .least = policy.least}, {}));
     combine(excess, &Reach::narrow, agreed);
     co_return excess;
 }
@@ -188,15 +192,22 @@ Task<Result<Reach>> TopicChoice::leaving(std::size_t index, std::int64_t bytes) 
 }
 
 // Positions also count the records that a cleaning has dropped, and cannot cut among those that it has kept.
-bool TopicChoice::is_levelled() const {
-    return (topic_.is_policy_new() || topic_.sizes_by_offset()) && store::partition_settings(topic_).compacts;
+Task<bool> TopicChoice::needs_levels() {
+    if (!topic_.is_policy_new() && !topic_.sizes_by_offset()) co_return false;
+    if (store::partition_settings(topic_).compacts) co_return true;
+    // Cleaned records outlast the compaction. Only a size for the whole topic is worth a question to the stores.
+    const bool has_whole_size = store::has_whole_size(topic_) ||
+                                (whole_.policy.by == stream::RetentionPolicy::By::kSize && whole_.policy.most > 0);
+    if (!has_whole_size) co_return false;
+    co_return co_await partitions_.begins_with_cleaned();
 }
 
-Task<Result<TopicChoice::Reaches>> TopicChoice::as_stream(stream::RetentionPolicy policy) {
-    if (is_levelled()) co_return co_await levelled(std::max(policy.least, policy.most), Reaches(count_));
+Task<Result<TopicChoice::Reaches>> TopicChoice::as_stream(stream::RetentionPolicy policy,
+                                                          std::vector<Choice::Release> releases) {
+    if (is_levelled_) co_return co_await levelled(std::max(policy.least, policy.most), Reaches(count_));
     const Choice& c = whole_;
     Choice choice{c.store, c.finder, c.old_bytes, c.name, c.stream, policy, c.head, c.cuts, c.marks, c.end, c.tail};
-    MR_CO_TRY(Choice::Outcome chosen, co_await choice.run({}));
+    MR_CO_TRY(Choice::Outcome chosen, co_await choice.run(std::move(releases)));
     if (!chosen.cut) co_return Reaches(count_);
     co_return co_await taken_from_all(std::move(*chosen.cut));
 }
@@ -265,8 +276,10 @@ Task<Result<TopicChoice::Reaches>> TopicChoice::released_by_all(const std::vecto
 Task<Result<void>> TopicChoice::wait_for(Choice::Release release, const Reaches& forced, Reaches& wanted) {
     if (std::ranges::all_of(wanted, &Reach::is_empty)) co_return ok();
     MR_CO_TRY(const stream::Cut place, co_await place_of(release));
+    // Under such a policy `forced` includes released records, and their reader must still hold its segments.
+    const bool has_least_size = whole_.policy.by == stream::RetentionPolicy::By::kSize && whole_.policy.least > 0;
     const Reaches released = co_await apply([&](std::size_t index) -> Task<Result<Reach>> {
-        if (forced[index].covers(wanted[index])) co_return forced[index];
+        if (has_least_size ? wanted[index].is_empty() : forced[index].covers(wanted[index])) co_return forced[index];
         MR_CO_TRY(PartitionCuts::Within found, co_await partitions_.within(index, place, true));
         if (found.reach.covers(forced[index])) partitions_.hold(index, place);
         found.reach.widen(forced[index]);

@@ -38,9 +38,9 @@ private:
     Task<Result<Reaches>> by_wall_time();
     Task<Result<Reaches>> by_size(stream::RetentionPolicy policy);
     Task<Result<Reach>> leaving(std::size_t index, std::int64_t bytes);
-    bool is_levelled() const;
+    Task<bool> needs_levels();
     // The part that a stream's policy takes from both kinds of reader.
-    Task<Result<Reaches>> as_stream(stream::RetentionPolicy policy);
+    Task<Result<Reaches>> as_stream(stream::RetentionPolicy policy, std::vector<Choice::Release> releases);
     // Cuts the largest partitions to one size, so that all together keep `bytes`. Equal fractions would not settle: the
     // others would pay again in each round for a partition that cannot shrink.
     Task<Reaches> levelled(std::int64_t bytes, Reaches uncounted);
@@ -57,6 +57,7 @@ private:
     const Ages ages_;
     const records::TopicRecord& topic_;
     const std::size_t count_;
+    bool is_levelled_ = false;
     Outcome outcome_;
 };
 

@@ -98,19 +98,38 @@ class SizeTest(RetentionCase):
 
     @tiers.second
     def test_released_records_cost_a_subscriber_no_unread_ones(self) -> None:
-        self.side.create("t", 2, {"cleanup.policy": "compact,delete"})
-        self.cli("group", "create", "shop/slow", "t", "--subscriber")
-        self.cli("stream", "update", "shop/t", "--retention", "10MB")
-        write(self.side, "t", values(range(250)))
-        self.assertEqual(len(self.events("t", "--group", "slow")), 250)
-        write(self.side, "t", values(range(220)), 1)
+        topics = {"compacted": "compact,delete", "plain": "delete"}
+        for topic, policy in topics.items():
+            self.side.create(topic, 2, {"cleanup.policy": policy})
+            self.cli("group", "create", f"shop/slow-{topic}", topic, "--subscriber")
+            self.cli("stream", "update", f"shop/{topic}", "--retention", "1GB")
+        # A cut that retention recorded between the two writes would spare the unread records by their age.
         self.pass_rounds()
-        self.cli("stream", "update", "shop/t", "--retention", "200KB", "--keep-at-most", "300KB")
-        self.assert_newest(shrunk(self.side, "t", 110), 250, 98)
+        for topic in topics:
+            write(self.side, topic, values(range(250)))
+            self.assertEqual(len(self.events(topic, "--group", f"slow-{topic}")), 250)
+            write(self.side, topic, values(range(220)), 1)
         self.pass_rounds()
-        self.assertEqual(consumed(self.side, "t", 1), values(range(220)))
-        write(self.side, "t", values(range(220, 400)), 1)
-        self.assert_newest(shrunk(self.side, "t", 310, 1), 400, 290)
+        for topic in topics:
+            with self.subTest(topic):
+                self.cli("stream", "update", f"shop/{topic}", "--retention", "200KB", "--keep-at-most", "300KB")
+                self.assert_newest(shrunk(self.side, topic, 110), 250, 98)
+                self.pass_rounds()
+                self.assertEqual(consumed(self.side, topic, 1), values(range(220)))
+                write(self.side, topic, values(range(220, 400)), 1)
+                self.assert_newest(shrunk(self.side, topic, 310, 1), 400, 290)
+
+    @tiers.second
+    def test_a_size_reaches_the_cleaned_records_after_compaction_has_ended(self) -> None:
+        topics = {"least": "--retention", "most": "--keep-at-most"}
+        for topic in topics:
+            self.side.create(topic, 4, {"cleanup.policy": "compact,delete"})
+            write(self.side, topic, values(range(450)))
+        self.cli("storage", "erase")
+        for topic, option in topics.items():
+            self.side.change(topic, "cleanup.policy", "delete")
+            self.cli("stream", "update", f"shop/{topic}", option, "200KB")
+            self.assert_newest(shrunk(self.side, topic, 215), 450, 190)
 
     @tiers.second
     def test_a_size_for_the_whole_topic_is_no_multiple_of_retention_bytes(self) -> None:
@@ -270,18 +289,22 @@ class AgeTest(RetentionCase):
 
     @tiers.second
     def test_a_subscriber_at_the_end_of_a_sealed_segment_meets_no_truncation(self) -> None:
-        self.side.create("t", 1, {"retention.ms": "1"})
-        self.cli("group", "create", "shop/slow", "t", "--subscriber")
-        write(self.side, "t", values(range(3)))
-        self.assertEqual(self.events("t", "--group", "slow"), values(range(3)))
-        for segments in (2, 1):
-            self.cli("stream", "scale", "shop/t", "--segments", segments)
-        write(self.side, "t", values(range(3, 5)))
-        shrunk(self.side, "t", 2)
-        self.pass_rounds()
-        rest = self.done(run("read", "shop/t", "--group", "slow", controller=self.controller))
-        self.assertEqual((rest.out.splitlines(), rest.err), (values(range(3, 5)), ""))
-        shrunk(self.side, "t", 0)
+        self.side.create("aged", 1, {"retention.ms": "1"})
+        self.side.create("sized", 1, {})
+        self.cli("stream", "update", "shop/sized", "--retention", "1B", "--keep-at-most", "1MB")
+        for topic, left in (("aged", 0), ("sized", 1)):
+            group = ("--group", f"slow-{topic}")
+            self.cli("group", "create", f"shop/slow-{topic}", topic, "--subscriber")
+            write(self.side, topic, values(range(3)))
+            self.assertEqual(self.events(topic, *group), values(range(3)))
+            for segments in (2, 1):
+                self.cli("stream", "scale", f"shop/{topic}", "--segments", segments)
+            write(self.side, topic, values(range(3, 5)), batch=1)
+            shrunk(self.side, topic, 2)
+            self.pass_rounds()
+            rest = self.done(run("read", f"shop/{topic}", *group, controller=self.controller))
+            self.assertEqual((rest.out.splitlines(), rest.err), (values(range(3, 5)), ""), topic)
+            shrunk(self.side, topic, left)
 
     @tiers.second
     def test_cleaned_records_expire_under_a_limit_that_a_plain_stream_had(self) -> None:
