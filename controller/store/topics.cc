@@ -36,6 +36,10 @@ std::optional<RetentionPolicy> size_policy(const TopicSettings& settings, std::i
     return RetentionPolicy{.by = RetentionPolicy::By::kSize, .least = std::max<std::int64_t>(total, 1)};
 }
 
+std::string share_of(std::int64_t bytes, std::int64_t partitions) {
+    return std::to_string((bytes - 1) / partitions + 1);
+}
+
 std::optional<RetentionPolicy> policy_of(const TopicSettings& settings, std::int64_t partitions) {
     if (!to_partition_settings(settings, 0).deletes && !MR_MUTANT("topic.retains_compacted")) return std::nullopt;
     const std::int64_t ms = number_of(settings, "retention.ms");
@@ -239,7 +243,7 @@ void follow_policy(records::TopicRecord& topic, const std::optional<RetentionPol
         if (policy->by == RetentionPolicy::By::kTime)
             settings["retention.ms"] = std::to_string(bound);
         else
-            settings["retention.bytes"] = std::to_string((bound - 1) / partitions + 1);
+            settings["retention.bytes"] = share_of(bound, partitions);
     }
     // An absent limit would return to its default when a client next replaces the settings.
     for (const records::TopicDefaultRecord& one : topic.defaults()) {
@@ -249,14 +253,19 @@ void follow_policy(records::TopicRecord& topic, const std::optional<RetentionPol
 }
 
 void follow_partition_count(StreamRecord& record, std::int64_t before) {
-    const TopicSettings settings = settings_of(record.topic());
+    TopicSettings settings = settings_of(record.topic());
     const std::optional<RetentionPolicy> policy = policy_of(settings, partition_count(record));
-    if (policy == policy_of(settings, before)) return;
+    // A copy has its source's setting already.
+    const bool has_share = has_whole_size(record.topic()) && !record.has_copy();
+    if (policy == policy_of(settings, before)) {
+        // The policy shows an age or nothing, so only the share tells the size.
+        if (!has_share || !record.topic().is_policy_new()) return;
+        settings["retention.bytes"] = share_of(size_policy(settings, before)->least, partition_count(record));
+        return put_settings(*record.mutable_topic(), settings);
+    }
     // A size for the whole topic stays, and the setting follows it. Without the flags, only its detail reveals it.
     const std::optional<RetentionPolicy> was = retention_policy(record.config());
-    // A copy has its source's setting already.
-    if (has_whole_size(record.topic()) && !record.has_copy() &&
-        (record.topic().is_policy_new() || was != policy_of(settings, before)))
+    if (has_share && (record.topic().is_policy_new() || was != policy_of(settings, before)))
         return follow_policy(*record.mutable_topic(), was, partition_count(record));
     put_policy(*record.mutable_config(), policy);
     // A bound on the wait for subscribers stays, unless the new size exceeds it.

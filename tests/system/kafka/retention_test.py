@@ -142,9 +142,13 @@ class SizeTest(RetentionCase):
         self.cli("stream", "update", "shop/grown", "--retention", "200KB")
         compacts = ("--set", "cleanup.policy=compact,delete")
         self.cli("stream", "create", "shop/created", "--partitions", 2, "--retention", "200KB", *compacts)
-        for topic in ("grown", "created"):
+        for topic, setting in (("aged", f"retention.ms={HOUR_MS}"), ("paused", "cleanup.policy=compact")):
+            self.cli("stream", "create", f"shop/{topic}", "--partitions", 2, "--retention", "200KB")
+            self.cli("stream", "update", f"shop/{topic}", "--set", setting)
+        for topic in ("grown", "created", "aged", "paused"):
             self.cli("stream", "update", f"shop/{topic}", "--partitions", 6)
-        topics = ("repeated", "equal", "grown", "created")
+        side.change("paused", "cleanup.policy", "delete")
+        topics = ("repeated", "equal", "grown", "created", "aged", "paused")
         for topic in topics:
             write(side, topic, values(range(150)))
         self.cli("storage", "erase")
