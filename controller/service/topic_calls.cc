@@ -108,8 +108,7 @@ void renew_limits(const StreamRecord& was, StreamRecord& now, const TopicRequest
         if (is_named || number_of(before, limit) != number_of(after, limit))
             store::renew_limit(*now.mutable_topic(), limit);
     }
-    if (now.has_copy() && request.replace_settings())
-        now.mutable_topic()->set_sizes_by_offset(!request.is_size_whole());
+    if (now.has_copy()) store::set_size_rule(*now.mutable_topic(), request.size_rule());
     // A lone "at most" that equals the sum of retention.bytes would hide that setting from retention.
     const auto policy = store::retention_policy(now.config());
     if (now.topic().sizes_by_offset() && policy && policy->by == stream::RetentionPolicy::By::kSize &&
@@ -191,7 +190,7 @@ records::Topic to_topic(const StreamRecord& record) {
     topic.set_name(record.topic().name());
     topic.set_id(record.topic().id());
     topic.set_kafka_hash(record.topic().kafka_hash());
-    topic.set_is_size_whole(store::has_whole_size(record.topic()));
+    topic.set_size_rule(store::size_rule(record.topic()));
     topic.set_sealed(record.state() == StreamRecord::SEALED);
     for (const records::PartitionRecord& stored : record.topic().partitions()) {
         records::Topic::Partition& partition = *topic.add_partitions();
@@ -230,7 +229,7 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     if (store_.allows(feature::kOffsetCuts)) {
         for (const std::string_view limit : {"retention.ms", "retention.bytes"}) store::renew_limit(topic, limit);
         topic.set_is_policy_new(true);
-        if (request.is_size_whole()) topic.clear_sizes_by_offset();
+        store::set_size_rule(topic, request.size_rule());
     }
     MR_CO_TRY_VOID(configure_topic(record, request));
     if (!store_.allows(feature::kTopicDefaults)) {

@@ -232,6 +232,17 @@ bool has_whole_size(const records::TopicRecord& topic) {
     return !topic.sizes_by_offset() && number_of(settings_of(topic), "retention.bytes") >= 0;
 }
 
+records::SizeRule size_rule(const records::TopicRecord& topic) {
+    if (!has_whole_size(topic)) return records::SIZE_OF_PARTITION;
+    return topic.is_policy_new() ? records::SIZE_OF_TOPIC : records::SIZE_FROM_EARLIER;
+}
+
+void set_size_rule(records::TopicRecord& topic, records::SizeRule rule) {
+    if (rule == records::SIZE_UNSET) return;
+    topic.set_sizes_by_offset(rule == records::SIZE_OF_PARTITION);
+    topic.set_is_policy_new(rule != records::SIZE_FROM_EARLIER);
+}
+
 void follow_policy(records::TopicRecord& topic, const std::optional<RetentionPolicy>& policy, std::int64_t partitions) {
     TopicSettings settings = settings_of(topic);
     // A stream's policy promises its bytes to the whole stream, however they are spread.

@@ -13,6 +13,7 @@
 #include "controller/stream/epoch.h"
 #include "controller/stream/retention_rules.h"
 #include "proto/records/controller.pb.h"
+#include "proto/records/topic_calls.pb.h"
 
 namespace millrace::controller::store {
 
@@ -52,6 +53,9 @@ Result<void> change_config(records::StreamRecord& record, records::ConfigRecord 
 void renew_limit(records::TopicRecord& topic, std::string_view setting);
 // Whether retention.bytes is only a partition's share of a size for the whole topic.
 bool has_whole_size(const records::TopicRecord& topic);
+records::SizeRule size_rule(const records::TopicRecord& topic);
+// Does nothing if the rule is unset. REQUIRES: feature::kOffsetCuts.
+void set_size_rule(records::TopicRecord& topic, records::SizeRule rule);
 // Sets retention.ms or retention.bytes to what the policy means, and removes the other.
 void follow_policy(records::TopicRecord& topic, const std::optional<stream::RetentionPolicy>& policy,
                    std::int64_t partitions);

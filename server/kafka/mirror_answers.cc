@@ -89,7 +89,7 @@ bool is_mirror(Exchange& exchange) { return exchange.header().client_id.value_or
 void add_identity(const Topic& topic, MirrorSettings& settings) {
     add_fact(settings, kTopicIdSetting, std::to_string(topic.id));
     add_fact(settings, kTopicHashSetting, topic.applied.kafka_hash ? "kafka" : "millrace");
-    add_fact(settings, kTopicSizeSetting, topic.is_size_whole ? "whole" : "partition");
+    add_fact(settings, kTopicSizeSetting, records::SizeRule_Name(topic.size_rule));
 }
 
 Task<Failure> add_readers(Exchange& exchange, MirrorSettings& settings) {

@@ -371,7 +371,7 @@ TopicHandle TopicCache::to_topic(const std::string& scope, const records::Topic&
     topic.applied = to_partition_settings(topic.settings, 0);
     topic.applied.kafka_hash = record.kafka_hash();
     topic.stream = stream;
-    topic.is_size_whole = record.is_size_whole();
+    topic.size_rule = record.size_rule();
     topic.replicas = record.replicas();
     topic.inherited.assign(record.inherited().begin(), record.inherited().end());
     return std::make_shared<const Topic>(std::move(topic));

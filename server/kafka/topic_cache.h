@@ -16,6 +16,7 @@
 #include "common/base/mutex.h"
 #include "common/kafka/groups/topic_ids.h"
 #include "common/model/topic_settings.h"
+#include "proto/records/topic_calls.pb.h"
 #include "server/kafka/control.h"
 
 namespace millrace::records {
@@ -50,7 +51,7 @@ struct Topic {
     StreamName stream{};
     std::int32_t replicas = 0;             // 0: nobody has chosen a replication factor
     std::vector<std::string> inherited{};  // the names in `settings` that have the server's defaults
-    bool is_size_whole = false;            // see records::Topic
+    records::SizeRule size_rule = records::SIZE_UNSET;
 };
 inline TopicId id_of(const Topic& topic) { return to_topic_id(topic.id); }
 using TopicHandle = std::shared_ptr<const Topic>;

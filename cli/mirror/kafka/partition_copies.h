@@ -21,6 +21,7 @@
 #include "common/runtime/asio/thread_pool.h"
 #include "common/runtime/permits.h"
 #include "proto/records/copy_calls.pb.h"
+#include "proto/records/topic_calls.pb.h"
 
 namespace millrace::mirror {
 
@@ -104,7 +105,7 @@ struct TopicCopy {
 
     bool is_from_kafka = false;
     bool has_other_hash = false;
-    bool is_size_whole = false;
+    records::SizeRule size_rule = records::SIZE_OF_PARTITION;
     std::vector<std::string> left_out;  // settings
     std::uint64_t skipped_offsets = 0;
     std::map<std::int32_t, records::CopySkip> unnoted;  // by partition; they share the next call

@@ -22,7 +22,6 @@ bool is_brokers_topic(std::string_view name) {
 
 SourceConfig settings_in(const Librdkafka& rd, const rd_kafka_ConfigResource_t* resource) {
     SourceConfig config;
-    std::string size;  // version 0.5 does not say it, and applies every size to the whole topic
     std::size_t count = 0;
     const auto* const entries = rd.ConfigResource_configs(resource, &count);
     for (const rd_kafka_ConfigEntry_t* const entry : std::span{entries, count}) {
@@ -31,7 +30,7 @@ SourceConfig settings_in(const Librdkafka& rd, const rd_kafka_ConfigResource_t* 
         if (text == nullptr) continue;
         if (name == kafka::kTopicIdSetting) config.id = text;
         if (name == kafka::kTopicHashSetting) config.hash = text;
-        if (name == kafka::kTopicSizeSetting) size = text;
+        if (name == kafka::kTopicSizeSetting) records::SizeRule_Parse(text, &config.size_rule);
         const Result<std::string> value = checked_topic_setting(name, text);
         const bool is_own = rd.ConfigEntry_source(entry) == RD_KAFKA_CONFIG_SOURCE_DYNAMIC_TOPIC_CONFIG;
         if (!is_own && !takes_effect(name)) continue;
@@ -39,8 +38,11 @@ SourceConfig settings_in(const Librdkafka& rd, const rd_kafka_ConfigResource_t* 
         if (value && (is_own || *value != value_of({}, name))) config.settings.emplace(name, *value);
         if (value && !is_own && config.settings.contains(name)) config.defaults.emplace(name, *value);
     }
-    config.is_size_whole =
-        !config.id.empty() && size != "partition" && number_of(config.settings, "retention.bytes") >= 0;
+    if (config.size_rule == records::SIZE_UNSET) {
+        // Neither Kafka nor version 0.5 tells its rule.
+        const bool is_earlier = !config.id.empty() && number_of(config.settings, "retention.bytes") >= 0;
+        config.size_rule = is_earlier ? records::SIZE_FROM_EARLIER : records::SIZE_OF_PARTITION;
+    }
     return config;
 }
 

@@ -14,6 +14,7 @@
 
 #include "cli/mirror/kafka/librdkafka.h"
 #include "common/model/topic_settings.h"
+#include "proto/records/topic_calls.pb.h"
 
 namespace millrace::mirror {
 
@@ -30,7 +31,7 @@ struct SourceConfig {
     std::vector<std::string> left_out;  // the topic's other settings, as NAME=VALUE
     std::string id;                     // empty unless the source is a Millrace
     std::string hash;                   // also empty for version 0.5
-    bool is_size_whole = false;         // see records::Topic
+    records::SizeRule size_rule = records::SIZE_UNSET;
 };
 
 struct SourceGroup {

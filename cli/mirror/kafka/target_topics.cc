@@ -89,7 +89,7 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
     records::TopicRequest wanted = request_for(topic);
     wanted.set_partitions(partitions);
     wanted.set_kafka_hash(config.id.empty() || config.hash == "kafka");
-    wanted.set_is_size_whole(config.is_size_whole);
+    wanted.set_size_rule(config.size_rule);
     for (const auto& [name, value] : settings) {
         records::TopicRequest::Change& change = *wanted.add_settings();
         change.set_name(name);
@@ -128,7 +128,7 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
     // Below feature level 5, a topic gets no replicas, no defaults, and no size for each partition.
     const bool inherits_others = found.replicas() > 0 && !std::ranges::equal(found.inherited(), config.defaults, {}, {},
                                                                              &TopicSettings::value_type::first);
-    const bool has_other_size = found.replicas() > 0 && found.is_size_whole() != config.is_size_whole;
+    const bool has_other_size = found.replicas() > 0 && found.size_rule() != config.size_rule;
     if ((settings_of(found) != settings || inherits_others || has_other_size) && !is_dry_run_) {
         wanted.set_replace_settings(true);
         const auto changed = co_await call(proto::kChangeTopicMethod, wanted);

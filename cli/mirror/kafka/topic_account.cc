@@ -37,9 +37,8 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
                         topic.name + ": " + (topic.trouble.empty() ? "a partition has no leader" : topic.trouble)};
     }
     const std::int64_t expired_ms = topic.retention_ms() >= 0 ? now_ms - topic.retention_ms() : 0;
-    // Under a size for the whole topic, one partition may hold all of it.
-    const std::int64_t shares = topic.is_size_whole ? std::ssize(topic.partitions) : 1;
-    const std::int64_t bytes = std::min(topic.limit("retention.bytes"), INT64_MAX / shares) * shares;
+    // A size for the whole topic cuts by the order of arrival, which differs in a copy. So only the share is certain.
+    const std::int64_t bytes = topic.limit("retention.bytes");
     records::CopyRequest request;
     for (std::size_t index = 0; index < topic.copied_partitions && (expired_ms > 0 || bytes >= 0); ++index) {
         records::CopyLimit& limit = *request.add_limits();
@@ -70,9 +69,10 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
                                    " would delete");
         const std::int64_t reach = std::min(copy.reaches(partition.name.index), held.end);
         if (reach <= held.start) continue;
+        const std::string verb = topic.size_rule == records::SIZE_OF_PARTITION ? "would" : "may";
         account.lacking.emplace(
             Lack::kRetention,
-            "retention would delete " + offsets_title(topic.name, partition.name.index, held.start, reach) +
+            "retention " + verb + " delete " + offsets_title(topic.name, partition.name.index, held.start, reach) +
                 ", which the source still holds. To keep them, raise its retention.ms or retention.bytes");
     }
     if (expired_ms > 0 && !topic.ages_trouble.empty())

@@ -333,7 +333,7 @@ private:
         topic.settings_asked_at = asked_at;
         topic.is_from_kafka = config.id.empty();
         topic.has_other_hash = shape.has_other_hash;
-        topic.is_size_whole = config.is_size_whole;
+        topic.size_rule = config.size_rule;
         topic.left_out = std::move(config.left_out);
         topic.copied_partitions = shape.partitions.size();
         if (context_.is_dry_run) {
@@ -379,7 +379,7 @@ private:
     // The positions of stream clients count bytes in the source's segments, and a topic's copy has other segments.
     Task<Result<void>> account_for_readers(Account& account) {
         if (std::ranges::all_of(running(), &TopicCopy::is_from_kafka)) co_return ok();
-        account.remarks.insert("a topic's copy gets no scaling policy, tags or seal");
+        account.remarks.insert("a topic's copy gets no scaling policy, tags, seal or --keep-at-most");
         MR_CO_TRY(const auto readers, co_await ask([](SourceCluster& cluster) { return cluster.readers(); }));
         if (!readers) {
             account.remarks.insert("the source does not list its reader groups and bookmarks, which are not copied");

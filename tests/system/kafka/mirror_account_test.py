@@ -159,6 +159,12 @@ class OlderSideTest(AccountCase):
         self.refused(self.run_mirror("--finish"), 1, "would age from their arrival: the source is below")
         self.done(self.run_mirror("--finish", "--accept", "settings"))
 
+    def test_a_copy_keeps_the_retention_bytes_of_an_older_source_when_it_grows(self) -> None:
+        self.replace("source")
+        self.copy_orders({"retention.bytes": "8000000"}).close()
+        self.done(self.run_mirror("--finish"))
+        self.assertIn(b"retention.bytes=8000000", self.cli("stream", "update", "shop/orders", "--partitions", 8))
+
 
 @tiers.second
 class DefaultsTest(TwoSides):
