@@ -227,6 +227,9 @@ class CommandTest(WorkersCase):
         self.start()
         self.write("a")
         Path(self.path("keep")).touch()
+        # Under nohup or in the background, the worker would inherit these signals as ignored.
+        for number in (signal.SIGINT, signal.SIGHUP):
+            self.addCleanup(signal.signal, number, signal.signal(number, signal.SIG_DFL))
         for number in (signal.SIGINT, signal.SIGHUP, signal.SIGKILL):
             work, child = child_of("wait")
             wait_for(lambda w=work, n=number: w.process.send_signal(n) or w.process.poll(), "the worker's end")
