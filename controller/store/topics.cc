@@ -170,9 +170,13 @@ bool changes_topic(const StreamRecord& was, const StreamRecord& now) {
     const auto seen = [](const StreamRecord& record) {
         std::vector<std::int64_t> preludes;
         for (const auto& one : record.topic().partitions()) preludes.push_back(one.prelude_bytes());
-        return std::tuple{is_visible_topic(record),          record.state() == StreamRecord::SEALED,
-                          record.topic().settings_version(), record.topic().ages_by_offset(),
-                          record.topic().sizes_by_offset(),  std::move(preludes)};
+        return std::tuple{is_visible_topic(record),
+                          record.state() == StreamRecord::SEALED,
+                          record.topic().settings_version(),
+                          record.topic().ages_by_offset(),
+                          record.topic().sizes_by_offset(),
+                          record.topic().is_policy_new(),
+                          std::move(preludes)};
     };
     // Queues keep a prelude's records in memory, and a truncation can take some without moving its start.
     const bool has_cut_prelude = was.topic().has_prelude() && was.has_truncate() && !now.has_truncate();

@@ -239,6 +239,20 @@ class SizeTest(RetentionCase):
                 self.assertEqual(len(consumed(self.side, topic)), 150)
 
     @tiers.second
+    def test_a_copy_follows_when_its_source_renews_a_size(self) -> None:
+        target = self.controller
+        self.kafka_server("--kafka-scope", "shop", name="source")
+        self.source, source = Side(self.brokers), self.controller
+        self.cli("scope", "create", "shop")
+        self.cli("stream", "create", "shop/t", "--retention", "200KB")
+        self.cli("stream", "update", "shop/t", "--partitions", 1, "--yes")
+        self.controller = target
+        self.refused(self.run_mirror("--finish", "--groups", "nobody"), 1, "nothing was finished")
+        self.done(run("stream", "update", "shop/t", "--retention", "200KB", controller=source))
+        self.done(self.run_mirror("--finish"))
+        self.assertIn(b"retention.bytes=50000", self.cli("stream", "update", "shop/t", "--partitions", 4))
+
+    @tiers.second
     def test_the_account_names_all_that_a_whole_size_takes_from_a_copy(self) -> None:
         target, counts = self.controller, (500, 500, 500, 1900)
         source = self.kafka_server("--retention-period-seconds", "24h", "--kafka-scope", "shop", name="source")
