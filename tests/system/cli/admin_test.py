@@ -72,7 +72,9 @@ class AdminTest(SystemTest):
     def test_a_flipped_bit_is_named(self):
         server = self.filled()
         server.terminate()
-        name = next(row["object"] for row in self.table("objects", server.directory) if row["kind"] == "data")
+        # An object that compaction has replaced stays for a while, but damage to it is only a remark.
+        objects = self.table("objects", server.directory)
+        name = next(row["object"] for row in objects if row["kind"] == "data" and row["live_extents"] > 0)
         with open(os.path.join(server.directory, "storage", name), "r+b") as file:
             file.seek(1000)
             byte = file.read(1)[0]
