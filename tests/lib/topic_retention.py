@@ -5,11 +5,13 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 
 from confluent_kafka import OFFSET_BEGINNING, Producer, TopicPartition
+from confluent_kafka.admin import ConfigResource, ConfigSource
 
 from lib.harness import PATIENCE_S, wait_for
 from lib.topic_mirror import Side, TopicMirrorCase, drain
 
 LIMIT = 200_000
+OWN_SETTING = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
 EACH_SECOND = ("--retention-period-seconds", "1", "--containers", "3")
 
 
@@ -71,6 +73,14 @@ def consumed(side: Side, topic: str, partition: int = 0) -> list[bytes]:
 def shrunk(side: Side, topic: str, most: int, partition: int = 0) -> list[bytes]:
     wait_for(lambda: len(consumed(side, topic, partition)) <= most, f"the retention of {topic}", pause_s=0.3)
     return consumed(side, topic, partition)
+
+
+def send_settings_back(side: Side, topic: str) -> None:
+    """Changes one setting, as a client of AlterConfigs must: together with all that stay."""
+    (described,) = side.admin.describe_configs([ConfigResource("topic", topic)]).values()
+    own = {name: one.value for name, one in described.result(PATIENCE_S).items() if one.source == OWN_SETTING}
+    resource = ConfigResource("topic", topic, {**own, "max.message.bytes": "2000000"})
+    side.admin.alter_configs([resource])[resource].result(PATIENCE_S)
 
 
 class RetentionCase(TopicMirrorCase):
