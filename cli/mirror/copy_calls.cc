@@ -87,6 +87,12 @@ Task<Result<std::vector<StreamName>>> list_possible_copies(client::ControllerCli
     co_return streams;
 }
 
+TopicSettings settings_of(const records::Topic& topic) {
+    TopicSettings settings;
+    for (const records::Topic::Setting& one : topic.settings()) settings.emplace(one.name(), one.value());
+    return settings;
+}
+
 std::string offsets_title(const std::string& topic, std::int32_t partition, std::int64_t begin, std::int64_t end) {
     return "the offsets " + std::to_string(begin) + " to " + std::to_string(end - 1) + " of partition " +
            std::to_string(partition) + " of " + topic;

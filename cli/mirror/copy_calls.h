@@ -8,7 +8,9 @@
 
 #include "cli/mirror/patterns.h"
 #include "client/control/controller_client.h"
+#include "common/model/topic_settings.h"
 #include "proto/records/copy_calls.pb.h"
+#include "proto/records/topic_calls.pb.h"
 
 namespace millrace::mirror {
 
@@ -29,6 +31,7 @@ Task<Result<Listing>> list_scopes_of(client::ControllerClient& controller, const
 // The streams of the target that may be copies of the patterns' matches.
 Task<Result<std::vector<StreamName>>> list_possible_copies(client::ControllerClient& target, const Patterns& patterns);
 
+TopicSettings settings_of(const records::Topic& topic);
 // Returns "the offsets 5 to 9 of partition 0 of TOPIC", for an `end` of 10.
 std::string offsets_title(const std::string& topic, std::int32_t partition, std::int64_t begin, std::int64_t end);
 // Says what the copy lacks because of the skip.

@@ -35,17 +35,45 @@ Task<Result<std::int64_t>> skip_lost_offsets(BatchCalls& calls, StreamName strea
     co_return found.end;
 }
 
+// A size for the whole topic cuts by the order of arrival, which differs in a copy. So only the share is certain.
+Task<void> warn_of_size(const Context& context, StreamName stream, const records::Topic& topic) {
+    const TopicSettings settings = settings_of(topic);
+    const std::int64_t bytes = number_of(settings, "retention.bytes");
+    const bool is_whole =
+        topic.size_rule() == records::SIZE_OF_TOPIC || topic.size_rule() == records::SIZE_FROM_EARLIER;
+    if (!is_whole || bytes < 0 || !to_partition_settings(settings, 0).deletes) co_return;
+    records::CopyRequest request;
+    for (int index = 0; index < topic.partitions_size(); ++index) {
+        records::CopyLimit& limit = *request.add_limits();
+        limit.set_partition(index);
+        limit.set_bytes(bytes);
+    }
+    const auto warn = [&](const std::string& what) {
+        context.say("retention may delete " + what + ", which the source may have kept. To keep them, raise its " +
+                    "retention.bytes at once");
+    };
+    // A failover must not fail for want of a warning.
+    const Result<records::Copy> copy = co_await describe_copy(context.target.controller, stream, request);
+    if (!copy || copy->reaches_size() != topic.partitions_size()) co_return warn("records of " + topic.name());
+    for (int index = 0; index < topic.partitions_size(); ++index) {
+        const std::int64_t start = std::max<std::int64_t>(topic.partitions(index).start_offset(), 0);
+        if (copy->reaches(index) > start) warn(offsets_title(topic.name(), index, start, copy->reaches(index)));
+    }
+}
+
 // Leaves a gap in each partition, and says where the copied records end.
-Task<Result<std::string>> end_topic(client::ClientCore& target, BatchCalls& calls, StreamName stream,
-                                    std::string name) {
+Task<Result<std::string>> end_topic(const Context& context, BatchCalls& calls, StreamName stream, std::string name) {
+    client::ClientCore& target = context.target;
     records::TopicRequest request;
     request.set_scope(stream.scope);
     request.set_topic(name);
+    request.set_with_offsets(true);
     MR_CO_TRY(const std::string reply,
               co_await target.controller.call(std::string{proto::kDescribeTopicMethod}, request.SerializeAsString()));
     records::Topic topic;
     if (!topic.ParseFromString(reply))
         co_return Error{ErrorCode::kBadRequest, "the controller's description of topic " + name + " is malformed"};
+    co_await warn_of_size(context, stream, topic);
     std::vector<std::string> ends(static_cast<std::size_t>(topic.partitions_size()));
     const std::int64_t now_ms = target.runtime.clock.wall_now().time_since_epoch().count();
     const auto end_partition = [&](std::size_t index) -> Task<Result<void>> {
@@ -96,7 +124,7 @@ Task<Result<void>> finish_without_source(Context context, Patterns patterns) {
         }
         for (const records::CopySkip& skip : copy->skipped()) context.say(describe_skip(copy->topic(), skip));
         Result<std::string> end = std::string{};
-        if (is_topic) end = co_await end_topic(target, calls, stream, copy->topic());
+        if (is_topic) end = co_await end_topic(context, calls, stream, copy->topic());
         if (!end) co_return end.error();
         MR_CO_TRY_VOID(co_await finish_copy(target.controller, stream, copy->id()));
         if (!is_topic) end = co_await end_of_stream(target, stream);

@@ -12,12 +12,6 @@
 namespace millrace::mirror {
 namespace {
 
-TopicSettings settings_of(const records::Topic& topic) {
-    TopicSettings settings;
-    for (const records::Topic::Setting& one : topic.settings()) settings.emplace(one.name(), one.value());
-    return settings;
-}
-
 // The controller's refusals are final, but the mirror retries their code.
 Error as_cause(Error error, const std::string& doing) {
     const bool is_refusal = error.is(ErrorCode::kFailedPrecondition) && error.fate() == Fate::kNotApplied;

@@ -56,11 +56,12 @@ class CopiedSizesTest(RetentionCase):
         source = self.kafka_server("--retention-period-seconds", "24h", "--kafka-scope", "shop", name="source")
         self.source = Side(self.brokers)
         self.cli("scope", "create", "shop")
-        for topic in ("over", "altered"):
+        for topic in ("over", "raised", "altered"):
             self.cli("stream", "create", f"shop/{topic}", "--partitions", 4, "--retention", "2MB")
         # The mirror makes large batches, and would compress other values.
         for partition, count in enumerate(counts):
-            write(self.source, "over", [os.urandom(1000) for _ in range(count)], partition)
+            for topic in ("over", "raised"):
+                write(self.source, topic, [os.urandom(1000) for _ in range(count)], partition)
         write(self.source, "altered", [os.urandom(1000) for _ in range(1500)])
         self.controller = target
         refusal = self.run_mirror("--finish")
@@ -69,10 +70,14 @@ class CopiedSizesTest(RetentionCase):
         self.assertIsNotNone(named, refusal)
         source.kill()
         send_settings_back(self.side, "altered")
-        self.done(self.run_mirror("--finish", "--source-lost"))
+        self.side.change("raised", "retention.bytes", "3000000")
+        failover = self.done(self.run_mirror("--finish", "--source-lost")).out.decode()
+        self.assertIn(named[0], failover)
+        self.assertNotIn("of raised", failover)
         shrunk(self.side, "over", 1899, 3)
         self.pass_rounds()
         self.assertGreaterEqual(len(consumed(self.side, "over", 3)), 1899 - int(named[1]))
+        self.assertEqual(len(consumed(self.side, "raised", 3)), 1900)
         self.assertEqual(len(consumed(self.side, "altered")), 1500)
 
 
