@@ -5,7 +5,9 @@
 #include <charconv>
 
 #include "common/base/crc32c.h"
+#include "common/model/offset_gap.h"
 #include "common/model/topic.h"
+#include "tests/sim/probes.h"
 
 namespace millrace::testing {
 namespace {
@@ -21,6 +23,8 @@ std::uint64_t leading_number(std::string_view text) {
     return number;
 }
 
+std::uint64_t accepted_losses() { return sim::probe_count("ledger.loss_accepted"); }
+
 }  // namespace
 
 void Violations::add(const std::string& who, const std::string& what) {
@@ -28,6 +32,9 @@ void Violations::add(const std::string& who, const std::string& what) {
     const auto now = clock_.now().time_since_epoch() / std::chrono::milliseconds{1};
     text_ += "at " + std::to_string(now) + " ms, " + who + ": " + what + "\n";
 }
+
+TopicChecker::TopicChecker(Violations& violations, std::int32_t partitions)
+    : violations_{violations}, partitions_(partitions), losses_before_{accepted_losses()} {}
 
 // The origin decides all bytes, so the checker need not keep them.
 std::string TopicChecker::value_of(const Origin& origin) {
@@ -88,6 +95,18 @@ void TopicChecker::saw_record(const std::string& who, std::int32_t partition, st
     if (const std::string& first = places_.try_emplace(origin, place).first->second; first != place)
         violations_.add(who, "record " + origin.to_string() + " has two offsets: " + first + " and " + place);
     state.known.end = std::max(state.known.end, offset + 1);
+    for (const auto& [from, to] : state.skips) {
+        if (from <= offset && offset < to) violations_.add(who, "a fetch skipped " + place);
+    }
+}
+
+void TopicChecker::saw_skip(const std::string& who, std::int32_t partition, std::int64_t from, std::int64_t to) {
+    Partition& state = partitions_.at(partition);
+    const auto later = state.records.lower_bound(to);
+    const std::int64_t end = later == state.records.begin() ? 0 : std::prev(later)->first + 1;
+    if (accepted_losses() == losses_before_ || end > from || to - end < kRecoveryOffsetGap)
+        return violations_.add(who, "a fetch skipped " + place_name(partition, from));
+    state.skips.emplace(from, to);
 }
 
 void TopicChecker::saw_event(const std::string& who, std::string_view value) {

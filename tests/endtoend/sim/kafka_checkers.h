@@ -40,7 +40,7 @@ public:
         std::int64_t end = 0;
     };
 
-    TopicChecker(Violations& violations, std::int32_t partitions) : violations_{violations}, partitions_(partitions) {}
+    TopicChecker(Violations& violations, std::int32_t partitions);
 
     // Returns the writer's next value. The writer has no space in its name, and sends all values to one partition.
     std::string next_value(const std::string& writer);
@@ -59,6 +59,9 @@ public:
     void saw_producer_id(const std::string& who, std::int64_t id);
     // For an acknowledgement and for a read alike.
     void saw_record(const std::string& who, std::int32_t partition, std::int64_t offset, std::string_view value);
+    // A fetch has left out the offsets from `from` up to `to`. That is right only in the gap which `trust-disks`
+    // leaves, and no record may ever show there.
+    void saw_skip(const std::string& who, std::int32_t partition, std::int64_t from, std::int64_t to);
     // For a reader that must get each record once, and each key in order.
     void saw_event(const std::string& who, std::string_view value);
     // The lowest known offset whose record the reader still needs.
@@ -85,6 +88,7 @@ private:
         Bounds known;
         std::int64_t start_max = 0;
         std::map<std::int64_t, Origin> records;
+        std::set<std::pair<std::int64_t, std::int64_t>> skips;
     };
 
     struct Reader {
@@ -100,6 +104,7 @@ private:
 
     Violations& violations_;
     std::vector<Partition> partitions_;
+    const std::uint64_t losses_before_;             // that earlier tests of this process have accepted
     std::map<std::string, std::uint64_t> written_;  // by writer
     std::map<Origin, std::string> places_;
     std::set<std::int64_t> producer_ids_;

@@ -158,7 +158,8 @@ std::int64_t take_records(KafkaCaller& caller, const FetchResponse::Partition& a
         const bool is_old = TopicChecker::is_in_prelude(record.offset);
         if (is_old) MR_PROBE("endtoend.prelude_was_read");
         const auto takes = static_cast<std::int64_t>(is_old ? wire::kEventHeaderBytes + record.value.size() : 1);
-        if (record.offset >= next + takes) caller.complain("a fetch skipped offset " + std::to_string(next));
+        if (record.offset >= next + takes)
+            caller.scene.topic.saw_skip(caller.name, answer.partition_index, next, record.offset);
         next = std::max(next, record.offset + 1);
     }
     if (next > answer.high_watermark && !records->empty()) caller.complain("a fetch went beyond the high watermark");

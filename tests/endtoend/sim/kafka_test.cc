@@ -9,6 +9,7 @@
 
 #include "common/telemetry/log.h"
 #include "tests/endtoend/sim/kafka_workload.h"
+#include "tests/sim/probes.h"
 #include "tests/sim/scoped_mutant.h"
 #include "tests/sim/seeded_test.h"
 
@@ -131,6 +132,23 @@ TEST_F(KafkaCheckers, NoticeDoubledChangedAndReplacedRecords) {
     expect_violation("names two records");
     topic_.saw_record("r", 0, 2, second_ + "x");
     expect_violation("nobody wrote");
+}
+
+TEST_F(KafkaCheckers, AllowASkipOnlyInTheEmptyGapOfAnAcceptedLoss) {
+    constexpr std::int64_t kFar = std::int64_t{1} << 40;
+    topic_.saw_record("r", 0, 0, first_);
+    topic_.saw_skip("r", 0, 2, kFar);
+    expect_violation("skipped offset 2 of");
+    sim::count_probe("ledger.loss_accepted");
+    topic_.saw_skip("r", 0, 3, 1000);
+    expect_violation("skipped offset 3 of");
+    topic_.saw_skip("r", 0, 0, kFar);
+    expect_violation("skipped offset 0 of");
+    const std::string before = violations_.text();
+    topic_.saw_skip("r", 0, 1, kFar);
+    EXPECT_EQ(violations_.text(), before);
+    topic_.saw_record("r", 0, 1, second_);
+    expect_violation("skipped offset 1 of");
 }
 
 TEST_F(KafkaCheckers, NoticeReorderedAndLostRecords) {
