@@ -54,6 +54,7 @@ Task<void> warn_of_size(const Context& context, StreamName stream, const records
     };
     // A failover must not fail for want of a warning.
     const Result<records::Copy> copy = co_await describe_copy(context.target.controller, stream, request);
+    if (!copy) context.say("cannot tell which records of " + topic.name() + " its size cuts: " + copy.error().detail());
     if (!copy || copy->reaches_size() != topic.partitions_size()) co_return warn("records of " + topic.name());
     for (int index = 0; index < topic.partitions_size(); ++index) {
         const std::int64_t start = std::max<std::int64_t>(topic.partitions(index).start_offset(), 0);
