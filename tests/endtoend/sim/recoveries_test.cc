@@ -77,8 +77,7 @@ private:
         old_.set_own_faults(false);
         // Only faults can keep the nodes from answering.
         if (!has_faults) ASSERT_EQ(recovered.ok(), request_.force) << recovered.error().to_string();
-        // Under faults, an earlier attempt may have heard no node, begun its work and died. The cluster must go on.
-        if (!recovered && changes_ == (has_faults ? earlier_changes_ : 0)) {
+        if (!recovered && changes_ == 0) {
             MR_PROBE("endtoend.recovery_refused");
             write(1s);
             ASSERT_TRUE(world_.run_until([this] { return acknowledged_ == written_; }, 3min)) << old_.describe();
@@ -104,7 +103,6 @@ private:
     // Repeats the command after each death and each failure of the storage.
     Result<void> recover() {
         for (int deaths = static_cast<int>(random_.between(0, 3));; --deaths) {
-            earlier_changes_ = changes_;
             const auto is_dead = std::make_shared<bool>();
             const std::shared_ptr session = world_.run([this] { return ensemble_.open(tool_.runtime()); }).value();
             // The command first waits for the answers of living nodes.
@@ -258,8 +256,7 @@ private:
     metadata::SimulatedEnsemble ensemble_{world_.executor(), world_.clock(), world_.fork_seed()};  // of the new cluster
     migrate::RecoverRequest request_{.cluster = {},
                                      .report = [](const migrate::RecoveryReport&) { return std::string{"a report"}; }};
-    std::uint64_t changes_ = 0;          // by the command
-    std::uint64_t earlier_changes_ = 0;  // before its last attempt
+    std::uint64_t changes_ = 0;  // by the command
     SimNodes::Image image_;
     std::optional<SimNodes> new_;
     std::optional<client::ClientCore> client_;

@@ -26,8 +26,8 @@ public:
         co_return Error{ErrorCode::kUnavailable, "another storage is in its place"};
     }
     Task<Result<void>> change_id(StorageId id) override {
-        ++changes_;
         MR_CO_TRY_VOID(co_await call());
+        ++changes_;
         id_ = documents_->id = id;
         co_return co_await call();
     }

@@ -30,7 +30,7 @@ struct SimDocuments {
 };
 
 // One process's view. `is_dead` says when its calls lose their effect. `changes` counts the objects, and the documents
-// outside the history's folder, that it has begun to write or to remove.
+// outside the history's folder, that it has begun to write or to remove. A new id counts once it has taken effect.
 std::unique_ptr<storage::LongTermStorage> with_documents(std::shared_ptr<SimDocuments> documents, Clock& clock,
                                                          std::unique_ptr<storage::ObjectStorage> objects,
                                                          const bool& is_dead, std::uint64_t& changes);
