@@ -48,9 +48,10 @@ Task<void> warn_of_size(const Context& context, StreamName stream, const records
         limit.set_partition(index);
         limit.set_bytes(bytes);
     }
+    // Any other value would apply to each partition alone, and could cut a large one that the whole size keeps.
     const auto warn = [&](const std::string& what) {
-        context.say("retention may delete " + what + ", which the source may have kept. To keep them, raise its " +
-                    "retention.bytes at once");
+        context.say("retention may delete " + what + ", which the source may have kept. To keep them, set its " +
+                    "retention.bytes to -1 at once");
     };
     // A failover must not fail for want of a warning.
     const Result<records::Copy> copy = co_await describe_copy(context.target.controller, stream, request);

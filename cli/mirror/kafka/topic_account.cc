@@ -70,10 +70,13 @@ Task<Result<void>> account_for_topic(const Context& context, const TopicCopy& to
         const std::int64_t reach = std::min(copy.reaches(partition.name.index), held.end);
         if (reach <= held.start) continue;
         const std::string verb = topic.size_rule == records::SIZE_OF_PARTITION ? "would" : "may";
-        account.lacking.emplace(
-            Lack::kRetention,
-            "retention " + verb + " delete " + offsets_title(topic.name, partition.name.index, held.start, reach) +
-                ", which the source still holds. To keep them, raise its retention.ms or retention.bytes");
+        // In a Millrace, a higher limit can replace a whole size or an earlier rule, and then delete more.
+        const char* const advice = topic.is_from_kafka ? "raise its retention.ms or retention.bytes"
+                                                       : "set its retention.ms and retention.bytes to -1";
+        account.lacking.emplace(Lack::kRetention,
+                                "retention " + verb + " delete " +
+                                    offsets_title(topic.name, partition.name.index, held.start, reach) +
+                                    ", which the source still holds. To keep them, " + advice);
     }
     if (expired_ms > 0 && !topic.ages_trouble.empty())
         account.lacking.emplace(

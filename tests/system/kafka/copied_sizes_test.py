@@ -5,9 +5,9 @@ import os
 import re
 
 from lib import tiers
-from lib.harness import run
+from lib.harness import Server, run
 from lib.topic_mirror import Side
-from lib.topic_retention import RetentionCase, consumed, send_settings_back, shrunk, values, write
+from lib.topic_retention import EACH_SECOND, RetentionCase, consumed, send_settings_back, shrunk, values, write
 
 
 class CopiedSizesTest(RetentionCase):
@@ -79,6 +79,34 @@ class CopiedSizesTest(RetentionCase):
         self.assertGreaterEqual(len(consumed(self.side, "over", 3)), 1899 - int(named[1]))
         self.assertEqual(len(consumed(self.side, "raised", 3)), 1900)
         self.assertEqual(len(consumed(self.side, "altered")), 1500)
+
+    def make_uneven_topics(self, *topics: str) -> Server:
+        """Returns the source. Each topic is below its size, but its first partition has three times its share."""
+        target = self.controller
+        source = self.kafka_server(*EACH_SECOND, "--kafka-scope", "shop", name="source")
+        self.source = Side(self.brokers)
+        self.cli("scope", "create", "shop")
+        for topic in topics:
+            self.cli("stream", "create", f"shop/{topic}", "--partitions", 4, "--retention", "2MB")
+            write(self.source, topic, [os.urandom(1000) for _ in range(1500)])
+        self.controller = target
+        return source
+
+    def follow_advice(self, side: Side, topic: str, message: str) -> None:
+        advice = re.search(rf"of {topic}, .* set its (.*) to (-?\d+)", message)
+        self.assertIsNotNone(advice, message)
+        for setting in advice[1].split(" and "):
+            side.change(topic, setting, advice[2])
+
+    def test_the_advice_against_a_cut_keeps_all_records(self) -> None:
+        source = self.make_uneven_topics("planned", "sudden")
+        self.follow_advice(self.source, "planned", self.run_mirror("--finish").err)
+        self.assertNotIn("of planned", self.run_mirror("--finish").err)
+        source.kill()
+        self.follow_advice(self.side, "sudden", self.done(self.run_mirror("--finish", "--source-lost")).out.decode())
+        self.pass_rounds()
+        for topic in ("planned", "sudden"):
+            self.assertEqual(len(consumed(self.side, topic)), 1500)
 
 
 if __name__ == "__main__":
