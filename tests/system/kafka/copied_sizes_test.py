@@ -3,9 +3,12 @@
 
 import os
 import re
+from unittest import mock
 
 from lib import tiers
 from lib.harness import Server, run
+from lib.memory_s3 import MemoryS3
+from lib.storage_servers import KEYS, isolate_from_aws
 from lib.topic_mirror import Side
 from lib.topic_retention import EACH_SECOND, RetentionCase, consumed, send_settings_back, shrunk, values, write
 
@@ -72,7 +75,8 @@ class CopiedSizesTest(RetentionCase):
         send_settings_back(self.side, "altered")
         self.side.change("raised", "retention.bytes", "3000000")
         failover = self.done(self.run_mirror("--finish", "--source-lost")).out.decode()
-        self.assertIn(named[0], failover)
+        warned = re.search(named.re, failover)
+        self.assertGreaterEqual(int(warned[1]), int(named[1]))
         self.assertNotIn("of raised", failover)
         shrunk(self.side, "over", 1899, 3)
         self.pass_rounds()
@@ -107,6 +111,31 @@ class CopiedSizesTest(RetentionCase):
         self.pass_rounds()
         for topic in ("planned", "sudden"):
             self.assertEqual(len(consumed(self.side, topic)), 1500)
+
+    def test_a_failover_ends_while_the_storage_of_the_target_hangs(self) -> None:
+        isolate_from_aws()
+        s3 = MemoryS3()
+        self.addCleanup(s3.close)
+        with mock.patch.dict(os.environ, KEYS, AWS_ENDPOINT_URL=s3.url):
+            target = self.kafka_server("--storage", "s3://bucket/copies", "--kafka-scope", "shop", name="distant")
+            side = Side(self.brokers)
+            # The command finishes 16 copies at once.
+            topics = [f"t{number}" for number in range(17)]
+            source = self.make_uneven_topics(*topics)
+            self.refused(self.run_mirror("--finish"), 1, "nothing was finished")
+            source.kill()
+            self.cli("storage", "flush")
+            # The restart empties the cache.
+            target.kill()
+            target.start()
+        for topic in topics:
+            side.bounds(topic)
+        s3.add_fault("hang", "GET range=")
+        failover = self.done(self.run_mirror("--finish", "--source-lost")).out.decode()
+        for topic in topics:
+            self.assertIn(f"retention may delete records of {topic},", failover)
+            self.assertIn(f"shop/{topic} is finished", failover)
+        self.assertIn("long-term storage", failover)
 
 
 if __name__ == "__main__":
