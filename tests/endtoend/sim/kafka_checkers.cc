@@ -95,7 +95,7 @@ void TopicChecker::saw_record(const std::string& who, std::int32_t partition, st
     if (const std::string& first = places_.try_emplace(origin, place).first->second; first != place)
         violations_.add(who, "record " + origin.to_string() + " has two offsets: " + first + " and " + place);
     state.known.end = std::max(state.known.end, offset + 1);
-    for (const auto& [from, to] : state.skips) {
+    for (const auto& [to, from] : state.skips) {
         if (from <= offset && offset < to) violations_.add(who, "a fetch skipped " + place);
     }
 }
@@ -103,10 +103,13 @@ void TopicChecker::saw_record(const std::string& who, std::int32_t partition, st
 void TopicChecker::saw_skip(const std::string& who, std::int32_t partition, std::int64_t from, std::int64_t to) {
     Partition& state = partitions_.at(partition);
     const auto later = state.records.lower_bound(to);
-    const std::int64_t end = later == state.records.begin() ? 0 : std::prev(later)->first + 1;
-    if (accepted_losses() == losses_before_ || end > from || to - end < kRecoveryOffsetGap)
+    const std::int64_t end = later == state.records.begin() ? from : std::prev(later)->first + 1;
+    // Each accepted loss explains one gap in a partition.
+    const std::size_t gaps = state.skips.size() + (state.skips.contains(to) ? 0 : 1);
+    if (gaps > accepted_losses() - losses_before_ || end > from || to - end < kRecoveryOffsetGap)
         return violations_.add(who, "a fetch skipped " + place_name(partition, from));
-    state.skips.emplace(from, to);
+    std::int64_t& first = state.skips.try_emplace(to, from).first->second;
+    first = std::min(first, from);
 }
 
 void TopicChecker::saw_event(const std::string& who, std::string_view value) {

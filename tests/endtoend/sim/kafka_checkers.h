@@ -88,7 +88,7 @@ private:
         Bounds known;
         std::int64_t start_max = 0;
         std::map<std::int64_t, Origin> records;
-        std::set<std::pair<std::int64_t, std::int64_t>> skips;
+        std::map<std::int64_t, std::int64_t> skips;  // the first skipped offset, by the next used one
     };
 
     struct Reader {

@@ -147,8 +147,17 @@ TEST_F(KafkaCheckers, AllowASkipOnlyInTheEmptyGapOfAnAcceptedLoss) {
     const std::string before = violations_.text();
     topic_.saw_skip("r", 0, 1, kFar);
     EXPECT_EQ(violations_.text(), before);
+    topic_.saw_skip("r", 0, 4, 2 * kFar);
+    expect_violation("skipped offset 4 of");
     topic_.saw_record("r", 0, 1, second_);
     expect_violation("skipped offset 1 of");
+}
+
+TEST_F(KafkaCheckers, AllowNoNarrowSkipBeforeTheFirstKnownRecord) {
+    constexpr std::int64_t kFar = std::int64_t{1} << 40;
+    sim::count_probe("ledger.loss_accepted");
+    topic_.saw_skip("r", 0, kFar, kFar + 5);
+    expect_violation("a fetch skipped");
 }
 
 TEST_F(KafkaCheckers, NoticeReorderedAndLostRecords) {
