@@ -304,6 +304,23 @@ TEST_F(BookieTest, ADamagedBatchOfTheNewestFileMayHaveHeldAnything) {
     }
 }
 
+// The last batch holds a new lane's promise and its first state, and no witness follows it.
+TEST_F(BookieTest, StartsAgainAndAgainWithANewLaneBehindADamagedBatch) {
+    create(1);
+    ASSERT_EQ(add(1, 2, "victim"), "ok");
+    ASSERT_EQ(add(1, 3, "after"), "ok");
+    ASSERT_EQ(fence(9), "not found");
+    lose_power();
+    damage_batch_of("victim");
+    for (int start = 0; start < 3; ++start) {
+        ASSERT_EQ(code(open()), "ok") << "start " << start;
+        EXPECT_EQ(read(1, 3), "after");
+        ASSERT_EQ(bookie->ledgers().size(), 2u);
+        EXPECT_TRUE(bookie->ledgers().back().fenced);
+        lose_power();
+    }
+}
+
 TEST_F(BookieTest, ServesALedgerWhoseStateIsLost) {
     create(1);
     close();

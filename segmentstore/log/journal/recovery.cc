@@ -584,7 +584,10 @@ private:
             // A later batch proves that this one was durable, but the batches in between are damaged too.
             if (batch.damaged_at) co_return damaged(found.path, *batch.damaged_at, kDamagedEntry);
             for (auto& [record, body_offset] : batch.records) {
-                report_entry(record.header, record.body.view());
+                // Salvage may have put this epoch into the log's state, which the next start reads before the tail.
+                const RecordHeader& header = record.header;
+                if (header.type == RecordType::kPromise && header.epoch <= ends_of(header.log).epoch) continue;
+                report_entry(header, record.body.view());
                 out_.tail.push_back(std::move(record));
             }
         }
