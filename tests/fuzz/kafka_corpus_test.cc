@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // A short fuzz run of the entries for Kafka's protocol. MILLRACE_SEEDS sets the number of rounds.
+#include <algorithm>
 #include <cstdlib>
 #include <type_traits>
 
@@ -73,6 +74,63 @@ void fuzz_call(kafka::Version version, Dice& dice) {
     answered.append(asked.slice(0, 4));
     answered.append(kafka::encode_response(response, version, 1).joined().slice(4));
     run_with_mutations(kafka_messages, answered, 20, dice);
+}
+
+constexpr std::size_t kStretchedElements = 1000;
+
+// Gives one list of a message many of its smallest elements, and each other list one element.
+struct ListStretcher {
+    kafka::Version version;
+    int lists_before;  // negative once the list is found
+    void fall_back_to_version_0() { version = 0; }
+
+    template <class T>
+    void field(const char* name, std::optional<T>& value, bool /*nullable*/ = true) {
+        field(name, value.emplace(T{}));
+    }
+    template <class T>
+    void field(const char* name, std::vector<T>& list, bool /*nullable*/ = true) {
+        const bool is_chosen = lists_before-- == 0;
+        list = std::vector<T>(is_chosen ? kStretchedElements : 1);
+        if (!is_chosen) field(name, list.front());
+    }
+    template <class T>
+    void field(const char* /*name*/, T& value, bool /*nullable*/ = true) {
+        if constexpr (requires { T::walk(value, *this); }) T::walk(value, *this);
+    }
+};
+
+// The elements have empty names. Bytes behind the message stand in for one letter in each.
+template <class Message>
+void expect_to_fit_with_names(const Bytes& body, kafka::Version version) {
+    ByteBuffer longer(body.size() + kStretchedElements, std::byte{0});
+    std::ranges::copy(body.view(), longer.begin());
+    const Result<Message> message = kafka::decode<Message>(Bytes{std::move(longer)}, version);
+    EXPECT_TRUE(message.ok()) << message.error().detail();
+}
+
+template <class Request, class Response>
+void expect_long_lists_to_fit(kafka::Version version) {
+    for (int list = 0;; ++list) {
+        Request request;
+        Response response;
+        ListStretcher stretcher{version, list};
+        stretcher.field("", request);
+        stretcher.field("", response);
+        if (stretcher.lists_before >= 0) return;
+        const Bytes asked = kafka::encode_request(request, version, 1).joined().slice(4);
+        expect_to_fit_with_names<Request>(kafka::split_request(asked)->body, version);
+        const Bytes answered = kafka::encode_response(response, version, 1).joined().slice(4);
+        expect_to_fit_with_names<Response>(kafka::split_response(answered, Response::kCall, version)->body, version);
+    }
+}
+
+TEST(KafkaFuzz, TheBoundOnListsAdmitsNamesOfOneLetterInEach){
+#define MR_STRETCH_VERSIONS(name, key, first, last, flexible)            \
+    for (kafka::Version version = (first); version <= (last); ++version) \
+        expect_long_lists_to_fit<kafka::name##Request, kafka::name##Response>(version);
+    MR_KAFKA_CALLS(MR_STRETCH_VERSIONS)
+#undef MR_STRETCH_VERSIONS
 }
 
 TEST(KafkaFuzz, SurvivesEveryMessageAndItsMutations) {

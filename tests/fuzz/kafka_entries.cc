@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Fuzzes the decoders of Kafka's messages and batches, and the decompressors.
+#include <algorithm>
+
 #include "common/base/binary.h"
 #include "common/base/crc32c.h"
 #include "common/kafka/batch.h"
@@ -32,7 +34,11 @@ void expect_stable(const Bytes& body, Decode decode, Encode encode) {
         return;
     }
     const Bytes once = encode(*message);
-    MR_CHECK(once.size() <= body.size() && encode(decode(once).value()) == once);
+    MR_CHECK(once.size() <= body.size());
+    // The room for lists follows the size of the body, so the second decoding gets as many bytes as the first.
+    ByteBuffer as_long(body.size(), std::byte{0});
+    std::ranges::copy(once.view(), as_long.begin());
+    MR_CHECK(encode(decode(Bytes{std::move(as_long)}).value()) == once);
 }
 
 template <class Message>

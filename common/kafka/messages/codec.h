@@ -36,7 +36,7 @@ struct Request {
 Result<Request> split_request(const Bytes& frame);
 
 // The lists of a decoded message take at most this much memory. Its strings and bytes take at most the body's size
-// more. No list takes more than 32 bytes for a byte of its elements. The cap admits 200,000 partitions in a Fetch.
+// more. The factor refuses only long lists of empty names. The cap admits 200,000 partitions in a Fetch.
 constexpr std::size_t list_bytes_max(std::size_t body_bytes) { return std::min(32 * body_bytes, std::size_t{8} << 20); }
 
 // Skips tagged fields, and ignores bytes behind the message, as Kafka does. Strings need not be valid UTF-8.
