@@ -67,7 +67,13 @@ class RecoveryTest(RemedyCase, ClusterCase):
         self.back_up()
         self.cli("write", STREAM, stdin=b"after the backup\n")
         self.assertIsNone(busy.poll())
-        shutil.rmtree(self.storage)
+
+        def is_deleted():
+            # A node may add an object to a folder that the deletion has just emptied.
+            shutil.rmtree(self.storage, ignore_errors=True)
+            return not os.path.exists(self.storage)
+
+        wait_for(is_deleted, "the deletion of the storage")
         self.wait_for_reason(lost[1], "long-term storage")
         busy.kill()
         self.stop()
