@@ -46,7 +46,7 @@ bookie)
         "${java[@]}" -XX:TieredStopAtLevel=1 org.apache.bookkeeper.bookie.BookieShell -conf /tmp/bookie.conf initnewcluster \
             >/tmp/initnewcluster.log 2>&1 || true
     fi
-    exec "${java[@]}" org.apache.bookkeeper.server.Main --conf /tmp/bookie.conf
+    exec "$home/bookie.sh" "${java[@]}" org.apache.bookkeeper.server.Main --conf /tmp/bookie.conf
     ;;
 check-zookeeper)
     # In an ensemble, the shared name may lead to another server.

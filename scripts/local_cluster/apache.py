@@ -26,6 +26,11 @@ def java(memory_mb: int) -> list[str]:
     return [*_virtual_machine(memory_mb), logging, "-cp", f"{libraries}/*"]
 
 
+def bookie_java(memory_mb: int) -> list[str]:
+    """Returns the command up to the main class for a bookie, which ends if its start fails."""
+    return [str(PROJECT / "bookie.sh"), *java(memory_mb)]
+
+
 def zookeeper_java(memory_mb: int) -> list[str]:
     """Returns the command up to the main class for Debian's ZooKeeper, which needs no download."""
     # Without a logger on the class path, the server says nothing.

@@ -160,7 +160,7 @@ class Cluster:
             return
         if self._state.is_new:
             say("preparing BookKeeper (the first start in a clone downloads 100 MB)")
-        java = apache.java(JAVA_MEMORY_MB)
+        java = apache.bookie_java(JAVA_MEMORY_MB)
         for bookie in self.bookies.values():
             if not bookie.runs():
                 settings = apache.bookie_settings(bookie.name, HOST, bookie.ports[0], self.zookeeper.address)
@@ -169,7 +169,7 @@ class Cluster:
             self._create_ledger_root()
         for number in numbers:
             say(f"starting bookie {number}")
-            # A bookie ends when it cannot register again after a lost session.
+            # A bookie ends when it cannot register, at its start or after a lost session.
             self.bookies[number].launch([*java, apache.BOOKIE, "--conf", f"bookie{number}.conf"], restarts=True)
         for number in numbers:
             self.bookies[number].wait_until_logged(apache.BOOKIE_READY)

@@ -104,7 +104,8 @@ class Ensemble:
         self.hosts = {number: new_address() for number in range(1, count + 1)}
         for number in self.hosts:
             self.configure(number)
-            bookie = Java(self, f"bookie{number}", apache.java(128), apache.BOOKIE, "--conf", f"bookie{number}.conf")
+            name = f"bookie{number}"
+            bookie = Java(self, name, apache.bookie_java(128), apache.BOOKIE, "--conf", f"{name}.conf")
             self.bookies[f"{self.hosts[number]}:{BOOKIE_PORT}"] = bookie
 
     def configure(self, number, *more):
@@ -134,9 +135,8 @@ class Ensemble:
 
     def shell(self, *arguments):
         """Runs BookKeeper's own shell, and returns its output."""
-        first = next(iter(self.bookies.values()))
         done = subprocess.run(
-            [*first.command[:-3], apache.SHELL, "-conf", first.command[-1], *arguments],
+            [*apache.java(128), apache.SHELL, "-conf", "bookie1.conf", *arguments],
             cwd=self.directory,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

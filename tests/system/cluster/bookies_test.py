@@ -6,7 +6,9 @@ import subprocess
 import unittest
 
 from lib.bookies import CAN_RUN, Ensemble
-from lib.harness import SystemTest
+from lib.harness import SystemTest, wait_for
+
+from local_cluster import apache
 
 REAL_BOOKIES = os.environ.get("REAL_BOOKIES")
 
@@ -55,6 +57,29 @@ class BookiesTest(SystemTest):
             self.assertEqual(suite.returncode, 0, said[-5000:])
             self.assertIn("[  PASSED  ]", said)
             self.assertNotIn("SKIPPED", said)
+
+    def test_a_bookie_that_cannot_register_ends_and_a_later_start_succeeds(self):
+        ensemble = Ensemble(self.path("ensemble"), count=1)
+        self.addCleanup(ensemble.close)
+        ensemble.start_zookeeper()
+        ensemble.shell("initnewcluster")
+        ((name, bookie),) = ensemble.bookies.items()
+
+        def ask_zookeeper(verb):
+            client = [*apache.java(128), "org.apache.zookeeper.ZooKeeperMain", "-server", ensemble.zookeeper_at]
+            subprocess.run([*client, verb, f"/ledgers/available/{name}"], capture_output=True, check=True)
+
+        # This stands for the registration of a killed process, whose session has not expired yet.
+        ask_zookeeper("create")
+        bookie.launch()
+        wait_for(lambda: bookie.process.poll() is not None or apache.BOOKIE_READY in bookie.log(), "the start to end")
+        self.assertIn("Couldn't register bookie", bookie.log())
+        self.assertNotIn(apache.BOOKIE_READY, bookie.log())
+        self.assertNotEqual(bookie.process.returncode, 0)
+
+        ask_zookeeper("delete")
+        ensemble.wait_for_bookie(name)
+        ask_zookeeper("stat")
 
 
 if __name__ == "__main__":
