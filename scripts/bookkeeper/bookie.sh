@@ -10,23 +10,23 @@ set -euo pipefail
 
 # Passes the bookie's log on, without a false report of a start.
 watch_start() {
-    # A signal to the whole process group must not cut off the log of the shutdown.
-    trap '' INT TERM
-    local line is_closed=false
-    while IFS= read -r line; do
-        if [[ $line == *"Closed RequestProcessor"* ]]; then
-            is_closed=true
-        elif [[ $line == *"Started component bookie-server"* ]]; then
-            if $is_closed; then
-                echo "bookie.sh: the bookie failed to start, so its process ends. The lines above give the cause."
-                kill "$$"
-            else
-                printf '%s\n' "$line"
+    # The watch must last as long as the bookie, through signals to the process group and a log on a full disk.
+    trap '' HUP INT PIPE QUIT TERM
+    local line has_failed=false
+    while IFS= read -r line || [[ -n $line ]]; do
+        case $line in
+        *"Closed RequestProcessor"* | *"Failed to start Component"*) has_failed=true ;;
+        *"Started component bookie-server"*)
+            if $has_failed; then
+                pass_on "bookie.sh: the bookie failed to start, so its process ends. The lines above give the cause."
+                kill "$$" 2>/dev/null || true
+                continue
             fi
-            exec cat
-        fi
-        printf '%s\n' "$line"
+            ;;
+        esac
+        pass_on "$line"
     done
 }
+pass_on() { printf '%s\n' "$1" 2>/dev/null || true; }
 
 exec "${@:?the command of the bookie is missing}" > >(watch_start) 2>&1

@@ -2,11 +2,12 @@
 """Runs the bookie conformance suite (real_bookies.cc) on Apache's bookies, and kills them when the suite asks."""
 
 import os
+import signal
 import subprocess
 import unittest
 
 from lib.bookies import CAN_RUN, Ensemble
-from lib.harness import SystemTest, wait_for
+from lib.harness import PATIENCE_S, SystemTest, wait_for
 
 from local_cluster import apache
 
@@ -80,6 +81,31 @@ class BookiesTest(SystemTest):
         ask_zookeeper("delete")
         ensemble.wait_for_bookie(name)
         ask_zookeeper("stat")
+
+
+class StartScriptTest(SystemTest):
+    """A shell stands for the bookie: it prints the given lines, and ends with its standard input."""
+
+    def start(self, *lines, log):
+        command = [apache.PROJECT / "bookie.sh", "sh", "-c", 'printf "%s\\n" "$@" && exec cat', "sh", *lines]
+        return self.enterContext(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=log, text=True))
+
+    def test_each_kind_of_failed_start_ends_the_process(self):
+        for sign in ("Closed RequestProcessor", "Failed to start Component: bookie-server"):
+            with self.subTest(sign):
+                bookie = self.start(sign, apache.BOOKIE_READY, log=subprocess.PIPE)
+                self.assertEqual(bookie.wait(PATIENCE_S), -signal.SIGTERM)
+                self.assertRegex(bookie.stdout.read(), rf"\A{sign}\nbookie.sh: the bookie failed to start.*\n\Z")
+
+    def test_a_full_disk_does_not_end_the_watch(self):
+        with open("/dev/full", "w") as full:
+            bookie = self.start("Closed RequestProcessor", apache.BOOKIE_READY, log=full)
+        self.assertEqual(bookie.wait(PATIENCE_S), -signal.SIGTERM)
+
+    def test_a_good_start_keeps_its_process_and_its_log(self):
+        bookie = self.start(apache.BOOKIE_READY, "Closed RequestProcessor", log=subprocess.PIPE)
+        log, _ = bookie.communicate(" a\\b", timeout=PATIENCE_S)
+        self.assertEqual((bookie.returncode, log), (0, f"{apache.BOOKIE_READY}\nClosed RequestProcessor\n a\\b\n"))
 
 
 if __name__ == "__main__":
