@@ -14,18 +14,19 @@ watch_start() {
     trap '' HUP INT PIPE QUIT TERM
     local line has_failed=false
     while IFS= read -r line || [[ -n $line ]]; do
+        # BookKeeper 4.18 words these lines differently, so the patterns hold only what all versions share.
         case $line in
-        *"Closed RequestProcessor"* | *"Failed to start Component"*) has_failed=true ;;
-        *"Started component bookie-server"*)
-            if $has_failed; then
-                pass_on "bookie.sh: the bookie failed to start, so its process ends. The lines above give the cause."
-                kill "$$" 2>/dev/null || true
-                continue
-            fi
-            ;;
+        *"Closed RequestProcessor"* | *"Failed to start "[Cc]omponent*) has_failed=true ;;
+        *"Started component"*) $has_failed && end_bookie && continue ;;
+        # If the shutdown overtakes the main thread, that thread dies before it reports a start, and the others stay.
+        *'Exception in thread "main"'*) pass_on "$line" && end_bookie && continue ;;
         esac
         pass_on "$line"
     done
+}
+end_bookie() {
+    pass_on "bookie.sh: the bookie failed to start, so its process ends. The lines above give the cause."
+    kill "$$" 2>/dev/null || true
 }
 pass_on() { printf '%s\n' "$1" 2>/dev/null || true; }
 

@@ -2,6 +2,7 @@
 """Runs the bookie conformance suite (real_bookies.cc) on Apache's bookies, and kills them when the suite asks."""
 
 import os
+import re
 import signal
 import subprocess
 import unittest
@@ -91,11 +92,20 @@ class StartScriptTest(SystemTest):
         return self.enterContext(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=log, text=True))
 
     def test_each_kind_of_failed_start_ends_the_process(self):
-        for sign in ("Closed RequestProcessor", "Failed to start Component: bookie-server"):
+        started_in_4_18 = "Started component {component=bookie-server}"
+        for sign, *false_report in (
+            ("Closed RequestProcessor", apache.BOOKIE_READY),
+            ("Failed to start Component: bookie-server", apache.BOOKIE_READY),
+            ("Closed RequestProcessor {}", started_in_4_18),
+            ("Failed to start component {component=bookie-server}", started_in_4_18),
+            ('Exception in thread "main" java.lang.IllegalStateException',),
+        ):
             with self.subTest(sign):
-                bookie = self.start(sign, apache.BOOKIE_READY, log=subprocess.PIPE)
+                bookie = self.start(sign, *false_report, log=subprocess.PIPE)
                 self.assertEqual(bookie.wait(PATIENCE_S), -signal.SIGTERM)
-                self.assertRegex(bookie.stdout.read(), rf"\A{sign}\nbookie.sh: the bookie failed to start.*\n\Z")
+                self.assertRegex(
+                    bookie.stdout.read(), rf"\A{re.escape(sign)}\nbookie.sh: the bookie failed to start.*\n\Z"
+                )
 
     def test_a_full_disk_does_not_end_the_watch(self):
         with open("/dev/full", "w") as full:
