@@ -455,12 +455,12 @@ class FileSystemTest(FaultTest):
         self.assert_has(store, events + 10)
         return events + 10
 
-    def degraded(self, store, *parts):
+    def degraded(self, store, place, reason):
         health = wait_for(
             lambda: (lambda now: now if now["status"] == "degraded" else None)(self.health(store)), "degraded health"
         )
-        for part in ("long-term storage: ", *parts):
-            self.assertIn(part, health["reasons"][0])
+        for part in ("long-term storage: ", re.escape(place), reason):
+            self.assertRegex(health["reasons"][0], part)
 
     @tiers.second
     def test_long_term_storage_that_is_read_only_or_full(self):
@@ -475,7 +475,8 @@ class FileSystemTest(FaultTest):
             ballast = self.fill_up(place)
             return lambda: os.remove(ballast)
 
-        for fault, reason in ((read_only, "Read-only file system"), (full, "no space")):
+        # A failed write reports a full disk, unless the store's poll for free space comes first.
+        for fault, reason in ((read_only, "Read-only file system"), (full, "no space|is full: it has")):
             with self.subTest(fault.__name__):
                 mend = fault()
                 events = self.still_serves(store, events)
