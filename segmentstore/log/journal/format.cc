@@ -233,8 +233,7 @@ Result<std::vector<FileListItem>> decode_file_list(ByteView body) {
         item.salt = reader.u64();
         item.end = reader.u64();
         item.last_batch = reader.u64();
-        if (item.file_seq <= previous || item.end % kBlockBytes != 0 || item.end <= kBlockBytes ||
-            item.last_batch > kNumberMax) {
+        if (item.file_seq <= previous || item.end % kBlockBytes != 0 || item.end <= kBlockBytes) {
             return corrupt("the list of files contradicts itself");
         }
         previous = item.file_seq;

@@ -240,9 +240,6 @@ TEST(JournalFormat, StatesAndListsComeBackAsTheyWere) {
     ByteBuffer backwards;
     encode_file_list({files[1], files[0]}, backwards);
     EXPECT_FALSE(decode_file_list(backwards.view()).ok());
-    ByteBuffer beyond_all_batches;
-    encode_file_list({{1, 2, 2 * kBlockBytes, UINT64_MAX}}, beyond_all_batches);
-    EXPECT_FALSE(decode_file_list(beyond_all_batches.view()).ok());
 }
 
 TEST(JournalFormat, FileNamesAreReadBackStrictly) {

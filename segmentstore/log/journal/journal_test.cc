@@ -6,6 +6,7 @@
 #include <map>
 
 #include <algorithm>
+#include <functional>
 
 #include "common/base/crc32c.h"
 #include "segmentstore/log/journal/batch.h"
@@ -880,8 +881,8 @@ TEST_F(ManyFilesTest, AnOlderCopyOfAFileIsNoticed) {
     expect_corrupt({path(2), "newer file proves"});
 }
 
-// Raises the indexes of the file's entries from `index` on, and repairs all checksums.
-Task<void> skip_an_index(Disk& disk, std::string path, std::uint64_t index) {
+// Lets `change` alter each record of the file, and repairs all checksums.
+Task<void> forge_records(Disk& disk, std::string path, std::function<void(DecodedRecord&)> change) {
     const auto file = (co_await disk.open(path, {OpenMode::kCreate, false})).value();
     ByteBuffer bytes = filled((co_await file->size()).value(), 0);
     EXPECT_TRUE((co_await file->read_at(0, bytes.mutable_view())).ok());
@@ -892,7 +893,7 @@ Task<void> skip_an_index(Disk& disk, std::string path, std::uint64_t index) {
         BatchBuilder builder;
         builder.start(records.size(), header->records_bytes - records.size() * RecordHeader::kBytes);
         for (DecodedRecord& record : records) {
-            if (record.header.type == RecordType::kEntry && record.header.index >= index) ++record.header.index;
+            change(record);
             builder.add(record.header, record.body);
         }
         header->previous_crc = previous_crc;
@@ -902,22 +903,57 @@ Task<void> skip_an_index(Disk& disk, std::string path, std::uint64_t index) {
     }
 }
 
-TEST_F(JournalTest, DamageInOneFileExcusesNoGapInALaterOne) {
-    for (int start = 0; start < 2; ++start) {
-        ASSERT_TRUE(open_log().ok());
-        for (int entry = 0; entry < 4; ++entry) ASSERT_TRUE(append(100, 'a').ok());
+class TwoStartsTest : public JournalTest {
+protected:
+    void SetUp() override {
+        options.file_bytes = 4 * kMiB;  // so much stays unused that the second start shortens the first file
+        for (int start = 0; start < 2; ++start) {
+            ASSERT_TRUE(open_log().ok());
+            for (int entry = 0; entry < 4; ++entry) ASSERT_TRUE(append(100, 'a').ok());
+        }
+        close();
+        newest = path(salvage()->files.back().item.file_seq);
     }
-    close();
-    const auto salvage = [&] {
+    Result<Recovered> salvage() {
         return world.run([&] { return recover(node.runtime(), options.directory, {.salvage = true}); });
-    };
-    ASSERT_TRUE(world.run([&] { return node.runtime().disk.remove(path(1)); }).ok());
-    const Result<Recovered> salvaged = salvage();
-    ASSERT_TRUE(salvaged.ok());
-    world.run([&] { return skip_an_index(node.runtime().disk, path(salvaged->files.back().item.file_seq), 6); });
-    const Result<Recovered> refused = salvage();
-    ASSERT_FALSE(refused.ok());
-    EXPECT_NE(refused.error().detail().find("continues with entry 7 instead of 6"), std::string::npos);
+    }
+    void remove(const std::string& file) {
+        ASSERT_TRUE(world.run([&] { return node.runtime().disk.remove(file); }).ok());
+    }
+    void forge_newest(const std::function<void(DecodedRecord&)>& change) {
+        world.run([&] { return forge_records(node.runtime().disk, newest, change); });
+    }
+    void expect_salvage_refuses(const std::string& words) {
+        const Result<Recovered> refused = salvage();
+        ASSERT_FALSE(refused.ok());
+        EXPECT_NE(refused.error().detail().find(words), std::string::npos) << refused.error().detail();
+    }
+
+    std::string newest;
+};
+
+TEST_F(TwoStartsTest, DamageInOneFileExcusesNoGapInALaterOne) {
+    remove(path(1));
+    ASSERT_TRUE(salvage().ok());
+    forge_newest([](DecodedRecord& record) {
+        if (record.header.type == RecordType::kEntry && record.header.index >= 6) ++record.header.index;
+    });
+    expect_salvage_refuses("continues with entry 7 instead of 6");
+}
+
+TEST_F(TwoStartsTest, AListedFileMustEndBeforeTheBatchThatListsIt) {
+    FileListItem item = salvage()->files.front().item;
+    node.disk().overwrite(path(1), item.end - kBlockBytes, filled(kBlockBytes, 0).view());
+    ASSERT_TRUE(salvage().ok());
+    for (const std::uint64_t last_batch : {item.last_batch + 1000, UINT64_MAX}) {
+        item.last_batch = last_batch;
+        ByteBuffer list;
+        encode_file_list({item}, list);
+        forge_newest([&](DecodedRecord& record) {
+            if (record.header.type == RecordType::kFileList) record.body = list.view();
+        });
+        expect_salvage_refuses(newest + " is damaged at offset 4096");
+    }
 }
 
 TEST_F(JournalTest, ANewerFormatIsRefusedByName) {

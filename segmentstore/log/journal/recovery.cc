@@ -202,6 +202,11 @@ private:
         if (!has_list || !has_state || (first.header.flags & BatchHeader::kFirstOfFile) == 0) {
             return damaged(found.path, kBlockBytes, "the first batch is not a first batch");
         }
+        // Salvage may continue from a listed number, and would then take this whole file for a torn tail.
+        for (const FileListItem& item : listed_) {
+            if (item.last_batch >= first.header.batch_seq)
+                return damaged(found.path, kBlockBytes, "it lists an older file with a newer batch");
+        }
         return ok();
     }
 
