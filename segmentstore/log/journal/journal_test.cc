@@ -956,6 +956,14 @@ TEST_F(TwoStartsTest, AListedFileMustEndBeforeTheBatchThatListsIt) {
     }
 }
 
+TEST_F(TwoStartsTest, AShortenedFileIsNotBlamedForTheNewestOne) {
+    ASSERT_LT(node.disk().contents(path(1)).size(), kMiB);
+    node.disk().overwrite(newest, 20, filled(8, 0).view());
+    expect_salvage_refuses(newest + " at offset 0");
+    remove(newest);
+    expect_salvage_refuses("a newer file is missing");
+}
+
 TEST_F(JournalTest, ANewerFormatIsRefusedByName) {
     ASSERT_TRUE(open_log().ok());
     close();

@@ -147,6 +147,8 @@ private:
     Task<Result<void>> find_newest() {
         std::uint64_t oldest_hint = 0;  // the highest previous_seq among the empty files
         for (auto at = files_.rbegin(); at != files_.rend(); ++at) {
+            // A newer file without a valid header is the cause of whatever seems wrong with this one.
+            if (unreadable_.upper_bound(at->first) != unreadable_.end()) co_return unreadable_.rbegin()->second;
             FoundFile& found = at->second;
             MR_CO_TRY(auto file, co_await reopen(found));
             FileWindow window{*file, found.size};
@@ -181,9 +183,9 @@ private:
     }
 
     static Error cut_short(const FoundFile& found) {
-        return damaged(
-            found.path, found.size,
-            "the file ends here, its header says that it has " + std::to_string(found.header.file_bytes) + " bytes");
+        return damaged(found.path, found.size,
+                       "the file ends here, its header says that it has " + std::to_string(found.header.file_bytes) +
+                           " bytes; it was cut short, or a newer file is missing or damaged");
     }
 
     Task<Result<std::unique_ptr<File>>> reopen(const FoundFile& found) {
