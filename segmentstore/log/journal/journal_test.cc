@@ -906,7 +906,7 @@ Task<void> forge_records(Disk& disk, std::string path, std::function<void(Decode
 class TwoStartsTest : public JournalTest {
 protected:
     void SetUp() override {
-        options.file_bytes = 4 * kMiB;  // so much stays unused that the second start shortens the first file
+        options.file_bytes = 4 * kMiB;  // the second start shortens a file only if it has much unused space
         for (int start = 0; start < 2; ++start) {
             ASSERT_TRUE(open_log().ok());
             for (int entry = 0; entry < 4; ++entry) ASSERT_TRUE(append(100, 'a').ok());
@@ -945,7 +945,7 @@ TEST_F(TwoStartsTest, AListedFileMustEndBeforeTheBatchThatListsIt) {
     FileListItem item = salvage()->files.front().item;
     node.disk().overwrite(path(1), item.end - kBlockBytes, filled(kBlockBytes, 0).view());
     ASSERT_TRUE(salvage().ok());
-    for (const std::uint64_t last_batch : {item.last_batch + 1000, UINT64_MAX}) {
+    for (const std::uint64_t last_batch : {item.last_batch + 1, item.last_batch + 1000, UINT64_MAX}) {
         item.last_batch = last_batch;
         ByteBuffer list;
         encode_file_list({item}, list);
