@@ -10,13 +10,14 @@
 
 namespace millrace {
 
-// No release has made a cluster of level 1, so this version refuses one.
+// The levels at which a cluster runs. A starting node raises a lower one.
+inline constexpr std::uint32_t kOldestLevel = 5;
+inline constexpr std::uint32_t kNewestLevel = 6;
+
 inline constexpr std::uint32_t kSecondLevel = 2;
 inline constexpr std::uint32_t kThirdLevel = 3;
 inline constexpr std::uint32_t kFourthLevel = 4;
 inline constexpr std::uint32_t kFifthLevel = 5;
-inline constexpr std::uint32_t kOldestLevel = kSecondLevel;
-inline constexpr std::uint32_t kNewestLevel = kFifthLevel;
 
 // A record, frame or rule that the nodes of an older version would not understand.
 struct Feature {

@@ -24,7 +24,7 @@ using millrace::kThirdLevel;
 
 // The levels at which a process can work.
 struct Levels {
-    std::uint32_t oldest = kOldestLevel;
+    std::uint32_t oldest = kSecondLevel;
     std::uint32_t newest = kNewestLevel;
 };
 // kUnsupported: the process is too old or too new for a cluster of this level. `cluster` names it in the message.

@@ -283,7 +283,7 @@ TEST_F(Moves, TheRegistrationOfACrashedNodeIsNoSignOfHealth) {
 
 TEST_F(Moves, AClusterOfTheOldestLevelHandsOverButRefusesNewFeatures) {
     start();
-    set_level(cluster::kOldestLevel);
+    set_level(cluster::kSecondLevel);
     restart(2);
     EXPECT_EQ(wait_healthy(), "done");
     EXPECT_THAT(change({cluster::Change::Kind::kFlush}), HasSubstr("finish-upgrade"));
