@@ -383,17 +383,7 @@ int run_user_action(const CommandLine& line, UserArguments& arguments, UserActio
         arguments.name = auth::spelled_login_name(*arguments.name);
         if (auto checked = auth::check_login_name(*arguments.name); !checked) return fail_usage(line, checked.error());
     }
-    // The command knows only the file, so it warns once, at the change that older servers get wrong.
-    const auto harm = [&] {
-        const auto file = read_users_file(arguments.path, false);
-        return file ? file->users.harm_to_older_servers() : "";
-    };
-    const bool adds = action == add_user || action == grant_to_user || action == set_user_logins;
-    const std::string before = adds ? harm() : "";
-    const int code = action(line, arguments);
-    if (const std::string after = adds ? harm() : ""; !after.empty() && after != before)
-        remark(line, after + ". In an upgraded cluster, run 'millrace cluster finish-upgrade' first");
-    return code;
+    return action(line, arguments);
 }
 
 void add_password_options(CLI::App& command, UserArguments& arguments, bool rotates) {

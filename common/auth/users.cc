@@ -197,18 +197,6 @@ bool Users::reserves(std::string_view id_resource) const {
     });
 }
 
-std::string Users::harm_to_older_servers() const {
-    std::string harm;
-    for (const auto& [name, user] : users_) {
-        if (std::ranges::count(user->rules, Permission::kAppend, &Rule::permission) > 0)
-            return "a server of version 0.5 refuses a users file with APPEND: it keeps its old users, and does not "
-                   "start again";
-        if (user->may_log_in_with(LoginMethod::kRole))
-            harm = "a server of version 0.5 takes a role for a user, so a token or certificate with its name logs in";
-    }
-    return harm;
-}
-
 std::shared_ptr<const User> Users::find(std::string_view name) const {
     const auto found = users_.find(spelled_login_name(name));
     return found == users_.end() ? nullptr : found->second;

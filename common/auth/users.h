@@ -83,8 +83,6 @@ public:
     const std::vector<std::string>& warnings() const { return warnings_; }
     // Whether a user has this transactional id by a rule that names it, or a part of it.
     bool reserves(std::string_view id_resource) const;
-    // Says what a server of version 0.5 would get wrong with this file. Empty if nothing.
-    std::string harm_to_older_servers() const;
 
 private:
     ByName users_;

@@ -7,7 +7,6 @@
 
 #include "common/auth/attempts.h"
 #include "common/auth/auth_service.h"
-#include "common/base/feature_level.h"
 #include "common/limits/limits.h"
 #include "common/rpc/grpc/callers.h"
 #include "common/rpc/grpc/grpc_rpc.h"
@@ -233,7 +232,6 @@ Task<Result<void>> Security::start_auth() {
     }
     if (certificate_) options.authenticator.node_names = node_names_;
     options.on_users = [this](const auth::Users& users) {
-        harm_to_older_ = users.harm_to_older_servers();
         if (user_audit_) user_audit_->note(users);
     };
     MR_CO_TRY(auth_, co_await auth::AuthService::start(runtime_, std::move(options)));
@@ -336,12 +334,6 @@ void Security::listens_at(const Endpoint& local) {
 
 void Security::warn(const std::string& part, const std::string& text) {
     if (std::exchange(warnings_[part], text) != text && !text.empty()) log_warning(part, text);
-}
-
-void Security::warn_of_older_nodes(std::uint32_t level) {
-    const bool applies = level != 0 && level < kFifthLevel && !harm_to_older_.empty();
-    warn("users",
-         applies ? harm_to_older_ + ". Undo that change of the file, or run 'millrace cluster finish-upgrade'" : "");
 }
 
 void Security::report(telemetry::Health& health) const {

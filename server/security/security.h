@@ -78,8 +78,6 @@ public:
     void listens_at(const Endpoint& local);
     // Logs the warning now and once a day, and shows it in report(). An empty text withdraws it.
     void warn(const std::string& part, const std::string& text);
-    // For a node, with its cluster's feature level.
-    void warn_of_older_nodes(std::uint32_t level);
     void report(telemetry::Health& health) const;
 
 private:
@@ -113,7 +111,6 @@ private:
     std::unique_ptr<Network> start_tls_network_;
     std::unique_ptr<Network> apache_network_;
     std::map<std::string, std::string> warnings_;  // by part
-    std::string harm_to_older_;                    // of the users file in force
     Signal closing_;
     Gate gate_;
 };

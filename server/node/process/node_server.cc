@@ -397,7 +397,6 @@ Task<void> NodeServer::close() {
 
 void NodeServer::sample() {
     warn_of_plain_bookies();
-    if (node_) security_.warn_of_older_nodes(node_->view().state().settings.level);
     metrics_.zookeeper_connected.set(sessions_.trouble().empty() ? 1 : 0);
     const auto age = copy_keeper_ ? copy_keeper_->age() : std::nullopt;
     metrics_.metadata_copy_age.set(age ? std::chrono::duration<double>{*age}.count() : telemetry::Gauge::kNotKnown);

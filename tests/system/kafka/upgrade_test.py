@@ -10,12 +10,11 @@ import sys
 import time
 import unittest
 
-from lib.harness import MILLRACE, PATIENCE_S, wait_for
-from lib.kafka import KafkaCase, Program
+from lib.harness import MILLRACE, PATIENCE_S
+from lib.kafka import Program
 from lib.kafka_programs import SOURCES
 from lib.kafka_storms import StormCase
 from lib.nodes import NUMBERS, Nodes
-from lib.secure import Secrets
 
 OLDER = os.environ.get("OLDER_MILLRACE")
 
@@ -61,27 +60,6 @@ class RollingUpgradeTest(StormCase):
         self.end_storm()
         self.check_outputs()
         self.assertCountEqual(self.read("orders"), self.orders.acknowledged)
-
-
-@unittest.skipUnless(OLDER, "needs OLDER_MILLRACE")
-class UsersFileTest(KafkaCase):
-    def test_nodes_warn_of_append_until_the_upgrade_is_finished(self) -> None:
-        secrets = Secrets(self.path("secrets"))
-        self.secrets = secrets  # type: ignore[assignment]
-        nodes = self.kafka_cluster("--containers", "3", executable=OLDER, session_s=20, log="built-in")
-        for number in NUMBERS:
-            self.assertEqual(nodes[number].terminate(), 0)
-            nodes[number].executable = MILLRACE
-            nodes.start(number)
-
-        def warns() -> bool:
-            return "users file with APPEND" in secrets.get(nodes[1].http, "/health", secrets.basic("admin"))[1]
-
-        self.assertFalse(warns())
-        secrets.add_user("producer", "prn::*,APPEND")
-        wait_for(warns, "the warning", pause_s=0.5)
-        self.cli("cluster", "finish-upgrade")
-        wait_for(lambda: not warns(), "the warning's end", pause_s=0.5)
 
 
 if __name__ == "__main__":

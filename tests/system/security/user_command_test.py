@@ -46,11 +46,6 @@ class FileTest(SystemTest):
         self.done(self.user("passwd", "ann", "--no-password"))
         self.assertFalse(self.listed()["ann"]["has_password"])
 
-    def test_warns_once_of_what_older_servers_get_wrong(self):
-        self.assertIn("takes a role for a user", self.done(self.user("add", "team", "--login", "role")).err)
-        self.assertIn("refuses a users file with APPEND", self.done(self.user("grant", "team", "--append", "s")).err)
-        self.assertEqual(self.done(self.user("grant", "team", "--append", "t")).err, "")
-
     def test_a_revoke_names_what_the_user_can_still_do(self):
         self.done(self.user("add", "ann", "--no-password", "--consume", "s/y", "--write", "s/z"))
         for option, left in (("--read", "reader-group:*,READ stays"), ("--transactional-id", "keeps its ids")):
