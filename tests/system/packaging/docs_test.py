@@ -231,6 +231,31 @@ def badly_broken(page):
     return bad
 
 
+def old_versions(page):
+    """Returns the lines that name a release before 0.6 or a feature level below 6.
+
+    Segments and fractions look like versions, so "0.5" counts only behind a word that a version follows.
+    """
+    release = r"(?<![\d.])0\.[1-5]\.0\b|\b(?:Millrace|versions?|releases?|of|since|up to) 0\.[1-5]\b(?!\.\d| m?s\b)"
+    commit = r"\b(?:06a9192|a318d55|74d68e0|65bf9c0)"
+    level = r"\blevels?:? [1-5]\b"
+    return [line for line in page.splitlines() if re.search(f"{release}|{commit}|{level}", line, re.IGNORECASE)]
+
+
+class OldVersionsTest(unittest.TestCase):
+    def test_the_manual_names_them_only_on_the_page_about_upgrades(self):
+        for page in PAGES:
+            is_manual = os.path.dirname(page) in ("", "docs", "docs/use", "docs/operate")
+            if is_manual and page not in (*GENERATED, "docs/operate/upgrade.md"):
+                with self.subTest(page):
+                    self.assertEqual(old_versions(text_of(page).replace("or restore a backup of 0.5", "")), [])
+
+    def test_a_version_commit_or_level_is_noticed(self):
+        old = ["a writer of 0.5 fails", "Millrace 0.4.", "0.3.0 wrote", "commit 65bf9c0", "below feature level 5"]
+        fine = ["--merge 0.2,0.3", "0.5 GB a day", "a pause of 0.2 s", "10.0.1.0", "Kafka 0.11", "feature level: 6"]
+        self.assertEqual(old_versions("\n".join(old + fine)), old)
+
+
 class ReadmeTest(unittest.TestCase):
     def test_its_cpp_is_an_excerpt_of_the_program_that_the_package_test_runs(self):
         excerpt, program = (
