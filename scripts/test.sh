@@ -25,17 +25,11 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
-# Scripts written for earlier versions may pass this limit, and the part "release".
-if [[ ${1:-} == --begin-within ]]; then
-    [[ ${2:-} =~ ^[0-9]+$ ]] || die "test.sh: --begin-within takes a whole number of minutes, such as 70."
-    say "test.sh: --begin-within has no effect; every part runs."
-    shift 2
-fi
 usual=(install quick system java cluster unit)
 all=("${usual[@]}" lint tidy second night asan tsan)
 parts=()
 added=()
-for word in "${@/#release/unit}"; do
+for word in "$@"; do
     if [[ $word == --all ]]; then added=(lint second); else parts+=("$word"); fi
 done
 ((${#parts[@]} > 0)) || parts=("${usual[@]}")
