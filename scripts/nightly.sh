@@ -35,13 +35,13 @@
 #   kafka_programs  Kafka Streams, Connect with Debezium, Spark, Flink and LogCompactionTester while nodes die; five programs with transactions; moves from a real broker (needs micromamba)
 #   s3          servers and a cluster on both S3 servers, with 256 MiB
 #   erasure     erasure and compaction at ten times the size: in a cluster, on S3, under 50 kills, in released directories, on full disks (needs root)
-#   epochs      a stream that keeps 50,000 epochs through kill -9 and then drops them; a stream of 3,000 segments
+#   epochs      a stream that keeps 50,000 epochs through kill -9 and then drops them; streams of 7,000 epochs; a stream of 3,000 segments
 #   security    Java and Python with tokens that expire often, also on a cluster; the schema registry; Compose's variants as local processes
 #   console     the web console with 10,000 streams and 10,000 segments, a node that is down, and the screenshot of the docs
 #   http        events over HTTP under kill -9: one server, a cluster, 9,900 segments; Chromium behind nginx; a million fuzzed inputs
 #   schemas     4,000 Avro schemas against Apache's library, a registry under kill -9, and a full one
 #   mirror      streams from a real Pravega (needs root), a Flink savepoint in a copy, 1,000 streams, and 5,000 segments
-#   upgrade     a rolling upgrade of a cluster from each release that had one, which it builds from git; old streams of 7,000 epochs
+#   upgrade     a rolling upgrade of a cluster from the last release, which it builds from git
 #   compose     the Docker image from source, and the clusters of the Compose files (needs a Docker engine)
 #   kubernetes  the pods of the Kubernetes manifests as local processes (needs root, and micromamba or kubectl)
 #   machines    the README and the tarball on a bare Debian 12 and 13, the packages, and the cluster page on three machines (needs root)
@@ -82,6 +82,7 @@ done
 cd "$root"
 wanted() { [[ " ${parts[*]} " == *" $1 "* ]]; }
 export MILLRACE=$root/build/release/bin/millrace
+last_release=0627034d
 
 # A part runs nothing itself. It lists its commands for night_runner.py, each with the variables that the part has set:
 #   check COMMAND...     a test, with a record of its own; it fails if it runs no case
@@ -118,10 +119,8 @@ night_dear_tests() {
     in_slices 5 release -L '^nightly$' -E '^model\.'
 }
 night_tidy() {
-    local releases=(tests/released/*/)
-    releases=("${releases[@]%/}")
     prepare scripts/build.sh release millrace
-    check eval "since=\$(git rev-list -1 ${releases[*]##*/}); scripts/tidy.py --since \$since"
+    check scripts/tidy.py --since "$last_release"
 }
 night_sanitizers() {
     # The undefined-behaviour sanitizer opens a pipe to learn whether memory is readable. One test leaves no descriptors for it.
@@ -335,6 +334,7 @@ night_erasure() {
 night_epochs() {
     prepare scripts/build.sh release millrace
     HISTORY_EPOCHS=${1:-50000} check python3 -B tests/system/server/history_test.py LongHistoryTest
+    HISTORY_EPOCHS=7000 check python3 -B tests/system/server/history_test.py HistoryTest ClusterHistoryTest
 }
 night_million() { night_epochs 1000000; }
 night_security() {
@@ -380,37 +380,19 @@ night_mirror() {
     may_skip python3 -uB tests/system/mirror/pravega_test.py -v
 }
 night_upgrade() {
-    local sample commit older
+    local older=$root/build/older-$last_release
     prepare scripts/build.sh release millrace millrace_check_history
-    for sample in tests/released/*/cluster.tar.xz; do
-        commit=$(basename "$(dirname "$sample")")
-        older=$root/build/older-$commit
-        export OLDER_MILLRACE=$older/build/release/bin/millrace
-        if [[ ! -x $OLDER_MILLRACE ]]; then
-            prepare eval "mkdir -p ${older@Q} && git archive $commit | tar -x -C ${older@Q}"
-            prepare "$older/scripts/build.sh" release millrace
-        fi
-        check python3 -B tests/system/cluster/moves_test.py RollingUpgradeTest
-        check python3 -B tests/system/cluster/idle_test.py RollTest
-        check /usr/bin/python3 -B tests/system/mirror/streams_test.py OlderSourceTest
-        if [[ -f tests/released/$commit/kafka-calls.txt ]]; then
-            check build/schemas/bin/python -B tests/system/kafka/upgrade_test.py
-        fi
-    done
-    # This is the last release before feature level 5 changed the retention of topics.
-    OLDER_MILLRACE=$root/build/older-65bf9c0/build/release/bin/millrace TEST_TIER=night \
-        check build/schemas/bin/python -B tests/system/kafka/retention_test.py -k Upgrade
-    OLDER_MILLRACE=$root/build/older-65bf9c0/build/release/bin/millrace TEST_TIER=night \
-        check build/schemas/bin/python -B tests/system/kafka/mirror_account_test.py -k OlderSide
-    OLDER_MILLRACE=$root/build/older-65bf9c0/build/release/bin/millrace TEST_TIER=second \
-        check /usr/bin/python3 -B tests/system/kafka/listeners_test.py ClusterTest
-    # This is the last release without topics, and without the guard against copies of a cluster.
-    export OLDER_MILLRACE=$root/build/older-74d68e0/build/release/bin/millrace
+    export OLDER_MILLRACE=$older/build/release/bin/millrace
+    if [[ ! -x $OLDER_MILLRACE ]]; then
+        prepare eval "mkdir -p ${older@Q} && git archive $last_release | tar -x -C ${older@Q}"
+        prepare "$older/scripts/build.sh" release millrace
+    fi
+    check python3 -B tests/system/cluster/moves_test.py RollingUpgradeTest
+    check python3 -B tests/system/cluster/idle_test.py RollTest
+    check /usr/bin/python3 -B tests/system/mirror/streams_test.py OlderSourceTest
+    check build/schemas/bin/python -B tests/system/kafka/upgrade_test.py
+    TEST_TIER=second check /usr/bin/python3 -B tests/system/kafka/listeners_test.py ClusterTest
     TEST_TIER=night check python3 -B tests/system/cluster/copies_test.py -k released
-    check build/schemas/bin/python -B tests/system/kafka/our_records_test.py -k released
-    # This is the last release that kept every epoch.
-    OLDER_MILLRACE=$root/build/older-a318d55/build/release/bin/millrace HISTORY_EPOCHS=7000 \
-        check python3 -B tests/system/server/history_test.py HistoryTest ClusterHistoryTest
 }
 night_compose() {
     prepare scripts/build.sh release millrace

@@ -86,8 +86,7 @@ def breaks_between(released, current):
     return breaks
 
 
-def use_routes_of_topics(rest, broker):
-    """Calls the routes that came with 65bf9c0, except the plain GET routes and those of the registry."""
+def use_routes_of_events_and_groups(rest, broker):
     (event,) = rest("getNewestEvents", scope="old", stream="auto", limit=1)["events"]
     whole = rest("getEvent", status=200, scope="old", stream="auto", segment=event["segment"], offset=event["offset"])
     assert len(whole) == event["size"], whole
@@ -101,26 +100,33 @@ def use_routes_of_topics(rest, broker):
     begin_transaction(broker, "stuck")
     assert "stuck" in [one["id"] for one in rest("listKafkaTransactions")["transactions"]]
     rest("abortKafkaTransaction", {}, 204, scope="kafka", id="stuck")
+
+
+def use_routes_of_topics_and_queues(rest):
     rest("createTopic", {"name": "new", "partitions": 1}, 201, scope="kafka")
     rest("setPartitions", {"partitions": 2}, 204, scope="kafka", stream="new")
     rest("changeTopicSettings", {"settings": {"retention.ms": "86400000"}}, 204, scope="kafka", stream="new")
+    assert len(rest("describeTopic", status=200, scope="kafka", stream="new")["nodes"]) == 2
+    assert rest("findRecords", status=200, scope="kafka", stream="new", at="0:0")["records"] == [None]
+    queue = {"scope": "kafka", "id": "packers"}
+    (record,) = rest("takeRecords", b"", 200, wait="60s", **queue)["records"]
+    assert rest("settleRecords", {"accept": [record["receipt"]]}, 200, **queue)["done"] == [record["receipt"]]
 
 
 def call_every_route(released, address, broker):
     """Checks each reply against the released file, and returns the operations that it did not call.
 
-    The server must hold the release's stream old/keyed, its reader group old/indexer, and the table old/prices.
-    With topics, it must also hold the bookmark old/archiver and the Kafka group billing.
+    The server must hold the release's standalone.tar.xz.
     """
     rest = Rest(address, described=operations(released, strict=False))
     names = {"scope": "old", "stream": "keyed", "group": "indexer", "table": "prices", "bookmark": "archiver"}
-    special = ("followStream", "getEvent", "getKafkaGroup")
+    special = ("followStream", "getEvent", "getKafkaGroup", "describeTopic", "findRecords")
     for name, (method, path, _) in rest.described.items():
         if method == "GET" and name not in special and not path.startswith("/registry/"):
             query = {"from": 0, "to": 2**42} if name == "getScalingEvents" else {}
             rest(name, status=200, **{key: value for key, value in names.items() if f"{{{key}}}" in path}, **query)
-    if "createTopic" in rest.described:
-        use_routes_of_topics(rest, broker)
+    use_routes_of_events_and_groups(rest, broker)
+    use_routes_of_topics_and_queues(rest)
     rest("deleteReaderGroup", status=204, scope="old", group="indexer")
 
     stream = {"scope": "new", "stream": "s"}
@@ -130,15 +136,12 @@ def call_every_route(released, address, broker):
     rest("updateStream", {"streamTags": ["tag"]} | policy, 200, **stream)
     rest("scaleStream", {"seal": [0], "ranges": [[0, 0.5], [0.5, 1]]}, 204, **stream)
     rest("truncateStream", {"at": "tail"}, 200, **stream)
-    if "appendEvents" in rest.described:
-        writer = rest("createWriter", b"", 201, **stream)["writer"]
-        rest("appendEvents", b"the only event", 200, writer=writer, sequence=1, **stream)
+    writer = rest("createWriter", b"", 201, **stream)["writer"]
+    rest("appendEvents", b"the only event", 200, writer=writer, sequence=1, **stream)
     rest("updateStreamState", {"streamState": "SEALED"}, 200, **stream)
-    if "followStream" in rest.described:
-        # The response ends only for a sealed stream.
-        assert "the only event" in rest("followStream", status=200, **stream, **{"from": "head"})
-    if "registerSchema" in rest.described:
-        use_every_route(rest, "new")
+    # The response ends only for a sealed stream.
+    assert "the only event" in rest("followStream", status=200, **stream, **{"from": "head"})
+    use_every_route(rest, "new")
     rest("deleteStream", status=204, **stream)
     rest("deleteScope", status=204, scope="new")
     return set(rest.described) - rest.succeeded

@@ -9,12 +9,16 @@ import subprocess
 import tarfile
 import tempfile
 
-from lib import ROOT
+from lib import ROOT, tiers
 
 RELEASES = sorted(glob.glob(os.path.join(ROOT, "tests", "released", "*", "")))
-# Names of commits do not sort by age, so a test that needs this release's data names it.
+# Names of commits do not sort by age. Only the last release has files of its interfaces.
 FIRST_RELEASE = os.path.join(ROOT, "tests", "released", "06a9192", "")
-assert FIRST_RELEASE in RELEASES
+LAST_RELEASE = os.path.join(ROOT, "tests", "released", "0627034d", "")
+assert {FIRST_RELEASE, LAST_RELEASE} <= set(RELEASES)
+# A server would otherwise expire the offsets of an archive a week after they were committed.
+TEN_YEARS = "87600h"
+KEEP_OFFSETS = ("--kafka-offset-retention-seconds", TEN_YEARS)
 # A class in the output of javap: its declaration, its name and its members.
 JAVA_CLASS = re.compile(r"^(.*?(?:class|interface) ([\w.$]+).*) {\n((?:  .*\n)*)}\n", re.MULTILINE)
 
@@ -24,10 +28,21 @@ def text_of(release, name):
         return file.read()
 
 
+def interface(name: str) -> str:
+    return text_of(LAST_RELEASE, name)
+
+
 def files_of_releases(pattern):
     found = [path for release in RELEASES for path in sorted(glob.glob(release + pattern))]
     assert found, pattern
     return found
+
+
+def of_this_tier(paths: list[str]) -> list[str]:
+    """The first tier takes the files of the first and the last release, and the second tier takes the others."""
+    if tiers.TIER not in ("first", "second"):
+        return paths
+    return [path for path in paths if path.startswith((FIRST_RELEASE, LAST_RELEASE)) == (tiers.TIER == "first")]
 
 
 def unpack(archive, parent):

@@ -27,7 +27,7 @@ from lib.flink import KEYS, Flink, Lines
 from lib.flink_case import AT_LEAST_ONCE, INTERVAL, NO_PERIODIC, RESTARTS, RESTORE, FlinkCase, shared
 from lib.harness import MILLRACE, PATIENCE_S, Server, reserve_port, run, spawn, wait_for
 from lib.nodes import NUMBERS, needs_zookeeper
-from lib.releases import files_of_releases, java_breaks, java_surface, unpack
+from lib.releases import files_of_releases, interface, java_breaks, java_surface, of_this_tier, unpack
 from lib.secure import SecureTest, write_private
 
 
@@ -271,21 +271,19 @@ class ReleasedTest(FlinkCase):
     @tiers.first
     def test_the_options_stay(self):
         now = set(shared["flink"].ask("options", {}))
-        for path in files_of_releases("flink-options.txt"):
-            released = set(Path(path).read_text().splitlines())
-            # An option may become optional, but not required.
-            self.assertEqual({fact for fact in released - now if not fact.endswith(" is required")}, set(), path)
-            self.assertEqual({fact for fact in now - released if fact.endswith(" is required")}, set(), path)
+        released = set(interface("flink-options.txt").splitlines())
+        # An option may become optional, but not required.
+        self.assertEqual({fact for fact in released - now if not fact.endswith(" is required")}, set())
+        self.assertEqual({fact for fact in now - released if fact.endswith(" is required")}, set())
 
     @tiers.first
     def test_the_public_classes_stay(self):
         now = java_surface(shared["jar"].parent / "classes/io/millrace/flink")
-        for path in files_of_releases("flink-classes.txt"):
-            self.assertEqual(java_breaks(Path(path).read_text(), now), [], path)
+        self.assertEqual(java_breaks(interface("flink-classes.txt"), now), [])
 
-    @tiers.first
+    @tiers.both
     def test_a_savepoint_commits_its_transactions_and_goes_on(self):
-        for savepoint in map(Path, files_of_releases("savepoint")):
+        for savepoint in map(Path, of_this_tier(files_of_releases("savepoint"))):
             data = unpack(savepoint.with_name("clients.tar.xz"), self.directory)
             server = Server(data, "--config", savepoint.with_name("clients.conf"))
             self.addCleanup(server.close)

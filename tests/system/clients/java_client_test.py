@@ -31,7 +31,7 @@ from lib.history import HistoryFile, judge
 from lib.kafka import installed, kcat, output_of
 from lib.loads import KEYS, STREAM, Feeder, Reader, add_event, scale
 from lib.nodes import NUMBERS, ClusterCase, needs_zookeeper
-from lib.releases import files_of_releases, java_breaks, java_surface
+from lib.releases import interface, java_breaks, java_surface
 from lib.secure import Authority, SecureTest, write_private
 from lib.strange_controllers import LosesFirstCall, LosesFirstReply
 from local_cluster.maven import libraries
@@ -153,8 +153,7 @@ class JavaTest(SystemTest):
 class ReleasedTest(unittest.TestCase):
     def test_the_public_classes_stay(self):
         now = java_surface(f"{BUILD}/classes/io/millrace")
-        for path in files_of_releases("java-client.txt"):
-            self.assertEqual(java_breaks(Path(path).read_text(), now), [], path)
+        self.assertEqual(java_breaks(interface("java-client.txt"), now), [])
 
 
 class CreateTest(JavaTest):

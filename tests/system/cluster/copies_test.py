@@ -2,7 +2,7 @@
 """Copies of servers, clusters and storages, and recoveries at the wrong moment, as docs/operate/copies.md has them.
 
 The cases that wait for a question or for a session to end run only with TEST_TIER=night. OLDER_MILLRACE names the last
-release, whose nodes keep no history.
+release.
 """
 
 import contextlib

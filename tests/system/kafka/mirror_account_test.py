@@ -1,11 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """`millrace mirror` names all that a move leaves behind, and finishes nothing until the user accepts it."""
 
-import os
 import signal
 import socket
 import struct
-import unittest
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import ConfigResource, ConfigSource
@@ -136,34 +134,6 @@ class AccountTest(AccountCase):
         self.refused(run(*mirror, "--dry-run", controller=self.controller), 1, "it also reads kafka/orders")
         self.assertIn(b"kafka/orders is a topic", self.cli(*mirror, "--finish", "--accept", "groups"))
         self.refused(run(*mirror, controller=self.controller), 1, "Programs may be using it")
-
-
-@unittest.skipUnless(os.environ.get("OLDER_MILLRACE"), "needs version 0.5.0 in OLDER_MILLRACE")
-@tiers.night
-class OlderSideTest(AccountCase):
-    def replace(self, side: str) -> None:
-        server = getattr(self, f"{side}_server")
-        server.kill()
-        server.executable, server.directory = os.environ["OLDER_MILLRACE"], self.path("older")
-        server.start()
-        setattr(self, side, Side(getattr(self, side).brokers))
-
-    def test_a_target_that_cannot_remember_a_hole_gets_none(self) -> None:
-        self.replace("target")
-        self.drop_unread_records()
-        self.assert_copy_stops(self.mirror(), "offsets 10 to 12", "upgrade the target")
-
-    def test_a_source_that_cannot_tell_ages_is_named(self) -> None:
-        self.replace("source")
-        self.copy_orders({"retention.ms": "86400000"}).close()
-        self.refused(self.run_mirror("--finish"), 1, "would age from their arrival: the source is below")
-        self.done(self.run_mirror("--finish", "--accept", "settings"))
-
-    def test_a_copy_keeps_the_retention_bytes_of_an_older_source_when_it_grows(self) -> None:
-        self.replace("source")
-        self.copy_orders({"retention.bytes": "8000000"}).close()
-        self.done(self.run_mirror("--finish"))
-        self.assertIn(b"retention.bytes=8000000", self.cli("stream", "update", "shop/orders", "--partitions", 8))
 
 
 @tiers.second

@@ -3,19 +3,16 @@
 
 import base64
 import json
-import os
 import random
 import time
-import unittest
 
 from confluent_kafka import Producer
 
 from lib import tiers
-from lib.harness import MILLRACE, PATIENCE_S, Server, run, wait_for
+from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
 from lib.http_events import Stream
 from lib.kafka import KafkaCase, kcat
 from lib.kafka_clients import COMPRESSIONS, read_log
-from lib.releases import split_events
 from lib.rest_client import Rest
 
 MIB = 1024 * 1024
@@ -252,30 +249,6 @@ class OurRecordsTest(KafkaCase):
         wait_for(lambda: len(topic.events()) >= len(committed), "the last commit")
         for events in (self.read("orders"), topic.events(limit=7), self.backwards(topic)):
             self.assertEqual(list(map(from_ours, events)), committed)
-
-    @unittest.skipUnless(os.environ.get("OLDER_MILLRACE"), "needs OLDER_MILLRACE")
-    def test_a_released_client_sees_values_and_a_released_server_serves_ours(self):
-        older, records = os.environ["OLDER_MILLRACE"], samples(60)
-        self.topic("orders")
-        self.cli("write", "kafka/orders", "--framing=json", stdin=as_lines(records, "payload_base64"))
-        self.cli("write", "kafka/orders", "--key", "k", stdin=b"old\n", executable=older)
-        values = split_events(self.cli("read", "kafka/orders", "--framing", "length", executable=older))
-        self.assertEqual(values, [*(record[1] or b"" for record in records), b"old"])
-        self.assertEqual(from_ours(self.read("orders")[-1])[:3], (None, b"old", []))
-
-        server = Server(self.path("older"))
-        server.executable = older
-        self.addCleanup(server.close)
-        server.start()
-        self.controller = server.controller
-        self.cli("scope", "create", "kafka")
-        self.cli("stream", "create", "kafka/plain")
-        self.cli("write", "kafka/plain", "--key", "k", "--atomic", stdin=b"one\n")
-        self.cli("write", "kafka/plain", "--key", "k", stdin=b"two\n")
-        self.assertIn(
-            "--partitions", run("write", "kafka/plain", "-H", "a", controller=self.controller, stdin=b"x").err
-        )
-        self.assertEqual([one["payload"] for one in self.read("plain", "--group", "g")], ["one", "two"])
 
 
 if __name__ == "__main__":

@@ -8,18 +8,18 @@ from lib import tiers
 from lib.harness import MILLRACE, PATIENCE_S, Server, run, wait_for
 from lib.kafka import NO_DELAY, KafkaCase, kcat
 from lib.released_kafka import commit_transaction, versions
-from lib.releases import files_of_releases, unpack
+from lib.releases import KEEP_OFFSETS, files_of_releases, interface, of_this_tier, unpack
 from lib.secure import Secrets, write_private
 from lib.topic_mirror import Side, numbered
 
 
 def samples(name: str) -> list[Path]:
-    return list(map(Path, files_of_releases(name)))
+    return list(map(Path, of_this_tier(files_of_releases(name))))
 
 
 class ReleasedTest(KafkaCase):
     def serve(self, archive: Path, containers: int = 1) -> Server:
-        options = ("--journal-file-bytes", "8MiB", "--containers", str(containers), *NO_DELAY)
+        options = ("--journal-file-bytes", "8MiB", "--containers", str(containers), *NO_DELAY, *KEEP_OFFSETS)
         return self.kafka_server(*options, name=unpack(archive, self.directory))
 
     def stop_and_verify(self, server: Server) -> None:
@@ -32,12 +32,12 @@ class ReleasedTest(KafkaCase):
     def test_each_call_keeps_its_versions(self) -> None:
         self.kafka_server()
         now = versions(self.brokers)
-        for path in samples("kafka-calls.txt"):
-            lines = path.read_text().splitlines()
-            self.assertGreater(len(lines), 20)
-            for key, oldest, newest in (map(int, line.split()) for line in lines):
-                self.assertLessEqual({oldest, newest}, set(now.get(key, ())), f"the call with the key {key}")
+        lines = interface("kafka-calls.txt").splitlines()
+        self.assertGreater(len(lines), 20)
+        for key, oldest, newest in (map(int, line.split()) for line in lines):
+            self.assertLessEqual({oldest, newest}, set(now.get(key, ())), f"the call with the key {key}")
 
+    @tiers.both
     def test_one_open_transaction_commits_and_a_new_producer_aborts_the_other(self) -> None:
         for archive in samples("unfinished/transactions.tar.xz"):
             server = self.serve(archive, containers=16)
@@ -57,6 +57,7 @@ class ReleasedTest(KafkaCase):
             self.assertLess(side.committed("replaced", "out")[0][0], 0)
             self.stop_and_verify(server)
 
+    @tiers.both
     def test_copies_of_a_stream_a_topic_and_a_registry_catch_up_and_finish(self) -> None:
         for archive in samples("unfinished/copies.tar.xz"):
             source, theirs = self.serve(archive.with_name("source.tar.xz")), Side(self.brokers)
@@ -91,7 +92,7 @@ class ReleasedTest(KafkaCase):
             self.stop_and_verify(target)
 
     def test_a_log_that_its_release_refused_opens_whole(self) -> None:
-        for archive in samples("unfinished/halted.tar.xz"):
+        for archive in map(Path, files_of_releases("unfinished/halted.tar.xz")):
             served = json.loads(archive.with_name("halted.json").read_text())
             server = self.serve(archive)
             self.assertNotIn("container halted", Path(server.log_path).read_text())
@@ -108,6 +109,7 @@ class ReleasedTest(KafkaCase):
                 server.start()
             self.stop_and_verify(server)
 
+    @tiers.both
     def test_users_keep_their_passwords_and_permissions(self) -> None:
         self.secrets = secrets = Secrets(self.path("secrets"))
         secrets.passwords = {name: f"sample-{name}" for name in ("root", "owner", "clerk", "biller")}

@@ -1,12 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The retention of a topic takes the same records from Kafka's consumers and from stream clients."""
 
-import os
 import time
-import unittest
 
 from lib import tiers
-from lib.harness import MILLRACE, PATIENCE_S, run, wait_for
+from lib.harness import PATIENCE_S, run, wait_for
 from lib.topic_mirror import Side
 from lib.topic_retention import (
     EACH_SECOND,
@@ -346,51 +344,6 @@ class AgeTest(RetentionCase):
             self.side.change(topic, "retention.ms", str(1000 * limit_s))
             shrunk(self.side, topic, 1)
             self.assert_holds(topic, [b"new"])
-
-
-@unittest.skipUnless(os.environ.get("OLDER_MILLRACE"), "needs version 0.5.0 in OLDER_MILLRACE")
-@tiers.night
-class UpgradeTest(RetentionCase):
-    def restart(self, executable: str) -> None:
-        self.running.kill()
-        self.running.executable = executable
-        self.running.start()
-        self.side = Side(self.brokers)
-
-    def test_an_old_limit_keeps_what_either_rule_keeps(self) -> None:
-        self.running.directory = self.path("older")
-        self.restart(os.environ["OLDER_MILLRACE"])
-        for topic in ("skewed", "keys"):
-            self.side.create(topic, 2, SIZED)
-        self.side.create("aged", 1, {"retention.ms": "1"})
-        self.side.create("cleaned", 1, {"cleanup.policy": "compact,delete"})
-        write(self.side, "cleaned", values(range(450)))
-        self.cli("storage", "erase")
-        self.side.change("cleaned", "retention.bytes", str(LIMIT))
-        self.restart(MILLRACE)
-        write(self.side, "skewed", values(range(10)), 1)
-        self.pass_rounds()
-        write(self.side, "skewed", values(range(1000)))
-        self.side.write(
-            "keys",
-            [{"partition": 0, "key": key, "value": b"v"} for key in values(range(1000))],
-            **{"batch.num.messages": 10},
-        )
-        write(self.side, "aged", values(range(5)))
-        abort(self.side, "aged", values(range(5, 10)))
-        shrunk(self.side, "skewed", 420)
-        self.pass_rounds()
-        self.assert_newest(consumed(self.side, "skewed"), 1000, 396)
-        self.assertEqual(len(consumed(self.side, "keys")), 1000)
-        self.assertEqual(len(consumed(self.side, "cleaned")), 450)
-        self.assertEqual(shrunk(self.side, "aged", 5), values(range(5, 10)))
-
-        self.side.change("aged", "retention.ms", "1")
-        shrunk(self.side, "aged", 0)
-        for topic in ("skewed", "keys"):
-            self.side.change(topic, "retention.bytes", str(LIMIT))
-            self.assertGreaterEqual(len(shrunk(self.side, topic, 215)), 196)
-        self.assertEqual(consumed(self.side, "skewed", 1), values(range(10)))
 
 
 @tiers.night

@@ -397,20 +397,17 @@ class SecureMirrorTest(MirrorCase):
 
 @unittest.skipUnless(OLDER, "OLDER_MILLRACE does not name the executable of a release")
 class OlderSourceTest(MirrorCase):
-    def test_a_release_is_a_source_and_a_target_only_if_it_knows_copies(self):
+    def test_a_release_is_a_source_and_a_target(self):
         older = Server(self.path("older"))
         older.executable = OLDER
         self.addCleanup(older.close)
         source, target = older.start().controller, self.server().controller
         self.move_as_from_pravega(source, target)
         back = ("mirror", "--from", target, "--streams", ORDERS, "--into", "back")
-        if "mirror" in self.done(run("--help", executable=OLDER)).out.decode().split():
-            self.start_mirror(source, back)
-            wait_for(lambda: run("read", "back/orders", controller=source).out, "the copy", pause_s=0.2)
-            self.cli(source, *back, "--finish")
-            self.assert_once_and_in_order(self.cli(source, "read", "back/orders"))
-        else:
-            self.refused(run(*back, controller=source), 1, "it is an older Millrace")
+        self.start_mirror(source, back)
+        wait_for(lambda: run("read", "back/orders", controller=source).out, "the copy", pause_s=0.2)
+        self.cli(source, *back, "--finish")
+        self.assert_once_and_in_order(self.cli(source, "read", "back/orders"))
 
 
 if __name__ == "__main__":

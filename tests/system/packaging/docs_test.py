@@ -170,8 +170,7 @@ class CitationsTest(unittest.TestCase):
         citing = 0
         for top in (*ROOMS, "proto", "tests", "connectors", "scripts", "docker", "cmake"):
             for at, _, names in os.walk(ROOT / top):
-                # Released programs still print their paths, but the first release had another manual.
-                if at.endswith(("__pycache__", "06a9192")):
+                if at.endswith("__pycache__"):
                     continue
                 for name in set(names) - {"docs_test.py"}:
                     if b"docs/" in (source := (ROOT / at / name).read_bytes()):

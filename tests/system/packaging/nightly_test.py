@@ -10,6 +10,7 @@ from pathlib import Path
 
 from lib import ROOT
 from lib.harness import PATIENCE_S, SystemTest
+from lib.releases import LAST_RELEASE
 
 SKIPPING_CASE = """
 import unittest
@@ -156,32 +157,24 @@ class NightlyTest(SystemTest):
         for expected in (unused, unused[2:]):
             self.assertEqual(self.ran("--minutes", "10", "seeds", verdict=(1, "== nightly: failed: seeds")), expected)
 
-    def test_the_upgrade_starts_from_each_release_that_had_a_cluster(self):
-        commits = ("74d68e0", "a318d55", "65bf9c0")
-        for name in (*(f"{commit}/cluster.tar.xz" for commit in commits), "65bf9c0/kafka-calls.txt", "06a9192/other"):
-            self.stand_in(f"../released/{name}", "")
-        programs = [self.root / f"build/older-{commit}/build/release/bin/millrace" for commit in commits]
-        for program in programs:
-            program.parent.mkdir(parents=True)
-            program.symlink_to(shutil.which("true"))
-        for test in (
-            "cluster/idle_test.py",
-            "mirror/streams_test.py",
-            "server/history_test.py",
-            "kafka/retention_test.py",
-            "kafka/mirror_account_test.py",
-            "kafka/listeners_test.py",
-        ):
-            self.stand_in(test, "")
-        self.stand_in("cluster/moves_test.py", "import os; print(os.environ['OLDER_MILLRACE'], file=open('ran', 'a'))")
-        (self.root / "build/schemas/bin").mkdir(parents=True)
-        (self.root / "build/schemas/bin/python").symlink_to(shutil.which("python3"))
-        for test in ("cluster/copies_test.py", "kafka/our_records_test.py", "kafka/upgrade_test.py"):
-            self.stand_in(test, "import os; print(os.environ['OLDER_MILLRACE'], file=open('mixed', 'a'))")
+    def test_the_upgrade_starts_from_the_last_release(self):
+        program = self.root / f"build/older-{Path(LAST_RELEASE).name}/build/release/bin/millrace"
+        for link, target in ((program, "true"), (self.root / "build/schemas/bin/python", "python3")):
+            link.parent.mkdir(parents=True)
+            link.symlink_to(shutil.which(target))
+        tests = (
+            "cluster/moves",
+            "cluster/idle",
+            "cluster/copies",
+            "mirror/streams",
+            "kafka/upgrade",
+            "kafka/listeners",
+        )
+        for test in tests:
+            self.stand_in(f"{test}_test.py", "import os; print(os.environ['OLDER_MILLRACE'], file=open('ran', 'a'))")
         self.assertEqual(self.nightly("upgrade"), (0, "== nightly: all passed"))
-        self.assertEqual((self.root / "mixed").read_text(), f"{programs[2]}\n" + 2 * f"{programs[0]}\n")
-        self.assertCountEqual(map(Path, (self.root / "ran").read_text().splitlines()), programs)
-        self.stand_in("cluster/moves_test.py", "import os; assert '74d68e0' not in os.environ['OLDER_MILLRACE']")
+        self.assertEqual((self.root / "ran").read_text(), len(tests) * f"{program}\n")
+        self.stand_in("cluster/moves_test.py", "assert False")
         self.assertEqual(self.nightly("upgrade"), (1, "== nightly: failed: upgrade"))
 
 

@@ -12,6 +12,7 @@ import unittest
 
 from lib import ROOT, tiers
 from lib.harness import Server, run
+from lib.releases import interface
 
 BUILD = os.environ.get("BUILD_DIRECTORY", os.path.join(ROOT, "build", "release"))
 # The headers must work with any C++20 compiler. Try the build's compiler and, if installed, Debian's default one.
@@ -143,29 +144,10 @@ class PackageTest(ExamplesTest):
                         os.devnull,
                     )
 
-    def test_programs_of_released_versions_compile_link_and_run(self):
-        library = os.path.dirname(command("find", self.prefix, "-name", "libmillrace_client.so").strip())
-        sources = glob.glob(os.path.join(ROOT, "tests", "released", "*", "client_surface.cc"))
-        self.assertTrue(sources)
-        for source in sources:
-            for compiler in COMPILERS:
-                with self.subTest(source=source, compiler=compiler):
-                    program = os.path.join(self.directory, "surface")
-                    command(
-                        compiler,
-                        "-std=c++20",
-                        "-Wall",
-                        "-Wextra",
-                        "-Werror",
-                        f"-I{self.prefix}/include",
-                        source,
-                        "-o",
-                        program,
-                        f"-L{library}",
-                        "-lmillrace_client",
-                        f"-Wl,-rpath,{library}",
-                    )
-                    command(program)
+    def test_the_program_of_the_last_release_compiles_links_and_runs(self):
+        for compiler in COMPILERS:
+            with self.subTest(compiler=compiler):
+                command(self.link(compiler, interface("client_surface.cc")))
 
     def link(self, compiler, text):
         """Builds a program against the installed library, and returns its path."""

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The commands, settings, metrics and ready lines of released versions still work. See tests/released/README.md."""
+"""The commands, settings, metrics and ready lines of the last release still work. See tests/released/README.md."""
 
 import http.client
 import json
@@ -10,7 +10,7 @@ import unittest
 from unittest import mock
 
 from lib.harness import MILLRACE, PATIENCE_S, SystemTest, run
-from lib.releases import RELEASES, files_of_releases, text_of
+from lib.releases import interface
 
 
 def rows_of(page):
@@ -82,43 +82,42 @@ class InterfaceTest(SystemTest):
         # The JSON leaves out the settings that only a node has.
         of_node = settings_of(self.done(run("settings", "--markdown")).out.decode())["node"]
         settings["node"] = {name: value_of(default) for name, (default, _) in of_node.items()}
-        for release in RELEASES:
-            changed = {}  # defaults
+        changed = {}  # defaults
 
-            def compare(what, released, now):
-                if released != now:
-                    changed[what] = {"released": released, "now": now}
+        def compare(what, released, now):
+            if released != now:
+                changed[what] = {"released": released, "now": now}
 
-            released_commands = commands_of(text_of(release, "cli-reference.md"))
-            self.assertGreater(len(released_commands), 30)
-            for name, released in released_commands.items():
-                self.assertIn(name, commands)
-                now = commands[name]
-                # An option may gain choices; they are compared below.
-                was, required = ([word.split()[0] for word in one.required] for one in (released, now))
-                still_required = [word for word in was if word in required or not word.startswith("--")]
-                # The last argument may become optional. The loop below checks that the command still takes it.
-                if still_required[-1] in released.options and still_required[-1] not in required:
-                    still_required.pop()
-                self.assertEqual(required, still_required, f"{name}: a call of the release has all that is required")
-                self.assertLessEqual(released.groups_of_settings, now.groups_of_settings, name)
-                self.assertLessEqual(released.settings, now.settings, name)
-                for option, was in released.options.items():
-                    self.assertIn(option, now.options, name)
-                    became = now.options[option]
-                    self.assertEqual(became["takes_value"], was["takes_value"], f"{name} {option}")
-                    self.assertLessEqual(was["choices"], became["choices"], f"{name} {option}")
-                    compare(f"{name} {option}", was["default"], became["default"])
-            for part, released in settings_of(text_of(release, "settings.md")).items():
-                self.assertGreater(len(released), 4)
-                for name, (default, _) in released.items():
-                    self.assertIn(name, settings[part])
-                    compare(f"setting {name}", value_of(default), settings[part][name])
+        released_commands = commands_of(interface("cli-reference.md"))
+        self.assertGreater(len(released_commands), 30)
+        for name, released in released_commands.items():
+            self.assertIn(name, commands)
+            now = commands[name]
+            # An option may gain choices; they are compared below.
+            was, required = ([word.split()[0] for word in one.required] for one in (released, now))
+            still_required = [word for word in was if word in required or not word.startswith("--")]
+            # The last argument may become optional. The loop below checks that the command still takes it.
+            if still_required[-1] in released.options and still_required[-1] not in required:
+                still_required.pop()
+            self.assertEqual(required, still_required, f"{name}: a call of the release has all that is required")
+            self.assertLessEqual(released.groups_of_settings, now.groups_of_settings, name)
+            self.assertLessEqual(released.settings, now.settings, name)
+            for option, was in released.options.items():
+                self.assertIn(option, now.options, name)
+                became = now.options[option]
+                self.assertEqual(became["takes_value"], was["takes_value"], f"{name} {option}")
+                self.assertLessEqual(was["choices"], became["choices"], f"{name} {option}")
+                compare(f"{name} {option}", was["default"], became["default"])
+        for part, released in settings_of(interface("settings.md")).items():
+            self.assertGreater(len(released), 4)
+            for name, (default, _) in released.items():
+                self.assertIn(name, settings[part])
+                compare(f"setting {name}", value_of(default), settings[part][name])
 
-            corrected = json.loads(text_of(release, "corrected.json"))
-            for what, correction in corrected.items():
-                self.assertGreater(len(correction.pop("reason")), 20, f"{what}: why was it corrected?")
-            self.assertEqual(changed, corrected, "defaults changed; a correction needs a reason in corrected.json")
+        corrected = json.loads(interface("corrected.json"))
+        for what, correction in corrected.items():
+            self.assertGreater(len(correction.pop("reason")), 20, f"{what}: why was it corrected?")
+        self.assertEqual(changed, corrected, "defaults changed; a correction needs a reason in corrected.json")
 
     def test_every_value_that_a_setting_took(self):
         """Each setting still accepts its released limits and words, as a flag, as a variable and in a file."""
@@ -128,20 +127,19 @@ class InterfaceTest(SystemTest):
             "node": ["node", "--print-settings", "--data-dir", "/d", "--security", "on", "--secrets-dir", "/s"],
             "client": ["settings"],
         }
-        for release in RELEASES:
-            for part, released in settings_of(text_of(release, "settings.md")).items():
-                command = commands[part]
-                # No two ports may be the same.
-                accepted = {
-                    name: edges
-                    for name, (_, values) in released.items()
-                    if (edges := edges_of(values)) and not name.endswith("-port")
-                }
-                # This setting needs others, which rule out `security = off`.
-                if edges := accepted.pop("jwt-keys-refresh-seconds", None):
-                    provider = ["--jwt-keys-url", "https://127.0.0.1:1", "--jwt-issuer", "i", "--jwt-audience", "a"]
-                    self.assert_takes([*command, "--security", "on", *provider], {"jwt-keys-refresh-seconds": edges})
-                self.assert_takes(command, accepted, has_flags=part != "client")
+        for part, released in settings_of(interface("settings.md")).items():
+            command = commands[part]
+            # No two ports may be the same.
+            accepted = {
+                name: edges
+                for name, (_, values) in released.items()
+                if (edges := edges_of(values)) and not name.endswith("-port")
+            }
+            # This setting needs others, which rule out `security = off`.
+            if edges := accepted.pop("jwt-keys-refresh-seconds", None):
+                provider = ["--jwt-keys-url", "https://127.0.0.1:1", "--jwt-issuer", "i", "--jwt-audience", "a"]
+                self.assert_takes([*command, "--security", "on", *provider], {"jwt-keys-refresh-seconds": edges})
+            self.assert_takes(command, accepted, has_flags=part != "client")
 
     def assert_takes(self, command, accepted, has_flags=True):
         for edge in range(max(map(len, accepted.values()))):
@@ -156,23 +154,21 @@ class InterfaceTest(SystemTest):
 
     def test_each_role_of_a_cluster_keeps_its_flags(self):
         """The reference page does not list which settings each role takes."""
-        for path in files_of_releases("role-flags.txt"):
-            for line in text_of(*os.path.split(path)).splitlines():
-                role, *flags = line.split()
-                listed = re.findall(r"^ +(--[a-z-]+)", self.done(run(role, "--help")).out.decode(), re.MULTILINE)
-                self.assertGreater(len(flags), 20, role)
-                self.assertEqual(set(flags) - set(listed), set(), role)
+        for line in interface("role-flags.txt").splitlines():
+            role, *flags = line.split()
+            listed = re.findall(r"^ +(--[a-z-]+)", self.done(run(role, "--help")).out.decode(), re.MULTILINE)
+            self.assertGreater(len(flags), 20, role)
+            self.assertEqual(set(flags) - set(listed), set(), role)
 
     def test_metrics(self):
         now = {
             name: (kind, labels)
             for name, kind, labels, _ in rows_of(self.done(run("metrics", "--markdown")).out.decode())
         }
-        for release in RELEASES:
-            released = list(rows_of(text_of(release, "metrics.md")))
-            self.assertGreater(len(released), 50)
-            for name, kind, labels, _ in released:
-                self.assertEqual(now.get(name), (kind, labels), name)
+        released = list(rows_of(interface("metrics.md")))
+        self.assertGreater(len(released), 50)
+        for name, kind, labels, _ in released:
+            self.assertEqual(now.get(name), (kind, labels), name)
 
     def test_ready_lines_routes_and_exit_codes(self):
         """The patterns are those of release 06a9192, because the harness's own patterns may change."""

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The data of released versions still opens, and their REST routes still serve it. See tests/released/README.md."""
+"""The data of released versions still opens, and the released REST routes serve it. See tests/released/README.md."""
 
 import contextlib
 import hashlib
@@ -10,17 +10,22 @@ import struct
 import subprocess
 import unittest
 
-from lib import ROOT
+from lib import ROOT, tiers
 from lib.bookies import HAS_ZOOKEEPER
 from lib.harness import MILLRACE, Result, Server, SystemTest, bytes_below, reserve_port, run, wait_for
 from lib.kafka import NO_DELAY, kcat
 from lib.releases import (
     FIRST_RELEASE,
+    KEEP_OFFSETS,
+    LAST_RELEASE,
     RELEASES,
+    TEN_YEARS,
     before_retention,
     files_of_releases,
+    interface,
     is_as_described,
     java_breaks,
+    of_this_tier,
     split_events,
     text_of,
     unpack,
@@ -28,7 +33,7 @@ from lib.releases import (
 
 CLUSTER_ARCHIVE = "cluster.tar.xz"
 # The feature level of each release's cluster.
-LEVELS = {"a318d55": 2, "74d68e0": 3, "65bf9c0": 4}
+LEVELS = {"a318d55": 2, "74d68e0": 3, "65bf9c0": 4, "0627034d": 5}
 NEW_EVENTS = [b"written by today's version %d" % number for number in range(100)]
 
 
@@ -120,7 +125,7 @@ class DataCase(SystemTest):
             if "--group" in command:
                 # The first run has moved the group to the end of the released events.
                 self.assertEqual(self.lines_of(command), NEW_EVENTS, command)
-            elif "--bookmark" in command or command.startswith("kcat -G"):
+            elif "--bookmark" in command or command.startswith(("kcat -G", "work ")):
                 self.assertEqual(self.lines_of(command), [], command)
             elif command.startswith("kcat"):
                 self.assert_has_released_records(output, command)
@@ -132,7 +137,7 @@ class DataTest(DataCase):
     def serve(self, data, *options):
         port = reserve_port()
         self.brokers = f"127.0.0.1:{port}"
-        self.server_ = Server(data, "--kafka-port", str(port), *NO_DELAY, *options)
+        self.server_ = Server(data, "--kafka-port", str(port), *NO_DELAY, *KEEP_OFFSETS, *options)
         self.addCleanup(self.server_.close)
         self.controller = self.server_.start().controller
 
@@ -148,10 +153,11 @@ class DataTest(DataCase):
         report = json.loads(self.done(run("admin", "verify", directory, "--output", "json")).out)
         self.assertEqual(report["damage"], [])
 
+    @tiers.both
     def test_data_directories_open_whole_and_go_on(self):
         archives = [path for path in files_of_releases("*.tar.xz") if os.path.basename(path) != CLUSTER_ARCHIVE]
         self.assertEqual({os.path.dirname(path) + os.sep for path in archives}, set(RELEASES))
-        for archive in archives:
+        for archive in of_this_tier(archives):
             with self.subTest(archive=archive):
                 data = self.unpack(archive)
                 self.assert_clean(data)
@@ -164,20 +170,17 @@ class DataTest(DataCase):
         # The other tests of this file must run without YAML.
         from lib.released_rest import breaks_between, call_every_route
 
-        for path in files_of_releases("openapi.yaml"):
-            with self.subTest(path=path):
-                released = text_of(*os.path.split(path))
-                archive = os.path.join(os.path.dirname(path), "standalone.tar.xz")
-                self.serve_as_released(archive, self.unpack(archive))
-                self.assertEqual(breaks_between(released, self.server_.get("/api/v1/openapi.yaml")[1]), [])
-                uncalled = call_every_route(released, self.server_.http, self.brokers)
-                self.assertEqual(uncalled, set(), "routes without a call")
-                self.assertEqual(self.server_.terminate(), 0)
+        released, archive = interface("openapi.yaml"), LAST_RELEASE + "standalone.tar.xz"
+        self.serve_as_released(archive, self.unpack(archive))
+        self.assertEqual(breaks_between(released, self.server_.get("/api/v1/openapi.yaml")[1]), [])
+        uncalled = call_every_route(released, self.server_.http, self.brokers)
+        self.assertEqual(uncalled, set(), "routes without a call")
+        self.assertEqual(self.server_.terminate(), 0)
 
     def test_the_comparison_of_rest_routes_finds_breaks(self):
         from lib.released_rest import breaks_between
 
-        released = text_of(*os.path.split(min(files_of_releases("openapi.yaml"), key=os.path.getsize)))
+        released = interface("openapi.yaml")
         for old, new in (
             ("  /ping:", "  /pong:"),
             ("name: filter_value", "name: filter_text"),
@@ -318,7 +321,12 @@ class ClusterCase(DataCase):
     def script(self, command, directory):
         done = subprocess.run(
             [os.path.join(ROOT, "scripts", "cluster.sh"), command, directory],
-            env={**os.environ, "MILLRACE": os.path.abspath(MILLRACE), "MILLRACE_KAFKA_GROUP_DELAY_SECONDS": "0"},
+            env={
+                **os.environ,
+                "MILLRACE": os.path.abspath(MILLRACE),
+                "MILLRACE_KAFKA_GROUP_DELAY_SECONDS": "0",
+                "MILLRACE_KAFKA_OFFSET_RETENTION_SECONDS": TEN_YEARS,
+            },
             capture_output=True,
             text=True,
         )
@@ -363,8 +371,9 @@ class ClusterDataTest(ClusterCase):
             if command.startswith("kcat -C"):
                 self.assert_has_released_records(output, command)
 
+    @tiers.both
     def test_cluster_directories_open_whole_and_go_on(self):
-        for archive in files_of_releases(CLUSTER_ARCHIVE):
+        for archive in of_this_tier(files_of_releases(CLUSTER_ARCHIVE)):
             with self.subTest(archive=archive):
                 directory = self.unpack(archive)
 
@@ -420,4 +429,4 @@ class ClusterSheddingTest(ClusterCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    tiers.main()

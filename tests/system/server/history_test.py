@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Streams that have scaled many times: dropped epochs, and clients that were idle meanwhile.
 
-HISTORY_EPOCHS sets how often they scale. With OLDER_MILLRACE, a released executable writes a history too.
-LongHistoryTest is not part of every test run.
+HISTORY_EPOCHS sets how often they scale. LongHistoryTest is not part of every test run.
 """
 
 import itertools
@@ -13,15 +12,13 @@ import subprocess
 import time
 import unittest
 
-from lib.harness import PATIENCE_S, Server, SystemTest, run, spawn, wait_for
+from lib.harness import PATIENCE_S, SystemTest, run, spawn, wait_for
 from lib.nodes import ClusterCase
 from lib.raw_calls import OK, Http2, field, fields
 
 EPOCHS = int(os.environ.get("HISTORY_EPOCHS", "70"))
-OLDER = os.environ.get("OLDER_MILLRACE")
 STREAM = field(1, "s") + field(2, "old")
 FORGETFUL = ("--epochs-before-head", "1")
-FREE_PORTS = ("--controller-port", "0", "--segmentstore-port", "0", "--http-port", "0")
 LATE = {b"%d late" % key for key in range(40)}
 
 
@@ -62,10 +59,8 @@ class HistoryCase(SystemTest):
     def events(self, *options, **more):
         return self.done(self.cli("read", "s/old", *options, **more)).out.splitlines()
 
-    def idle_writer(self, **options):
-        writer = spawn(
-            "write", "s/old", "--key-field", "1", controller=self.at.controller, stdin=subprocess.PIPE, **options
-        )
+    def idle_writer(self):
+        writer = spawn("write", "s/old", "--key-field", "1", controller=self.at.controller, stdin=subprocess.PIPE)
         self.addCleanup(writer.wait)
         self.addCleanup(writer.kill)
         writer.stdin.write(b"".join(b"%d early\n" % key for key in range(40)))
@@ -113,27 +108,6 @@ class HistoryTest(HistoryCase):
         self.addCleanup(calls.close)
         reply = calls.call("scale", field(1, STREAM) + field(2, 0) + field(2, 1) + field(3, field(2, 1.0)))
         self.assertIn(b"the stream's minimum is 2", fields(reply.message)[1000][0])
-
-    @unittest.skipUnless(OLDER, "needs OLDER_MILLRACE")
-    def test_the_history_of_a_release_is_shed(self):
-        self.at = Server(self.path("data"))
-        self.addCleanup(self.at.close)
-        newer, self.at.executable = self.at.executable, OLDER
-        self.at.start()
-        self.create()
-        writer = self.idle_writer(executable=OLDER)
-        self.age(EPOCHS)
-        self.done(self.cli("stream", "truncate", "s/old", "--at", "tail"))
-        self.assertEqual(len(self.kept_epochs()), EPOCHS + 3)
-        self.assertEqual(self.at.terminate(), 0)
-
-        self.at.executable, self.at.options = newer, FORGETFUL
-        self.at.start().logged("the metadata that earlier versions left is removed")
-        self.assert_history_is_short()
-        self.finish(writer)
-        self.assertEqual(self.at.terminate(), 0)
-        refusal = run("standalone", "--data-dir", self.path("data"), *FREE_PORTS, executable=OLDER)
-        self.refused(refusal, 1, "format")
 
 
 class LongHistoryTest(HistoryCase):

@@ -1,15 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Made the samples of 74d68e0 that clients hold. ../README.md says how to run it. No test runs it."""
+"""Made the samples of 0627034d that clients hold. ../README.md says how to run it. No test runs it."""
 
 import hashlib
 import json
 import shutil
+import struct
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-from lib.flink import Flink, Lines
+from lib.flink import KEYS, Flink, Lines
 from lib.harness import Server, run
 from lib.http_events import Stream, json_lines
 from lib.releases import java_surface
@@ -67,22 +68,38 @@ def make_http(rest):
     save("http.json", {"requests": requests, "position": position, "after_the_position": stream.texts(position)})
 
 
+def segments_of_enumerator(state):
+    """Returns the ids in the first two lists of the enumerator's record (docs/formats/flink.md)."""
+    name = b"\0\0\0\x08flink/in"
+    at, ids = state.index(name) + len(name), []
+    for _ in range(2):
+        (count,) = struct.unpack_from(">i", state, at)
+        ids += [struct.unpack_from(">q", state, at + 4 + 42 * index)[0] for index in range(count)]
+        at += 4 + 42 * count
+    return ids
+
+
 def make_flink(server, directory):
     flink = Flink(f"{directory}/flink")
     try:
         (HERE / "flink-options.txt").write_text("\n".join(sorted(flink.ask("options", {}))) + "\n")
         lines = Lines(server.controller, "flink", 2)
         lines.write(100)
-        lines.scale(3)
+        # One predecessor of the merge ends at once. Back pressure keeps the source inside the other.
+        lines.write(6000, KEYS[:1])
+        lines.scale(1)
         lines.write(100)
         # Flink commits only after a checkpoint, and this job takes none but the savepoint.
         options = {"execution.checkpointing.interval": "1d", "execution.checkpointing.min-pause": "1d"}
-        job = flink.cluster().start(lines.options | options)
-        job.wait_for(lambda: (job.metric("in.numRecordsIn") or 0) >= 100, "the events before the scale")
+        cluster = flink.cluster(**{"taskmanager.memory.segment-size": "4kb"})
+        job = cluster.start(lines.options | options | {"pause-us": 5000})
+        job.wait_for(lambda: (job.metric("in.numRecordsIn") or 0) >= 1500, "the end of the short segment")
         savepoint = job.savepoint()
         job.cancel()
         assert lines.read() == []
         shutil.copytree(savepoint.removeprefix("file:"), HERE / "savepoint", dirs_exist_ok=True)
+        named = segments_of_enumerator((HERE / "savepoint/_metadata").read_bytes())
+        assert (0 in named) != (1 in named), named
     finally:
         flink.close()
 
@@ -109,7 +126,7 @@ def main(directory):
         server.kill()
     finally:
         server.close()
-    subprocess.run(["tar", "-cJf", HERE / "clients.tar.xz", "-C", directory, "data"], check=True)
+    subprocess.run(["tar", "--exclude=reserve", "-cJf", HERE / "clients.tar.xz", "-C", directory, "data"], check=True)
 
 
 with tempfile.TemporaryDirectory() as scratch:

@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Made unfinished/, the users and the Kafka calls of 65bf9c0. ../README.md says how to run it. No test runs it."""
+"""Made unfinished/, the users and two lists of 0627034d. ../README.md says how to run it. No test runs it."""
 
 import json
-import os
+import re
 import subprocess
 import unittest
 from pathlib import Path
 
 from confluent_kafka import Producer, TopicPartition
 
-from lib.harness import MILLRACE, PATIENCE_S, Server, run, wait_for
-from lib.kafka import KafkaCase, kcat
+from lib.harness import MILLRACE, PATIENCE_S, Server, run
+from lib.kafka import KafkaCase
 from lib.released_kafka import versions
 from lib.topic_mirror import Side, numbered
 
@@ -27,7 +27,10 @@ class Samples(KafkaCase):
         server.close()
         name = Path(server.directory).name
         archive = HERE / f"unfinished/{name}.tar.xz"
-        subprocess.run(["tar", "--exclude=reserve", "-cJf", archive, "-C", self.directory, name], check=True)
+        # With its origin file, an unpacked directory would count as restored, and its topics would skip offsets.
+        subprocess.run(
+            ["tar", "--exclude=reserve", "--exclude=origin-*", "-cJf", archive, "-C", self.directory, name], check=True
+        )
 
     def begin(self, name: str, topic: str) -> Producer:
         producer = Side(self.brokers).producer(**{"transactional.id": name, "transaction.timeout.ms": 900_000})
@@ -41,6 +44,12 @@ class Samples(KafkaCase):
         lines = [f"{key} {known[0]} {known[-1]}\n" for key, known in sorted(versions(self.brokers).items())]
         (HERE / "kafka-calls.txt").write_text("".join(lines))
 
+    def test_flags(self) -> None:
+        with (HERE / "role-flags.txt").open("w") as file:
+            for role in ("node", "segmentstore", "controller"):
+                listed = self.done(run(role, "--help")).out.decode()
+                print(role, *re.findall(r"^ +(--[a-z-]+)", listed, re.MULTILINE), file=file)
+
     def test_users(self) -> None:
         users = HERE / "users"
         users.unlink(missing_ok=True)
@@ -50,6 +59,8 @@ class Samples(KafkaCase):
             ("owner", "--write", "old"),
             ("clerk", "--read", "old/auto", "--write", "old/marked", "--read-table", "old/prices"),
             ("biller", "--read", "kafka/web.orders", "--write", "kafka/clicks"),
+            ("web", "--prefix", "kafka/web_", "--consume", "kafka/clicks", "--scram"),
+            ("intern", "--read", "old/keyed", "--read", "kafka/web.orders"),
         ):
             self.done(run("user", "add", name, *rights, "--users-file", str(users), stdin=f"sample-{name}\n".encode()))
         denial = "prn::/scope:old/stream:writers,NONE"
@@ -124,49 +135,6 @@ class Samples(KafkaCase):
         self.pack(target)
         grow(2)
         self.pack(source)
-
-    def test_halted(self) -> None:
-        # The cleaner's round comes after a quarter of the time for erasure.
-        server = self.kafka_server(
-            *OPTIONS, "--retention-period-seconds", "1", "--erase-after-seconds", "80", name="halted"
-        )
-        self.create_topic("cut", 1, "--set", "retention.bytes=30000")
-        self.create_topic("other", 1)
-        self.cli("stream", "scale", "kafka/cut", "--segments", 2)
-        side = Side(self.brokers)
-        self.assertEqual(side.write("other", numbered(range(100))), [])
-        producers = [self.begin(name, "cut") for name in "ab"]
-        for batch in range(20):
-            for number in range(20 * batch, 20 * batch + 20):
-                producers[batch % 2].produce("cut", f"{number:092}", f"key{number}")
-            producers[batch % 2].flush()
-        for producer in producers:
-            producer.commit_transaction(PATIENCE_S)
-        wait_for(lambda: self.cli("read", "kafka/cut").count(b"\n") < 400, "the cut", pause_s=0.5)
-
-        # Without the storage, no snapshot can replace the cleaner's entry in the log.
-        storage = Path(server.directory, "storage")
-        os.rename(storage, self.path("away"))
-        wait_for(
-            lambda: any(
-                b"#internal front" in one.read_bytes()
-                for one in Path(server.directory, "journal").rglob("*")
-                if one.is_file()
-            ),
-            "the cleaner's entry",
-            pause_s=2,
-        )
-        self.assertEqual(side.write("other", numbered(range(100, 200))), [])
-        served = {
-            "offsets": list(map(int, kcat(self.brokers, "-C", "-e", "-t", "cut", "-f", "%o ").split())),
-            "events": sorted(map(int, self.cli("read", "kafka/cut").split())),
-        }
-        (HERE / "unfinished/halted.json").write_text(json.dumps(served) + "\n")
-        server.terminate()
-        os.rename(self.path("away"), storage)
-        server.launch()
-        print(server.logged("container halted.*an append repeats offset.*")[0])
-        self.pack(server)
 
 
 if __name__ == "__main__":
