@@ -40,6 +40,10 @@ foreach(name bookies cluster.second cluster_log cluster_script controllers flink
   endif()
 endforeach()
 
+# A released cluster keeps its ports.
+set_property(TEST system.cluster_released system.cluster_released.second system.kafka_elastic_clients
+  system.kafka_released_migrations.second APPEND PROPERTY RESOURCE_LOCK released_ports)
+
 # ctest starts the tests with the highest cost first, so that no long test runs alone at the end. Those with
 # PROCESSORS come before all others: shorter tests would take each processor as soon as it became free.
 set(cost 1000)
