@@ -38,42 +38,12 @@ Result<std::int64_t> safe_time_ms(const CommandLine& line, std::int64_t time_ms)
     return safe_ms;
 }
 
-// Returns nothing for another stream, and if the server does not tell.
-std::optional<StreamDescription> describe_compacted(StreamManager& streams, const StreamName& name) {
-    if (const auto topic = streams.topic_name(name); !topic || topic->empty()) return std::nullopt;
-    auto stream = streams.describe(name);
-    if (!stream || !stream->topic) return std::nullopt;
+bool is_compacted(StreamManager& streams, const StreamName& name) {
+    if (const auto topic = streams.topic_name(name); !topic || topic->empty()) return false;
+    const auto stream = streams.describe(name);
+    if (!stream || !stream->topic) return false;
     const auto policy = stream->topic->settings.find("cleanup.policy");
-    if (policy == stream->topic->settings.end() || policy->second.find("compact") == std::string::npos)
-        return std::nullopt;
-    return std::move(*stream);
-}
-
-// A controller below feature level 5 does not check this itself.
-// A partition's cleaned records lie before the start of its one segment, and go only if a truncation passes that start.
-// The start also stands for the head and for all earlier times, so a truncation exactly there gets only a notice.
-Result<void> check_cleaned_records(const CommandLine& line, const StreamDescription& before, const Position& position,
-                                   bool is_tail) {
-    std::vector<std::string> missed;
-    bool fails = false;
-    const std::vector<PartitionDescription>& partitions = before.topic->partitions;
-    for (std::size_t index = 0; index < partitions.size(); ++index) {
-        const PartitionDescription& partition = partitions[index];
-        const auto segment = std::ranges::lower_bound(before.segments, partition.range.low, {},
-                                                      [](const SegmentDescription& one) { return one.range.low; });
-        if (segment == before.segments.end() || partition.start_offset == partition.end_offset) continue;
-        const auto cut = position.offsets.find(segment->id);
-        if (cut == position.offsets.end() || cut->second <= 0 || cut->second > segment->start_offset) continue;
-        missed.push_back(std::to_string(index));
-        fails = fails || is_tail || cut->second < segment->start_offset;
-    }
-    if (missed.empty()) return ok();
-    std::string text = "the topic is compacted, and a truncation cannot reach the cleaned records in partition " +
-                       join(missed, ", ") +
-                       ". Remove them with Kafka's DeleteRecords; all else before the position is deleted";
-    if (fails) return Error{ErrorCode::kFailedPrecondition, std::move(text)};
-    remark(line, text);
-    return ok();
+    return policy != stream->topic->settings.end() && policy->second.find("compact") != std::string::npos;
 }
 
 Result<void> confirm_excess(const CommandLine& line, StreamManager& streams, const StreamName& name,
@@ -86,7 +56,7 @@ Result<void> confirm_excess(const CommandLine& line, StreamManager& streams, con
     if (losses.empty()) return ok();
     remark(line, "Kafka's consumers read in another order, so they also lose records behind this position: up to " +
                      join(losses, ", ") + ". Kafka's DeleteRecords cuts at an exact offset");
-    if (describe_compacted(streams, name))
+    if (is_compacted(streams, name))
         remark(line,
                "the topic is compacted, so its next cleaning takes those of transactions from stream readers too");
     return confirmed ? ok() : ask_to_confirm("Truncate?");
@@ -112,9 +82,12 @@ Result<Position> truncate_at(const CommandLine& line, const StreamName& name, St
     if (!excess) return excess.error();
     MR_TRY_VOID(confirm_excess(line, streams, name, *excess, confirmed));
     if (excess->empty() || place.position) {
-        const auto compacted = excess->empty() ? describe_compacted(streams, name) : std::nullopt;
         MR_TRY_VOID(streams.truncate(name, position));
-        if (compacted) MR_TRY_VOID(check_cleaned_records(line, *compacted, position, place.tail));
+        if (excess->empty() && is_compacted(streams, name)) {
+            return Error{ErrorCode::kFailedPrecondition,
+                         "the topic's cleaned records may remain, because the server truncates only by position. "
+                         "Upgrade it, or remove them with Kafka's DeleteRecords"};
+        }
         return position;
     }
     Result<void> done = interrupted;

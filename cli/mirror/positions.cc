@@ -106,7 +106,7 @@ Task<Result<void>> Positions::list(Listing source) {
         do {
             const auto page = co_await call_for_bookmark<records::Bookmarks>(sides_.source.controller, "listBookmarks",
                                                                              request.SerializeAsString());
-            // Pravega and older versions have no bookmarks.
+            // Pravega has no bookmarks.
             if (!page && is_final(page.error()) && !page.error().is(ErrorCode::kClosed)) break;
             if (!page) co_return Error{page.error()}.while_doing("the source");
             for (const records::Bookmark& one : page->bookmarks()) {

@@ -119,7 +119,7 @@ TEST_F(ControllerClientTest, AnErrorHasTheFateOfAllAttempts) {
     EXPECT_TRUE(remove_after(lost, reply_with<pb::DeleteStreamStatus>(pb::DeleteStreamStatus::SUCCESS)).ok());
 }
 
-// Pravega and older versions give this answer to every repeat.
+// Pravega gives this answer to every repeat.
 TEST_F(ControllerClientTest, ACreateWhoseReplyWasLostClaimsNothingThatExists) {
     using Replies = std::vector<Result<std::string>>;
     const auto created = [&](const Replies& replies, auto create) {

@@ -35,7 +35,7 @@ Task<Result<void>> add_starts(ClientCore& client, const Position& head, std::map
         // The head enters a successor at 0, even if an earlier deletion has cut it.
         const auto in_head = head.offsets.find(segment);
         if (in_head == head.offsets.end() || (in_head->second == 0 && segment.epoch() > StreamEpoch{0})) {
-            // A store of 0.5 has no value here. Its start would not do, because cleaned records lie before that.
+            // The segment's start would not do, because cleaned records lie before that.
             MR_CO_TRY(const auto first, co_await ask.attribute(head.stream, segment, first_position_attribute()));
             if (first > 0) starts[segment] = first;
         }

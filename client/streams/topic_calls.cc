@@ -80,21 +80,14 @@ Task<Result<bool>> create_topic(ClientCore& client, std::string scope, std::stri
     request.set_config(serialized_config(config.stream));
     request.set_request(client.runtime.random.next());
     request.set_kafka_hash(config.kafka_hash);
-    if (config.kafka_hash) {
-        // An older controller would ignore the hash.
-        records::TopicRequest trial = request;
-        trial.set_validate_only(true);
-        const auto planned = co_await call_for_topic(client.controller, proto::kCreateTopicMethod, std::move(trial),
-                                                     client.controller.for_workflow());
-        if (!planned && !planned.error().is(ErrorCode::kAlreadyExists)) co_return planned.error();
-        if (planned && !planned->kafka_hash()) {
-            co_return Error{ErrorCode::kFailedPrecondition,
-                            "Kafka's hash needs feature level 5. Upgrade all nodes, and then run 'millrace cluster "
-                            "finish-upgrade'"};
-        }
-    }
     const auto created = co_await call_for_topic(client.controller, proto::kCreateTopicMethod, std::move(request),
                                                  client.controller.for_workflow());
+    if (created && created->kafka_hash() != config.kafka_hash) {
+        co_return Error{
+            ErrorCode::kUnsupported,
+            "the server has created the topic without Kafka's hash. Delete the topic, and upgrade the server",
+            Fate::kUnknown};
+    }
     if (created || created.error().is(ErrorCode::kAlreadyExists)) co_return created.ok();
     co_return created.error();
 }

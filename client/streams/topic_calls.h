@@ -23,7 +23,7 @@ struct TopicTruncation {
     std::int64_t time_ms = 0;
 };
 // By partition, how many offsets Kafka's consumers would lose behind the position. Empty if the stream is no topic, or
-// if its controller takes only positions.
+// if its controller would refuse the position.
 Task<Result<std::vector<std::int64_t>>> excess_of(ControllerClient& controller, TopicTruncation truncation);
 // REQUIRES: excess_of() was not empty, and the server has given the position.
 Task<Result<void>> truncate_topic(ControllerClient& controller, TopicTruncation truncation);

@@ -11,8 +11,6 @@ namespace {
 
 // The server's limit.
 constexpr std::size_t kTransactionsPerCall = 64;
-// A cluster offers the calls once its upgrade is finished.
-constexpr std::chrono::minutes kTryBatchesAgainAfter{1};
 
 Error malformed_batch_reply() {
     return {ErrorCode::kBadRequest, "the controller's reply about transactions is malformed", Fate::kUnknown};
@@ -22,8 +20,7 @@ Error malformed_batch_reply() {
 
 TransactionBatches::TransactionBatches(Clock& clock, ControllerClient& controller, TransactionCalls& calls,
                                        StreamName stream, std::chrono::milliseconds lease)
-    : clock_{clock},
-      controller_{controller},
+    : controller_{controller},
       calls_{calls},
       stream_{std::move(stream)},
       lease_{lease},
@@ -31,7 +28,7 @@ TransactionBatches::TransactionBatches(Clock& clock, ControllerClient& controlle
       commits_{clock, kTransactionsPerCall, [this](auto ids) { return commit_all(std::move(ids)); }} {}
 
 Task<Result<TransactionBatches::Begun>> TransactionBatches::begin() {
-    if (is_offered()) {
+    if (is_offered_) {
         Result<Begun> begun = co_await begins_.add({});
         if (begun || !notes_absence(begun.error())) co_return begun;
     }
@@ -41,7 +38,7 @@ Task<Result<TransactionBatches::Begun>> TransactionBatches::begin() {
 
 Task<Result<void>> TransactionBatches::commit(TransactionId id) {
     Fate earlier = Fate::kNotApplied;
-    if (is_offered()) {
+    if (is_offered_) {
         const Result<Verdict> verdict = co_await commits_.add(id);
         if (verdict && verdict->accepted) co_return ok();
         if (verdict)
@@ -107,7 +104,7 @@ Task<Result<std::vector<TransactionBatches::Verdict>>> TransactionBatches::commi
 
 bool TransactionBatches::notes_absence(const Error& error) {
     if (!error.is(ErrorCode::kUnsupported)) return false;
-    not_offered_until_ = clock_.now() + kTryBatchesAgainAfter;
+    is_offered_ = false;
     return true;
 }
 

@@ -36,11 +36,9 @@ private:
     CallTimeouts once() const;
     Task<Result<std::vector<Begun>>> begin_all(std::size_t count);
     Task<Result<std::vector<Verdict>>> commit_all(std::vector<TransactionId> ids);
-    bool is_offered() const { return clock_.now() >= not_offered_until_; }
     // Whether the error says that the server lacks the calls.
     bool notes_absence(const Error& error);
 
-    Clock& clock_;
     ControllerClient& controller_;
     TransactionCalls& calls_;
     const StreamName stream_;
@@ -48,7 +46,7 @@ private:
     Batcher<std::monostate, Begun> begins_;
     Batcher<TransactionId, Verdict> commits_;
     Begun last_;
-    MonotonicTime not_offered_until_ = MonotonicTime::min();
+    bool is_offered_ = true;  // Pravega lacks the calls
 };
 
 }  // namespace millrace::client

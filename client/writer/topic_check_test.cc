@@ -73,10 +73,11 @@ TEST(WriterOfAPlainStream, AsksNoMoreUntilItsSegmentsChange) {
         }
     };
     write_for_hours();
-    EXPECT_EQ(w.cluster.config_calls, 2u);
+    EXPECT_EQ(w.cluster.config_calls, 1u);
     w.cluster.coming_topic = "stream";
     w.scale_to(1);
-    write_for_hours();
+    w.write_round(1);
+    w.world.run_for(std::chrono::seconds{1});
     w.cluster.topic = std::exchange(w.cluster.coming_topic, "");
     write_for_hours();
     EXPECT_TRUE(w.writer->is_topic());

@@ -166,7 +166,6 @@ void WriterCore::finish(Blocks blocks, const Result<void>& outcome) {
     for (const BlockPtr& block : blocks) block->notify(outcome);
     staging_.settle(std::move(blocks), outcome.ok());
     settled_.notify_all();
-    if (outcome) check_topic_now_and_then(false);
 }
 
 Task<Result<void>> WriterCore::hand_over(SegmentWriter& sealed, bool gone) {

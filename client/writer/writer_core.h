@@ -76,7 +76,6 @@ private:
     Staging::WhenFull waiting_rule() const {
         return client_.home.is_here() ? Staging::WhenFull::kTakeAnyway : Staging::WhenFull::kWait;
     }
-    void check_topic_now_and_then(bool after_scale);
     SegmentWriter& segment_writer(const SegmentRange& segment);
     void drain();
 
@@ -117,11 +116,8 @@ private:
     bool connected_before_ = false;  // at least one segment writer has reached its store
     std::atomic<std::uint64_t> reconnects_ = 0;
     std::atomic<bool> is_topic_ = false;
-    bool checks_topic_ = false;
     StreamEpoch routed_until_{};  // the writer knows the routing of the segments up to this epoch
     Permits one_question_{1};
-    MonotonicTime topic_checked_at_ = client_.runtime.clock.now();
-    std::chrono::seconds topic_pause_{64};
     Signal stop_;
     Signal settled_;
     Gate gate_;

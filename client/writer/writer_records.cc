@@ -54,38 +54,14 @@ Task<Result<void>> WriterCore::learn_routing(const std::vector<SegmentRange>& su
     while (epoch > routed_until_ && !stopping_ && staging_.may_change_routing()) {
         MR_CO_TRY(TopicState state,
                   co_await ask_topic_state(client_.controller, stream_, client_.controller.briefly()));
-        if (state.is_changing) {
+        if (state.is_changing || state.converts) {
             co_await pause(kChangingTopicPause);
             continue;
         }
         routed_until_ = epoch;
         set_topic(std::move(state.keys));
-        if (state.converts) check_topic_now_and_then(true);
     }
     co_return ok();
-}
-
-// An older controller does not let a hand-over wait for the conversion. The pauses are then short at first, and grow.
-void WriterCore::check_topic_now_and_then(bool after_scale) {
-    constexpr std::chrono::seconds kPauseMax{600};
-    if (is_topic() || stopping_ || !transaction_.empty()) return;
-    const MonotonicTime now = client_.runtime.clock.now();
-    if (after_scale) topic_pause_ = std::chrono::seconds{0};
-    if (checks_topic_ || now < topic_checked_at_ + topic_pause_) return;
-    checks_topic_ = true;
-    topic_checked_at_ = now;
-    topic_pause_ = std::clamp(8 * topic_pause_, std::chrono::seconds{1}, kPauseMax);
-    // Closing the writer does not wait for this call.
-    client_.gate.spawn(client_.runtime.executor, [self = shared_from_this()]() -> Task<void> {
-        ControllerClient& controller = self->client_.controller;
-        const Result<TopicState> state = co_await ask_topic_state(controller, self->stream_, controller.briefly());
-        self->checks_topic_ = false;
-        if (!state) co_return;
-        self->set_topic(state->keys);
-        // A later conversion seals the writer's segments, and the hand-over asks again. The pause is 0 if one just has.
-        if (!state->converts && !state->is_changing && self->topic_pause_.count() > 0)
-            self->topic_pause_ = std::chrono::years{100};
-    });
 }
 
 }  // namespace millrace::client

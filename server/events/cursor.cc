@@ -158,14 +158,6 @@ Task<Result<std::int64_t>> Cursor::first_wanted(SegmentId segment) {
     client::SegmentQuestions questions{client_};
     MR_CO_TRY(const std::int64_t index,
               co_await questions.attribute(position_.stream, segment, stored_attribute(StoredFigure::kPartition)));
-    if (index < 0) {
-        // A node of version 0.5 has offsets for a topic's segment, but no index.
-        MR_CO_TRY(const std::int64_t end,
-                  co_await questions.attribute(position_.stream, segment, end_offset_attribute()));
-        if (end >= 0)
-            co_return Error{ErrorCode::kFailedPrecondition,
-                            "an older node cannot find a partition's records; upgrade all nodes"};
-    }
     if (index != partition) co_return INT64_MAX;
     co_return co_await questions.attribute(position_.stream, segment, RecordLookup{false, first_record}.attribute());
 }

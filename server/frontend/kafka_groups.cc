@@ -33,9 +33,6 @@ Task<Result<records::KafkaGroups>> ask_kafka_groups_once(client::ControllerClien
         co_return Error{ErrorCode::kNotFound,
                         "the server has no Kafka groups or transactions, because its kafka-port is off"};
     }
-    // Version 0.5 says this of an action that it lacks.
-    if (!answer && answer.error().detail().ends_with("is not a KafkaGroupsRequest"))
-        co_return Error{ErrorCode::kFailedPrecondition, "the server is too old for this request; upgrade it"};
     if (!answer) co_return answer.error();
     if (reply.ParseFromString(answer->body) &&
         (lists || removes || request.action() == Request::CONFIGURE || reply.groups_size() == 1))

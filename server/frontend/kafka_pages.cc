@@ -63,7 +63,7 @@ Task<Result<records::KafkaGroups>> ask_all_pages(records::KafkaGroupsRequest req
             all.add_troubles(page.error().detail());
             break;
         }
-        // An older server sends its first page again.
+        // A page that brings nothing new ends the list, whatever it announces.
         const ListedName after = name_before_page(request);
         ListedName last = after;
         const auto take_new = [&](auto& entries, auto& joined) {

@@ -36,8 +36,7 @@ Answer search_bookmarks(Call& call) {
             for (const BookmarkDescription::Stream& read : one.streams) segments += read.position.offsets.size();
             page.emplace_back(scope, std::move(one));
         });
-        // A cluster below the feature level has none.
-        if (listed || listed.error().is(ErrorCode::kFailedPrecondition)) continue;
+        if (listed) continue;
         if (!is_all || !(listed.error().is(ErrorCode::kNotFound) || listed.error().is(ErrorCode::kPermissionDenied)))
             co_return listed.error();
     }

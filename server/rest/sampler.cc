@@ -139,10 +139,7 @@ Task<Result<LagOwners>> all_reader_groups(client::ClientCore& client) {
         const Result<void> visited = co_await client::visit_bookmarks(client, scope, [&](BookmarkDescription one) {
             if (one.reader.empty()) groups.push_back({Sampler::kBookmark, {scope, std::move(one.name)}});
         });
-        // A cluster below the feature level has none.
-        if (!visited && !visited.error().is(ErrorCode::kNotFound) &&
-            !visited.error().is(ErrorCode::kFailedPrecondition))
-            co_return visited.error();
+        if (!visited && !visited.error().is(ErrorCode::kNotFound)) co_return visited.error();
     }
     co_return groups;
 }

@@ -65,10 +65,8 @@ Task<Result<void>> store_ages(client::ClientCore& target, const TopicCopy& topic
     request.set_id(topic.id);
     request.set_change(records::CopyRequest::NOTE);
     *request.mutable_ages() = std::move(ages);
-    const Result<records::Copy> copy = co_await change_copy(target.controller, topic.stream, std::move(request));
-    if (!copy && copy.error().is(ErrorCode::kInvalidArgument))
-        co_return Error{ErrorCode::kUnsupported, "the target is below feature level 5"};
-    co_return copy ? ok() : copy.error();
+    MR_CO_TRY_VOID(co_await change_copy(target.controller, topic.stream, std::move(request)));
+    co_return ok();
 }
 
 }  // namespace

@@ -477,11 +477,6 @@ Task<Result<void>> PartitionCopies::note_skip(PartitionCopy& partition, std::int
         for (const auto& [index, one] : topic.unnoted) *request.add_skipped() = one;
         const Result<records::Copy> copy = co_await change_copy(context_.target.controller, topic.stream, request);
         topic.unnoted.erase(skip.partition());
-        if (!copy && copy.error().is(ErrorCode::kInvalidArgument)) {
-            co_return Error{ErrorCode::kInvalidArgument,
-                            describe_skip(topic.name, skip) +
-                                ". To go on behind such a gap, upgrade the target to feature level 5"};
-        }
         MR_CO_TRY_VOID(copy);
         for (const records::CopySkip& sent : request.skipped()) topic.unnoted.erase(sent.partition());
         topic.adopt(*copy);

@@ -159,7 +159,7 @@ private:
     Task<Result<void>> append_ready(PartitionCopy& partition);
     // Waits until the copy has settings that the source had at that time or later.
     Task<void> wait_for_settings(PartitionCopy& partition, MonotonicTime oldest);
-    // Stores the range in the controller, before the copy passes it. kInvalidArgument: the target cannot do so.
+    // Stores the range in the controller, before the copy passes it.
     Task<Result<void>> note_skip(PartitionCopy& partition, std::int64_t begin, std::int64_t end, bool is_cleaned);
     // Notes that the backlog may lack tombstones, unless another mirror has kept the copy complete.
     Task<Result<void>> doubt_backlog(PartitionCopy& partition, std::int64_t end, std::int64_t life_ms);

@@ -119,7 +119,7 @@ Task<Result<TargetTopics::Shape>> TargetTopics::adjust(const TopicCopy& topic, S
                             std::to_string(found.partitions_size()));
     }
     wanted.set_id(found.id());
-    // Below feature level 5, a topic gets no replicas, no defaults, and no size for each partition.
+    // A copy that was created below feature level 5 has no replicas. It keeps its rules until a setting changes.
     const bool inherits_others = found.replicas() > 0 && !std::ranges::equal(found.inherited(), config.defaults, {}, {},
                                                                              &TopicSettings::value_type::first);
     const bool has_other_size = found.replicas() > 0 && found.size_rule() != config.size_rule;

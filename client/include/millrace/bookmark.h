@@ -65,7 +65,7 @@ struct BookmarkDescription {
     std::optional<std::chrono::system_clock::time_point> committed_at;
 };
 
-// Every call fails with kNotFound if the scope does not exist, and with kFailedPrecondition below feature level 4.
+// Every call fails with kNotFound if the scope does not exist.
 class BookmarkManager {
 public:
     virtual ~BookmarkManager() = default;

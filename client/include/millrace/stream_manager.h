@@ -92,7 +92,7 @@ public:
 
     // Returns true if this call created the scope, false if it already existed. kInvalidArgument: illegal name.
     // A create never returns true for another call's scope, stream or table. After a lost reply it can return false for
-    // its own, but only with Pravega or a Millrace below feature level 5.
+    // its own, but only with Pravega.
     virtual Result<bool> create_scope(const std::string& scope) = 0;
     virtual Result<std::vector<std::string>> list_scopes() = 0;  // sorted
     // Errors: kNotFound, kFailedPrecondition (the scope is not empty).
@@ -150,8 +150,7 @@ public:
 
     // Returns true if this call created the topic, false if it already existed. Its name may have '_'; all other calls
     // take its stream's name, which has '.' instead. Errors: kNotFound (no such scope); kFailedPrecondition (another
-    // stream or topic has that stream's name, or the cluster's upgrade is not finished); kUnsupported (an older
-    // server).
+    // stream or topic has that stream's name); kUnsupported (the server has no topics).
     virtual Result<bool> create_topic(const std::string& /*scope*/, const std::string& /*topic*/,
                                       const TopicConfig& /*config*/) {
         return Error{ErrorCode::kUnsupported, "this StreamManager does not implement create_topic()"};

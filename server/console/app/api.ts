@@ -29,7 +29,7 @@ export interface Cluster {
   containers: number;
   under_replicated: number;
   leader: number | null;
-  /** A standalone server and older nodes leave these out. */
+  /** A standalone server leaves these out. */
   copies?: number | null;
   acks?: number | null;
   zones?: { name: string; nodes: number; containers: number }[];

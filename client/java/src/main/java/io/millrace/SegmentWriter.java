@@ -339,7 +339,6 @@ final class SegmentWriter implements Link.Flow {
         boolean mayBeSmall = sent.isEmpty() || owner.blocksInFlight < SMALL_BLOCKS_MAX;
         Block block = owner.staging.take(slot, mayBeSmall ? 1 : Block.FULL_BYTES);
         if (block == null) return null;
-        owner.topic.poll();
         if (block.isLarge()) {
             large = new LargeEvent(core, key, retry, block, name, id, ++largeEvents);
             return null;

@@ -89,7 +89,7 @@ public final class Streams {
 
     /**
      * Creates a stream in an existing scope. Returns false if it exists already, with whatever configuration. True
-     * means that this call created it. Only Pravega, or a Millrace below feature level 5, can answer false for this
+     * means that this call created it. Only Pravega can answer false for this
      * call's own stream, after a lost reply.
      */
     public boolean create(StreamName stream, StreamConfig config) {

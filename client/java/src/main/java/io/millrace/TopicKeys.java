@@ -14,26 +14,30 @@ import java.util.UUID;
  * Tells a writer whether its stream is a topic, and where the keys go.
  *
  * @param changing the stream is getting partitions, so the writer must ask again
+ * @param converts the stream is about to become a topic
  * @param epoch the segments of this epoch and all later ones follow these partitions
  * @param partitions empty unless the topic has Kafka's hash
  */
-record TopicKeys(boolean isTopic, boolean changing, int epoch, List<KeyRange> partitions) {
-    static final TopicKeys PLAIN = new TopicKeys(false, false, 0, List.of());
+record TopicKeys(boolean isTopic, boolean changing, boolean converts, int epoch, List<KeyRange> partitions) {
+    static final TopicKeys PLAIN = new TopicKeys(false, false, false, 0, List.of());
     /** For a writer that refuses every event anyway. */
-    static final TopicKeys ANY_TOPIC = new TopicKeys(true, false, 0, List.of());
+    static final TopicKeys ANY_TOPIC = new TopicKeys(true, false, false, 0, List.of());
 
     /** The protocol's own definition of a stream's configuration lacks these fields. */
     private static final int NAME_FIELD = 1001;
 
+    private static final int COMING_NAME_FIELD = 1003;
     private static final int ROUTING_FIELD = 1010;
 
     static TopicKeys of(Pb.StreamConfig config) {
         CodedInputStream in = CodedInputStream.newInstance(config.toByteArray());
         boolean isTopic = false;
+        boolean converts = false;
         TopicCalls.TopicRouting routing = TopicCalls.TopicRouting.getDefaultInstance();
         try {
             for (int tag = in.readTag(); tag != 0; tag = in.readTag()) {
                 isTopic |= WireFormat.getTagFieldNumber(tag) == NAME_FIELD;
+                converts |= WireFormat.getTagFieldNumber(tag) == COMING_NAME_FIELD;
                 if (WireFormat.getTagFieldNumber(tag) == ROUTING_FIELD) {
                     routing = TopicCalls.TopicRouting.parseFrom(in.readByteArray());
                 } else {
@@ -47,7 +51,7 @@ record TopicKeys(boolean isTopic, boolean changing, int epoch, List<KeyRange> pa
         for (int i = 1; i < routing.getBoundsCount(); i += 2) {
             partitions.add(new KeyRange(routing.getBounds(i - 1), routing.getBounds(i)));
         }
-        return new TopicKeys(isTopic, routing.getChanging(), routing.getEpoch(), partitions);
+        return new TopicKeys(isTopic, routing.getChanging(), converts, routing.getEpoch(), partitions);
     }
 
     /** Returns the topic's exact name, which is empty for another stream. */

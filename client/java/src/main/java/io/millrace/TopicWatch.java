@@ -6,14 +6,14 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
+import java.util.function.Predicate;
 
 /**
  * Tells a writer whether its stream is a topic, because any other stream would store a record's frame unread. The
  * question must follow the lookup of the writer's segments: "yes" then holds for these and all their successors.
  */
 final class TopicWatch {
-    private static final long FIRST_PAUSE_NANOS = 100_000_000;
-    private static final long PAUSE_NANOS_MAX = 600_000_000_000L;
+    private static final long PAUSE_NANOS = 100_000_000;
 
     private final Core core;
     private final StreamName stream;
@@ -26,9 +26,6 @@ final class TopicWatch {
     private CompletableFuture<Void> routed = CompletableFuture.completedFuture(null);
 
     private int routedUntil;
-    private boolean asking;
-    private long pause = 10 * FIRST_PAUSE_NANOS;
-    private long askedAt = System.nanoTime();
 
     /** Any thread. */
     TopicWatch(Core core, StreamName stream, Staging staging, TopicKeys keys, boolean isFinal) {
@@ -46,19 +43,24 @@ final class TopicWatch {
                 core,
                 stream,
                 core.controllers.normally,
+                TopicKeys::changing,
                 () -> System.nanoTime() - begin > core.controllers.normally.tries());
     }
 
     private static CompletableFuture<TopicKeys> settled(
-            Core core, StreamName stream, Controllers.Patience patience, BooleanSupplier givesUp) {
+            Core core,
+            StreamName stream,
+            Controllers.Patience patience,
+            Predicate<TopicKeys> waits,
+            BooleanSupplier givesUp) {
         return core.calls.topic(stream, patience).thenCompose(keys -> {
-            if (!keys.changing()) return CompletableFuture.completedFuture(keys);
+            if (!waits.test(keys)) return CompletableFuture.completedFuture(keys);
             if (givesUp.getAsBoolean()) {
                 throw new MillraceException(
                         MillraceException.Code.UNAVAILABLE,
                         "stream " + stream + " is getting its partitions. Try again");
             }
-            return core.loop.pause(FIRST_PAUSE_NANOS).thenCompose(over -> settled(core, stream, patience, givesUp));
+            return core.loop.pause(PAUSE_NANOS).thenCompose(over -> settled(core, stream, patience, waits, givesUp));
         });
     }
 
@@ -67,11 +69,12 @@ final class TopicWatch {
         int epoch = successors.stream().mapToInt(one -> one.id().epoch()).max().orElse(0);
         if (epoch > routedUntil && staging.mayChangeRouting()) {
             routedUntil = epoch;
+            Predicate<TopicKeys> waits = keys -> keys.changing() || keys.converts();
             routed = core.segmentRetry(new AtomicBoolean(true))
                     .run(
                             "asking for the partitions of " + stream,
                             stopped,
-                            () -> settled(core, stream, core.controllers.briefly, stopped))
+                            () -> settled(core, stream, core.controllers.briefly, waits, stopped))
                     .thenAccept(this::follow);
         }
         return routed;
@@ -110,22 +113,5 @@ final class TopicWatch {
             throw failure.withEffect(false);
         }
         return isTopic;
-    }
-
-    /** An older controller does not let a hand-over wait for the conversion. */
-    void noteSeal() {
-        pause = 0;
-    }
-
-    /** Asks in the background, after growing pauses. Only a writer that sends events calls this. */
-    void poll() {
-        if (isTopic || isFinal || asking || System.nanoTime() - askedAt < pause) return;
-        asking = true;
-        pause = Math.min(Math.max(2 * pause, FIRST_PAUSE_NANOS), PAUSE_NANOS_MAX);
-        core.calls.topic(stream, core.controllers.briefly).whenComplete((answer, failure) -> {
-            asking = false;
-            askedAt = System.nanoTime();
-            if (failure == null) follow(answer);
-        });
     }
 }

@@ -19,8 +19,6 @@ import java.util.concurrent.CompletableFuture;
 final class TransactionBatches {
     /** The server's limit. */
     private static final int PER_CALL = 64;
-    /** A cluster offers the calls once its upgrade is finished. */
-    private static final long TRY_AGAIN_NANOS = 60_000_000_000L;
 
     record Key(StreamName stream, Duration lease) {}
 
@@ -32,7 +30,8 @@ final class TransactionBatches {
     private final Batcher<Key, Begun> begins;
     private final Batcher<UUID, Optional<MillraceException>> commits;
     private Begun last = new Begun(new UUID(0, 0), List.of());
-    private long offeredFrom = System.nanoTime();
+    /** Pravega lacks the calls. */
+    private boolean isOffered = true;
 
     private TransactionBatches(Core core, Key key) {
         this.key = key;
@@ -47,7 +46,7 @@ final class TransactionBatches {
     }
 
     CompletableFuture<Begun> begin() {
-        if (!isOffered()) return beginAlone();
+        if (!isOffered) return beginAlone();
         return begins.add(key).exceptionallyCompose(failure -> {
             MillraceException error = MillraceException.of(failure);
             // The protocol's call finds out whether a refusal means a sealed stream.
@@ -57,7 +56,7 @@ final class TransactionBatches {
     }
 
     CompletableFuture<Boolean> commit(UUID id) {
-        if (!isOffered()) return calls.decide("commitTransaction", id);
+        if (!isOffered) return calls.decide("commitTransaction", id);
         CompletableFuture<Boolean> accepted = commits.add(id).thenApply(refusal -> {
             if (refusal.isPresent()) throw refusal.get();
             return true;
@@ -139,13 +138,9 @@ final class TransactionBatches {
         });
     }
 
-    private boolean isOffered() {
-        return System.nanoTime() - offeredFrom >= 0;
-    }
-
     private boolean notesAbsence(MillraceException error) {
         if (error.code() != Code.UNSUPPORTED) return false;
-        offeredFrom = System.nanoTime() + TRY_AGAIN_NANOS;
+        isOffered = false;
         return true;
     }
 }

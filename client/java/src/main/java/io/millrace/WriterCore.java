@@ -94,7 +94,6 @@ final class WriterCore implements Core.Drain {
                             + " or its stream was deleted"));
             return;
         }
-        topic.noteSeal();
         successors
                 .find(slot.segment, behind)
                 .thenCompose(found -> topic.learnRouting(found, this::isStopped).thenApply(learnt -> found))
