@@ -51,17 +51,11 @@ Result<void> check_listed(const records::BookmarkRequest& request) {
 }
 
 template <class Request, class Attempt>
-Task<Result<std::string>> answer_bookmark_call(store::StreamStore& streams, rpc::Request call, Attempt attempt) {
+Task<Result<std::string>> answer_bookmark_call(rpc::Request call, Attempt attempt) {
     Request request;
     if (!request.ParseFromString(call.body))
         co_return bad_bookmark(call.method + " needs a " + Request::descriptor()->name());
     request.DiscardUnknownFields();
-    // Clients repeat a refused read for seconds, and the console and the sampler list every scope.
-    if (!streams.allows(feature::kBookmarks) && !std::is_same_v<Request, records::BookmarksRequest>) {
-        co_return Error{ErrorCode::kFailedPrecondition,
-                        "bookmarks need feature level " + std::to_string(feature::kBookmarks.level) +
-                            ". Upgrade all nodes, then run 'millrace cluster finish-upgrade'"};
-    }
     for (int left = kBookmarkAttempts;;) {
         const auto reply = co_await attempt(request);
         if (reply) co_return reply->SerializeAsString();
@@ -97,8 +91,7 @@ Result<store::BookmarkKey> check_request(records::BookmarkRequest& request) {
 template <class Message>
 Task<Result<std::string>> Bookmarks::sweep_around(rpc::Handler handler, rpc::Request request) {
     Message message;
-    const bool sweeps = streams_.allows(feature::kBookmarks) && message.ParseFromString(request.body) &&
-                        check_internal_name("scope", message.scope()).ok();
+    const bool sweeps = message.ParseFromString(request.body) && check_internal_name("scope", message.scope()).ok();
     if constexpr (std::is_same_v<Message, service::pb::ScopeInfo>) {
         if (sweeps) (void)co_await sweep(message.scope(), "");
     }
@@ -116,9 +109,8 @@ void Bookmarks::serve(Handlers& handlers) {
                                                       Task<Result<Answer>> (Bookmarks::*method)(Message)) {
         MR_CHECK(Message::descriptor()->name() == call.row.request);
         handlers.emplace(call.row.path(), [this, method](rpc::Request request) {
-            return answer_bookmark_call<Message>(streams_, std::move(request), [this, method](const Message& message) {
-                return (this->*method)(message);
-            });
+            return answer_bookmark_call<Message>(
+                std::move(request), [this, method](const Message& message) { return (this->*method)(message); });
         });
     };
     add(proto::kOpenBookmarkMethod, &Bookmarks::open);
@@ -129,7 +121,7 @@ void Bookmarks::serve(Handlers& handlers) {
     add(proto::kRecoverBookmarksMethod, &Bookmarks::recover);
     handlers.emplace(proto::Listed{proto::kBindTransactionsMethod}.row.path(), [this](rpc::Request request) {
         return answer_bookmark_call<records::BindTransactionsRequest>(
-            streams_, std::move(request), [this](const auto& message) { return step_here(message); });
+            std::move(request), [this](const auto& message) { return step_here(message); });
     });
     const auto extend = [&](std::string_view call, auto method) {
         rpc::Handler& handler = handlers.at(proto::controller_method(call));

@@ -23,7 +23,7 @@ Task<Result<std::string>> answer_changes(const store::ChangeLog& log, std::strin
 Task<store::ChangedPaths> ClusterChanges::poll() {
     std::vector<std::string> paths;
     bool complete = false;
-    if (!closed_ && view_.is_current() && allows(view_.state().settings.level, feature::kLargeClusters)) {
+    if (!closed_ && view_.is_current()) {
         const bool skips = lag_ == Lag::kAllowed && ++polls_ % view_.state().pace() != 0;
         const bool answered = skips || co_await ask_controllers(paths);
         const bool same_members = co_await has_same_members();

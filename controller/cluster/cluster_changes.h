@@ -21,7 +21,7 @@ inline constexpr std::string_view kChangesMethod = "/millrace.Cluster/getChanges
 Task<Result<std::string>> answer_changes(const store::ChangeLog& log, std::string request);
 
 // Anything may have changed if a controller does not answer, if a node has joined or left, or if streams have another
-// holder. Below feature level 3, that is always so.
+// holder.
 class ClusterChanges final : public store::ChangeFeed {
 public:
     // With kAllowed, only one poll in ClusterState::pace() asks the controllers. The others leave their changes to it.

@@ -88,10 +88,10 @@ TEST(ContainerPlacement, BalancesWithTheFewestMoves) {
 TEST(ContainerPlacement, ADrainedOrOutdatedStoreIsTheLastResort) {
     for (const bool drained : {true, false}) {
         cluster::ClusterState state = cluster_of({1, 2}, {1, 2, 2});
-        state.settings.level = cluster::kThirdLevel;
-        state.members[1].report.level = state.members[2].report.level = cluster::kThirdLevel;
+        state.settings.level = kNewestLevel;
+        state.members[1].report.level = state.members[2].report.level = kNewestLevel;
         if (drained) state.map.drained = {1};
-        if (!drained) state.members[1].report.level = cluster::kSecondLevel;
+        if (!drained) state.members[1].report.level = kNewestLevel - 1;
         EXPECT_THAT(place_containers(state, {.gone = {}, .stable = {1, 2}}).assigned, ElementsAre(2, 2, 2));
         state.members[2].containers.unservable.emplace(0);
         EXPECT_THAT(place_containers(state, {.gone = {}, .stable = {1, 2}}).assigned, ElementsAre(1, 2, 2));
@@ -147,7 +147,7 @@ TEST(ContainerPlacement, ComesToRestWithAnyPinsAndDrains) {
 cluster::ClusterState cluster_in_zones(const std::set<NodeId>& nodes, NodeId per_zone, cluster::ContainerMap map) {
     cluster::ClusterState state = cluster_of(nodes, map.assigned);
     state.map = std::move(map);
-    state.settings.level = cluster::kThirdLevel;
+    state.settings.level = kNewestLevel;
     for (auto& [id, member] : state.members) {
         member.report.zone = std::to_string((id - 1) / per_zone);
         member.stat.created = metadata::ChangeId{id};

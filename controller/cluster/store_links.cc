@@ -77,7 +77,6 @@ Task<Result<T>> StoreLinks::route(std::string segment, Deadline deadline,
 
 Task<Result<segments::Tickets>> StoreLinks::tickets(std::vector<std::string> names, Deadline deadline) {
     segments::Tickets all;
-    if (!allows(view_.state().settings.level, feature::kCreationTickets)) co_return all;
     std::vector<std::vector<std::string>> by_container(view_.state().containers());
     for (std::string& name : names) {
         const ContainerId container = container_of(name, view_.state().containers());

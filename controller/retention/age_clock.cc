@@ -62,7 +62,7 @@ Task<Result<void>> AgeClock::look() {
         // Round, because both clocks are truncated to milliseconds and a jump can appear 1 ms shorter.
         MR_LOG_WARN("the wall clock jumped", {"by_seconds", std::lround(static_cast<double>(jumped) / 1000)},
                     {"retention", "the ages of events do not change"});
-        if (store_.allows(feature::kOffsetCuts)) note_jump(now_, jumped, wall);
+        note_jump(now_, jumped, wall);
         even_since_ms_ = uptime;
         record = true;
     }
@@ -88,7 +88,7 @@ void AgeClock::follow(records::AgeClockRecord sample, std::chrono::milliseconds 
 
 // Either clock may be the one that is behind.
 void AgeClock::compare(std::int64_t other_wall_ms) {
-    if (source_ != Source::kOwn || other_wall_ms <= 0 || !store_.allows(feature::kOffsetCuts)) return;
+    if (source_ != Source::kOwn || other_wall_ms <= 0) return;
     const std::int64_t by_ms = std::abs(wall_ms() - other_wall_ms);
     if (by_ms < kJumpMs) return;
     auto& skews = *now_.mutable_skews();

@@ -2,7 +2,6 @@
 #include "controller/retention/keeper.h"
 
 #include <algorithm>
-#include <map>
 #include <memory>
 #include <tuple>
 #include <utility>
@@ -92,30 +91,6 @@ std::vector<Choice::Release> releases_of(const std::vector<store::Subscription>&
     return releases;
 }
 
-// Returns the first cut that is at or after both `head` and `cut`, unless the stream has none.
-Task<Result<std::optional<stream::Cut>>> join_with_head(store::StreamStore& store, StreamName name,
-                                                        store::SharedStream stream, stream::Cut head, stream::Cut cut) {
-    std::map<SegmentId, std::int64_t> offsets;
-    const auto take = [&offsets](const stream::Cut& one, const stream::Cut& other) {
-        for (const stream::CutEntry& entry : one.entries()) {
-            if (other.reading(entry.segment) == stream::Reading::kDone) continue;
-            std::int64_t& offset = offsets.emplace(entry.segment.id, entry.offset).first->second;
-            offset = std::max(offset, entry.offset);
-        }
-    };
-    take(head, cut);
-    take(cut, head);
-    records::StreamCutRecord record;
-    for (const auto& [id, offset] : offsets) {
-        record.add_segments(id.value);
-        record.add_offsets(offset);
-    }
-    Result<stream::Cut> joined = co_await store::find_cut(store, name, stream, std::move(record));
-    if (!joined && !joined.error().is(ErrorCode::kInvalidArgument)) co_return joined.error();
-    if (!joined || !joined->at_or_after(head)) co_return std::optional<stream::Cut>{};
-    co_return std::optional{std::move(*joined)};
-}
-
 // Whether the error means that the stream was changed or deleted meanwhile.
 bool meant_another(const Error& error) {
     return error.is(ErrorCode::kVersionMismatch) || error.is(ErrorCode::kNotFound);
@@ -169,16 +144,16 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
         co_return Visit{};
     };
     const bool by_time = policy.by == RetentionPolicy::By::kTime;
-    const bool by_offsets = stream->record.has_topic() && store_.allows(feature::kOffsetCuts);
+    const bool is_topic = stream->record.has_topic();
     PartitionCuts topic{store_, segments_, runtime_.clock, name, stream};
     RetentionCutRecord next;  // recorded if a new cut is due
-    if (by_offsets) {
+    if (is_topic) {
         MR_CO_TRY_VOID(co_await topic.load());
         MR_CO_TRY_VOID(co_await topic.for_each([&topic](std::size_t index) { return topic.measure(index); }));
         if (!cuts.empty() && ends_beyond(cuts.back(), topic, &PartitionCuts::Partition::end))
             co_return co_await start_over();
     }
-    bool needs_ends = by_offsets && by_time;
+    bool needs_ends = is_topic && by_time;
     // A cut by position cannot take cleaned records, so an older limit needs offsets too while there may be any.
     if (needs_ends && !stream->record.topic().ages_by_offset() &&
         !store::partition_settings(stream->record.topic()).compacts)
@@ -193,7 +168,7 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
     // DeleteRecords moves the head in one partition, and the others must still age. So a topic keeps the cuts that its
     // head has passed only in part. Their sizes are wrong by now, so only their times count.
     Cuts crossed;
-    if (stream->record.has_topic() && by_time && (by_offsets || subscribers->of(name).empty())) {
+    if (is_topic && by_time) {
         crossed.assign(cuts.begin(), cuts.begin() + static_cast<std::ptrdiff_t>(behind));
         const auto is_passed = [&head](const stream::Cut& cut) { return head.at_or_after(cut); };
         MR_CO_TRY(const std::size_t passed, co_await count_cuts(store_, name, stream, crossed, is_passed));
@@ -265,33 +240,13 @@ Task<Result<Keeper::Visit>> Keeper::keep_listed(StreamName name, store::StoredRe
         if ((tail_cut.segments().empty() || has_grown) && !MR_MUTANT("retention.forget_tail"))
             visit.due_ms = std::min(visit.due_ms, marks.back().time_ms + stream::spacing_of(policy));
     }
-    if (by_offsets) {
-        const Choice whole{store_, finder, old_bytes_, name, stream, policy, head, cuts, marks, end, tail_cut};
+    Choice whole{store_, finder, old_bytes_, name, stream, policy, head, cuts, marks, end, tail_cut};
+    if (is_topic) {
         crossed.insert(crossed.end(), cuts.begin(), cuts.end());
         co_return co_await keep_partitions(whole, topic, std::move(crossed),
                                            releases_of(subscribers->of(name), readers), subscribers->version, visit);
     }
-    const auto choose = [&](const RetentionPolicy& by) -> Task<Result<Choice::Outcome>> {
-        Choice choice{store_, finder, old_bytes_, name, stream, by, head, cuts, marks, end, tail_cut};
-        co_return co_await choice.run(releases_of(subscribers->of(name), readers));
-    };
-    MR_CO_TRY(Choice::Outcome chosen, co_await choose(policy));
-    if (size_limit) {
-        MR_CO_TRY(Choice::Outcome by_size, co_await choose(*size_limit));
-        // If each cut is ahead in some partition, the next visit takes the other.
-        if (by_size.cut && (!chosen.cut || by_size.cut->at_or_after(*chosen.cut))) chosen.cut = std::move(by_size.cut);
-        if (!chosen.kept_for) chosen.kept_for = std::move(by_size.kept_for);
-    }
-    const auto aged = stream::newest_that_leaves(policy, crossed_marks, end, age_of(policy));
-    if (aged && !chosen.cut) {
-        const RetentionCutRecord& old = crossed[*aged];
-        MR_CO_TRY(const Tail tail, co_await find_tail(store_, segments_, runtime_.clock, name, stream, old));
-        MR_CO_TRY(const stream::Cut place, co_await store::accepted_cut(store_, name, stream, old.cut()));
-        if (!tail.lies_before_since) {
-            MR_CO_TRY(chosen.cut, co_await join_with_head(store_, name, stream, head, place));
-        }
-    }
-
+    MR_CO_TRY(Choice::Outcome chosen, co_await whole.run(releases_of(subscribers->of(name), readers)));
     visit.kept_for = std::move(chosen.kept_for);
     visit.obstacle = finder.obstacle();
     if (visit.obstacle) visit.due_ms = std::min(visit.due_ms, end.time_ms + kRetryObstacleMs);

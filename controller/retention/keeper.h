@@ -55,7 +55,7 @@ private:
 
     Task<Result<Visit>> keep_listed(StreamName name, store::StoredRetention set, store::SharedStream stream,
                                     SharedSubscribers subscribers);
-    // Ends the visit of a topic whose partitions are cut at offsets. `visit` is due when the recorded cuts are.
+    // Ends the visit of a topic, whose partitions are cut at offsets. `visit` is due when the recorded cuts are.
     Task<Result<Visit>> keep_partitions(const Choice& whole, PartitionCuts& partitions, Cuts cuts,
                                         std::vector<Choice::Release> releases, metadata::Version subscribers,
                                         Visit visit);

@@ -13,7 +13,7 @@ struct UserCut {
     std::vector<PartitionCuts::Within> partitions;
     bool is_tail = false;
 
-    // `meaning` says whether the cut stands for the tail or a time. REQUIRES: `topic` is loaded; feature::kOffsetCuts.
+    // `meaning` says whether the cut stands for the tail or a time. REQUIRES: `topic` is loaded.
     static Task<Result<UserCut>> find(PartitionCuts& topic, const stream::Cut& cut,
                                       records::TopicRequest::Cut meaning = {});
 

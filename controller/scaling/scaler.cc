@@ -213,7 +213,7 @@ Task<Result<void>> Scaler::start_scale(StreamName name) {
     if (stream.current_epoch() >= stream.last_epoch - kEpochsForManualScales) {
         co_return Error{ErrorCode::kFailedPrecondition,
                         "its history is nearly full, so it no longer scales automatically. Truncate it, or give it a "
-                        "retention policy; in a cluster, finish the upgrade first"};
+                        "retention policy"};
     }
     const auto outcome =
         store::plan_scale_of(name, stream, watched.plan->request, runtime_.clock.wall_now().time_since_epoch().count());

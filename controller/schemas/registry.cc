@@ -115,21 +115,6 @@ Reply check_form(const Request& request) {
 // Confluent's registry takes ":.NAME:" at the start of a subject for a context.
 bool names_context(std::string_view subject) { return subject.starts_with(":.") || subject.starts_with(":*:"); }
 
-// Returns the part of a change that a controller of level 3 could not read, or "".
-std::string fourth_level_part(const Request& request) {
-    if (request.action() == Request::DELETE) return "";
-    if (request.action() == Request::SET_MODE) return "the mode " + schema::mode_name(request.mode());
-    if (request.action() == Request::SET_COMPATIBILITY && request.normalize() == schema::kOn)
-        return "the setting normalize";
-    if (request.schema().text().size() > schema::kThirdLevelSchemaBytesMax) return "a schema of over 128 KiB";
-    const bool is_plain = std::ranges::all_of(request.subject(), [](char c) { return c > ' ' && c <= '~'; });
-    return is_plain ? "" : "a subject with a space or a letter beyond ASCII";
-}
-
-Reply level_refusal(const std::string& needs) {
-    return refusal(schema::kNotPermitted, needs + ": upgrade all nodes, and run 'millrace cluster finish-upgrade'");
-}
-
 }  // namespace
 
 struct Registry::Snapshot {
@@ -192,8 +177,6 @@ private:
     }
 
     Task<Result<Reply>> change_mode() {
-        // Below level 4 everything has the mode READWRITE, so there is nothing to store.
-        if (request_.mode() <= schema::kReadWrite && !allows(registry_.level_(), feature::kMirrors)) co_return Reply{};
         co_return co_await commit([this](Index& changed) { return set_mode(changed, request_); });
     }
 
@@ -286,7 +269,7 @@ private:
         Reply given;
         SchemaRecord& record = *given.mutable_schema();
         record.set_format(request_.schema().format());
-        // The JSON parsers of most clients, and of older nodes, refuse comments.
+        // The JSON parsers of most clients refuse comments.
         const std::string_view text = without_byte_order_mark(request_.schema().text());
         const bool is_json = record.format() != static_cast<std::uint32_t>(schema::Format::kProtobuf);
         record.set_text(is_json ? schema::without_comments(text) : std::string{text});
@@ -529,12 +512,6 @@ private:
             return outcome;
         });
         if (reply.refusal() != 0) co_return reply;
-        const std::uint32_t level = registry_.level_();
-        if (!snapshot_->stat && !allows(level, feature::kSchemaRegistry))
-            co_return level_refusal("schemas need feature level 3");
-        if (const std::string part = fourth_level_part(request_);
-            !part.empty() && !allows(level, feature::kWiderSchemas))
-            co_return level_refusal(part + " needs feature level 4");
         std::vector<metadata::Operation> operations{
             metadata::Check{store::scope_path(request_.scope()).node, store::kLiveScope}};
         if (snapshot_->stat) {
@@ -576,9 +553,6 @@ Task<Result<std::string>> Registry::call(std::string_view method, std::string bo
     MR_CO_TRY_VOID(check_internal_name("scope", request.scope()));
     if (const Reply refused = check_form(request); refused.refusal() != 0) co_return refused.SerializeAsString();
     request.DiscardUnknownFields();
-    // Below level 4 nothing has normalize on, so there is nothing to store.
-    if (request.normalize() == schema::kOff && !allows(level_(), feature::kWiderSchemas))
-        request.set_normalize(schema::kUnset);
     const Error busy{ErrorCode::kUnavailable, "the schema registry is busy; try again"};
     if (calls_ == kCallsMax) co_return busy;
 

@@ -12,7 +12,6 @@
 #include <tuple>
 #include <utility>
 
-#include "common/base/feature_level.h"
 #include "common/base/recent.h"
 #include "common/metadata/settled_store.h"
 #include "common/runtime/permits.h"
@@ -24,9 +23,7 @@ struct Meaning;
 
 class Registry {
 public:
-    // A node below level 3 could not delete a scope that has the registry's records.
-    Registry(Runtime runtime, metadata::MetadataStore& metadata, FeatureLevel level)
-        : runtime_{runtime}, nodes_{metadata, runtime.clock}, level_{std::move(level)} {}
+    Registry(Runtime runtime, metadata::MetadataStore& metadata) : runtime_{runtime}, nodes_{metadata, runtime.clock} {}
 
     // `method` is one of the three in registry_terms.h, and lives forever. The registry's own refusals are in the
     // reply. Errors: kNotFound for a missing scope, kInvalidArgument, kUnavailable, and those of the metadata store.
@@ -38,7 +35,6 @@ private:
 
     Runtime runtime_;
     metadata::SettledStore nodes_;
-    const FeatureLevel level_;
     Recent<std::string, std::shared_ptr<const Snapshot>> indexes_{4 * 1024 * 1024};  // by path; counts stored bytes
     // By the scope's nonce and the schema's id and digest. An entry takes about 300 bytes.
     Recent<std::tuple<std::uint64_t, std::uint32_t, std::string>, std::shared_ptr<const Meaning>> meanings_{32'768};

@@ -39,8 +39,7 @@ public:
     virtual ~Segments() = default;
 
     // A creation with a ticket fails with kWrongHost if the segment may have been deleted since this call. So take the
-    // tickets, confirm that the metadata still wants the segments, and then create them. Empty outside a cluster, and
-    // below feature::kCreationTickets.
+    // tickets, confirm that the metadata still wants the segments, and then create them. Empty outside a cluster.
     virtual Task<Result<Tickets>> tickets(std::vector<std::string> /*segments*/, Deadline) { co_return Tickets{}; }
     // Returns the store's reply, like ask().
     virtual Task<Result<wire::Message>> create_table(wire::CreateTableSegment request, wire::CreationTicket,
@@ -59,7 +58,6 @@ public:
         co_return Error{ErrorCode::kUnsupported, "the store of segment " + segment + " has no topics"};
     }
 
-    // REQUIRES: feature::kOffsetCuts.
     virtual Task<Result<std::int64_t>> query_partition(std::string segment, wire::PartitionQuery, Deadline) {
         co_return Error{ErrorCode::kUnsupported, "the store of segment " + segment + " has no topics"};
     }

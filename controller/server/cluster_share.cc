@@ -30,8 +30,6 @@ Task<Result<std::string>> answer_safe_time(Runtime runtime, rpc::Rpc& rpc, std::
         const Result<std::string> reply = co_await channel->call("/millrace.Cluster/getSafeTime", request,
                                                                  Deadline::after(runtime.clock, kLeaderTimeout));
         co_await channel->close();
-        // An earlier release lacks the call.
-        if (!reply && reply.error().is(ErrorCode::kUnsupported)) co_return ok();
         records::SafeTime other;
         if (!reply || !other.ParseFromString(*reply))
             co_return Error{ErrorCode::kUnavailable,

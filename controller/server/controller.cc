@@ -82,8 +82,7 @@ public:
                         engine_,
                         {runtime.clock, store_, *stores_.segments, transactions::note_time_with(service_)},
                         {runtime.clock, rpc, options_.cluster.value_or(ClusterRole{}).view,
-                         options_.cluster.value_or(ClusterRole{}).node},
-                        options_.stores_ask} {}
+                         options_.cluster.value_or(ClusterRole{}).node}} {}
 
     Task<Result<void>> start(rpc::Rpc& rpc) {
         engine_.shedding().set_truncate_marks(std::bind_front(time::truncate_marks, std::ref(store_),
@@ -249,7 +248,7 @@ private:
     Task<Result<std::string>> take_report(std::string body) {
         MR_CO_TRY(const cluster::LoadReport report, cluster::decode_load_report(body));
         report_load(report);
-        co_return scaler_.is_idle() && allows(level(), feature::kLargeClusters) ? cluster::idle_reply() : std::string{};
+        co_return scaler_.is_idle() ? cluster::idle_reply() : std::string{};
     }
 
     Task<Result<std::string>> share_usage(std::string body) {
@@ -308,7 +307,7 @@ private:
     bookmarks::Bookmarks bookmarks_{runtime_, store_, transactions_};
     tables::TableService tables_{runtime_, change_log_, store_, *stores_.segments, engine_};
     workflow::Tidying tidying_{runtime_, store_, engine_.shedding(), *share_};
-    schemas::Registry registry_{runtime_, change_log_, [this] { return level(); }};
+    schemas::Registry registry_{runtime_, change_log_};
     std::optional<Leader> leader_;
     std::unique_ptr<rpc::Server> server_;
     bool calls_ended_ = false;

@@ -54,8 +54,6 @@ struct ControllerOptions {
     scaling::Options scaling{};
     std::uint64_t epochs_before_head = kEpochsBeforeHead.initial;
     std::optional<ClusterRole> cluster{};
-    // Whether every store calls allow_segments() for the missing segments of transactions, at feature level 3.
-    bool stores_ask = false;
     // Runs the chores of a standalone server's store, and outlives the controller.
     cluster::ChoreRunner* chores = nullptr;
     // Returns the token for one request to a segment store. Empty without security.
@@ -79,6 +77,7 @@ public:
     virtual std::string retention_trouble() const = 0;
     // A segment store in the same process reports its load here. Remote stores call cluster::kReportLoadMethod.
     virtual void report_load(const cluster::LoadReport& report) = 0;
+    // Stores create the segments of a transaction at their first use, and must ask here first.
     // Answers SegmentStoreOptions::ask_coordinator for a store in the same process. close() waits for these calls.
     virtual Task<Result<std::vector<bool>>> allow_segments(StreamName stream, std::vector<std::string> segments) = 0;
     virtual Task<void> close(Deadline deadline) = 0;

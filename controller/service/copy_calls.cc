@@ -188,11 +188,6 @@ Task<Result<records::Copy>> copy_reply(store::StreamStore& streams, StreamName n
 Task<Result<records::Copy>> Service::create_copy(CopyRequest request) {
     MR_CO_TRY(const StreamName name, copy_name(request));
     MR_CO_TRY_VOID(check_user_name("stream", name.stream));
-    if (!store_.allows(feature::kMirrors)) {
-        co_return Error{ErrorCode::kFailedPrecondition,
-                        "copies need feature level " + std::to_string(feature::kMirrors.level) +
-                            ". Upgrade all nodes, and then run 'millrace cluster finish-upgrade'"};
-    }
     MR_CO_TRY(records::ConfigRecord config, given_config(request));
     StreamRecord record = new_stream(std::move(config));
     MR_CO_TRY_VOID(store::mark_as_copy(record, request.source()));
@@ -228,7 +223,7 @@ Task<Result<records::Copy>> Service::describe_copy(CopyRequest request) {
         MR_CO_TRY(stream, co_await store_.load(name));
     }
     std::vector<std::int64_t> reaches;
-    if (!request.limits().empty() && store_.allows(feature::kOffsetCuts)) {
+    if (!request.limits().empty()) {
         MR_CO_TRY(reaches, co_await find_reaches(segments_, name, stream.record, request, workflow_deadline()));
     }
     MR_CO_TRY(records::Copy copy, co_await copy_reply(store_, name, std::move(stream)));
@@ -238,9 +233,6 @@ Task<Result<records::Copy>> Service::describe_copy(CopyRequest request) {
 
 Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
     MR_CO_TRY(const StreamName name, copy_name(request));
-    // A released controller refuses a NOTE with the same code.
-    if (request.change() == CopyRequest::NOTE && !store_.allows(feature::kOffsetCuts))
-        co_return Error{ErrorCode::kInvalidArgument, "the notes of a copy need feature level 5"};
     const Deadline deadline = workflow_deadline();
     std::optional<Error> last;
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {

@@ -66,7 +66,7 @@ Task<Result<records::Topic>> Service::describe_cut(StreamName name, store::Store
                                                    records::TopicRequest::Cut given) {
     records::Topic reply = to_topic(stream.record);
     // truncateStream explains why it refuses a sealed topic or an invalid cut.
-    if (!store_.allows(feature::kOffsetCuts) || reply.sealed()) co_return reply;
+    if (reply.sealed()) co_return reply;
     MR_CO_TRY_VOID(store::check_truncatable(stream.record));
     if (busy(stream.record)) {
         MR_CO_TRY_VOID(co_await engine_.settled(name, workflow_deadline()));
@@ -135,8 +135,8 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, recor
             continue;
         }
         // A topic may have records without positions behind its head.
-        const bool by_offsets = record.has_topic() && store_.allows(feature::kOffsetCuts);
-        if (wanted.segments_size() > 0 && same && !by_offsets) co_return answer(pb::UpdateStreamStatus::SUCCESS);
+        if (wanted.segments_size() > 0 && same && !record.has_topic())
+            co_return answer(pb::UpdateStreamStatus::SUCCESS);
 
         const auto shared = std::make_shared<const store::StoredStream>(*stream);
         MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, record.head()));
@@ -155,7 +155,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, recor
         retention::UserCut in_topic;
         // No record is that old, although the position of such a time lies behind the cleaned ones.
         const bool precedes_all = given.time_ms() > 0 && given.time_ms() <= record.created_ms();
-        if (by_offsets) {
+        if (record.has_topic()) {
             retention::PartitionCuts topic{store_, segments_, runtime_.clock, name, shared};
             MR_CO_TRY_VOID(co_await topic.load());
             MR_CO_TRY(in_topic, co_await retention::UserCut::find(topic, *cut, given));

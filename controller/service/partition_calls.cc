@@ -88,8 +88,7 @@ Task<Result<StreamRecord>> Service::plan_partitions(StreamName name, store::Stor
                                                              " partitions, and their number never falls"};
         }
         if (record.state() == StreamRecord::SEALED) co_return topic_is_sealed(record);
-        co_return store::plan_more_partitions(name, stream, count, topology_.owners(),
-                                              store_.allows(feature::kWholeTopics));
+        co_return store::plan_more_partitions(name, stream, count, topology_.owners());
     }
     if (record.has_copy()) co_return Error{ErrorCode::kFailedPrecondition, kIsACopy};
     // The stream's schemas are filed under its name.
@@ -107,7 +106,6 @@ Task<Result<StreamRecord>> Service::plan_partitions(StreamName name, store::Stor
 Task<Result<records::Topic>> Service::partition_topic(records::TopicRequest request) {
     MR_CO_TRY(const StreamName name, stream_in(request));
     MR_CO_TRY_VOID(check_partition_count(request.partitions()));
-    if (!store_.allows(feature::kTopics)) co_return topics_need_upgrade();
     const Deadline deadline = workflow_deadline();
     std::optional<Deadline> transactions_by;
     std::optional<StreamRecord> before;  // this call's first change
@@ -201,7 +199,7 @@ Task<Result<StreamRecord>> Service::plan_truncation(StreamName name, store::Stor
         start = std::max(start, one.offset());
     }
     const auto take = [&](std::size_t at) -> Task<Result<void>> {
-        if (starts[at] < 0 || !store_.allows(feature::kOffsetCuts)) co_return ok();
+        if (starts[at] < 0) co_return ok();
         MR_CO_TRY_VOID(co_await cuts.measure(at));
         if (starts[at] > cuts.partitions()[at].end)
             co_return no_such_position(topic, starts[at], static_cast<std::int32_t>(at));

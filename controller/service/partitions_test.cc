@@ -288,10 +288,6 @@ TEST_F(Partitions, AreRefusedToByteStreamsAndWithoutConsent) {
     answer_about_segments(cluster_, 'x');
     EXPECT_THAT(partition(1).error().detail(), HasSubstr("byte stream"));
     EXPECT_EQ(cluster_.metadata.paths(), paths);
-
-    Cluster older{1, false};
-    EXPECT_THAT(older.call(&Service::partition_topic, partition_request("t", 1)).error().detail(),
-                HasSubstr("finish-upgrade"));
 }
 
 TEST_F(Partitions, ShortenTheirPreludesWithEachTruncation) {

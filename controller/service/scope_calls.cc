@@ -34,7 +34,7 @@ Task<Result<pb::CreateScopeStatus>> Service::create_scope(pb::ScopeInfo request)
     record.set_created_ms(now_ms());
     record.set_nonce(runtime_.random.next());
     const std::uint64_t id = proto::create_id(request);
-    if (store_.allows(feature::kCreateIds)) record.set_request(id);
+    record.set_request(id);
     const Result<void> created = co_await store_.create_scope(request.scope(), record);
     if (!created && !created.error().is(ErrorCode::kAlreadyExists)) co_return created.error();
     bool is_own = created.ok();

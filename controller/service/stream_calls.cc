@@ -44,7 +44,7 @@ Task<Result<pb::CreateStreamStatus>> Service::create_stream(pb::StreamConfig req
     const Deadline deadline = workflow_deadline();
     StreamRecord record = new_stream(config);
     const std::uint64_t id = proto::create_id(request);
-    if (store_.allows(feature::kCreateIds)) record.set_request(id);
+    record.set_request(id);
 
     std::optional<Error> last;
     for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
@@ -114,8 +114,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         StreamRecord now = record;
         if (record.has_topic()) MR_CO_TRY_VOID(store::change_config(now, config));
         *now.mutable_config() = config;
-        if (record.has_topic() && store_.allows(feature::kOffsetCuts) &&
-            store::retention_policy(config) != store::retention_policy(record.config())) {
+        if (record.has_topic() && store::retention_policy(config) != store::retention_policy(record.config())) {
             store::renew_limit(*now.mutable_topic(), "retention.ms");
             now.mutable_topic()->set_is_policy_new(true);
         }

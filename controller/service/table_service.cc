@@ -37,7 +37,7 @@ Task<Result<pb::CreateKeyValueTableStatus>> TableService::create(pb::KeyValueTab
     config.set_primary_key_bytes(request.primarykeylength());
     config.set_secondary_key_bytes(request.secondarykeylength());
     config.set_rollover_bytes(request.rolloversizebytes());
-    if (streams_.allows(feature::kCreateIds)) config.set_request(proto::create_id(request));
+    config.set_request(proto::create_id(request));
     MR_CO_TRY_VOID(check_config(config));
     const Result<bool> created = co_await lifecycle_.create({request.scope(), request.kvtname()}, config, deadline());
     if (created) co_return with_status<Reply>(*created ? Reply::SUCCESS : Reply::TABLE_EXISTS);

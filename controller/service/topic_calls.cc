@@ -65,16 +65,15 @@ Result<TopicSettings> replace_defaults(records::TopicRecord& topic, const TopicR
     return defaults;
 }
 
-Result<void> apply_changes(StreamRecord& record, const TopicRequest& request, bool has_whole_topics = false) {
+Result<void> apply_changes(StreamRecord& record, const TopicRequest& request) {
     TopicSettings settings = request.replace_settings() ? TopicSettings{} : store::settings_of(record.topic());
     records::TopicRecord& topic = *record.mutable_topic();
     const std::string before = topic.SerializeAsString();
     const auto inherit = [&settings](records::TopicDefaultRecord& one) {
         one.set_overridden(!settings.emplace(one.name(), one.value()).second);
     };
-    // A copy follows its source's defaults. The mirror sends them as settings too, for older controllers.
-    const bool copies_defaults =
-        record.has_copy() && (!record.has_current() || (has_whole_topics && request.replace_settings()));
+    // A copy follows its source's defaults. The mirror sends them as settings too.
+    const bool copies_defaults = record.has_copy() && (!record.has_current() || request.replace_settings());
     if (copies_defaults) topic.clear_defaults();
     if (request.replace_settings()) std::ranges::for_each(*topic.mutable_defaults(), inherit);
     for (const TopicRequest::Change& change : request.settings()) {
@@ -92,12 +91,12 @@ Result<void> apply_changes(StreamRecord& record, const TopicRequest& request, bo
         topic.set_settings_version(topic.settings_version() + 1);
     MR_TRY_VOID(check_together(settings));
     if (record.has_current() && to_partition_settings(settings, 0).compacts)
-        MR_TRY_VOID(store::check_compactable(record, has_whole_topics));
+        MR_TRY_VOID(store::check_compactable(record));
     store::change_settings(record, settings);
     return ok();
 }
 
-// Puts the limits that the request sets under the rules of feature level 5.
+// A topic may have stored limits that count by stream positions. Those that the request sets count by offsets.
 void renew_limits(const StreamRecord& was, StreamRecord& now, const TopicRequest& request) {
     const TopicSettings before = store::settings_of(was.topic());
     const TopicSettings after = store::settings_of(now.topic());
@@ -167,11 +166,6 @@ Error topic_is_sealed(const StreamRecord& record) {
     return {ErrorCode::kFailedPrecondition, "topic '" + record.topic().name() + "' is sealed, so it cannot change"};
 }
 
-Error topics_need_upgrade() {
-    return {ErrorCode::kFailedPrecondition, "topics need feature level " + std::to_string(feature::kTopics.level) +
-                                                ". Upgrade all nodes, and then run 'millrace cluster finish-upgrade'"};
-}
-
 std::string serialized_routing(const StreamRecord& record) {
     records::TopicRouting routing;
     // With Millrace's hash, a key's position does not depend on the partitions.
@@ -218,24 +212,17 @@ records::Topic to_topic(const StreamRecord& record) {
 Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     MR_CO_TRY(const StreamName name, stream_in(request));
     request.clear_by_stream();
-    if (!store_.allows(feature::kTopics)) co_return topics_need_upgrade();
     StreamRecord record = new_stream({});
     records::TopicRecord& topic = *record.mutable_topic();
     topic.set_version(store::kTopicVersion);
     topic.set_name(request.topic());
     topic.set_request(request.request());
-    topic.set_kafka_hash(request.kafka_hash() && store_.allows(feature::kWholeTopics));
+    topic.set_kafka_hash(request.kafka_hash());
     if (!request.copy_of().empty()) MR_CO_TRY_VOID(store::mark_as_copy(record, request.copy_of()));
-    if (store_.allows(feature::kOffsetCuts)) {
-        for (const std::string_view limit : {"retention.ms", "retention.bytes"}) store::renew_limit(topic, limit);
-        topic.set_is_policy_new(true);
-        store::set_size_rule(topic, request.size_rule());
-    }
+    for (const std::string_view limit : {"retention.ms", "retention.bytes"}) store::renew_limit(topic, limit);
+    topic.set_is_policy_new(true);
+    store::set_size_rule(topic, request.size_rule());
     MR_CO_TRY_VOID(configure_topic(record, request));
-    if (!store_.allows(feature::kTopicDefaults)) {
-        topic.clear_replicas();
-        topic.clear_defaults();
-    }
     if (!request.validate_only()) topic.set_id(std::max<std::uint64_t>(record.nonce(), 1));
 
     const Deadline deadline = workflow_deadline();
@@ -360,9 +347,6 @@ Task<Result<records::Topics>> Service::list_topics(records::TopicsRequest reques
 }
 
 Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
-    if (request.replicas() != 0 && !store_.allows(feature::kTopicDefaults))
-        co_return Error{ErrorCode::kFailedPrecondition,
-                        "a new replication factor needs 'millrace cluster finish-upgrade' first"};
     MR_CO_TRY(const StreamName name, stream_in(request));
     const Deadline deadline = workflow_deadline();
     std::optional<Error> last;
@@ -370,8 +354,8 @@ Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
         MR_CO_TRY(store::StoredStream stream, co_await load_topic(name, request));
         if (stream.record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream.record);
         StreamRecord now = stream.record;
-        MR_CO_TRY_VOID(apply_changes(now, request, store_.allows(feature::kWholeTopics)));
-        if (store_.allows(feature::kOffsetCuts)) renew_limits(stream.record, now, request);
+        MR_CO_TRY_VOID(apply_changes(now, request));
+        renew_limits(stream.record, now, request);
         const records::Topic changed = to_topic(now);
         if (request.validate_only()) co_return changed;
         if (busy(stream.record)) {
@@ -398,7 +382,7 @@ Task<Result<records::Topic>> Service::delete_topic(TopicRequest request) {
         MR_CO_TRY(store::StoredStream stream, co_await load_topic(name, request));
         const records::Topic topic = to_topic(stream.record);
         request.set_id(topic.id());  // a later attempt must not delete a new topic of this name
-        if ((stream.record.has_scale() || stream.record.has_seal()) && store_.allows(feature::kWholeTopics)) {
+        if (stream.record.has_scale() || stream.record.has_seal()) {
             // That change may wait for Kafka's transactions. It now gives up on them, and ends in the deletion.
             StreamRecord doomed = stream.record;
             doomed.mutable_topic()->set_deleting(true);
@@ -442,8 +426,6 @@ Task<Result<records::TopicsVersion>> Service::topics_version(records::TopicsVers
 }
 
 Task<Result<records::ProducerIds>> Service::take_producer_ids(records::ProducerIds reply) {
-    if (!store_.allows(feature::kTopics))
-        co_return Error{ErrorCode::kFailedPrecondition, "producers need 'millrace cluster finish-upgrade' first"};
     MR_CO_TRY(const auto block, co_await store_.take_producer_ids(now_ms() * 1000));
     reply.set_first(block.first);
     reply.set_count(block.second);

@@ -15,7 +15,6 @@ Result<StreamName> stream_in(const records::TopicRequest& request);
 Result<void> check_is_named(const StreamName& name, const records::StreamRecord& record,
                             const records::TopicRequest& request);
 Error topic_is_sealed(const records::StreamRecord& record);
-Error topics_need_upgrade();
 records::Topic to_topic(const records::StreamRecord& record);
 
 // A TopicRouting, which is empty for most streams.

@@ -160,17 +160,6 @@ TEST_F(Topics, RefuseBadRequestsAndStoreNothing) {
     refused(request, ErrorCode::kNotFound, "no scope");
 }
 
-TEST(TopicsOfAnOlderCluster, NameTheCommandThatAllowsThem) {
-    Cluster cluster{1, false};
-    cluster.make_scope("s");
-    const auto paths = cluster.metadata.paths();
-    EXPECT_THAT(cluster.call(&Service::create_topic, topic_request("t", {}, 1)).error().detail(),
-                HasSubstr("finish-upgrade"));
-    EXPECT_FALSE(cluster.call(&Service::take_producer_ids, {}).ok());
-    EXPECT_EQ(cluster.ask(&Service::topics_version, {}).version(), 0u);
-    EXPECT_EQ(cluster.metadata.paths(), paths);
-}
-
 TEST_F(Topics, DoNotScaleIfTheyAreCompacted) {
     const std::int64_t first = make(2, {{"cleanup.policy", "compact"}}).partitions(0).first_segment();
     const pb::ScaleResponse scaled = cluster_.scale(name_, {first}, {{0, 0.25}, {0.25, 0.5}}).value();

@@ -17,7 +17,6 @@ namespace millrace::controller::store {
 namespace {
 
 // Otherwise a scale could begin but never finish.
-static_assert(stream::kSecondLevelMaxEpoch == kEpochsPerChunk * kDirectChunks);
 static_assert(std::size_t{kDirectChunks} <= metadata::kMaxChildren);
 static_assert(std::size_t{kEpochsPerChunk + stream::kKeptEpochsMax / kEpochsPerChunk / kChunksPerGroup + 2} <
               metadata::kMaxChildren);
@@ -98,8 +97,7 @@ Task<Result<stream::Epoch>> StreamStore::epoch(StreamName name, std::shared_ptr<
 }
 
 Task<Result<StoredStream>> StreamStore::drop_chunk(StreamName name, StoredStream was) {
-    MR_CO_TRY(const bool may_drop, co_await has_newest_format());
-    MR_CHECK(may_drop && was.first_epoch() + kEpochsPerChunk <= was.current_epoch());
+    MR_CHECK(was.first_epoch() + kEpochsPerChunk <= was.current_epoch());
     const std::int32_t chunk = was.first_epoch() / kEpochsPerChunk;
     const BucketedPath first = epoch_path(name, was.first_epoch());
     std::vector<metadata::Operation> operations;

@@ -212,15 +212,10 @@ Result<std::vector<KeyRange>> even_layout(const records::StreamRecord& record) {
 }
 
 Result<records::StreamRecord> plan_more_partitions(const StreamName& name, const StoredStream& stream,
-                                                   std::size_t count, const Owners& owners, bool has_whole_topics) {
-    if (!has_whole_topics && !check_scalable(stream.record))
-        return cannot_partition(
-            "a compacted topic gains partitions from feature level 5 on. Upgrade all nodes, and then run 'millrace "
-            "cluster finish-upgrade'");
+                                                   std::size_t count, const Owners& owners) {
     std::vector<KeyRange> keys = partition_keys(stream.record.topic());
     stream::halve_widest(keys, count);
-    return plan_partitioning(name, stream, stream.record.topic(), keys, owners,
-                             has_whole_topics ? merges_before(stream.record, keys) : stream::ScaleRequest{});
+    return plan_partitioning(name, stream, stream.record.topic(), keys, owners, merges_before(stream.record, keys));
 }
 
 Result<records::StreamRecord> plan_conversion(const StreamName& name, const StoredStream& stream,

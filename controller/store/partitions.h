@@ -49,8 +49,7 @@ Result<std::vector<KeyRange>> even_layout(const records::StreamRecord& record);
 // These two return the record with the intent. kFailedPrecondition names the obstacle.
 // REQUIRES: the stream has no intent; `count` is above its number of partitions.
 Result<records::StreamRecord> plan_more_partitions(const StreamName& name, const StoredStream& stream,
-                                                   std::size_t count, const Owners& owners,
-                                                   bool has_whole_topics = false);
+                                                   std::size_t count, const Owners& owners);
 // `kept` are the segments that the head has not passed.
 Result<records::StreamRecord> plan_conversion(const StreamName& name, const StoredStream& stream,
                                               const std::vector<stream::Segment>& kept, std::size_t count,

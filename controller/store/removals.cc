@@ -2,9 +2,8 @@
 //
 // The part of StreamStore that keeps a new stream apart from deleted ones of its name.
 //
-// Format 3 notes a deletion in the name's inner bucket of the list of retired names, and format 4 in the outer one.
-// Controllers learn of format 4 one after another. So every removal raises the versions of both buckets, if both exist,
-// and no inner bucket is created once the root has format 4.
+// A deletion is noted in the name's outer bucket of the list of retired names. Format 3 has a record for each name in
+// an inner bucket instead, and so has a recovered tree. Those records count until finish_tidying() has moved them.
 #include "common/runtime/mutant.h"
 #include "controller/store/paths.h"
 #include "controller/store/retired_names.h"
@@ -34,23 +33,11 @@ Task<Result<Noted>> noted_at(metadata::SettledStore& nodes, std::string path) {
 }  // namespace
 
 Task<Result<metadata::Check>> StreamStore::no_removal(StreamName name, Purpose purpose) {
-    const DeepPath retired = retired_path(name);
+    const std::string bucket = retired_path(name).outer;
     for (auto freshness = metadata::Freshness::kSession;; freshness = metadata::Freshness::kLatest) {
-        MR_CO_TRY(const bool outer, co_await has_newest_format());
-        const std::string& bucket = outer ? retired.outer : retired.bucket;
         MR_CO_TRY(const std::optional<metadata::Stat> stat, co_await metadata_.stat(bucket, freshness));
         if (stat) co_return metadata::Check{bucket, stat->version};
-        MR_CO_TRY_VOID(co_await ensure({retired.outer}, purpose));
-        if (outer) continue;
-        MR_CO_TRY(const metadata::Version root, co_await read_format());
-        MR_CO_TRY(const bool raised, co_await has_newest_format());
-        if (raised) continue;
-        std::vector<metadata::Operation> operations;
-        operations.emplace_back(metadata::Check{std::string{kRoot}, root});
-        operations.emplace_back(metadata::Create{retired.bucket, ""});
-        const Result<void> made = co_await change(std::move(operations), purpose);
-        if (!made && !made.error().is(ErrorCode::kAlreadyExists) && !made.error().is(ErrorCode::kVersionMismatch))
-            co_return made.error();
+        MR_CO_TRY_VOID(co_await ensure({bucket}, purpose));
     }
 }
 
@@ -65,23 +52,16 @@ Task<Result<metadata::Check>> StreamStore::same_node(StreamName name, std::strin
 Task<Result<std::vector<metadata::Operation>>> StreamStore::removal(StreamName name, metadata::Check same,
                                                                     std::optional<std::uint32_t> next_number) {
     const DeepPath retired = retired_path(name);
-    const bool in_outer = same.path == retired.outer;
     std::vector<metadata::Operation> operations{same};
     MR_CO_TRY(metadata::Node outer, co_await metadata_.get(retired.outer));
     MR_CO_TRY(const std::optional<metadata::Stat> inner, co_await metadata_.stat(retired.bucket));
-    if (inner && !(in_outer && MR_MUTANT("controller.removal_unseen_at_old_level")))
+    // A controller that still runs with format 3 checks the inner bucket.
+    if (inner && !MR_MUTANT("controller.removal_unseen_at_old_level"))
         operations.emplace_back(metadata::Set{retired.bucket, ""});
-    if (next_number && in_outer) {
+    if (next_number) {
         MR_CO_TRY(RetiredNames names, RetiredNames::parse(retired.outer, outer.value));
         names.retire(name, *next_number);
         outer.value = names.encode();
-    } else if (next_number) {
-        // The name should have no record yet. Tolerate one, or the stream could never be deleted.
-        MR_CO_TRY(const Noted noted, co_await noted_at(metadata_, retired.node));
-        records::RetiredStreamRecord numbers;
-        numbers.set_next_number(std::max(*next_number, noted.next_number));
-        if (noted.version) operations.emplace_back(metadata::Remove{retired.node, *noted.version});
-        operations.emplace_back(metadata::Create{retired.node, stored(numbers)});
     }
     operations.emplace_back(metadata::Set{retired.outer, std::move(outer.value), outer.stat.version});
     co_return operations;
@@ -91,20 +71,16 @@ Task<Result<std::vector<metadata::Operation>>> StreamStore::removal(StreamName n
 // segments could reach it.
 Task<Result<std::uint32_t>> StreamStore::first_number(StreamName name, std::vector<metadata::Operation>& operations) {
     const DeepPath retired = retired_path(name);
-    MR_CO_TRY(const metadata::Check unchanged, co_await no_removal(name, Purpose::kOrdinary));
+    MR_CO_TRY_VOID(co_await no_removal(name, Purpose::kOrdinary));  // creates the bucket
     MR_CO_TRY(const metadata::Node outer, co_await metadata_.get(retired.outer, metadata::Freshness::kLatest));
     MR_CO_TRY(const RetiredNames names, RetiredNames::parse(retired.outer, outer.value));
     operations.emplace_back(metadata::Check{retired.outer, outer.stat.version});
     MR_CO_TRY(const Noted noted, co_await noted_at(metadata_, retired.node));
     if (noted.version) operations.emplace_back(metadata::Remove{retired.node, *noted.version});
-    // A controller of an older version leaves the outer bucket as it is.
-    if (unchanged.path != retired.outer) operations.emplace_back(unchanged);
     co_return names.first_number(name, noted.next_number);
 }
 
 Task<Result<void>> StreamStore::finish_tidying(std::function<bool()> stopped) {
-    MR_CO_TRY(const bool raised, co_await has_newest_format());
-    MR_CHECK(raised);
     const std::string list{kRetired};
     MR_CO_TRY(const std::vector<std::string> outers, co_await metadata_.children(list, metadata::Freshness::kLatest));
     for (const std::string& name : outers) {

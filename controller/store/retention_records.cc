@@ -32,7 +32,7 @@ Task<Result<std::vector<StreamName>>> StreamStore::retention_streams(std::string
         if (!nodes && nodes.error().is(ErrorCode::kNotFound)) continue;  // removed meanwhile
         if (!nodes) co_return nodes.error();
         // A removed policy and older versions leave empty buckets. The removal fails if a stream has just entered.
-        if (nodes->empty() && allows(feature::kBoundedMetadata)) {
+        if (nodes->empty()) {
             std::vector<metadata::Operation> operations{metadata::Remove{path}};
             (void)co_await change(std::move(operations), Purpose::kMakesRoom);
         }

@@ -24,7 +24,7 @@ using metadata::Remove;
 using metadata::Set;
 
 constexpr std::uint32_t kFormatVersion = 4;
-// Version 3 serves until feature level 3. It keeps all epochs, and a record for each deleted stream.
+// Version 3 keeps all epochs, and a record for each deleted stream.
 constexpr std::uint32_t kThirdFormatVersion = 3;
 // Version 2 lacks the list of subscribers.
 constexpr std::uint32_t kSecondFormatVersion = 2;
@@ -77,8 +77,6 @@ Task<Result<void>> StreamStore::change(std::vector<Operation> operations, Purpos
 
 Task<Result<void>> StreamStore::change_and_prune(std::vector<Operation> operations, std::vector<std::string> buckets) {
     std::vector<Operation> pruning = operations;
-    // Older controllers fail if a bucket vanishes while they list it.
-    if (!allows(feature::kBoundedMetadata)) buckets.clear();
     for (std::string& bucket : buckets) {
         MR_CO_TRY(const std::optional<metadata::Stat> stat, co_await metadata_.stat(bucket));
         const auto leaves = [&bucket](const Operation& one) {
@@ -113,19 +111,14 @@ Task<Result<metadata::Version>> StreamStore::read_format() {
     co_return node.stat.version;
 }
 
-Task<Result<bool>> StreamStore::has_newest_format() {
-    while (format_.version() < kFormatVersion && allows(feature::kBoundedMetadata)) MR_CO_TRY_VOID(co_await open());
-    co_return format_.version() == kFormatVersion;
-}
-
 Task<Result<void>> StreamStore::open() {
     const std::string root{kRoot};
     records::FormatRecord wanted;
-    wanted.set_version(allows(feature::kBoundedMetadata) ? kFormatVersion : kThirdFormatVersion);
+    wanted.set_version(kFormatVersion);
     Result<metadata::Version> found = co_await read_format();
     if (!found && found.error().is(ErrorCode::kNotFound)) {
         records::FormatRecord fresh = wanted;
-        fresh.set_tidy(fresh.version() == kFormatVersion);
+        fresh.set_tidy(true);
         const Result<metadata::ChangeId> created = co_await metadata_.create(root, fresh.SerializeAsString());
         if (!created && !created.error().is(ErrorCode::kAlreadyExists)) co_return created.error();
         found = co_await read_format();
@@ -142,7 +135,7 @@ Task<Result<void>> StreamStore::open() {
     std::vector<Operation> operations;
     operations.emplace_back(Set{root, wanted.SerializeAsString(), *found});
     const Result<void> upgraded = co_await change(std::move(operations), Purpose::kMakesRoom);
-    // After an import, or when the feature level rises, all controllers of the cluster upgrade at once.
+    // After an import or an upgrade, all controllers of the cluster raise the format at once.
     if (!upgraded && upgraded.error().is(ErrorCode::kVersionMismatch)) co_return co_await open();
     if (upgraded) format_ = wanted;
     co_return upgraded;
@@ -232,13 +225,9 @@ Result<StoredStream> StreamStore::to_stream(const StreamName& name, const metada
     const std::string path = stream_path(name).node;
     MR_TRY(records::StreamRecord record, parsed<records::StreamRecord>(path, node.value));
     if (auto sound = check_sound(record); !sound) return std::move(sound).error().while_doing(kRecordAt + path);
-    StoredStream stream{std::move(record), node.stat.version, node.stat.created, stream::kSecondLevelMaxEpoch};
-    // The record itself may show that another controller has learnt of the level first.
-    if (allows(feature::kBoundedMetadata) || stream.first_epoch() > 0 ||
-        stream.current_epoch() > stream::kSecondLevelMaxEpoch) {
-        stream.last_epoch =
-            std::min(stream.first_epoch(), stream::kMaxEpoch - stream::kKeptEpochsMax) + stream::kKeptEpochsMax;
-    }
+    StoredStream stream{std::move(record), node.stat.version, node.stat.created};
+    stream.last_epoch =
+        std::min(stream.first_epoch(), stream::kMaxEpoch - stream::kKeptEpochsMax) + stream::kKeptEpochsMax;
     return stream;
 }
 

@@ -93,7 +93,7 @@ public:
     // Whether the tree is known to hold nothing that earlier versions left (records::FormatRecord::tidy).
     Task<Result<bool>> is_tidy();
     // Moves the records of single deleted streams into those of their buckets, and marks the tree as tidy.
-    // kClosed: `stopped` has returned true. REQUIRES: allows(feature::kBoundedMetadata).
+    // kClosed: `stopped` has returned true.
     Task<Result<void>> finish_tidying(std::function<bool()> stopped);
 
     // Errors: kAlreadyExists.
@@ -145,7 +145,7 @@ public:
     Task<Result<stream::Epoch>> epoch(StreamName name, std::shared_ptr<const StoredStream> stream, std::int32_t epoch);
     // Drops the oldest kept chunk of epochs, and returns the stream as it is then. Epoch 0 stays, because its segment
     // numbers tell the stream from earlier ones of its name. Errors: as for update().
-    // REQUIRES: allows(feature::kBoundedMetadata); the current epoch lies in a later chunk.
+    // REQUIRES: the current epoch lies in a later chunk.
     Task<Result<StoredStream>> drop_chunk(StreamName name, StoredStream was);
 
     // Removes the history of a stream that is being deleted.
@@ -236,13 +236,11 @@ private:
     // Returns the first segment number for a new stream, and adds the checks that keep it valid to `operations`.
     Task<Result<std::uint32_t>> first_number(StreamName name, std::vector<metadata::Operation>& operations);
     Task<Result<void>> fold_retired(std::string outer, std::string bucket);
-    // Like change(), for removals. From feature level 3 on, it also removes those `buckets` that become empty.
+    // Like change(), for removals. It also removes those `buckets` that become empty.
     Task<Result<void>> change_and_prune(std::vector<metadata::Operation> operations, std::vector<std::string> buckets);
     Task<Result<void>> remove_chunk(std::string path, metadata::Check same);
     // Reads the root's record into format_, and returns the version of its node.
     Task<Result<metadata::Version>> read_format();
-    // Whether the tree has format 4. Raises it to that once feature level 3 is in force.
-    Task<Result<bool>> has_newest_format();
     // Creates the stream with its first epoch, in one transaction with the operations `together`. Those operations need
     // the buckets `scope_buckets`. The nodes `below` are created after the stream's own.
     Task<Result<void>> create_together(StreamName name, records::StreamRecord record, std::size_t segments,

@@ -304,7 +304,7 @@ Result<void> check_scalable(const StreamRecord& record) {
         "topic '" + record.topic().name() + "' is compacted, so it does not scale. Give it more partitions instead"};
 }
 
-Result<void> check_compactable(const StreamRecord& record, bool has_whole_topics) {
+Result<void> check_compactable(const StreamRecord& record) {
     std::vector<SegmentId> current;
     for (const stream::Segment& segment : to_segments(record.current().segments())) current.push_back(segment.id);
     std::vector<SegmentId> head = to_ids(record.head().segments());
@@ -322,7 +322,6 @@ Result<void> check_compactable(const StreamRecord& record, bool has_whole_topics
             "--min-segments " +
             std::to_string(partitions) + "'");
     if (record.current().epoch() == 0 || head == current) return ok();
-    if (!has_whole_topics) return refusal("it keeps older segments. Run 'millrace cluster finish-upgrade' first");
     if (std::ranges::any_of(record.topic().partitions(), [](auto& one) { return one.prelude_bytes() > 0; }))
         return refusal("it keeps events from before it became a topic, which have no keys. Truncate those first");
     return ok();
@@ -356,23 +355,21 @@ Task<Result<void>> StreamStore::change_topic(StreamName name, std::vector<metada
     MR_CO_TRY(const auto stat, co_await metadata_.stat(path));
     if (!stat) MR_CO_TRY_VOID(co_await ensure({path}, Purpose::kMakesRoom));
     operations.emplace_back();
-    if (allows(feature::kManyTopics)) {
-        // So only the writes of different controllers race for the list.
-        const Permits::Permit turn = co_await changing_topics_.take();
-        MR_CO_TRY(metadata::Node node, co_await metadata_.get(path));
-        for (int attempt = 0; attempt < kTopicChangeAttempts; ++attempt) {
-            auto record = parsed<records::TopicChangesRecord>(path, node.value);
-            if (!record) break;
-            auto& streams = *record->mutable_streams();
-            streams.Add(name.to_string());
-            while (record->ByteSizeLong() > kTopicChangesBytes) streams.erase(streams.begin());
-            const metadata::Version expected = node.stat.version;
-            operations.back() = metadata::Set{path, stored(std::move(*record)), expected};
-            Result<void> changed = co_await change(operations, purpose);
-            if (changed || !changed.error().is(ErrorCode::kVersionMismatch)) co_return changed;
-            MR_CO_TRY(node, co_await metadata_.get(path, metadata::Freshness::kLatest));
-            if (node.stat.version == expected) co_return changed;
-        }
+    // So only the writes of different controllers race for the list.
+    const Permits::Permit turn = co_await changing_topics_.take();
+    MR_CO_TRY(metadata::Node node, co_await metadata_.get(path));
+    for (int attempt = 0; attempt < kTopicChangeAttempts; ++attempt) {
+        auto record = parsed<records::TopicChangesRecord>(path, node.value);
+        if (!record) break;
+        auto& streams = *record->mutable_streams();
+        streams.Add(name.to_string());
+        while (record->ByteSizeLong() > kTopicChangesBytes) streams.erase(streams.begin());
+        const metadata::Version expected = node.stat.version;
+        operations.back() = metadata::Set{path, stored(std::move(*record)), expected};
+        Result<void> changed = co_await change(operations, purpose);
+        if (changed || !changed.error().is(ErrorCode::kVersionMismatch)) co_return changed;
+        MR_CO_TRY(node, co_await metadata_.get(path, metadata::Freshness::kLatest));
+        if (node.stat.version == expected) co_return changed;
     }
     // An empty list is always right: it makes the nodes read all their topics again.
     operations.back() = metadata::Set{path, ""};

@@ -49,12 +49,11 @@ void change_settings(records::StreamRecord& record, const TopicSettings& setting
 // configuration does not suit this topic.
 Result<void> change_config(records::StreamRecord& record, records::ConfigRecord config);
 // Notes that a user has set this setting, so that a limit no longer waits for the stream's rule.
-// REQUIRES: feature::kOffsetCuts.
 void renew_limit(records::TopicRecord& topic, std::string_view setting);
 // Whether retention.bytes is only a partition's share of a size for the whole topic.
 bool has_whole_size(const records::TopicRecord& topic);
 records::SizeRule size_rule(const records::TopicRecord& topic);
-// Does nothing if the rule is unset. REQUIRES: feature::kOffsetCuts.
+// Does nothing if the rule is unset.
 void set_size_rule(records::TopicRecord& topic, records::SizeRule rule);
 // Sets retention.ms or retention.bytes to what the policy means, and removes the other.
 void follow_policy(records::TopicRecord& topic, const std::optional<stream::RetentionPolicy>& policy,
@@ -69,7 +68,7 @@ std::optional<stream::RetentionPolicy> size_limit(const records::StreamRecord& r
 // kInvalidArgument for a topic that must keep one segment for each partition.
 Result<void> check_scalable(const records::StreamRecord& record);
 // kInvalidArgument unless each partition has one current segment, and no older one that the cleaner cannot reach.
-Result<void> check_compactable(const records::StreamRecord& record, bool has_whole_topics);
+Result<void> check_compactable(const records::StreamRecord& record);
 // kFailedPrecondition for a topic whose cleanup.policy lacks `delete`.
 Result<void> check_truncatable(const records::StreamRecord& record);
 

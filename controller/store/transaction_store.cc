@@ -80,16 +80,13 @@ std::string main_value(const TransactionsRecord& record) {
 
 // The shape of the record after a write.
 struct Layout {
-    bool split = false;
     bool writes_main = true;
     bool listed = false;
 };
 
-Layout layout_of(const StoredTransactions& state, bool may_split) {
-    const bool split = state.split || may_split;
-    return {.split = split,
-            .writes_main = !state.split || state.newer_outcomes > kActiveOutcomesMax || !state.new_pages.empty(),
-            .listed = unfinished_count(state.record) > 0 || (split && state.listed && !state.unlist)};
+Layout layout_of(const StoredTransactions& state) {
+    return {.writes_main = !state.split || state.newer_outcomes > kActiveOutcomesMax || !state.new_pages.empty(),
+            .listed = unfinished_count(state.record) > 0 || (state.listed && !state.unlist)};
 }
 
 std::vector<metadata::Operation> operations_for(const StreamName& name, const StoredTransactions& state,
@@ -99,20 +96,18 @@ std::vector<metadata::Operation> operations_for(const StreamName& name, const St
     if (!state.changed) return {metadata::Create{path, ""}, metadata::Remove{path}};
 
     std::vector<metadata::Operation> operations;
-    if (layout.split) {
-        TransactionsRecord node;
-        copy_unfinished(state.record, node);
-        node.set_unlisted(!layout.listed);
-        if (!layout.writes_main) pack_outcomes(state.record, state.newer_outcomes, node);
-        std::string active = active_path(name, state.record.stream()).node;
-        if (state.split) {
-            operations.emplace_back(metadata::Set{std::move(active), stored(std::move(node)), *state.version});
-        } else {
-            operations.emplace_back(metadata::Create{std::move(active), stored(std::move(node))});
-        }
+    TransactionsRecord node;
+    copy_unfinished(state.record, node);
+    node.set_unlisted(!layout.listed);
+    if (!layout.writes_main) pack_outcomes(state.record, state.newer_outcomes, node);
+    std::string active = active_path(name, state.record.stream()).node;
+    if (state.split) {
+        operations.emplace_back(metadata::Set{std::move(active), stored(std::move(node)), *state.version});
+    } else {
+        operations.emplace_back(metadata::Create{std::move(active), stored(std::move(node))});
     }
     if (layout.writes_main) {
-        std::string value = layout.split ? main_value(state.record) : state.record.SerializeAsString();
+        std::string value = main_value(state.record);
         if (state.version) {
             operations.emplace_back(
                 metadata::Set{path, std::move(value), state.split ? metadata::kAnyVersion : *state.version});
@@ -220,6 +215,7 @@ Task<Result<StoredTransactions>> TransactionStore::load(StreamName name) {
         MR_CO_TRY_VOID(co_await remove(name, std::move(state)));
         co_return Error{ErrorCode::kVersionMismatch, "stream '" + name.to_string() + "' was recreated"};
     }
+    state.changed = state.version && !state.split;
     state.record.set_version(kRecordVersion);
     state.record.set_stream(stream.record.nonce());
     state.stream = std::make_shared<const StoredStream>(std::move(stream));
@@ -241,7 +237,7 @@ Task<Result<void>> TransactionStore::save(StreamName name, StoredTransactions& s
         if (now && now->version == *state.version) co_return ok();
         co_return Error{ErrorCode::kVersionMismatch, "the transactions of '" + name.to_string() + "' have changed"};
     }
-    const Layout layout = layout_of(state, streams_.allows(feature::kCheapTransactions));
+    const Layout layout = layout_of(state);
     std::vector<metadata::Operation> operations = operations_for(name, state, layout);
     // A later stream of this name has another active node, so that node's version also proves the stream's identity.
     if (!state.split) operations.emplace_back(state.same_stream);
@@ -252,12 +248,10 @@ Task<Result<void>> TransactionStore::save(StreamName name, StoredTransactions& s
         const Error& error = saved.error();
         if (error.fate() == Fate::kUnknown) co_return Error{ErrorCode::kUnavailable, error.detail(), Fate::kUnknown};
         if (error.is(ErrorCode::kNotFound)) {
-            std::vector<std::string> buckets{std::string{kTransactions}, transactions_path(name).bucket,
-                                             std::string{kTransacting}, transacting_path(name).bucket};
-            if (layout.split) {
-                buckets.emplace_back(kActiveTransactions);
-                buckets.push_back(active_path(name, state.record.stream()).bucket);
-            }
+            std::vector<std::string> buckets{
+                std::string{kTransactions},       transactions_path(name).bucket,
+                std::string{kTransacting},        transacting_path(name).bucket,
+                std::string{kActiveTransactions}, active_path(name, state.record.stream()).bucket};
             MR_CO_TRY_VOID(co_await streams_.ensure(std::move(buckets), purpose));
         } else if (!error.is(ErrorCode::kAlreadyExists)) {
             co_return error;
@@ -265,9 +259,8 @@ Task<Result<void>> TransactionStore::save(StreamName name, StoredTransactions& s
         co_return Error{ErrorCode::kVersionMismatch, error.detail()};
     }
     if (!std::exchange(state.changed, false)) co_return ok();
-    const bool is_new_node = !state.version || layout.split != state.split;
-    state.version = metadata::Version{is_new_node ? 0 : state.version->number() + 1};
-    state.split = layout.split;
+    state.version = metadata::Version{state.split ? state.version->number() + 1 : 0};
+    state.split = true;
     state.listed = layout.listed;
     state.unlist = false;
     if (layout.writes_main) state.newer_outcomes = 0;
@@ -279,7 +272,8 @@ Task<Result<void>> TransactionStore::save(StreamName name, StoredTransactions& s
 Task<Result<void>> TransactionStore::save_with_intent(StreamName name, StoredTransactions state,
                                                       records::StreamRecord stream) {
     const bool had_intent = state.stream->record.intent_case() != records::StreamRecord::INTENT_NOT_SET;
-    Layout layout = layout_of(state, false);
+    MR_CHECK(state.split);
+    Layout layout = layout_of(state);
     layout.writes_main = true;  // it has the roll
     co_return co_await streams_.update_with(name, *state.stream, std::move(stream),
                                             had_intent ? StreamStore::Intent::kAsItIs : StreamStore::Intent::kBegins,

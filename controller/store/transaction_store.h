@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // Reads and writes the record of a stream's transactions (docs/formats/transactions.md). ZooKeeper logs every value
-// that it stores. So at feature level 3 the record is split: each step writes a small active node, and only some steps
-// write the main node with the outcomes. Callers always see the whole record. Thread rule: one executor. Lifetime: the
+// that it stores. So the record is split: each step writes a small active node, and only some steps
+// write the main node with the outcomes. Callers always see the whole record. A stored record that has only the
+// main node is split by its next write.
+// Thread rule: one executor. Lifetime: the
 // stream store outlives it.
 #pragma once
 
@@ -26,8 +28,8 @@ struct StoredTransactions {
     records::TransactionsRecord record;
     std::optional<metadata::Version> version;  // empty if the stream has never had a transaction
     metadata::Check same_stream;
-    // Whether the stream is in the list of streams with unfinished transactions. With a split record it stays there
-    // until a caller sets `unlist`, because each change of the list would add to every transaction's cost.
+    // Whether the stream is in the list of streams with unfinished transactions. It stays there until
+    // a caller sets `unlist`, because each change of the list would add to every transaction's cost.
     bool listed = false;
     bool split = false;      // `version` is that of the active node
     int newer_outcomes = 0;  // the number of outcomes that the main node lacks
@@ -69,6 +71,7 @@ public:
     Task<Result<void>> save(StreamName name, StoredTransactions& state, Purpose purpose,
                             Basis basis = Basis::kRecordAndStream);
     // Like save(), but also replaces the stream's record by one with an intent. Load again afterwards.
+    // REQUIRES: `state` has been saved since it was loaded.
     Task<Result<void>> save_with_intent(StreamName name, StoredTransactions state, records::StreamRecord stream);
     Task<Result<void>> remove(StreamName name, StoredTransactions state);
 

@@ -18,8 +18,6 @@ namespace millrace::controller::stream {
 inline constexpr std::size_t kMaxSegments = 10'000;
 // The most past epochs that a stream's history may hold at once.
 inline constexpr std::int32_t kKeptEpochsMax = 1 << 20;
-// The highest epoch before feature level 3.
-inline constexpr std::int32_t kSecondLevelMaxEpoch = 64'000;
 // The two halves of a segment's id never wrap. These limits leave room for the epochs of commits that are already
 // acknowledged, and for the numbers that a recovery adds.
 inline constexpr std::int32_t kMaxEpoch = 2'140'000'000;

@@ -81,9 +81,8 @@ std::variant<ScalePlan, ScaleRefused> plan_scale(const Epoch& current, const Sca
     }
 
     if (current.epoch.number() >= last_epoch) {
-        const char* const remedy = last_epoch == kMaxEpoch              ? "Continue in a new stream"
-                                   : last_epoch == kSecondLevelMaxEpoch ? "Run 'millrace cluster finish-upgrade'"
-                                                                        : "Truncate the stream to make room";
+        const char* const remedy =
+            last_epoch == kMaxEpoch ? "Continue in a new stream" : "Truncate the stream to make room";
         return failure("the stream is in epoch " + to_string(current.epoch) +
                        ", the last that its history has room for. " + remedy);
     }

@@ -3,10 +3,11 @@
 
 #include <algorithm>
 
+#include "controller/store/values.h"
+
 namespace millrace::controller {
 
-Cluster::Cluster(std::uint64_t seed, bool at_third_level)
-    : world_{seed}, third_level{at_third_level}, node_{&world_.add_node("controller")} {
+Cluster::Cluster(std::uint64_t seed) : world_{seed}, node_{&world_.add_node("controller")} {
     metadata.set_fate([this](std::uint64_t) {
         switch (next_effect()) {
             case Effect::kNormal:
@@ -46,6 +47,21 @@ void Cluster::boot() {
         co_return co_await process_->engine.resume();
     });
     MR_CHECK(started.ok() || crashed_);
+}
+
+void Cluster::write_third_format(const StreamName& deleted, std::uint32_t next_number) {
+    records::FormatRecord format;
+    format.set_version(3);
+    records::RetiredStreamRecord numbers;
+    numbers.set_next_number(next_number);
+    const store::DeepPath retired = store::retired_path(deleted);
+    world_.run([&]() -> Task<void> {
+        EXPECT_TRUE(
+            (co_await metadata.set(std::string{store::kRoot}, format.SerializeAsString(), metadata::kAnyVersion)).ok());
+        (void)co_await metadata.create(retired.outer, "");
+        (void)co_await metadata.create(retired.bucket, "");
+        EXPECT_TRUE((co_await metadata.create(retired.node, store::stored(numbers))).ok());
+    });
 }
 
 void Cluster::count_effects(std::optional<Fault> fault) {

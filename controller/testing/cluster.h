@@ -29,10 +29,9 @@ class Cluster {
 public:
     metadata::MemoryMetadataStore metadata{world_.clock()};
 
-    bool third_level = true;
     std::uint64_t epochs_before_head = 1;  // takes effect at the next restart
 
-    explicit Cluster(std::uint64_t seed = 1, bool at_third_level = true);
+    explicit Cluster(std::uint64_t seed = 1);
     ~Cluster();
 
     void boot();
@@ -81,6 +80,9 @@ public:
     // Whether no stream has an unfinished workflow.
     bool at_rest() const;
     bool settle();
+
+    // Makes the tree look as format 3 leaves it after the deletion of this stream. Restart afterwards.
+    void write_third_format(const StreamName& deleted, std::uint32_t next_number);
 
     std::optional<records::StreamRecord> record(const StreamName& name) const;
 
@@ -134,8 +136,7 @@ private:
 
     struct Process {
         explicit Process(Cluster& cluster)
-            : store{cluster.metadata, cluster.node_->runtime().clock,
-                    [&cluster] { return cluster.third_level ? kNewestLevel : kSecondLevel; }},
+            : store{cluster.metadata, cluster.node_->runtime().clock},
               engine{cluster.node_->runtime(), store, cluster.segments, cluster.epochs_before_head},
               retention{cluster.node_->runtime(), store, cluster.segments, engine},
               service{cluster.node_->runtime(), store, cluster.segments, engine, topology} {}

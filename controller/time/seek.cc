@@ -74,7 +74,6 @@ struct Seek {
     Task<Result<std::int64_t>> offset_in(std::string segment) {
         MR_CO_TRY(const std::int64_t offset,
                   co_await segments::attribute(segments, std::move(segment), offset_at_attribute(time_ms), deadline));
-        // A store of an older version has no index, and answers that the attribute has no value.
         co_return std::max<std::int64_t>(offset, 0);
     }
 

@@ -41,7 +41,7 @@ Lookup Book::find(Id id) const {
     return outcome_of(record_, number);
 }
 
-Result<Id> Book::create(std::chrono::milliseconds lease, Creation creation) {
+Result<Id> Book::create(std::chrono::milliseconds lease) {
     if (is_closing()) return Error{ErrorCode::kSealed, "the stream is sealed"};
     if (stream_.state() == StreamRecord::CREATING)
         return Error{ErrorCode::kUnavailable, "the stream is still being created"};
@@ -59,7 +59,7 @@ Result<Id> Book::create(std::chrono::milliseconds lease, Creation creation) {
                                                          " unfinished transactions, which is the limit. Commit or "
                                                          "abort some, or wait until their leases expire"};
     }
-    if (record_.next_number() >> (state_.split ? Id::kNumberBits : Id::kPlainNumberBits) != 0)
+    if (record_.next_number() >> Id::kNumberBits != 0)
         return Error{ErrorCode::kFailedPrecondition,
                      "the stream has used up its transaction ids; go on in a new stream"};
     TransactionRecord& one = *record_.add_open();
@@ -68,7 +68,7 @@ Result<Id> Book::create(std::chrono::milliseconds lease, Creation creation) {
     // another.
     one.set_epoch(is_rolling() ? record_.roll().home() : stream_.current().reference_epoch());
     one.set_lease_ms(static_cast<std::uint32_t>(lease.count()));
-    one.set_creation(creation);
+    one.set_creation(TransactionRecord::NOTED);
     record_.set_next_number(one.number() + 1);
     state_.changed = true;
     return id_of(one);

@@ -18,7 +18,6 @@ inline constexpr std::size_t kPendingWriterBytesMax = 128 * 1024;
 inline constexpr std::size_t kBindingBytesMax = 96 * 1024;
 
 using Binding = records::BindingRecord;
-using Creation = records::TransactionRecord::Creation;
 
 class Book {
 public:
@@ -40,7 +39,7 @@ public:
     Lookup find(Id id) const;
 
     // Errors: kSealed, kFailedPrecondition (too many transactions), kUnavailable (the stream is being created).
-    Result<Id> create(std::chrono::milliseconds lease, Creation creation = records::TransactionRecord::AT_BEGIN);
+    Result<Id> create(std::chrono::milliseconds lease);
     // The following methods affect only open transactions.
     // Whether a store may create a segment of the transaction now. `notes_it`: the caller began the transaction, and
     // will remember the segment.

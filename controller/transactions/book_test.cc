@@ -110,11 +110,11 @@ TEST_F(TransactionBook, APauseOfTheControllerDoesNotEndALease) {
     const Id id = book_.create(10s).value();
     Leases leases;
     MonotonicTime now{1h};
-    leases.tick(book_, {}, now);
-    leases.tick(book_, {}, now += 1h);
+    leases.tick(book_, now);
+    leases.tick(book_, now += 1h);
     for (int second = 1; second < 10; ++second) {
         EXPECT_EQ(book_.find(id).state, State::kOpen);
-        leases.tick(book_, {}, now += 1s);
+        leases.tick(book_, now += 1s);
     }
     EXPECT_EQ(book_.find(id).state, State::kAborting);
 }

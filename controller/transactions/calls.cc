@@ -209,11 +209,6 @@ Task<Result<std::string>> handle(Transactions& transactions, std::chrono::millis
     if (!message.ParseFromString(request.body))
         co_return Error{ErrorCode::kInvalidArgument, request.method + " needs a " + Request::descriptor()->name()};
     MR_CO_TRY(const StreamName name, stream_of(message));
-    // The holder may run an older version, which lacks these calls. Clients then use those of the protocol.
-    constexpr bool kIsBatch = std::is_same_v<Request, records::BeginTransactionsRequest> ||
-                              std::is_same_v<Request, records::CommitTransactionsRequest>;
-    if (kIsBatch && !transactions.creates_on_first_use())
-        co_return Error{ErrorCode::kUnsupported, request.method + " needs feature level 3"};
     if (auto forwarded = co_await transactions.router().forward(name, std::move(request)))
         co_return std::move(*forwarded);
     const Call call{name, transactions.of(name), lease_max};

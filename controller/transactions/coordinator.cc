@@ -101,7 +101,7 @@ Task<void> Coordinator::run() {
         const Result<void> done = co_await round();
         const bool is_gone = !done && done.error().is(ErrorCode::kNotFound);
         if (!done && !is_gone) note_failure(done.error());
-        if (waiting_.empty() && creating_.empty() && (is_gone || may_retire())) break;
+        if (waiting_.empty() && (is_gone || may_retire())) break;
         if (done) start_workers();
         if (done && Book{*state_}.needs_roll()) co_await roll();
         co_await wait_for_work();
@@ -154,7 +154,7 @@ Task<Result<void>> Coordinator::try_round(const Requests& requests) {
         basis = std::max(basis, request->basis);
         if (request->purpose == Purpose::kOrdinary) purpose = Purpose::kOrdinary;
     }
-    leases_.tick(book, creating_, clock_.now());
+    leases_.tick(book, clock_.now());
     if (store::unfinished_count(state_->record) > 0) last_unfinished_ = clock_.now();
     if (state_->listed && clock_.now() - last_unfinished_ >= kUnlistAfter) state_->changed = state_->unlist = true;
     const bool changed = std::exchange(state_->changed, false);
@@ -222,7 +222,7 @@ void Coordinator::start_workers() {
             if (&worker == &merger_ && merged_.contains(id)) continue;
             Visits visits = used_.visits(id, list[i]);
             segments += visits ? static_cast<int>(visits->size()) : width;
-            if (creating_.contains(id) || (segments > kBatchSegmentsMax && !batch.transactions.empty())) break;
+            if (segments > kBatchSegmentsMax && !batch.transactions.empty()) break;
             batch.transactions.push_back(list[i]);
             batch.visits.push_back(std::move(visits));
         }

@@ -28,15 +28,9 @@ struct Context {
     SegmentWork work;
     std::function<bool(const StreamName&)> holds;  // whether this controller is responsible for the stream
     bool is_alone = false;                         // no other controller exists
-    bool stores_ask = false;                       // see ControllerOptions
     store::TransactionStore store{streams};
     millrace::controller::store::BookmarkStore bookmarks{streams};
     TransactionMetrics metrics{};
-
-    // A store of an older version would not ask, and its controller would not know the answer.
-    bool creates_on_first_use() const {
-        return stores_ask && (streams.allows(feature::kFirstUse) || MR_MUTANT("transactions.first_use_below_level"));
-    }
 };
 
 struct Created {
@@ -71,7 +65,7 @@ public:
     Task<Result<std::vector<State>>> commit(std::vector<Id> ids);
 
     // Defined in coordinator_begin.cc.
-    // Begins all `count` transactions or none. REQUIRES: `count` is 1, or Context::creates_on_first_use().
+    // Begins all `count` transactions or none.
     Task<Result<Created>> create(std::chrono::milliseconds lease, std::size_t count = 1);
     // Whether a store may create each of these segments. If so, the end of its transaction will visit it.
     Task<Result<std::vector<bool>>> allow_segments(std::vector<std::string> names);
@@ -100,10 +94,8 @@ private:
     static Error shutting_down() { return {ErrorCode::kUnavailable, "the controller is shutting down"}; }
 
     // Defined in coordinator_begin.cc.
-    Task<Result<Created>> create_with_segments(std::chrono::milliseconds lease);
     // Returns nothing if there are too few spares that a client may get.
     Task<std::optional<Created>> take_spares(std::chrono::milliseconds lease, std::size_t count);
-    Task<void> remove_segments(store::SharedStream stream, Id id);
 
     // Defined in coordinator_bound.cc.
     // Ends the transactions with this binding if their bookmark has decided; see BookmarkStore::judge().
@@ -135,7 +127,6 @@ private:
     MonotonicTime last_unfinished_ = clock_.now();
     Requests waiting_;
     MonotonicTime last_request_ = clock_.now();
-    std::set<Id> creating_;  // their segments are being created; a deletion now could overtake the creation
     Leases leases_;
     Spares spares_;
     UsedParents used_;

@@ -5,17 +5,8 @@
 
 namespace millrace::controller::transactions {
 
-namespace {
-
-constexpr std::chrono::seconds kSlowCreation{1};
-// Long enough for a container to move to another node.
-constexpr std::chrono::seconds kRemoveWithin{20};
-
-}  // namespace
-
 Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease, std::size_t count) {
     last_request_ = clock_.now();
-    if (!context_.creates_on_first_use()) co_return co_await create_with_segments(lease);
     std::optional<Created> created = co_await take_spares(lease, count);
     if (!created) {
         std::vector<Id> ids;
@@ -25,7 +16,7 @@ Task<Result<Created>> Coordinator::create(std::chrono::milliseconds lease, std::
             stream = book.state().stream;
             refusal.reset();
             for (ids.clear(); ids.size() < count && !refusal;) {
-                const Result<Id> id = book.create(lease, records::TransactionRecord::NOTED);
+                const Result<Id> id = book.create(lease);
                 if (id) ids.push_back(*id);
                 if (!id) refusal = id.error();
             }
@@ -63,52 +54,6 @@ Task<std::optional<Created>> Coordinator::take_spares(std::chrono::milliseconds 
     Created created{{}, *parents};
     for (const Spares::Spare& one : taken) created.ids.push_back(one.id);
     co_return created;
-}
-
-// Saves the record before it creates the segments, so a crash leaves no segment that the record does not name.
-Task<Result<Created>> Coordinator::create_with_segments(std::chrono::milliseconds lease) {
-    const MonotonicTime began = clock_.now();
-    Result<Id> id = shutting_down();
-    store::SharedStream stream;
-    const Change add = [&](Book& book) {
-        id = book.create(lease);
-        stream = book.state().stream;
-    };
-    MR_CO_TRY_VOID(co_await apply(add, Purpose::kOrdinary));
-    MR_CO_TRY_VOID(id);
-    context_.metrics.created.add();
-    creating_.insert(*id);
-    Result<SharedParents> parents = co_await segments_.parents(name_, stream, id->epoch());
-    if (parents) {
-        if (const Result<void> made = co_await segments_.create(name_, stream, *id); !made) parents = made.error();
-    }
-    // The client never gets this id, so let it expire soon. An immediate abort could overtake a delayed creation.
-    if (!parents) (void)co_await apply([&](Book& book) { book.ping(*id, kLeaseMin); });
-    // Another controller may have aborted the transaction before this controller created its segments.
-    if (clock_.now() - began > kSlowCreation || !context_.holds(name_)) {
-        const Result<State> state = co_await state_after(*id, {});
-        // If the state is unknown, the call fails. Then no client writes to the segments, so deleting them is safe.
-        if (!state) parents = state.error();
-        if (!state || (*state != State::kOpen && *state != State::kCommitting)) co_await remove_segments(stream, *id);
-    }
-    creating_.erase(*id);
-    if (!parents) co_return Error{ErrorCode::kUnavailable, parents.error().detail()};
-    co_return Created{{*id}, std::move(*parents)};
-}
-
-// The record may no longer name these segments, so nobody else would try again after a failure.
-Task<void> Coordinator::remove_segments(store::SharedStream stream, Id id) {
-    Batch batch{name_, std::move(stream), {}, {std::nullopt}};
-    records::TransactionRecord& one = batch.transactions.emplace_back();
-    one.set_number(id.number(batch.stream->record.nonce()));
-    one.set_epoch(id.epoch());
-    const MonotonicTime latest = clock_.now() + kRemoveWithin;
-    for (Backoff backoff{kFirstPause, kLongestPause};;) {
-        const Result<void> removed = co_await segments_.remove(batch);
-        if (removed) co_return;
-        if (is_stopped() || clock_.now() >= latest) co_return note_failure(removed.error());
-        co_await stopping_.wait_until(clock_, clock_.now() + backoff.next());
-    }
 }
 
 Task<Result<std::vector<bool>>> Coordinator::allow_segments(std::vector<std::string> names) {

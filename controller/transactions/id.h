@@ -15,7 +15,7 @@
 namespace millrace::controller::transactions {
 
 struct Id {
-    // Higher bits of the number flip bits of the nonce. Below feature level 3, numbers end here.
+    // Higher bits of the number flip bits of the nonce.
     static constexpr int kPlainNumberBits = 40;
     // At a million transactions a second, these last 36,000 years.
     static constexpr int kNumberBits = 60;

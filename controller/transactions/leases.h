@@ -17,15 +17,14 @@ public:
 
     MonotonicTime next_tick() const { return last_tick_ + kTick; }
 
-    // Aborts the expired transactions. The leases of those in `creating` have not begun.
-    void tick(Book& book, const std::set<Id>& creating, MonotonicTime now) {
+    // Aborts the expired transactions.
+    void tick(Book& book, MonotonicTime now) {
         if (now < next_tick()) return;
         watched_ += std::min<std::chrono::nanoseconds>(now - std::exchange(last_tick_, now), 2 * kTick);
         const std::map<Id, Renewal> before = std::exchange(renewals_, {});
         std::vector<Id> expired;
         for (const records::TransactionRecord& one : book.state().record.open()) {
             const Id id = book.id_of(one);
-            if (creating.contains(id)) continue;
             const auto known = before.find(id);
             const bool renewed = known == before.end() || known->second.pings != one.pings();
             const Renewal last = renewed ? Renewal{one.pings(), watched_} : known->second;

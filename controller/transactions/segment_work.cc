@@ -37,17 +37,6 @@ Task<Result<SharedParents>> SegmentWork::parents(StreamName name, store::SharedS
     co_return epochs_.emplace(key, made).first->second;
 }
 
-Task<Result<void>> SegmentWork::create(StreamName name, store::SharedStream stream, Id id) {
-    MR_CO_TRY(const SharedParents epoch, co_await parents(name, stream, id.epoch()));
-    std::vector<std::string> names;
-    for (const stream::Segment& parent : epoch->segments) names.push_back(segment_of(name, parent.id, id));
-    const segments::CreateOptions options{.rollover_bytes = stream->record.config().rollover_bytes()};
-    const auto create_one = [&](std::string segment) {
-        return segments_.create(std::move(segment), options, deadline());
-    };
-    co_return co_await for_each_at_once(std::move(names), create_one);
-}
-
 Task<Result<void>> SegmentWork::merge(Batch batch) {
     const records::EpochRecord& current = batch.stream->record.current();
     MR_CO_TRY(const SharedParents targets, co_await parents(batch.name, batch.stream, current.epoch()));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Creates, merges and deletes the segments of transactions. Any controller may repeat a merge or a deletion at any
+// Merges and deletes the segments of transactions. Any controller may repeat a merge or a deletion at any
 // time, because a merge deletes its source and the store skips a missing one.
 // Thread rule: one executor. Lifetime: its arguments outlive it, and it outlives its calls.
 #pragma once
@@ -49,8 +49,6 @@ public:
 
     // Remembers the last few epochs, so each stream should have its own copy of this object.
     Task<Result<SharedParents>> parents(StreamName name, store::SharedStream stream, std::uint32_t epoch);
-    // Creates all segments of the transaction.
-    Task<Result<void>> create(StreamName name, store::SharedStream stream, Id id);
     // REQUIRES: the batch is a prefix of the commits admitted to the stream's current epoch.
     Task<Result<void>> merge(Batch batch);
     Task<Result<void>> remove(Batch batch);

@@ -69,7 +69,7 @@ public:
         while (now < busy_until_ && spares_.size() + made.size() < wanted_ &&
                store::unfinished_count(book.state().record) < kUnfinishedMax / 2) {
             const auto lease = MR_MUTANT("transactions.spare_has_plain_lease") ? lease_ : lease_ + kLife;
-            const Result<Id> id = book.create(lease, records::TransactionRecord::NOTED);
+            const Result<Id> id = book.create(lease);
             if (!id) break;
             made.push_back({*id, lease_, now});
         }

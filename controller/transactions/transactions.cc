@@ -22,15 +22,13 @@ constexpr std::chrono::milliseconds kGatherLookEvery{50};
 }  // namespace
 
 Transactions::Transactions(Runtime runtime, store::StreamStore& streams, workflow::Engine& engine, SegmentWork work,
-                           Router router, bool stores_ask)
-    : router_{std::move(router)},
-      context_{runtime,
-               streams,
-               engine,
-               std::move(work),
-               [this](const StreamName& name) { return router_.holds(name); },
-               router_.is_alone(),
-               stores_ask} {
+                           Router router)
+    : router_{std::move(router)}, context_{runtime,
+                                           streams,
+                                           engine,
+                                           std::move(work),
+                                           [this](const StreamName& name) { return router_.holds(name); },
+                                           router_.is_alone()} {
     engine.set_participant(*this);
 }
 
@@ -87,7 +85,7 @@ Task<Result<bool>> Transactions::prepare_step(StreamName name, store::StoredStre
         if (Book{state}.allows_step()) {
             if (stream.record.has_remove()) {
                 MR_CO_TRY_VOID(co_await context_.store.remove(name, std::move(state)));
-            } else if (context_.streams.allows(feature::kCheapTransactions) && gathering_ < workflow::kRunsAtOnce / 2) {
+            } else if (gathering_ < workflow::kRunsAtOnce / 2) {
                 // A waiting roll keeps its turn, so half of the turns stay free for other workflows.
                 ++gathering_;
                 const Result<void> gathered = co_await gather_commits(name, std::move(state));

@@ -19,7 +19,7 @@ inline constexpr std::string_view kRefreshMethod = "/millrace.Cluster/refreshTra
 class Transactions final : public workflow::Participant {
 public:
     Transactions(Runtime runtime, store::StreamStore& streams, workflow::Engine& engine, SegmentWork work,
-                 Router router, bool stores_ask);
+                 Router router);
 
     // Takes over the unfinished transactions of the streams that this controller holds, now and later.
     // `changes` outlives close().
@@ -28,7 +28,6 @@ public:
     Task<void> close();
 
     Router& router() { return router_; }
-    bool creates_on_first_use() const { return context_.creates_on_first_use(); }
     // Returns the stream's coordinator. Use it immediately, because an idle coordinator shuts down.
     std::shared_ptr<Coordinator> of(const StreamName& name);
 

@@ -24,7 +24,7 @@ using ::testing::IsEmpty;
 const StreamName kAged{"s", "aged"};
 
 struct AgedCluster : Cluster {
-    explicit AgedCluster(std::uint64_t seed = 1, bool at_third_level = true) : Cluster{seed, at_third_level} {
+    explicit AgedCluster(std::uint64_t seed = 1) : Cluster{seed} {
         log_line::set_level(log_line::Level::kWarn);
         make_scope(kAged.scope);
     }
@@ -106,10 +106,10 @@ std::string judge_forgotten(AgedCluster& cluster, const HistoryModel& model, con
     return covered == 1.0 ? "" : "a writer lacks the last keys";
 }
 
-// Scales and truncates a stream at random, with crashes, an open transaction, and a feature level that rises.
+// Scales and truncates a stream at random, with crashes and an open transaction.
 class Aging {
 public:
-    explicit Aging(std::uint64_t seed) : cluster_{seed, seed % 2 == 0}, random_{seed} {
+    explicit Aging(std::uint64_t seed) : cluster_{seed}, random_{seed} {
         margin_ = static_cast<std::int32_t>(random_.between(1, 20));
         cluster_.epochs_before_head = static_cast<std::uint64_t>(margin_);
         cluster_.restart();
@@ -123,7 +123,6 @@ public:
     std::string run() {
         cluster_.open_transaction(transaction_ = static_cast<std::int32_t>(random_.between(0, 100)));
         for (int round = 0; round < 6; ++round) {
-            if (round == 1) cluster_.third_level = true;
             if (round == 4) cluster_.open_transaction(transaction_ = model_.newest());
             for (int i = 0; i < 12; ++i) {
                 const stream::ScaleRequest request = random_scale(round < 3 ? 1 : 0);
@@ -192,7 +191,6 @@ private:
     std::string judge() {
         if (const std::vector<std::string> wrong = audit(cluster_); !wrong.empty()) return wrong[0];
         const std::int32_t first = cluster_.first_epoch();
-        if (first > 0 && !cluster_.third_level) return "epochs are dropped before level 3";
         if (first > transaction_) return "a transaction has lost its epoch";
         if (cluster_.head(kAged) != position()) return "the head is wrong";
         std::set<std::int64_t> unread;
@@ -250,18 +248,22 @@ TEST(AgingMutants, AreNoticed) {
 }
 
 // Runs `change` on a stream with three chunks to drop, and crashes at each of its effects.
-void crash_while_dropping(bool at_third_level, const std::function<bool(AgedCluster&, const HistoryModel&)>& change) {
+void crash_while_dropping(bool has_third_format, const std::function<bool(AgedCluster&, const HistoryModel&)>& change) {
     HistoryModel model{2};
     model.age(200);
     for (std::uint64_t step = 0;; ++step) {
         SCOPED_TRACE("step " + std::to_string(step));
-        AgedCluster cluster{1, at_third_level};
+        AgedCluster cluster;
         const StreamName deleted{"s", "deleted"};
-        cluster.create(deleted, 2);
-        cluster.seal(deleted);
-        cluster.remove(deleted);
+        if (has_third_format) {
+            cluster.write_third_format(deleted, 2);
+            cluster.restart();
+        } else {
+            cluster.create(deleted, 2);
+            cluster.seal(deleted);
+            cluster.remove(deleted);
+        }
         model.write(cluster, kAged, 199);
-        cluster.third_level = true;
         cluster.count_effects(Cluster::Fault{step / 2, step % 2 == 0});
         (void)change(cluster, model);
         const bool crashed = cluster.crashed();
@@ -280,14 +282,14 @@ void crash_while_dropping(bool at_third_level, const std::function<bool(AgedClus
 }
 
 TEST(DroppedEpochs, ATruncationSurvivesACrashAtEveryStep) {
-    crash_while_dropping(true, [](AgedCluster& cluster, const HistoryModel& model) {
+    crash_while_dropping(false, [](AgedCluster& cluster, const HistoryModel& model) {
         const auto reply = cluster.call(&service::Service::truncate_stream, Cluster::cut(kAged, model.start_of(200)));
         return reply && reply->status() == pb::UpdateStreamStatus::SUCCESS;
     });
 }
 
 TEST(DroppedEpochs, TheUpgradeSurvivesACrashAtEveryStep) {
-    crash_while_dropping(false, [](AgedCluster& cluster, const HistoryModel&) { return cluster.tidy().ok(); });
+    crash_while_dropping(true, [](AgedCluster& cluster, const HistoryModel&) { return cluster.tidy().ok(); });
 }
 
 TEST(DroppedEpochs, AnswersNameTheCause) {
@@ -365,8 +367,8 @@ TEST(HistoryLimits, ChunksContinueInGroups) {
 }
 
 TEST(HistoryLimits, AFullHistoryNamesTheWayOut) {
-    const auto refusal = [](std::int32_t first, std::int32_t epoch, bool third_level) {
-        AgedCluster cluster{1, third_level};
+    const auto refusal = [](std::int32_t first, std::int32_t epoch) {
+        AgedCluster cluster;
         cluster.create(kAged, 1);
         records::StreamRecord record = cluster.record(kAged).value();
         record.set_first_epoch(static_cast<std::uint32_t>(first));
@@ -374,11 +376,9 @@ TEST(HistoryLimits, AFullHistoryNamesTheWayOut) {
         cluster.put_node(store::stream_path(kAged).node, store::stored(record));
         return proto::refusal_reason(cluster.scale(kAged, {0}, {{0.0, 1.0}}).value());
     };
-    EXPECT_EQ(refusal(0, 63'999, false), "");
-    EXPECT_THAT(refusal(0, 64'000, false), HasSubstr("finish-upgrade"));
-    EXPECT_EQ(refusal(0, stream::kKeptEpochsMax - 1, true), "");
-    EXPECT_THAT(refusal(0, stream::kKeptEpochsMax, true), HasSubstr("Truncate the stream"));
-    EXPECT_EQ(refusal(64, stream::kKeptEpochsMax, true), "");
+    EXPECT_EQ(refusal(0, stream::kKeptEpochsMax - 1), "");
+    EXPECT_THAT(refusal(0, stream::kKeptEpochsMax), HasSubstr("Truncate the stream"));
+    EXPECT_EQ(refusal(64, stream::kKeptEpochsMax), "");
 }
 
 TEST(HistoryLimits, NeitherHalfOfAnIdWraps) {

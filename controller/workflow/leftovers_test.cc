@@ -6,7 +6,6 @@
 
 #include "common/metadata/tree_rules.h"
 #include "controller/store/retired_names.h"
-#include "controller/store/transaction_store.h"
 #include "controller/testing/cluster.h"
 #include "tests/sim/scoped_mutant.h"
 
@@ -102,43 +101,29 @@ TEST(Leftovers, ADamagedRecordIsRefusedOrStaysUsable) {
     EXPECT_LT(refused, 1900);
 }
 
-// One controller still works at level 2 while the other deletes a stream and creates it again. Returns whether the slow
-// one's check for the old stream passes.
-bool old_check_passes(bool slow_is_at_third_level) {
-    Cluster cluster{1, false};
+// A controller with format 3 may still run beside this one, and checks only the inner bucket. Returns whether its check
+// for a stream passes after this controller has deleted the stream and created it again.
+bool old_check_passes() {
+    Cluster cluster;
     const StreamName name = numbered_stream(0);
     cluster.make_scope("s");
+    cluster.write_third_format(name, 5);
+    cluster.restart();
     cluster.create(name, 2);
-    store::StreamStore slow{cluster.metadata, cluster.world().clock(),
-                            [=] { return slow_is_at_third_level ? kThirdLevel : kSecondLevel; }};
-    store::TransactionStore transactions{slow};
-    const metadata::Check same = cluster.world().run([&] { return transactions.load(name); }).value().same_stream;
-    cluster.third_level = !slow_is_at_third_level;
+    EXPECT_EQ(cluster.current(name), (std::vector<std::int64_t>{5, 6}));
+    const metadata::Check same{store::retired_path(name).bucket, metadata::Version{0}};
+    const auto passes = [&] { return cluster.world().run([&] { return cluster.metadata.multi({same}); }).ok(); };
+    EXPECT_TRUE(passes());
     seal_and_remove(cluster, name);
     cluster.create(name, 1);
-    EXPECT_EQ(cluster.current(name), std::vector<std::int64_t>{2});
-    return cluster.world().run([&] { return cluster.metadata.multi({same}); }).ok();
+    EXPECT_EQ(cluster.current(name), std::vector<std::int64_t>{7});
+    return passes();
 }
 
-TEST(Leftovers, ControllersAtBothLevelsSeeEachOthersDeletions) {
-    EXPECT_FALSE(old_check_passes(false));
-    EXPECT_FALSE(old_check_passes(true));
+TEST(Leftovers, AControllerWithTheThirdFormatSeesADeletion) {
+    EXPECT_FALSE(old_check_passes());
     const sim::ScopedMutant mutant{"controller.removal_unseen_at_old_level"};
-    EXPECT_TRUE(old_check_passes(false));
-}
-
-TEST(Leftovers, BeforeLevelThreeTheTreeKeepsItsOldFormat) {
-    Cluster cluster{1, false};
-    const StreamName name = numbered_stream(0);
-    cluster.make_scope("s");
-    cluster.create(name, 2);
-    seal_and_remove(cluster, name);
-    records::FormatRecord format;
-    ASSERT_TRUE(format.ParseFromString(cluster.metadata.peek(std::string{store::kRoot})->value));
-    EXPECT_EQ(format.version(), 3u);
-    EXPECT_NE(cluster.metadata.peek(store::retired_path(name).node), nullptr);
-    EXPECT_EQ(cluster.metadata.peek(store::retired_path(name).outer)->value, "");
-    EXPECT_NE(cluster.metadata.peek(store::intent_path(name).bucket), nullptr);
+    EXPECT_TRUE(old_check_passes());
 }
 
 }  // namespace

@@ -66,7 +66,7 @@ Task<Result<std::set<std::int64_t>>> ask_partitions(segments::Segments& stores, 
 
 Task<Result<void>> Steps::hold_transactions(StreamName name, records::StreamRecord record, std::chrono::seconds wait) {
     using Query = wire::PartitionQuery;
-    if (!record.has_topic() || !store_.allows(feature::kWholeTopics)) co_return ok();
+    if (!record.has_topic()) co_return ok();
     const std::vector<std::string> partitions = scaled_partitions(name, record);
     std::set<std::int64_t> open;
     const auto ask = [&](Query query) { return ask_partitions(segments_, runtime_.clock, partitions, query); };
@@ -104,9 +104,7 @@ Task<Result<void>> Steps::hold_transactions(StreamName name, records::StreamReco
 Task<Result<bool>> Steps::divert_transactions(StreamName name, const records::StreamRecord& record) {
     using Query = wire::PartitionQuery;
     const records::ScaleIntent& scale = record.scale();
-    if (!record.has_topic() || record.topic().deleting() || !store_.allows(feature::kWholeTopics) ||
-        (scale.published() && !scale.waits()))
-        co_return true;
+    if (!record.has_topic() || record.topic().deleting() || (scale.published() && !scale.waits())) co_return true;
     std::vector<std::string> old;
     for (const SegmentId id : store::to_ids(scale.sealed())) old.push_back(segment_name(name, id));
     const Deadline deadline = Deadline::after(runtime_.clock, kBriskWait);

@@ -11,7 +11,7 @@
 namespace millrace::controller::workflow {
 
 Task<Result<store::StoredStream>> Shedding::shed(StreamName name, store::StoredStream stream) {
-    if (!store_.allows(feature::kBoundedMetadata) || stream.record.head().segments().empty()) co_return stream;
+    if (stream.record.head().segments().empty()) co_return stream;
     const auto shared = std::make_shared<const store::StoredStream>(stream);
     MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, stream.record.head()));
     // The next truncation makes up for a failure, so watermarks never hold up this one.

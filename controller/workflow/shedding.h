@@ -23,8 +23,8 @@ public:
     using TruncateMarks = std::function<Task<Result<void>>(StreamName, metadata::ChangeId created, stream::Cut head)>;
     void set_truncate_marks(TruncateMarks truncate) { truncate_marks_ = std::move(truncate); }
 
-    // Returns the stream as it is afterwards. Does nothing before feature level 3. Errors: as for
-    // StreamStore::update(). REQUIRES: the segments before the head are deleted, and no scale is running.
+    // Returns the stream as it is afterwards. Errors: as for StreamStore::update().
+    // REQUIRES: the segments before the head are deleted, and no scale is running.
     Task<Result<store::StoredStream>> shed(StreamName name, store::StoredStream stream);
 
 private:

@@ -227,8 +227,7 @@ Task<Result<Progress>> Steps::update(StreamName name, store::StoredStream stream
     if (stream.record.update().new_settings()) MR_CO_TRY_VOID(co_await update_partitions(name, now));
     if (now.copy().finishing()) now.clear_copy();
     // A change of a topic's settings must not undo a manual scale, which could wait for Kafka's transactions.
-    const bool has_only_settings =
-        now.has_topic() && !stream.record.update().new_policy() && store_.allows(feature::kWholeTopics);
+    const bool has_only_settings = now.has_topic() && !stream.record.update().new_policy();
     // A copy keeps the segments of its source, whatever its policy asks for.
     if (stream.record.has_copy() || has_only_settings || store::fits_config(now)) {
         if (stream.record.update().new_policy() && !now.has_copy()) {

@@ -16,7 +16,7 @@ void Tidying::start() {
     gate_.spawn(runtime_.executor, [this]() -> Task<void> {
         RateLimit reports{std::chrono::minutes{10}};
         while (!gate_.closed()) {
-            if (store_.allows(feature::kBoundedMetadata) && share_.leads()) {
+            if (share_.leads()) {
                 const Result<void> done = co_await attempt();
                 if (done || gate_.closed()) co_return;
                 if (reports.line(runtime_.clock.now()))

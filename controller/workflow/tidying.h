@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Removes, once, the metadata that versions before feature level 3 have left: the old epochs and watermarks of
-// truncated streams, and the records of deleted ones. The controller that leads does this, as soon as the level is in
-// force. Thread rule: one executor. Lifetime: close() must have completed before destruction.
+// Removes, once, the metadata that a tree of format 3 has kept: the old epochs and watermarks of truncated streams, and
+// the records of deleted ones. The controller that leads does this.
+// Thread rule: one executor. Lifetime: close() must have completed before destruction.
 #pragma once
 
 #include <deque>
@@ -22,7 +22,7 @@ public:
         : runtime_{runtime}, store_{store}, shedding_{shedding}, share_{share} {}
 
     void start();
-    // Makes one attempt. The next one visits only the streams that were busy. REQUIRES: feature level 3 is in force.
+    // Makes one attempt. The next one visits only the streams that were busy.
     Task<Result<void>> attempt();
     Task<void> close();
 

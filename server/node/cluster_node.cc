@@ -75,7 +75,6 @@ Task<Result<void>> ClusterNode::start_controller(controller::ControllerOptions o
     controller_options_ = std::move(options);
     controller_options_.advertise = {options_.advertise, 0};
     controller_options_.containers = options_.containers;
-    controller_options_.stores_ask = true;
     controller_options_.cluster = {&view_, options_.id, options_.times};
     MR_CO_TRY_VOID(co_await open_controller());
     // A port that the system chose stays the same in later sessions.

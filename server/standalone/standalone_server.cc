@@ -204,7 +204,6 @@ Task<Result<void>> StandaloneServer::start_controller() {
     options.segment_store_internal = address_inside(options.segment_store);
     options.containers = static_cast<std::uint32_t>(*settings_.containers);
     options.chores = &chores_;
-    options.stores_ask = true;
     auto controller = co_await controller::Controller::start(security_.controller_runtime(), process_.rpc(), *metadata_,
                                                              std::move(options));
     if (!controller) co_return port_error("controller", settings_.controller_port, std::move(controller).error());

@@ -71,7 +71,6 @@ void LocalCluster::start() {
         server_->store = expect(co_await segmentstore::SegmentStore::start(runtime, store_options), "segment store");
         segment_store_port_ = server_->store->local().port;
         controller::ControllerOptions controller_options;
-        controller_options.stores_ask = true;
         controller_options.listen = {.host = "127.0.0.1", .port = controller_port_};
         controller_options.advertise = {.host = "127.0.0.1", .port = 0};
         controller_options.segment_store = {.host = "127.0.0.1", .port = segment_store_port_};

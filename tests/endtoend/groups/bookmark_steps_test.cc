@@ -365,19 +365,6 @@ TEST_F(Bookmarks, AScopeHasAThousandAndIsEmptyOnlyWithoutThem) {
     for (const std::string& path : nodes_.metadata_paths()) EXPECT_EQ(path.find("bookmarks"), std::string::npos);
 }
 
-TEST_F(Bookmarks, NeedFeatureLevelFour) {
-    const BookmarkName name = new_bookmark();
-    const std::string path{cluster::kSettingsPath};
-    records::ClusterSettings settings;
-    ASSERT_TRUE(settings.ParseFromString(nodes_.ensemble().peek(path)->value));
-    settings.set_version(3);
-    must(nodes_.zookeeper().set(path, settings.SerializeAsString(), metadata::kAnyVersion));
-    world_.run_for(1s);
-    EXPECT_NE(run(BookmarkCore::open(*client_, name)).error().detail().find("finish-upgrade"), std::string::npos);
-    EXPECT_TRUE(must(client::list_bookmarks(*client_, name.scope)).empty());
-    must(admin_->delete_scope(name.scope));
-}
-
 TEST_F(Bookmarks, OfReadersGoWithTheirMarkersAndWithTheirGroup) {
     const GroupName group{"out", "g"};
     const GroupConfig config{.streams = {{new_stream()}}};

@@ -2,6 +2,7 @@
 #include "tests/endtoend/sim/sim_cluster.h"
 
 #include "controller/server/controller.h"
+#include "proto/records/transaction_calls.pb.h"
 #include "segmentstore/port/data_port.h"
 #include "segmentstore/store/load_reporter.h"
 #include "segmentstore/store/segment_store.h"
@@ -16,6 +17,22 @@ using namespace std::chrono_literals;
 namespace {
 
 constexpr const char* kDirectory = "/data";
+
+Task<Result<std::vector<bool>>> ask_remote_coordinator(rpc::Rpc& rpc, Clock& clock, Endpoint controller,
+                                                       StreamName stream, std::vector<std::string> segments) {
+    records::AllowSegmentsRequest request;
+    request.set_scope(stream.scope);
+    request.set_stream(stream.stream);
+    request.mutable_segments()->Add(segments.begin(), segments.end());
+    const auto channel = rpc.channel(controller);
+    const Result<std::string> reply = co_await channel->call("/millrace.Cluster/allowSegments",
+                                                             request.SerializeAsString(), Deadline::after(clock, 5s));
+    co_await channel->close();
+    records::Verdicts verdicts;
+    if (!reply || !verdicts.ParseFromString(*reply))
+        co_return Error{ErrorCode::kUnavailable, "the stream's controller does not answer"};
+    co_return std::vector<bool>{verdicts.accepted().begin(), verdicts.accepted().end()};
+}
 
 }  // namespace
 
@@ -115,8 +132,8 @@ void SimCluster::begin(std::size_t index) {
     if (machine.has_controller) {
         machine.process->metadata =
             std::make_unique<EmbeddedMetadata>(machine.process->runtime, metadata_, random_.next());
-        machine.process->rpc = std::make_unique<sim::SimRpc>(world_, *machine.node, rpc_faults_);
     }
+    machine.process->rpc = std::make_unique<sim::SimRpc>(world_, *machine.node, rpc_faults_);
     world_.spawn_on(
         *machine.node, [this, index, process = machine.process] { return run(index, process); },
         machine.node->name() + " starts");
@@ -137,7 +154,11 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         options.journal.file_bytes = 4 * 1024 * 1024;
         options.journal.keep_free_bytes = 0;
         options.received_bytes_max = 128 * 1024 * 1024;
-        if (options_.one_machine) options.ask_coordinator = controller::ask_through(process->controller);
+        if (options_.one_machine)
+            options.ask_coordinator = controller::ask_through(process->controller);
+        else
+            options.ask_coordinator = std::bind_front(ask_remote_coordinator, std::ref(*process->rpc),
+                                                      std::ref(process->runtime.clock), controllers().front());
         // In half of the worlds, each start of the store has another number of event loops.
         if (options_.seed / 2 % 2 == 1)
             options.loops =
@@ -154,7 +175,6 @@ Task<Result<void>> SimCluster::start_programs(std::size_t index, std::shared_ptr
         options.advertise = {.host = host, .port = kControllerPort};
         options.segment_store = store();
         options.epochs_before_head = options_.epochs_before_head.value_or(options.epochs_before_head);
-        options.stores_ask = options_.one_machine;
         options.containers = options_.containers;
         MR_CO_TRY(process->controller,
                   co_await controller::Controller::start(process->runtime, *process->rpc, *process->metadata, options));

@@ -153,10 +153,6 @@ protected:
         request.set_stream(stream_.stream);
         return request;
     }
-    void set_level(std::uint32_t level) {
-        NodesFixture::set_level(level);
-        world_.run_for(1s);
-    }
     std::ptrdiff_t znodes() {
         return std::ranges::count_if(nodes_->metadata_paths(), [](const std::string& path) {
             const bool is_active_node = path.starts_with("/controller/tx/") && std::ranges::count(path, '/') == 4;
@@ -437,31 +433,26 @@ TEST(TransactionSegmentName, RoundTripsAndSurvivesDamage) {
     }
 }
 
-TEST_F(Transacting, TheNewRulesBeginWithTheThirdLevel) {
+TEST_F(Transacting, AnUnsplitRecordWhoseSegmentsWereCreatedAtTheBeginGoesOn) {
     start();
-    set_level(cluster::kThirdLevel - 1);
-    make_busy();
-    const std::vector<TransactionId> old{filled(), begin().value()};
-    EXPECT_EQ(segments_of(old[1]), 2);
-    commit_one_by_one(8);
-    const auto record = controller::store::parse_transactions(
-        "", nodes_->ensemble().peek(controller::store::transactions_path(stream_).node)->value);
-    EXPECT_EQ(record->open_size(), 2) << "there are no spares";
-    EXPECT_EQ(call(1, "beginTransactions", about_stream<records::BeginTransactionsRequest>()).error().code(),
-              ErrorCode::kUnsupported);
-    {
-        const sim::ScopedMutant mutant{"transactions.first_use_below_level"};
-        const TransactionId id = begin().value();
-        EXPECT_FALSE(set_up(segment_of(id, 0))) << "the writer takes its transaction for aborted";
-    }
+    const std::vector<TransactionId> old{filled(), used(10min)};
+    split_first();
+    world_.run_for(1s);
+    const std::string path = controller::store::transactions_path(stream_).node;
+    records::TransactionsRecord record = active_record();
+    record.set_stream(controller::store::parse_transactions("", nodes_->ensemble().peek(path)->value)->stream());
+    for (auto& one : *record.mutable_open()) one.set_creation(records::TransactionRecord::AT_BEGIN);
+    const std::vector<metadata::Operation> unsplit{metadata::Set{path, record.SerializeAsString()},
+                                                   metadata::Remove{active_node()}};
+    ASSERT_TRUE(world_.run([&] { return nodes_->zookeeper().multi(unsplit); }).ok());
+    restart_all();
 
-    set_level(cluster::kThirdLevel);
-    EXPECT_EQ(segments_of(begin().value()), 0);
     EXPECT_TRUE(set_up(segment_of(old[1], 0)));
     ASSERT_TRUE(abort(old[1]));
     commit_and_wait(old[0]);
+    EXPECT_EQ(active_record().next_number(), record.next_number());
     commit_and_wait(filled());
-    EXPECT_EQ(bytes(), 3 * kBytes);
+    EXPECT_EQ(bytes(), 2 * kBytes);
     EXPECT_EQ(segments_of(old[0]) + segments_of(old[1]), 0);
 }
 

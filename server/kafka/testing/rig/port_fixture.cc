@@ -88,6 +88,7 @@ Task<Result<void>> PortRig::start_process() {
                    process.broker->port({"0.0.0.0", kKafkaPort})};
     store.loops = &process.loops.loops();
     store.limits = process.limits.get();
+    store.ask_coordinator = controller::ask_through(process.controller);
     MR_CO_TRY(process.store, co_await segmentstore::SegmentStore::start(process.runtime, std::move(store)));
     MR_CO_TRY(process.controller,
               co_await controller::Controller::start(process.runtime, *process.rpc, metadata_, std::move(control)));
