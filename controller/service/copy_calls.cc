@@ -234,21 +234,18 @@ Task<Result<records::Copy>> Service::describe_copy(CopyRequest request) {
 Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
     MR_CO_TRY(const StreamName name, copy_name(request));
     const Deadline deadline = workflow_deadline();
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        MR_CO_TRY(store::StoredStream stream, co_await store_.load(name));
+    records::Copy reply;
+    const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
+        if (!stream) co_return stream.error();
         // A mirror names a topic by its id, which equals the nonce only until a recovery.
-        const bool is_same_topic = stream.record.has_topic() && stream.record.topic().id() == request.id();
-        if (stream.record.nonce() != request.id() && !is_same_topic)
+        const bool is_same_topic = stream->record.has_topic() && stream->record.topic().id() == request.id();
+        if (stream->record.nonce() != request.id() && !is_same_topic)
             co_return Error{ErrorCode::kNotFound, "the copy '" + name.to_string() + "' was deleted"};
-        if (busy(stream.record)) {
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            continue;
-        }
-        StreamRecord now = stream.record;
+        if (busy(stream->record)) co_return Decision::wait();
+        StreamRecord now = stream->record;
         bool changes = now.has_copy();
         if (has_reached_source_head(now)) {
-            const auto shared = std::make_shared<const store::StoredStream>(stream);
+            const auto shared = std::make_shared<const store::StoredStream>(*stream);
             MR_CO_TRY(const stream::Cut head, co_await store::accepted_cut(store_, name, shared, now.head()));
             const Result<stream::Cut> wanted = co_await store::find_cut(store_, name, shared, now.copy().head());
             if (!wanted && !wanted.error().is(ErrorCode::kInvalidArgument)) co_return wanted.error();
@@ -256,23 +253,22 @@ Task<Result<records::Copy>> Service::change_copy(CopyRequest request) {
             if (wanted && wanted->at_or_after(head)) store::begin_truncation(now, now.copy().head());
             now.mutable_copy()->Clear();
         } else if (changes) {
-            MR_CO_TRY(changes, decide_for_copy(name, stream, request, now_ms(), now));
+            MR_CO_TRY(changes, decide_for_copy(name, *stream, request, now_ms(), now));
             if (request.change() == CopyRequest::FINISH)
                 MR_CO_TRY_VOID(co_await settle_copied_ages(segments_, name, now, deadline));
         }
-        if (!changes) co_return co_await copy_reply(store_, name, std::move(stream));
-        if (busy(now)) {
-            MR_CO_TRY_VOID(co_await carry_out(name, std::move(stream), std::move(now), deadline, last));
-            continue;
+        if (!changes) {
+            MR_CO_TRY(reply, co_await copy_reply(store_, name, *stream));
+            co_return Decision::done();
         }
-        const Result<void> stored = co_await store_.update(name, std::move(stream), std::move(now), Intent::kAsItIs);
+        if (busy(now)) co_return Decision{.record = std::move(now), .waits = true, .repeats = true};
         // Two mirrors that note different ages must not undo each other in turns.
-        if (stored) request.clear_ages();
-        if (stored) continue;
-        if (!decide_again(stored.error())) co_return stored.error();
-        last = stored.error();
-    }
-    co_return gave_up(name, last);
+        const auto forget_ages = [&] { request.clear_ages(); };
+        co_return Decision{
+            .record = std::move(now), .intent = Intent::kAsItIs, .on_stored = forget_ages, .repeats = true};
+    };
+    MR_CO_TRY_VOID(co_await change_stream(name, deadline, decide));
+    co_return reply;
 }
 
 }  // namespace millrace::controller::service

@@ -105,7 +105,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, recor
     pb::UpdateStreamStatus reply;
     const auto answer = [&reply](pb::UpdateStreamStatus::Status status) {
         reply.set_status(status);
-        return reply;
+        return Decision::done();
     };
     const auto refused = [&](const std::string& why) {
         MR_LOG_INFO("truncation refused", {"stream", name.to_string()}, {"reason", why});
@@ -114,13 +114,9 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, recor
     const records::StreamCutRecord wanted = cut_of_request(given);
 
     const Deadline deadline = workflow_deadline();
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        Result<store::StoredStream> stream = co_await store_.load(name);
-        if (!stream) {
-            if (stream.error().is(ErrorCode::kNotFound)) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
-            co_return std::move(stream).error();
-        }
+    Result<void> complete;
+    const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
+        if (!stream) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
         const StreamRecord& record = stream->record;
         if (record.state() == StreamRecord::SEALED) co_return answer(pb::UpdateStreamStatus::STREAM_SEALED);
         MR_CO_TRY_VOID(store::check_truncatable(record));
@@ -129,11 +125,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, recor
         if (record.has_truncate() && !record.truncate().by_policy() && !same) {
             co_return refused("another truncation is running");
         }
-        if (busy(record)) {
-            // The running change may be this very truncation, started by an earlier attempt.
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            continue;
-        }
+        if (busy(record)) co_return Decision::wait();
         // A topic may have records without positions behind its head.
         if (wanted.segments_size() > 0 && same && !record.has_topic())
             co_return answer(pb::UpdateStreamStatus::SUCCESS);
@@ -168,13 +160,14 @@ Task<Result<pb::UpdateStreamStatus>> Service::truncate_at(StreamName name, recor
         } else {
             store::begin_truncation(now, wanted);
         }
-        MR_CO_TRY(const bool done, co_await carry_out(name, std::move(*stream), std::move(now), deadline, last));
-        if (!done) continue;
-        MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
-        if (!precedes_all) MR_CO_TRY_VOID(in_topic.check_complete());
-        co_return answer(pb::UpdateStreamStatus::SUCCESS);
-    }
-    co_return gave_up(name, last);
+        complete = precedes_all ? ok() : in_topic.check_complete();
+        co_return Decision::run(std::move(now));
+    };
+    MR_CO_TRY(const bool changed, co_await change_stream(name, deadline, decide));
+    if (!changed) co_return reply;
+    MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
+    MR_CO_TRY_VOID(complete);
+    co_return reply;
 }
 
 // ---- Queries ----

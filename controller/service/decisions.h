@@ -4,8 +4,10 @@
 // record is unchanged; otherwise it retries. Pure; any thread.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "controller/service/protocol.h"
 #include "controller/store/stream_store.h"
@@ -22,6 +24,31 @@ inline constexpr int kStreamAttempts = 16;
 inline bool decide_again(const Error& error) {
     return error.fate() != Fate::kUnknown && (error.is(ErrorCode::kVersionMismatch) || error.is(ErrorCode::kNotFound));
 }
+
+// What Service::change_stream() does with a stream that it has loaded. The members apply in their order.
+struct Decision {
+    std::optional<StreamRecord> record{};  // replaces the stream's record, unless that has changed since the load
+    Intent intent = Intent::kBegins;
+    std::function<void()> on_stored{};
+    bool waits = false;           // for the stream's workflow
+    bool repeats = false;         // loads the stream and decides again
+    std::optional<Error> lost{};  // the race that makes it repeat
+
+    static Decision done() { return {}; }
+    static Decision again() { return {.repeats = true}; }
+    // A stream runs one change at a time. The running one may come from an earlier attempt of the same call.
+    static Decision wait() { return {.waits = true, .repeats = true}; }
+    // Ends the call when the workflow for the record's intent has ended.
+    static Decision run(StreamRecord now) { return {.record = std::move(now), .waits = true}; }
+    // For a failed write that the decision has made itself.
+    static Result<Decision> after(Error error) {
+        if (!decide_again(error)) return error;
+        return Decision{.repeats = true, .lost = std::move(error)};
+    }
+};
+
+// The argument's only error is kNotFound.
+using Decide = std::function<Task<Result<Decision>>(const Result<store::StoredStream>&)>;
 
 inline Error gave_up(const StreamName& name, const std::optional<Error>& last) {
     std::string detail = "stream '" + name.to_string() + "' could not be changed";

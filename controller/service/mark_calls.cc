@@ -24,19 +24,16 @@ Task<Result<void>> Service::make_marks(StreamName name, StreamName marked) {
     records::ConfigRecord config;
     config.set_min_segments(1);
     const StreamRecord record = new_stream(config);
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        Result<store::StoredStream> owner = co_await store_.load(marked);
-        if (!owner && !owner.error().is(ErrorCode::kNotFound)) co_return std::move(owner).error();
+    const Decide decide = [&](const Result<store::StoredStream>& owner) -> Task<Result<Decision>> {
         // A deletion checks for the watermark stream only once, so it must not be created after the deletion has begun.
         if (!owner || owner->record.has_remove())
             co_return Error{ErrorCode::kNotFound, "no stream '" + name.to_string() + "'"};
-        const Result<void> made = co_await store_.create_with(name, record, 1, marked, std::move(*owner));
-        if (made || made.error().is(ErrorCode::kAlreadyExists)) co_return ok();
-        if (!decide_again(made.error())) co_return made.error();
-        last = made.error();
-    }
-    co_return gave_up(name, last);
+        const Result<void> made = co_await store_.create_with(name, record, 1, marked, *owner);
+        if (made || made.error().is(ErrorCode::kAlreadyExists)) co_return Decision::done();
+        co_return Decision::after(made.error());
+    };
+    MR_CO_TRY_VOID(co_await change_stream(marked, workflow_deadline(), decide));
+    co_return ok();
 }
 
 }  // namespace millrace::controller::service

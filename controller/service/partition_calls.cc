@@ -109,21 +109,23 @@ Task<Result<records::Topic>> Service::partition_topic(records::TopicRequest requ
     const Deadline deadline = workflow_deadline();
     std::optional<Deadline> transactions_by;
     std::optional<StreamRecord> before;  // this call's first change
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts + 2 * (workflow::kTransactionsWait / kPauseForRoll); ++attempt) {
-        MR_CO_TRY(store::StoredStream stream, co_await store_.load(name));
-        const StreamRecord& record = stream.record;
-        if (busy(record)) {
-            // The running change may be this very one, started by an earlier attempt.
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            continue;
+    bool has_run = false;
+    records::Topic reply;
+    const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
+        if (!stream) co_return stream.error();
+        const StreamRecord& record = stream->record;
+        if (std::exchange(has_run, false) && record.topic().partitions_size() < request.partitions()) {
+            co_await sleep_for(runtime_.clock, kPauseForRoll);
+            co_return Decision::again();
         }
+        if (busy(record)) co_return Decision::wait();
         if (record.has_topic() || !request.converts()) MR_CO_TRY_VOID(check_is_named(name, record, request));
         if ((request.id() != 0 && request.id() != record.topic().id()) || (before && before->nonce() != record.nonce()))
             co_return Error{ErrorCode::kNotFound, "no topic '" + name.scope + "/" + request.topic() + "'"};
         if (record.topic().partitions_size() == request.partitions()) {
             if (before) MR_LOG_INFO("topic has new partitions", {"stream", name.to_string()});
-            co_return partitioned(name, before ? *before : record, record, topology_.containers());
+            reply = partitioned(name, before ? *before : record, record, topology_.containers());
+            co_return Decision::done();
         }
         if (transactions_by && transactions_by->passed(runtime_.clock)) {
             co_return Error{ErrorCode::kFailedPrecondition,
@@ -131,20 +133,23 @@ Task<Result<records::Topic>> Service::partition_topic(records::TopicRequest requ
                                 std::to_string(workflow::kTransactionsWait.count()) +
                                 " s, so nothing has changed. Pause their writer, and try again"};
         }
-        MR_CO_TRY(StreamRecord now, co_await plan_partitions(name, stream, request, deadline));
-        if (request.validate_only()) co_return partitioned(name, record, std::move(now), topology_.containers());
+        MR_CO_TRY(StreamRecord now, co_await plan_partitions(name, *stream, request, deadline));
+        if (request.validate_only()) {
+            reply = partitioned(name, record, std::move(now), topology_.containers());
+            co_return Decision::done();
+        }
         MR_CO_TRY_VOID(co_await engine_.hold_transactions(name, now));
         if (!transactions_by) transactions_by = Deadline::after(runtime_.clock, workflow::kTransactionsWait);
         const auto wait = std::chrono::ceil<std::chrono::milliseconds>(transactions_by->when() - runtime_.clock.now());
         now.mutable_partitioning()->set_until_ms(now_ms() + wait.count() + 1);
         if (!before) before = record;
-        MR_CO_TRY(const bool done, co_await carry_out(name, std::move(stream), std::move(now), deadline, last));
-        if (!done) continue;
-        MR_CO_TRY(const store::StoredStream after, co_await store_.load(name));
-        if (after.record.topic().partitions_size() < request.partitions())
-            co_await sleep_for(runtime_.clock, kPauseForRoll);
-    }
-    co_return gave_up(name, last);
+        co_return Decision{
+            .record = std::move(now), .on_stored = [&] { has_run = true; }, .waits = true, .repeats = true};
+    };
+    // Each roll takes three attempts: the change that makes way, the pause, and the wait for the roll.
+    constexpr int kAttempts = kStreamAttempts + 3 * (workflow::kTransactionsWait / kPauseForRoll);
+    MR_CO_TRY_VOID(co_await change_stream(name, deadline, decide, kAttempts));
+    co_return reply;
 }
 
 Task<Result<records::PreludeSegments>> Service::list_prelude(records::TopicRequest request) {
@@ -229,32 +234,28 @@ Task<Result<StreamRecord>> Service::plan_truncation(StreamName name, store::Stor
 Task<Result<records::Topic>> Service::truncate_topic(records::TopicRequest request) {
     MR_CO_TRY(const StreamName name, stream_in(request));
     const Deadline deadline = workflow_deadline();
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        MR_CO_TRY(store::StoredStream stream, co_await load_topic(name, request));
-        if (stream.record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream.record);
-        MR_CO_TRY_VOID(store::check_truncatable(stream.record));
-        if (busy(stream.record)) {
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            continue;
-        }
+    records::Topic reply;
+    const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
+        MR_CO_TRY_VOID(check_is_topic(name, stream, request));
+        if (stream->record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream->record);
+        MR_CO_TRY_VOID(store::check_truncatable(stream->record));
+        if (busy(stream->record)) co_return Decision::wait();
         if (request.has_cut()) {
             MR_CO_TRY(const pb::UpdateStreamStatus done, co_await truncate_at(name, request.cut()));
-            if (done.status() == pb::UpdateStreamStatus::SUCCESS) co_return to_topic(stream.record);
+            reply = to_topic(stream->record);
+            if (done.status() == pb::UpdateStreamStatus::SUCCESS) co_return Decision::done();
             co_return Error{
                 ErrorCode::kFailedPrecondition,
                 "topic '" + request.topic() +
                     "' cannot be truncated there: the position is invalid, or the topic has just changed. Try again"};
         }
-        MR_CO_TRY(StreamRecord now, co_await plan_truncation(name, stream, request, deadline));
-        const records::Topic topic = to_topic(now);
-        if (!now.has_truncate()) co_return topic;
-        MR_CO_TRY(const bool done, co_await carry_out(name, std::move(stream), std::move(now), deadline, last));
-        if (!done) continue;
-        MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
-        co_return topic;
-    }
-    co_return gave_up(name, last);
+        MR_CO_TRY(StreamRecord now, co_await plan_truncation(name, *stream, request, deadline));
+        reply = to_topic(now);
+        co_return now.has_truncate() ? Decision::run(std::move(now)) : Decision::done();
+    };
+    MR_CO_TRY(const bool changed, co_await change_stream(name, deadline, decide));
+    if (changed) MR_LOG_INFO("stream truncated", {"stream", name.to_string()});
+    co_return reply;
 }
 
 }  // namespace millrace::controller::service

@@ -235,50 +235,50 @@ Task<Result<pb::DeleteReaderGroupStatus>> Service::delete_reader_group(pb::Reade
     pb::DeleteReaderGroupStatus reply;
     const auto answer = [&reply](pb::DeleteReaderGroupStatus::Status status) {
         reply.set_status(status);
-        return reply;
+        return Decision::done();
     };
     const ReaderGroupName name{request.scope(), request.readergroup()};
-    if (!legal(name)) co_return answer(pb::DeleteReaderGroupStatus::RG_NOT_FOUND);
+    if (!legal(name)) {
+        reply.set_status(pb::DeleteReaderGroupStatus::RG_NOT_FOUND);
+        co_return reply;
+    }
     const std::optional<std::string> id = parse_uuid(request.readergroupid());
     if (!id) co_return no_uuid(request.readergroupid());
     const StreamName state_name = stream::state_of(name);
 
-    const Deadline deadline = workflow_deadline();
     bool begun = false;  // this call saw the deletion start
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
+    const auto note = [&] {
+        begun = true;
+        MR_LOG_INFO("reader group is being deleted", {"group", name.to_string()});
+    };
+    const Decide decide = [&](const Result<store::StoredStream>& state) -> Task<Result<Decision>> {
         Result<store::StoredReaderGroup> group = co_await store_.reader_group(name);
         if (!group && !group.error().is(ErrorCode::kNotFound)) co_return std::move(group).error();
         if (!group || group->record.id() != *id) {
             co_return answer(begun ? pb::DeleteReaderGroupStatus::SUCCESS : pb::DeleteReaderGroupStatus::RG_NOT_FOUND);
         }
-        Result<store::StoredStream> state = co_await store_.load(state_name);
-        if (!state && !state.error().is(ErrorCode::kNotFound)) co_return std::move(state).error();
-        if (state && !store::may_begin_removal(state->record)) {
+        if (!state) {
+            // The state stream is already deleted, so remove only the group, unless both have just been created.
+            const Result<store::StoredStream> later = co_await store_.load(state_name);
+            if (later) co_return Decision::again();
+            if (!later.error().is(ErrorCode::kNotFound)) co_return later.error();
+            const Result<void> removed = co_await store_.remove_reader_group(name, std::move(*group));
+            if (!removed) co_return Decision::after(removed.error());
+            note();
+            co_return Decision::again();
+        }
+        if (!store::may_begin_removal(state->record)) {
             begun = begun || state->record.remove().with_reader_group();
-            MR_CO_TRY_VOID(co_await engine_.settled(state_name, deadline));
-            continue;
+            co_return Decision::wait();
         }
-        Result<void> stored;
-        if (state) {
-            StreamRecord now = state->record;
-            const Intent intent = now.state() == StreamRecord::CREATING ? Intent::kAsItIs : Intent::kBegins;
-            store::begin_removal(now);
-            now.mutable_remove()->set_with_reader_group(true);
-            stored = co_await store_.update(state_name, std::move(*state), std::move(now), intent);
-        } else {
-            // The state stream is already deleted, so remove only the group.
-            stored = co_await store_.remove_reader_group(name, std::move(*group));
-        }
-        if (!stored) {
-            if (!decide_again(stored.error())) co_return stored.error();
-            last = stored.error();
-            continue;
-        }
-        begun = true;
-        MR_LOG_INFO("reader group is being deleted", {"group", name.to_string()});
-    }
-    co_return gave_up(state_name, last);
+        StreamRecord now = state->record;
+        const Intent intent = now.state() == StreamRecord::CREATING ? Intent::kAsItIs : Intent::kBegins;
+        store::begin_removal(now);
+        now.mutable_remove()->set_with_reader_group(true);
+        co_return Decision{.record = std::move(now), .intent = intent, .on_stored = note, .repeats = true};
+    };
+    MR_CO_TRY_VOID(co_await change_stream(state_name, workflow_deadline(), decide));
+    co_return reply;
 }
 
 }  // namespace millrace::controller::service

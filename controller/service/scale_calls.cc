@@ -45,39 +45,34 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
 
     pb::ScaleResponse reply;
     const auto started = [&](std::int32_t old_epoch, const std::vector<stream::Segment>& created) {
+        engine_.kick(name);
         reply.set_status(pb::ScaleResponse::STARTED);
         reply.set_epoch(old_epoch);
         for (const stream::Segment& segment : created) *reply.add_segments() = to_range(name, segment);
-        return reply;
+        return Decision::done();
     };
     const auto refused = [&](pb::ScaleResponse::ScaleStreamStatus status, std::int32_t epoch, const std::string& why) {
         MR_LOG_INFO("scale refused", {"stream", name.to_string()}, {"reason", why});
         proto::set_refusal_reason(reply, why);
         reply.set_status(status);
         reply.set_epoch(epoch);
-        return reply;
+        return Decision::done();
     };
 
-    const Deadline deadline = workflow_deadline();
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        MR_CO_TRY(store::StoredStream stream, co_await store_.load(name));
-        const StreamRecord& record = stream.record;
+    const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
+        if (!stream) co_return stream.error();
+        const StreamRecord& record = stream->record;
         const auto epoch = static_cast<std::int32_t>(record.current().epoch());
         if (record.has_copy()) co_return refused(pb::ScaleResponse::FAILURE, epoch, kIsACopy);
         bool rolls = false;
         if (record.has_scale() && engine_.participant() != nullptr) {
             MR_CO_TRY(rolls, co_await engine_.participant()->rolls_from(name, record.current().epoch()));
         }
-        if (rolls || record.has_truncate() || record.has_update()) {
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            continue;
-        }
+        if (rolls || record.has_truncate() || record.has_update()) co_return Decision::wait();
         follow_rolls(wanted.sealed, record.current());
         if (record.has_scale()) {
             const auto created = store::to_segments(record.scale().created());
             if (stream::same_scale(wanted, store::to_ids(record.scale().sealed()), created)) {
-                engine_.kick(name);
                 co_return started(epoch, created);
             }
             co_return refused(pb::ScaleResponse::FAILURE, epoch, "another scale is running");
@@ -88,7 +83,7 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
         }
 
         const std::int64_t requested_ms = std::min(request.scaletimestamp(), now_ms());
-        const auto outcome = store::plan_scale_of(name, stream, wanted, requested_ms);
+        const auto outcome = store::plan_scale_of(name, *stream, wanted, requested_ms);
         if (const auto* no = std::get_if<stream::ScaleRefused>(&outcome)) {
             co_return refused(no->refusal == stream::ScaleRefusal::kPrecondition
                                   ? pb::ScaleResponse::PRECONDITION_FAILED
@@ -105,17 +100,15 @@ Task<Result<pb::ScaleResponse>> Service::scale(pb::ScaleRequest request) {
             if (!held.error().is(ErrorCode::kFailedPrecondition)) co_return held.error();
             co_return refused(pb::ScaleResponse::FAILURE, epoch, held.error().detail());
         }
-        const Result<void> stored = co_await store_.update(name, std::move(stream), std::move(now), Intent::kBegins);
-        if (stored) {
+        const auto start = [&, epoch, plan] {
             MR_LOG_INFO("scale started", {"stream", name.to_string()}, {"epoch", epoch}, {"sealed", plan.sealed.size()},
                         {"created", plan.created.size()});
-            engine_.kick(name);
-            co_return started(epoch, plan.created);
-        }
-        if (!decide_again(stored.error())) co_return stored.error();
-        last = stored.error();
-    }
-    co_return gave_up(name, last);
+            started(epoch, plan.created);
+        };
+        co_return Decision{.record = std::move(now), .on_stored = start};
+    };
+    MR_CO_TRY_VOID(co_await change_stream(name, workflow_deadline(), decide));
+    co_return reply;
 }
 
 Task<Result<pb::ScaleStatusResponse>> Service::check_scale(pb::ScaleStatusRequest request) {

@@ -10,6 +10,7 @@
 #include <optional>
 
 #include "common/runtime/runtime.h"
+#include "controller/service/decisions.h"
 #include "controller/service/protocol.h"
 #include "controller/service/topology.h"
 #include "controller/store/stream_store.h"
@@ -124,10 +125,10 @@ private:
     Task<Result<records::StreamRecord>> plan_truncation(StreamName name, store::StoredStream stream,
                                                         const records::TopicRequest& request, Deadline deadline);
     records::StreamRecord new_stream(records::ConfigRecord config);
-    // Replaces `was` with `now`, which holds an intent, and waits for the workflow. If the stream has changed
-    // meanwhile, returns false with the reason in `last`; the caller must decide again.
-    Task<Result<bool>> carry_out(StreamName name, store::StoredStream was, records::StreamRecord now, Deadline deadline,
-                                 std::optional<Error>& last);
+    // Every call that changes an existing stream does so here. Loads the stream, and does what `decide` returns, until
+    // a decision ends the call. After a lost race it decides again. Returns whether the last decision stored a record.
+    // Errors: those of `decide`; kUnavailable if the attempts run out.
+    Task<Result<bool>> change_stream(StreamName name, Deadline deadline, Decide decide, int attempts = kStreamAttempts);
     // Whether every segment reaches its offset in the cut. Fails if the lengths are unavailable.
     Task<Result<bool>> has_bytes_before(StreamName name, stream::Cut cut, Deadline deadline);
 

@@ -83,34 +83,27 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
     pb::UpdateStreamStatus reply;
     const auto answer = [&reply](pb::UpdateStreamStatus::Status status) {
         reply.set_status(status);
-        return reply;
+        return Decision::done();
     };
     const Result<StreamName> checked = to_name(request.streaminfo());
-    if (!checked) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
+    if (!checked) {
+        reply.set_status(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
+        co_return reply;
+    }
     const StreamName name = *checked;
     MR_CO_TRY(const records::ConfigRecord config, to_config(request));
     const auto segments = static_cast<std::size_t>(config.min_segments());
     if (segments > max_segments(name)) co_return Error{ErrorCode::kInvalidArgument, too_many(name, segments)};
 
-    const Deadline deadline = workflow_deadline();
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        Result<store::StoredStream> stream = co_await store_.load(name);
-        if (!stream) {
-            if (stream.error().is(ErrorCode::kNotFound)) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
-            co_return std::move(stream).error();
-        }
+    const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
+        if (!stream) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
         const StreamRecord& record = stream->record;
         if (record.state() == StreamRecord::SEALED) co_return answer(pb::UpdateStreamStatus::STREAM_SEALED);
         if (record.has_copy() && !record.copy().finishing()) co_return Error{ErrorCode::kFailedPrecondition, kIsACopy};
         const bool same = record.config().SerializeAsString() == config.SerializeAsString();
         if (record.has_update() && !record.has_partitioning() && !same)
             co_return answer(pb::UpdateStreamStatus::FAILURE);
-        if (busy(record)) {
-            // The running change may be this very update, started by an earlier attempt.
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            continue;
-        }
+        if (busy(record)) co_return Decision::wait();
         StreamRecord now = record;
         if (record.has_topic()) MR_CO_TRY_VOID(store::change_config(now, config));
         *now.mutable_config() = config;
@@ -128,24 +121,11 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         now.mutable_update()->set_new_policy(!store::same_scaling(record.config(), config) ||
                                              (record.has_topic() && !fits));
         now.mutable_update()->set_new_settings(store::stores_must_learn(record, now));
-        MR_CO_TRY(const bool done, co_await carry_out(name, std::move(*stream), std::move(now), deadline, last));
-        if (!done) continue;
-        MR_LOG_INFO("stream updated", {"stream", name.to_string()});
-        co_return answer(pb::UpdateStreamStatus::SUCCESS);
-    }
-    co_return gave_up(name, last);
-}
-
-Task<Result<bool>> Service::carry_out(StreamName name, store::StoredStream was, StreamRecord now, Deadline deadline,
-                                      std::optional<Error>& last) {
-    const Result<void> stored = co_await store_.update(name, std::move(was), std::move(now), Intent::kBegins);
-    if (!stored) {
-        if (!decide_again(stored.error())) co_return stored.error();
-        last = stored.error();
-        co_return false;
-    }
-    MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-    co_return true;
+        co_return Decision::run(std::move(now));
+    };
+    MR_CO_TRY(const bool changed, co_await change_stream(name, workflow_deadline(), decide));
+    if (changed) MR_LOG_INFO("stream updated", {"stream", name.to_string()});
+    co_return reply;
 }
 
 // ---- Seal ----
@@ -154,35 +134,27 @@ Task<Result<pb::UpdateStreamStatus>> Service::seal_stream(pb::StreamInfo request
     pb::UpdateStreamStatus reply;
     const auto answer = [&reply](pb::UpdateStreamStatus::Status status) {
         reply.set_status(status);
-        return reply;
+        return Decision::done();
     };
     const Result<StreamName> checked = to_name(request);
-    if (!checked) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
+    if (!checked) {
+        reply.set_status(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
+        co_return reply;
+    }
     const StreamName name = *checked;
 
-    const Deadline deadline = workflow_deadline();
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        Result<store::StoredStream> stream = co_await store_.load(name);
-        if (!stream) {
-            if (stream.error().is(ErrorCode::kNotFound)) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
-            co_return std::move(stream).error();
-        }
+    const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
+        if (!stream) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
         if (stream->record.state() == StreamRecord::SEALED) co_return answer(pb::UpdateStreamStatus::SUCCESS);
-        if (busy(stream->record)) {
-            // Wait for the running change. If it is a seal, it satisfies this call too.
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            continue;
-        }
+        if (busy(stream->record)) co_return Decision::wait();
         StreamRecord now = stream->record;
         now.set_state(StreamRecord::SEALING);
         now.mutable_seal();
-        MR_CO_TRY(const bool done, co_await carry_out(name, std::move(*stream), std::move(now), deadline, last));
-        if (!done) continue;
-        MR_LOG_INFO("stream sealed", {"stream", name.to_string()});
-        co_return answer(pb::UpdateStreamStatus::SUCCESS);
-    }
-    co_return gave_up(name, last);
+        co_return Decision::run(std::move(now));
+    };
+    MR_CO_TRY(const bool changed, co_await change_stream(name, workflow_deadline(), decide));
+    if (changed) MR_LOG_INFO("stream sealed", {"stream", name.to_string()});
+    co_return reply;
 }
 
 // ---- Delete ----
@@ -191,32 +163,28 @@ Task<Result<pb::DeleteStreamStatus>> Service::delete_stream(pb::StreamInfo reque
     pb::DeleteStreamStatus reply;
     const auto answer = [&reply](pb::DeleteStreamStatus::Status status) {
         reply.set_status(status);
-        return reply;
+        return Decision::done();
     };
     const Result<StreamName> checked = to_name(request);
-    if (!checked) co_return answer(pb::DeleteStreamStatus::STREAM_NOT_FOUND);
+    if (!checked) {
+        reply.set_status(pb::DeleteStreamStatus::STREAM_NOT_FOUND);
+        co_return reply;
+    }
     const StreamName name = *checked;
 
-    const Deadline deadline = workflow_deadline();
     std::optional<std::uint64_t> being_deleted;  // the nonce of the stream whose deletion this call saw
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        Result<store::StoredStream> stream = co_await store_.load(name);
-        if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return std::move(stream).error();
+    const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
         if (!stream || (being_deleted && stream->record.nonce() != *being_deleted)) {
             co_return answer(being_deleted ? pb::DeleteStreamStatus::SUCCESS
                                            : pb::DeleteStreamStatus::STREAM_NOT_FOUND);
         }
         if (stream->record.has_remove()) {
             being_deleted = stream->record.nonce();
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            continue;
+            co_return Decision::wait();
         }
         const StreamRecord::State state = stream->record.state();
-        if (state == StreamRecord::SEALED && busy(stream->record)) {
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));  // it is becoming a topic
-            continue;
-        }
+        // A sealed stream is busy while it becomes a topic.
+        if (state == StreamRecord::SEALED && busy(stream->record)) co_return Decision::wait();
         if (state != StreamRecord::SEALED && state != StreamRecord::CREATING) {
             co_return answer(pb::DeleteStreamStatus::STREAM_NOT_SEALED);
         }
@@ -224,18 +192,15 @@ Task<Result<pb::DeleteStreamStatus>> Service::delete_stream(pb::StreamInfo reque
         store::begin_removal(now);
         // A stream that is being created is in the list of intents already.
         const Intent intent = state == StreamRecord::SEALED ? Intent::kBegins : Intent::kAsItIs;
-        const std::uint64_t nonce = stream->record.nonce();
-        const Result<void> stored = co_await store_.update(name, std::move(*stream), std::move(now), intent);
-        if (!stored) {
-            if (!decide_again(stored.error())) co_return stored.error();
-            last = stored.error();
-            continue;
-        }
-        being_deleted = nonce;
-        MR_LOG_INFO("stream is being deleted", {"stream", name.to_string()});
-        MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-    }
-    co_return gave_up(name, last);
+        const auto note = [&, nonce = now.nonce()] {
+            being_deleted = nonce;
+            MR_LOG_INFO("stream is being deleted", {"stream", name.to_string()});
+        };
+        co_return Decision{
+            .record = std::move(now), .intent = intent, .on_stored = note, .waits = true, .repeats = true};
+    };
+    MR_CO_TRY_VOID(co_await change_stream(name, workflow_deadline(), decide));
+    co_return reply;
 }
 
 // ---- Queries ----

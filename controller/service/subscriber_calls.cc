@@ -31,13 +31,16 @@ Task<Result<pb::SubscribersResponse>> Service::list_subscribers(pb::StreamInfo r
 
 Task<Result<pb::UpdateSubscriberStatus>> Service::update_subscriber_stream_cut(pb::SubscriberStreamCut request) {
     using Status = pb::UpdateSubscriberStatus;
-    const auto answer = [](Status::Status status) {
-        Status reply;
+    Status reply;
+    const auto answer = [&reply](Status::Status status) {
         reply.set_status(status);
-        return reply;
+        return Decision::done();
     };
     const Result<StreamName> checked = to_name(request.streamcut().streaminfo());
-    if (!checked) co_return answer(Status::STREAM_NOT_FOUND);
+    if (!checked) {
+        reply.set_status(Status::STREAM_NOT_FOUND);
+        co_return reply;
+    }
     const StreamName name = *checked;
     const std::optional<std::string> id = parse_uuid(request.readergroupid());
     if (!id) {
@@ -53,13 +56,8 @@ Task<Result<pb::UpdateSubscriberStatus>> Service::update_subscriber_stream_cut(p
         return answer(Status::STREAM_CUT_NOT_VALID);
     };
 
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        Result<store::StoredStream> stream = co_await store_.load(name);
-        if (!stream) {
-            if (stream.error().is(ErrorCode::kNotFound)) co_return answer(Status::STREAM_NOT_FOUND);
-            co_return std::move(stream).error();
-        }
+    const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
+        if (!stream) co_return answer(Status::STREAM_NOT_FOUND);
         Result<store::StoredRetention> set = co_await store_.retention(name);
         if (!set && !set.error().is(ErrorCode::kNotFound)) co_return std::move(set).error();
         MR_CO_TRY(const auto subscribers, co_await store_.subscribers());
@@ -72,7 +70,7 @@ Task<Result<pb::UpdateSubscriberStatus>> Service::update_subscriber_stream_cut(p
         if (found->by->generation != request.generation()) co_return answer(Status::GENERATION_MISMATCH);
         read.set_group(found->by->created.number());
 
-        const auto shared = std::make_shared<const store::StoredStream>(std::move(*stream));
+        const auto shared = std::make_shared<const store::StoredStream>(*stream);
         const Result<stream::Cut> cut = co_await store::find_cut(store_, name, shared, read.cut());
         if (!cut) {
             if (!cut.error().is(ErrorCode::kInvalidArgument)) co_return cut.error();
@@ -96,10 +94,10 @@ Task<Result<pb::UpdateSubscriberStatus>> Service::update_subscriber_stream_cut(p
         *now.add_readers() = read;
         const Result<void> updated = co_await store_.update_retention(name, std::move(*set), std::move(now));
         if (updated) co_return answer(Status::SUCCESS);
-        if (!decide_again(updated.error())) co_return updated.error();
-        last = updated.error();
-    }
-    co_return gave_up(name, last);
+        co_return Decision::after(updated.error());
+    };
+    MR_CO_TRY_VOID(co_await change_stream(name, workflow_deadline(), decide));
+    co_return reply;
 }
 
 }  // namespace millrace::controller::service

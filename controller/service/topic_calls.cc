@@ -162,6 +162,17 @@ Result<void> check_is_named(const StreamName& name, const StreamRecord& record, 
                                         record.topic().name() + "'. Use that name, or a different one"};
 }
 
+Result<void> check_is_topic(const StreamName& name, const Result<store::StoredStream>& stream,
+                            const TopicRequest& request) {
+    if (!stream && !stream.error().is(ErrorCode::kNotFound)) return stream.error();
+    if (stream && !stream->record.has_remove()) MR_TRY_VOID(check_is_named(name, stream->record, request));
+    if (stream && store::is_visible_topic(stream->record) &&
+        (request.id() == 0 || request.id() == stream->record.topic().id())) {
+        return ok();
+    }
+    return Error{ErrorCode::kNotFound, "no topic '" + name.scope + "/" + request.topic() + "'"};
+}
+
 Error topic_is_sealed(const StreamRecord& record) {
     return {ErrorCode::kFailedPrecondition, "topic '" + record.topic().name() + "' is sealed, so it cannot change"};
 }
@@ -225,23 +236,19 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
     MR_CO_TRY_VOID(configure_topic(record, request));
     if (!request.validate_only()) topic.set_id(std::max<std::uint64_t>(record.nonce(), 1));
 
-    const Deadline deadline = workflow_deadline();
-    std::optional<Error> last;
+    records::Topic reply;
     bool was_created = false;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        const Result<store::StoredStream> found = co_await store_.load(name);
-        if (!found && !found.error().is(ErrorCode::kNotFound)) co_return found.error();
+    const Decide decide = [&](const Result<store::StoredStream>& found) -> Task<Result<Decision>> {
         if (found) {
             const StreamRecord& there = found->record;
             // A creation must finish before the topic is reported to exist, and a deletion before the name is free.
-            if (there.state() == StreamRecord::CREATING || there.has_remove() || there.topic().deleting()) {
-                MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-                continue;
-            }
+            if (there.state() == StreamRecord::CREATING || there.has_remove() || there.topic().deleting())
+                co_return Decision::wait();
             MR_CO_TRY_VOID(check_is_named(name, there, request));
+            reply = to_topic(there);
             if (there.topic().id() == topic.id() ||
                 (topic.request() != 0 && there.topic().request() == topic.request()))
-                co_return to_topic(there);
+                co_return Decision::done();
             co_return Error{ErrorCode::kAlreadyExists,
                             "topic '" + name.scope + "/" + request.topic() + "' exists already"};
         }
@@ -251,31 +258,28 @@ Task<Result<records::Topic>> Service::create_topic(TopicRequest request) {
         }
         if (request.validate_only()) {
             MR_CO_TRY_VOID(co_await store_.scope(name.scope));
-            co_return to_topic(record);
+            reply = to_topic(record);
+            co_return Decision::done();
         }
         const Result<void> created = co_await store_.create_topic(name, record, topology_.owners());
         was_created = created.ok();
         if (was_created) {
             MR_LOG_INFO("topic is being created", {"stream", name.to_string()}, {"partitions", request.partitions()});
-            continue;
+            co_return Decision::again();
         }
         const Error& error = created.error();
-        if (error.is(ErrorCode::kNotFound) || !(error.is(ErrorCode::kAlreadyExists) || decide_again(error)))
-            co_return error;
-        last = error;
-    }
-    co_return gave_up(name, last);
+        if (error.is(ErrorCode::kNotFound)) co_return error;
+        if (error.is(ErrorCode::kAlreadyExists)) co_return Decision{.repeats = true, .lost = error};
+        co_return Decision::after(error);
+    };
+    MR_CO_TRY_VOID(co_await change_stream(name, workflow_deadline(), decide));
+    co_return reply;
 }
 
 Task<Result<store::StoredStream>> Service::load_topic(StreamName name, const TopicRequest& request) {
     Result<store::StoredStream> stream = co_await store_.load(name);
-    if (!stream && !stream.error().is(ErrorCode::kNotFound)) co_return stream;
-    if (stream && !stream->record.has_remove()) MR_CO_TRY_VOID(check_is_named(name, stream->record, request));
-    if (stream && store::is_visible_topic(stream->record) &&
-        (request.id() == 0 || request.id() == stream->record.topic().id())) {
-        co_return stream;
-    }
-    co_return Error{ErrorCode::kNotFound, "no topic '" + name.scope + "/" + request.topic() + "'"};
+    MR_CO_TRY_VOID(check_is_topic(name, stream, request));
+    co_return stream;
 }
 
 Task<Result<records::Topic>> Service::describe_topic(TopicRequest request) {
@@ -348,57 +352,40 @@ Task<Result<records::Topics>> Service::list_topics(records::TopicsRequest reques
 
 Task<Result<records::Topic>> Service::change_topic(TopicRequest request) {
     MR_CO_TRY(const StreamName name, stream_in(request));
-    const Deadline deadline = workflow_deadline();
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        MR_CO_TRY(store::StoredStream stream, co_await load_topic(name, request));
-        if (stream.record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream.record);
-        StreamRecord now = stream.record;
+    records::Topic reply;
+    const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
+        MR_CO_TRY_VOID(check_is_topic(name, stream, request));
+        if (stream->record.state() == StreamRecord::SEALED) co_return topic_is_sealed(stream->record);
+        StreamRecord now = stream->record;
         MR_CO_TRY_VOID(apply_changes(now, request));
-        renew_limits(stream.record, now, request);
-        const records::Topic changed = to_topic(now);
-        if (request.validate_only()) co_return changed;
-        if (busy(stream.record)) {
-            // The running change may be this very one, started by an earlier attempt.
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            continue;
-        }
-        if (!store::changes_topic(stream.record, now)) co_return changed;
+        renew_limits(stream->record, now, request);
+        reply = to_topic(now);
+        if (request.validate_only()) co_return Decision::done();
+        if (busy(stream->record)) co_return Decision::wait();
+        if (!store::changes_topic(stream->record, now)) co_return Decision::done();
         now.set_state(StreamRecord::UPDATING);
-        now.mutable_update()->set_new_settings(store::stores_must_learn(stream.record, now));
-        MR_CO_TRY(const bool done, co_await carry_out(name, std::move(stream), std::move(now), deadline, last));
-        if (!done) continue;
-        MR_LOG_INFO("topic's settings changed", {"stream", name.to_string()});
-        co_return changed;
-    }
-    co_return gave_up(name, last);
+        now.mutable_update()->set_new_settings(store::stores_must_learn(stream->record, now));
+        co_return Decision::run(std::move(now));
+    };
+    MR_CO_TRY(const bool changed, co_await change_stream(name, workflow_deadline(), decide));
+    if (changed) MR_LOG_INFO("topic's settings changed", {"stream", name.to_string()});
+    co_return reply;
 }
 
 Task<Result<records::Topic>> Service::delete_topic(TopicRequest request) {
     MR_CO_TRY(const StreamName name, stream_in(request));
-    const Deadline deadline = workflow_deadline();
-    std::optional<Error> last;
-    for (int attempt = 0; attempt < kStreamAttempts; ++attempt) {
-        MR_CO_TRY(store::StoredStream stream, co_await load_topic(name, request));
-        const records::Topic topic = to_topic(stream.record);
-        request.set_id(topic.id());  // a later attempt must not delete a new topic of this name
-        if (stream.record.has_scale() || stream.record.has_seal()) {
+    records::Topic reply;
+    const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
+        MR_CO_TRY_VOID(check_is_topic(name, stream, request));
+        StreamRecord now = stream->record;
+        reply = to_topic(now);
+        request.set_id(reply.id());  // a later attempt must not delete a new topic of this name
+        if (now.has_scale() || now.has_seal()) {
             // That change may wait for Kafka's transactions. It now gives up on them, and ends in the deletion.
-            StreamRecord doomed = stream.record;
-            doomed.mutable_topic()->set_deleting(true);
-            const Result<void> stored =
-                co_await store_.update(name, std::move(stream), std::move(doomed), Intent::kAsItIs);
-            if (!stored && decide_again(stored.error())) continue;
-            MR_CO_TRY_VOID(stored);
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            MR_LOG_INFO("topic deleted", {"stream", name.to_string()});
-            co_return topic;
+            now.mutable_topic()->set_deleting(true);
+            co_return Decision{.record = std::move(now), .intent = Intent::kAsItIs, .waits = true};
         }
-        if (busy(stream.record)) {
-            MR_CO_TRY_VOID(co_await engine_.settled(name, deadline));
-            continue;
-        }
-        StreamRecord now = stream.record;
+        if (busy(now)) co_return Decision::wait();
         if (now.state() == StreamRecord::SEALED) {
             store::begin_removal(now);
         } else {
@@ -407,12 +394,11 @@ Task<Result<records::Topic>> Service::delete_topic(TopicRequest request) {
             now.mutable_seal();
             now.mutable_topic()->set_deleting(true);
         }
-        MR_CO_TRY(const bool done, co_await carry_out(name, std::move(stream), std::move(now), deadline, last));
-        if (!done) continue;
-        MR_LOG_INFO("topic deleted", {"stream", name.to_string()});
-        co_return topic;
-    }
-    co_return gave_up(name, last);
+        co_return Decision::run(std::move(now));
+    };
+    MR_CO_TRY_VOID(co_await change_stream(name, workflow_deadline(), decide));
+    MR_LOG_INFO("topic deleted", {"stream", name.to_string()});
+    co_return reply;
 }
 
 Task<Result<records::TopicsVersion>> Service::topics_version(records::TopicsVersion reply) {

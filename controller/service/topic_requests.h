@@ -5,6 +5,7 @@
 
 #include "common/base/result.h"
 #include "common/model/segment_name.h"
+#include "controller/store/stream_store.h"
 #include "proto/records/controller.pb.h"
 #include "proto/records/topic_calls.pb.h"
 
@@ -13,6 +14,9 @@ namespace millrace::controller::service {
 Result<StreamName> stream_in(const records::TopicRequest& request);
 // kInUse unless the stream is the topic that the request means.
 Result<void> check_is_named(const StreamName& name, const records::StreamRecord& record,
+                            const records::TopicRequest& request);
+// Checks that the result of a load is the topic that the request means. Errors: those of the load; kNotFound, kInUse.
+Result<void> check_is_topic(const StreamName& name, const Result<store::StoredStream>& stream,
                             const records::TopicRequest& request);
 Error topic_is_sealed(const records::StreamRecord& record);
 records::Topic to_topic(const records::StreamRecord& record);
