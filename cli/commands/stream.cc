@@ -201,11 +201,13 @@ Result<ScaleRequest> parse_scale(const ScaleWords& words) {
 
 Result<void> carry_out_scale(const StreamName& name, StreamManager& streams, const ScaleRequest& request) {
     MR_TRY(StreamDescription stream, streams.describe(name));
-    // Each update takes a manual stream back to its minimum, so a lasting number of segments must be the minimum.
+    // For a manual stream, the number of segments is also the minimum.
     if (request.kind == ScaleRequest::Kind::kEven && !stream.sealed &&
         stream.config.scaling.by == ScalingPolicy::By::kHand) {
-        stream.config.min_segments = static_cast<std::int32_t>(request.parts);
-        MR_TRY_VOID(streams.update_configuration(name, stream.config));
+        MR_TRY_VOID(streams.change_configuration(name, [&](StreamConfig& config) -> Result<void> {
+            config.min_segments = static_cast<std::int32_t>(request.parts);
+            return ok();
+        }));
         MR_TRY(stream, streams.describe(name));
     }
     MR_TRY(const ScaleStep step, plan_scale(name, stream, request));
@@ -224,21 +226,36 @@ int scale_stream(const CommandLine& line, const StreamArguments& arguments) {
     });
 }
 
-// A topic shows the sum of its partitions' retention.bytes as its policy, and the server takes a repeated policy for no
-// change. So a size that the user repeats takes a step through a larger one, and then applies to the whole topic.
+// `before` is a recent configuration, and `planned` is what the words make of it.
 Result<void> update_policy(const StreamName& name, StreamManager& streams, const PolicyWords& words,
-                           const StreamConfig& before, const StreamConfig& config) {
-    const RetentionPolicy& policy = config.retention;
+                           const StreamConfig& before, const StreamConfig& planned) {
+    std::optional<RetentionPolicy> retention;  // overrules the words
+    const ConfigChange change = [&](StreamConfig& config) -> Result<void> {
+        MR_TRY(config, apply(words, config));
+        config.retention = retention.value_or(config.retention);
+        return ok();
+    };
+    // A topic shows the sum of its partitions' retention.bytes as its policy, and the server takes a repeated policy
+    // for no change. So a size that the user repeats takes a step through a larger one, and then applies to the whole
+    // topic.
+    const RetentionPolicy& policy = planned.retention;
     if ((words.retention || words.keep_at_least) && policy == before.retention &&
         policy.by == RetentionPolicy::By::kBytes && policy.least > 0 &&
         std::max(policy.least, policy.most) < INT64_MAX) {
-        MR_TRY(const StreamDescription stream, streams.describe(name));
-        StreamConfig larger = config;
-        ++larger.retention.least;
-        if (policy.most > 0) ++larger.retention.most;
-        if (stream.topic) MR_TRY_VOID(streams.update_configuration(name, larger));
+        MR_TRY(const std::string topic, streams.topic_name(name));
+        if (!topic.empty()) {
+            retention = {policy.by, policy.least + 1, policy.most > 0 ? policy.most + 1 : 0};
+            MR_TRY_VOID(streams.change_configuration(name, change));
+            retention = policy;
+        }
     }
-    return streams.update_configuration(name, config);
+    MR_TRY_VOID(streams.change_configuration(name, change));
+    if (!words.min_segments || planned.scaling.by != ScalingPolicy::By::kHand) return ok();
+    // The server takes a repeated minimum for no change, but the user has asked for exactly so many segments.
+    MR_TRY(const StreamDescription stream, streams.describe(name));
+    const auto count = static_cast<std::size_t>(*words.min_segments);
+    if (stream.segments.size() == count) return ok();
+    return carry_out_scale(name, streams, {.kind = ScaleRequest::Kind::kEven, .parts = count});
 }
 
 int update_stream(const CommandLine& line, const StreamArguments& arguments) {
@@ -404,8 +421,8 @@ void add_stream_commands(CLI::App& root, CommandLine& line) {
 
     CLI::App* update =
         add("update", "Change a stream's configuration; options that you omit keep their values",
-            "Without a scaling policy, every update splits or merges the stream to exactly --min-segments, which\n"
-            "undoes 'millrace stream scale --split'. With a policy, the server adds segments if there are fewer,\n"
+            "Without a scaling policy, --min-segments splits or merges the stream to exactly that number, and so\n"
+            "does the end of a policy. With a policy, the server adds segments if there are fewer than the minimum,\n"
             "splits busy segments and merges idle ones. With a retention policy, it deletes the oldest events\n"
             "automatically unless the stream is sealed. The command prints the stream's description.\n"
             "Examples:\n"

@@ -322,28 +322,42 @@ Task<Result<TopicState>> ControllerClient::topic_state(StreamName stream, CallTi
                          !proto::coming_topic_name(reply).empty(), given.changing()};
 }
 
-Task<Result<void>> ControllerClient::update_configuration(StreamName stream, StreamConfig config) {
-    MR_CO_TRY(auto request,
-              co_await ask_about<pb::StreamConfig>(stream, "getStreamConfiguration", info_of(stream), normally()));
-    *request.mutable_streaminfo() = info_of(stream);
-    put_config(config, request);
-    co_return co_await change<pb::UpdateStreamStatus>(
-        stream, "updateStream", std::move(request), [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
-            switch (reply.status()) {
-                case pb::UpdateStreamStatus::SUCCESS:
-                    return ok();
-                case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
-                case pb::UpdateStreamStatus::SCOPE_NOT_FOUND:
-                    return no_such_stream(stream);
-                case pb::UpdateStreamStatus::STREAM_SEALED:
-                    return Error{ErrorCode::kSealed,
-                                 "stream " + stream.to_string() + " is sealed; its configuration stays as it is"};
-                default:
-                    return Error{ErrorCode::kFailedPrecondition,
-                                 "the configuration of stream " + stream.to_string() +
-                                     " cannot be changed now: another change is in progress"};
-            }
-        });
+Task<Result<void>> ControllerClient::change_configuration(StreamName stream, ConfigChange edit) {
+    const auto judge = [&](const pb::UpdateStreamStatus& reply) -> Result<void> {
+        switch (reply.status()) {
+            case pb::UpdateStreamStatus::SUCCESS:
+                return ok();
+            case pb::UpdateStreamStatus::STREAM_NOT_FOUND:
+            case pb::UpdateStreamStatus::SCOPE_NOT_FOUND:
+                return no_such_stream(stream);
+            case pb::UpdateStreamStatus::STREAM_SEALED:
+                return Error{ErrorCode::kSealed,
+                             "stream " + stream.to_string() + " is sealed; its configuration stays as it is"};
+            default:
+                return Error{ErrorCode::kFailedPrecondition,
+                             "the configuration of stream " + stream.to_string() +
+                                 " cannot be changed now: another change is in progress"};
+        }
+    };
+    // A refusal is worth another attempt only if another update has come first.
+    constexpr int kAttempts = 64;
+    Result<void> updated;
+    std::string expected;
+    for (int attempt = 0; attempt < kAttempts; ++attempt) {
+        MR_CO_TRY(auto request,
+                  co_await ask_about<pb::StreamConfig>(stream, "getStreamConfiguration", info_of(stream), normally()));
+        *request.mutable_streaminfo() = info_of(stream);
+        if (request.SerializeAsString() == expected) break;
+        expected = request.SerializeAsString();
+        StreamConfig config = config_of(request);
+        MR_CO_TRY_VOID(edit(config));
+        put_config(config, request);
+        request.GetReflection()->MutableUnknownFields(&request)->AddLengthDelimited(proto::kExpectedConfigField,
+                                                                                    expected);
+        updated = co_await change<pb::UpdateStreamStatus>(stream, "updateStream", std::move(request), judge);
+        if (updated || !updated.error().is(ErrorCode::kFailedPrecondition)) break;
+    }
+    co_return updated;
 }
 
 Task<Result<void>> ControllerClient::truncate(StreamName stream, std::map<SegmentId, std::int64_t> cut) {

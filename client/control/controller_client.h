@@ -83,7 +83,7 @@ public:
     Task<Result<StreamKind>> kind(StreamName stream, std::optional<CallTimeouts> call_timeouts = {});
     Task<Result<TopicState>> topic_state(StreamName stream, CallTimeouts call_timeouts);
     // Preserves the stored fields that StreamConfig does not cover. Errors: kSealed, kFailedPrecondition.
-    Task<Result<void>> update_configuration(StreamName stream, StreamConfig config);
+    Task<Result<void>> change_configuration(StreamName stream, ConfigChange edit);
     // `cut` is in protocol form: a negative offset marks a waiting segment. Errors: kSealed, kFailedPrecondition.
     Task<Result<void>> truncate(StreamName stream, std::map<SegmentId, std::int64_t> cut);
     Task<Result<void>> seal(StreamName stream);

@@ -8,6 +8,7 @@
 #include "client/table/calls.h"
 #include "proto/controller/controller.pb.h"
 #include "proto/controller/methods.h"
+#include "proto/controller/refusal_reason.h"
 #include "tests/sim/world.h"
 
 namespace millrace::client {
@@ -194,7 +195,11 @@ TEST_F(ControllerClientTest, ChangesOfAConfigurationWhatItKnowsAndLeavesTheRest)
     const auto before = world.run([&] { return controller.configuration(stream); });
     EXPECT_EQ(*before, (StreamConfig{.min_segments = 2, .retention = {RetentionPolicy::By::kBytes, 1000, 0}}));
     const StreamConfig wanted{.min_segments = 3, .scaling = {ScalingPolicy::By::kEvents, 500, 4}};
-    ASSERT_TRUE(world.run([&] { return controller.update_configuration(stream, wanted); }).ok());
+    const ConfigChange replace = [&](StreamConfig& config) -> Result<void> {
+        config = wanted;
+        return ok();
+    };
+    ASSERT_TRUE(world.run([&] { return controller.change_configuration(stream, replace); }).ok());
     EXPECT_EQ(*world.run([&] { return controller.configuration(stream); }), wanted);
     EXPECT_EQ(stored.streaminfo().stream(), "stream");
     EXPECT_EQ(stored.tags().tag(0), "somebody's");
@@ -204,8 +209,35 @@ TEST_F(ControllerClientTest, ChangesOfAConfigurationWhatItKnowsAndLeavesTheRest)
                                          {pb::UpdateStreamStatus::SCOPE_NOT_FOUND, ErrorCode::kNotFound},
                                          {pb::UpdateStreamStatus::FAILURE, ErrorCode::kFailedPrecondition}}) {
         status = answered;
-        EXPECT_TRUE(world.run([&] { return controller.update_configuration(stream, {}); }).error().is(code));
+        EXPECT_TRUE(world.run([&] { return controller.change_configuration(stream, replace); }).error().is(code));
     }
+}
+
+TEST_F(ControllerClientTest, RepeatsAChangeOnTheConfigurationThatCameFirst) {
+    pb::StreamConfig stored;
+    stored.mutable_scalingpolicy()->set_minnumsegments(2);
+    std::vector<std::int32_t> expected_minimums;
+    script = [&](const std::string& body) -> Result<std::string> {
+        if (method_called.ends_with("getStreamConfiguration")) return stored.SerializeAsString();
+        pb::StreamConfig request;
+        pb::StreamConfig expected;
+        EXPECT_TRUE(request.ParseFromString(body) &&
+                    expected.ParseFromString(proto::added_text(request, proto::kExpectedConfigField)));
+        expected_minimums.push_back(expected.scalingpolicy().minnumsegments());
+        const bool loses = expected_minimums.size() == 1;
+        if (loses) stored.mutable_scalingpolicy()->set_minnumsegments(5);
+        if (!loses) stored = request;
+        return reply_with<pb::UpdateStreamStatus>(loses ? pb::UpdateStreamStatus::FAILURE
+                                                        : pb::UpdateStreamStatus::SUCCESS);
+    };
+    const ConfigChange keep = [](StreamConfig& config) -> Result<void> {
+        config.retention = {RetentionPolicy::By::kBytes, 1000, 0};
+        return ok();
+    };
+    ASSERT_TRUE(world.run([&] { return controller.change_configuration(stream, keep); }).ok());
+    EXPECT_EQ(expected_minimums, (std::vector<std::int32_t>{2, 5}));
+    EXPECT_EQ(stored.scalingpolicy().minnumsegments(), 5);
+    EXPECT_EQ(stored.retentionpolicy().retentionparam(), 1000);
 }
 
 TEST_F(ControllerClientTest, ReadsListsToTheEmptyPage) {

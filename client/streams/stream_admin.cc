@@ -289,9 +289,20 @@ Task<Result<void>> StreamAdmin::scale(StreamName stream, std::vector<SegmentId> 
 }
 
 Task<Result<void>> StreamAdmin::update_configuration(StreamName stream, StreamConfig config) {
-    MR_CO_TRY_VOID(check_stream(stream));
     MR_CO_TRY_VOID(check_config(config));
-    co_return co_await client_.controller.update_configuration(std::move(stream), config);
+    co_return co_await change_configuration(std::move(stream), [&config](StreamConfig& present) -> Result<void> {
+        present = config;
+        return ok();
+    });
+}
+
+Task<Result<void>> StreamAdmin::change_configuration(StreamName stream, ConfigChange change) {
+    MR_CO_TRY_VOID(check_stream(stream));
+    co_return co_await client_.controller.change_configuration(std::move(stream),
+                                                               [&change](StreamConfig& config) -> Result<void> {
+                                                                   MR_TRY_VOID(change(config));
+                                                                   return check_config(config);
+                                                               });
 }
 
 Task<Result<std::map<SegmentId, KeyRange>>> StreamAdmin::ranges_of(Position position) {

@@ -31,6 +31,7 @@ public:
     Task<Result<StreamConfig>> configuration(StreamName stream);
     Task<Result<std::string>> topic_name(StreamName stream);
     Task<Result<void>> update_configuration(StreamName stream, StreamConfig config);
+    Task<Result<void>> change_configuration(StreamName stream, ConfigChange change);
     Task<Result<void>> truncate(StreamName stream, Position begin);
     Task<Result<void>> scale(StreamName stream, std::vector<SegmentId> sealed, std::vector<KeyRange> ranges);
     Task<Result<void>> seal(StreamName stream);

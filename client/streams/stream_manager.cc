@@ -75,6 +75,10 @@ public:
         return block_on<std::vector<EpochDescription>>(
             client_.home, [this, stream, at_most] { return admin_.epochs(stream, at_most); });
     }
+    Result<void> change_configuration(const StreamName& stream, const ConfigChange& change) override {
+        return block_on<void>(client_.home,
+                              [this, stream, change] { return admin_.change_configuration(stream, change); });
+    }
     Result<void> update_configuration(const StreamName& stream, const StreamConfig& config) override {
         return block_on<void>(client_.home,
                               [this, stream, config] { return admin_.update_configuration(stream, config); });

@@ -6,6 +6,8 @@
 #include <limits>
 
 #include "controller/testing/cluster.h"
+#include "controller/testing/topics.h"
+#include "proto/controller/refusal_reason.h"
 
 namespace millrace::controller {
 namespace {
@@ -67,6 +69,62 @@ TEST(UpdateStream, GivesTheStreamTheSegmentsThatItAsksFor) {
     EXPECT_EQ(cluster.update(by_events(5, 2, 2)), Status::SUCCESS) << "more than the least may stay";
     EXPECT_EQ(cluster.current(kConfigured).size(), 4u);
     EXPECT_EQ(cluster.check_scale(kConfigured, 2), pb::ScaleStatusResponse::SUCCESS);
+}
+
+TEST(UpdateStream, KeepsAManualScaleUnlessTheScalingPolicyChanges) {
+    for (const bool is_topic : {false, true}) {
+        SCOPED_TRACE(is_topic);
+        Cluster cluster;
+        cluster.make_scope("s");
+        if (is_topic) cluster.ask(&Service::create_topic, topic_request("x", {}, 1));
+        if (!is_topic) cluster.create(kConfigured, 1);
+        const auto split = cluster.scale(kConfigured, cluster.current(kConfigured), {{0, 0.25}, {0.25, 0.5}, {0.5, 1}});
+        ASSERT_TRUE(split.ok() && cluster.settle());
+        const std::vector<std::int64_t> by_hand = cluster.current(kConfigured);
+        ASSERT_EQ(by_hand.size(), 3u);
+
+        pb::StreamConfig config = fixed(1);
+        EXPECT_EQ(cluster.update(config), Status::SUCCESS);
+        config.mutable_retentionpolicy()->set_retentiontype(pb::RetentionPolicy::TIME);
+        config.mutable_retentionpolicy()->set_retentionparam(1'000'000);
+        config.mutable_scalingpolicy()->set_scalefactor(2);
+        bool had_intent = false;
+        cluster.begin([&](Service& service) -> Task<void> { (void)co_await service.update_stream(config); });
+        ASSERT_TRUE(cluster.run_until([&] {
+            had_intent = had_intent || cluster.record(kConfigured)->has_update();
+            return cluster.ended();
+        }));
+        EXPECT_TRUE(is_topic || !had_intent) << "a node of version 0.6 would merge the segments";
+        EXPECT_EQ(cluster.record(kConfigured)->config().retention_param(), 1'000'000);
+        EXPECT_TRUE(cluster.retention_set(kConfigured).has_value());
+        EXPECT_EQ(cluster.current(kConfigured), by_hand);
+
+        EXPECT_EQ(cluster.update(fixed(2)), Status::SUCCESS);
+        EXPECT_EQ(cluster.current(kConfigured).size(), 2u);
+    }
+}
+
+TEST(UpdateStream, IsRefusedIfTheExpectedConfigurationHasChanged) {
+    Cluster cluster;
+    cluster.make_scope("s");
+    cluster.create(kConfigured, 2);
+    const auto read = [&] { return cluster.ask(&Service::get_stream_configuration, Cluster::info(kConfigured)); };
+    const auto with_tag = [](pb::StreamConfig expected) {
+        expected.mutable_streaminfo()->set_accessoperation(pb::StreamInfo::READ_WRITE);
+        pb::StreamConfig config = expected;
+        config.mutable_tags()->add_tag("blue");
+        config.GetReflection()->MutableUnknownFields(&config)->AddLengthDelimited(proto::kExpectedConfigField,
+                                                                                  expected.SerializeAsString());
+        return config;
+    };
+    const pb::StreamConfig stale = with_tag(read());
+    ASSERT_EQ(cluster.update(fixed(3)), Status::SUCCESS);
+    EXPECT_EQ(cluster.update(stale), Status::FAILURE);
+    const pb::StreamConfig fresh = with_tag(read());
+    EXPECT_EQ(cluster.update(fresh), Status::SUCCESS);
+    EXPECT_EQ(cluster.update(fresh), Status::SUCCESS) << "the first reply may have been lost";
+    EXPECT_EQ(read().tags().tag_size(), 1);
+    EXPECT_EQ(cluster.current(kConfigured).size(), 3u);
 }
 
 TEST(UpdateStream, AnUpdateThatRunsIsJoinedByTheSameAndRefusesOthers) {

@@ -79,6 +79,19 @@ Task<Result<pb::CreateStreamStatus>> Service::create_stream(pb::StreamConfig req
 
 // ---- Update ----
 
+namespace {
+
+// Whether the configuration is still the one that the client has read and serialized.
+bool is_in_force(const StreamName& name, const records::ConfigRecord& config, const std::string& serialized) {
+    pb::StreamConfig expected;
+    if (!expected.ParseFromString(serialized)) return false;
+    expected.DiscardUnknownFields();
+    *expected.mutable_streaminfo() = to_info(name);
+    return expected.SerializeAsString() == from_config(name, config).SerializeAsString();
+}
+
+}  // namespace
+
 Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig request) {
     pb::UpdateStreamStatus reply;
     const auto answer = [&reply](pb::UpdateStreamStatus::Status status) {
@@ -94,6 +107,7 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
     MR_CO_TRY(const records::ConfigRecord config, to_config(request));
     const auto segments = static_cast<std::size_t>(config.min_segments());
     if (segments > max_segments(name)) co_return Error{ErrorCode::kInvalidArgument, too_many(name, segments)};
+    const std::string expected = proto::added_text(request, proto::kExpectedConfigField);
 
     const Decide decide = [&](const Result<store::StoredStream>& stream) -> Task<Result<Decision>> {
         if (!stream) co_return answer(pb::UpdateStreamStatus::STREAM_NOT_FOUND);
@@ -101,9 +115,12 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
         if (record.state() == StreamRecord::SEALED) co_return answer(pb::UpdateStreamStatus::STREAM_SEALED);
         if (record.has_copy() && !record.copy().finishing()) co_return Error{ErrorCode::kFailedPrecondition, kIsACopy};
         const bool same = record.config().SerializeAsString() == config.SerializeAsString();
-        if (record.has_update() && !record.has_partitioning() && !same)
-            co_return answer(pb::UpdateStreamStatus::FAILURE);
+        // A client with an expectation reads the configuration again after a refusal, and repeats its change on that.
+        const bool conflicts = expected.empty() ? record.has_update() && !record.has_partitioning()
+                                                : !is_in_force(name, record.config(), expected);
+        if (conflicts && !same) co_return answer(pb::UpdateStreamStatus::FAILURE);
         if (busy(record)) co_return Decision::wait();
+        if (same) co_return answer(pb::UpdateStreamStatus::SUCCESS);
         StreamRecord now = record;
         if (record.has_topic()) MR_CO_TRY_VOID(store::change_config(now, config));
         *now.mutable_config() = config;
@@ -111,15 +128,19 @@ Task<Result<pb::UpdateStreamStatus>> Service::update_stream(pb::StreamConfig req
             store::renew_limit(*now.mutable_topic(), "retention.ms");
             now.mutable_topic()->set_is_policy_new(true);
         }
-        const bool fits = store::fits_config(now);
-        if (same && fits) co_return answer(pb::UpdateStreamStatus::SUCCESS);
-        const bool has_room = stream->current_epoch() < stream->last_epoch &&
-                              std::int64_t{record.next_number()} + config.min_segments() <= stream::kMaxSegmentNumber;
-        if (!fits && !has_room) co_return answer(pb::UpdateStreamStatus::FAILURE);  // the required scale is impossible
-        if (!fits) MR_CO_TRY_VOID(co_await engine_.hold_transactions(name, now));
+        const bool has_new_policy = !store::same_scaling(record.config(), config);
+        // No store must learn of this change. An intent would also let a node of version 0.6 undo a manual scale.
+        if (!has_new_policy && !record.has_topic())
+            co_return Decision{.record = std::move(now), .intent = Intent::kNeedless};
+        if (has_new_policy && !store::fits_config(now)) {
+            const bool has_room =
+                stream->current_epoch() < stream->last_epoch &&
+                std::int64_t{record.next_number()} + config.min_segments() <= stream::kMaxSegmentNumber;
+            if (!has_room) co_return answer(pb::UpdateStreamStatus::FAILURE);
+            MR_CO_TRY_VOID(co_await engine_.hold_transactions(name, now));
+        }
         now.set_state(StreamRecord::UPDATING);
-        now.mutable_update()->set_new_policy(!store::same_scaling(record.config(), config) ||
-                                             (record.has_topic() && !fits));
+        now.mutable_update()->set_new_policy(has_new_policy);
         now.mutable_update()->set_new_settings(store::stores_must_learn(record, now));
         co_return Decision::run(std::move(now));
     };

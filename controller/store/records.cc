@@ -225,8 +225,9 @@ void begin_truncation(records::StreamRecord& record, records::StreamCutRecord cu
 }
 
 bool same_scaling(const records::ConfigRecord& a, const records::ConfigRecord& b) {
-    return a.scale_type() == b.scale_type() && a.target_rate() == b.target_rate() &&
-           a.scale_factor() == b.scale_factor() && a.min_segments() == b.min_segments();
+    // A fixed number of segments ignores the rate and the factor, and clients differ in what they send for them.
+    return a.scale_type() == b.scale_type() && a.min_segments() == b.min_segments() &&
+           (a.scale_type() == 0 || (a.target_rate() == b.target_rate() && a.scale_factor() == b.scale_factor()));
 }
 
 bool fits_config(const records::StreamRecord& record) {

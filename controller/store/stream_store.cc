@@ -337,9 +337,10 @@ Task<Result<void>> StreamStore::update_with(StreamName name, StoredStream was, r
     const BucketedPath listed = intent_path(name);
     // A compacted topic needs another policy before it allows a truncation.
     const bool may_delete = has_retention(now) || (now.update().new_settings() && check_truncatable(now).ok());
-    const bool frees = now.has_truncate() || now.has_seal() || now.has_remove() || (now.has_update() && may_delete);
-    const Purpose purpose =
-        intent == Intent::kBegins && !frees && !is_roll(now) ? Purpose::kOrdinary : Purpose::kMakesRoom;
+    const bool updates = now.has_update() || intent == Intent::kNeedless;
+    const bool frees = now.has_truncate() || now.has_seal() || now.has_remove() || (updates && may_delete);
+    const bool is_new_work = intent == Intent::kBegins || intent == Intent::kNeedless;
+    const Purpose purpose = is_new_work && !frees && !is_roll(now) ? Purpose::kOrdinary : Purpose::kMakesRoom;
     std::string value = stored(now);
     MR_CO_TRY_VOID(fits(path.node, value));
     // This check comes first, so that a lost race has a distinct error.
@@ -354,8 +355,8 @@ Task<Result<void>> StreamStore::update_with(StreamName name, StoredStream was, r
     const bool shows = changes_topic(was.record, now);
     const auto write = [&] { return shows ? change_topic(name, operations, purpose) : change(operations, purpose); };
     Result<void> changed = co_await write();
-    if (intent == Intent::kBegins && !changed && changed.error().is(ErrorCode::kNotFound)) {
-        MR_CO_TRY_VOID(co_await ensure({listed.bucket}, purpose));
+    if (is_new_work && !changed && changed.error().is(ErrorCode::kNotFound)) {
+        if (intent == Intent::kBegins) MR_CO_TRY_VOID(co_await ensure({listed.bucket}, purpose));
         if (has_retention(now)) MR_CO_TRY_VOID(co_await ensure(buckets_of(retention_path(name)), purpose));
         changed = co_await write();
     }

@@ -126,7 +126,8 @@ public:
     Task<Result<void>> create_with(StreamName name, records::StreamRecord record, std::size_t segments,
                                    StreamName owner, StoredStream as_read);
 
-    enum class Intent : std::uint8_t { kAsItIs, kBegins, kEnds };
+    // kNeedless: a new configuration, which takes effect without a workflow.
+    enum class Intent : std::uint8_t { kAsItIs, kBegins, kEnds, kNeedless };
     // Replaces `was` with `now`. Errors: kVersionMismatch or kNotFound if the stream has changed since it was read.
     Task<Result<void>> update(StreamName name, StoredStream was, records::StreamRecord now, Intent intent);
     // Like update() with Intent::kBegins. Also fails with kVersionMismatch if the subscribers have changed since

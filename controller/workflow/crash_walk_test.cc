@@ -94,12 +94,16 @@ Change updating() {
             [](Service& service) -> Task<void> {
                 pb::StreamConfig config = Cluster::config(kWalked, 2);
                 config.set_rolloversizebytes(4096);
+                config.mutable_scalingpolicy()->set_scaletype(pb::ScalingPolicy::BY_RATE_IN_EVENTS_PER_SEC);
+                config.mutable_scalingpolicy()->set_scalefactor(2);
                 config.mutable_scalingpolicy()->set_targetrate(7);
                 (void)co_await service.update_stream(config);
             },
             [](Cluster& cluster) {
                 pb::StreamConfig config = Cluster::config(kWalked, 2);
                 config.set_rolloversizebytes(4096);
+                config.mutable_scalingpolicy()->set_scaletype(pb::ScalingPolicy::BY_RATE_IN_EVENTS_PER_SEC);
+                config.mutable_scalingpolicy()->set_scalefactor(2);
                 config.mutable_scalingpolicy()->set_targetrate(7);
                 EXPECT_EQ(cluster.update(config), pb::UpdateStreamStatus::SUCCESS);
                 for (const auto& [name, segment] : cluster.segments.segments) EXPECT_EQ(segment.options.target_rate, 7);

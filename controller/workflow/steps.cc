@@ -226,7 +226,8 @@ Task<Result<Progress>> Steps::update(StreamName name, store::StoredStream stream
     change_state(now, StreamRecord::ACTIVE);
     if (stream.record.update().new_settings()) MR_CO_TRY_VOID(co_await update_partitions(name, now));
     if (now.copy().finishing()) now.clear_copy();
-    // A change of a topic's settings must not undo a manual scale, which could wait for Kafka's transactions.
+    // A change of a topic's settings must not undo a manual scale. A plain stream gets this intent only for a new
+    // scaling policy, but the intents of version 0.1 lack the flag that says so.
     const bool has_only_settings = now.has_topic() && !stream.record.update().new_policy();
     // A copy keeps the segments of its source, whatever its policy asks for.
     if (stream.record.has_copy() || has_only_settings || store::fits_config(now)) {

@@ -14,6 +14,8 @@ namespace millrace::proto {
 inline constexpr int kRefusalReasonField = 1000;
 inline constexpr int kTopicNameField = 1001;
 inline constexpr int kComingTopicNameField = 1003;  // copy_calls.h has 1002
+// In the request of updateStream: the StreamConfig that the client has read, and which must still be in force.
+inline constexpr int kExpectedConfigField = 1005;
 inline constexpr int kTopicRoutingField = 1010;
 
 inline void set_refusal_reason(google::protobuf::Message& reply, const std::string& reason) {

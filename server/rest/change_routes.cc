@@ -22,13 +22,14 @@ Result<void> check_keys(const Body& object, const std::string& what, const std::
     return ok();
 }
 
-Result<ScalingPolicy> scaling_in(const Body& json) {
+Result<ScalingPolicy> scaling_in(const Body& json, const ScalingPolicy& present) {
     MR_TRY_VOID(check_keys(json, "scaling", {"type", "target_rate", "scale_factor"}));
     MR_TRY(const std::string type, text_in(json, "type"));
     if (type == "fixed") return ScalingPolicy{};
     if (type != "events" && type != "kib") return bad_input("the type of scaling must be fixed, events or kib");
     MR_TRY(const std::int64_t rate, number_in(json, "target_rate", 1, INT32_MAX, std::nullopt));
-    MR_TRY(const std::int64_t factor, number_in(json, "scale_factor", 1, INT32_MAX, 2));
+    MR_TRY(const std::int64_t factor,
+           number_in(json, "scale_factor", 1, INT32_MAX, present.split_max > 0 ? present.split_max : 2));
     return ScalingPolicy{type == "events" ? ScalingPolicy::By::kEvents : ScalingPolicy::By::kKibibytes,
                          static_cast<std::int32_t>(rate), static_cast<std::int32_t>(factor)};
 }
@@ -55,19 +56,20 @@ Result<RetentionPolicy> retention_in(const Body& json) {
 
 Answer update_policies(Call& call) {
     MR_CO_TRY_VOID(check_keys(call.body, "the body", {"min_segments", "scaling", "retention"}));
+    const ConfigChange change = [&call](StreamConfig& config) -> Result<void> {
+        MR_TRY(const std::int64_t segments,
+               number_in(call.body, "min_segments", 1, controller::stream::kMaxSegments, config.min_segments));
+        config.min_segments = static_cast<std::int32_t>(segments);
+        if (const Body* const scaling = field_of(call.body, "scaling")) {
+            MR_TRY(config.scaling, scaling_in(*scaling, config.scaling));
+        }
+        if (const Body* const retention = field_of(call.body, "retention")) {
+            MR_TRY(config.retention, retention_in(*retention));
+        }
+        return ok();
+    };
     client::StreamAdmin admin{call.client};
-    MR_CO_TRY(StreamConfig config, co_await admin.configuration(call.stream()));
-    config.writer_timeout.reset();
-    MR_CO_TRY(const std::int64_t segments,
-              number_in(call.body, "min_segments", 1, controller::stream::kMaxSegments, config.min_segments));
-    config.min_segments = static_cast<std::int32_t>(segments);
-    if (const Body* const scaling = field_of(call.body, "scaling")) {
-        MR_CO_TRY(config.scaling, scaling_in(*scaling));
-    }
-    if (const Body* const retention = field_of(call.body, "retention")) {
-        MR_CO_TRY(config.retention, retention_in(*retention));
-    }
-    MR_CO_TRY_VOID(co_await admin.update_configuration(call.stream(), config));
+    MR_CO_TRY_VOID(co_await admin.change_configuration(call.stream(), change));
     co_return no_content();
 }
 

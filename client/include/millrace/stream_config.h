@@ -5,9 +5,12 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
+
+#include "common/base/result.h"
 
 namespace millrace {
 
@@ -46,6 +49,10 @@ struct StreamConfig {
     std::optional<std::chrono::milliseconds> writer_timeout{};
     bool operator==(const StreamConfig&) const = default;
 };
+
+// Edits a stream's present configuration, or returns an error that ends the call. It runs on the client's thread, and
+// again whenever another update has come first. So it must not block, or call the client.
+using ConfigChange = std::function<Result<void>(StreamConfig&)>;
 
 // A topic is a stream whose keys are divided into fixed partitions, so that Kafka's clients can use it too.
 struct TopicConfig {

@@ -108,8 +108,8 @@ public:
     virtual Result<std::vector<EpochDescription>> epochs(
         const StreamName& stream, std::size_t at_most = std::numeric_limits<std::size_t>::max()) = 0;
     virtual Result<StreamConfig> configuration(const StreamName& stream) = 0;
-    // Replaces the configuration, but preserves extra fields that other clients have set (tags). Raising min_segments
-    // above the current number splits segments.
+    // Replaces the configuration, but preserves extra fields that other clients have set (tags). The segments change
+    // only with min_segments or the kind of scaling: to at least min_segments, and with kHand to exactly that number.
     // Errors: kSealed, kInvalidArgument, kFailedPrecondition (another change is in progress).
     virtual Result<void> update_configuration(const StreamName& stream, const StreamConfig& config) = 0;
 
@@ -171,6 +171,10 @@ public:
     // Like StreamName::parse(), but also takes a topic's own name, such as "kafka/web_orders". Only a name with '_'
     // costs a call. kInvalidArgument: no topic has exactly that name.
     virtual Result<StreamName> resolve(const std::string& name) { return StreamName::parse(name); }
+    // Like update_configuration(), but keeps whatever `change` leaves alone, even if others update it at the same time.
+    virtual Result<void> change_configuration(const StreamName& /*stream*/, const ConfigChange& /*change*/) {
+        return Error{ErrorCode::kUnsupported, "this StreamManager does not implement change_configuration()"};
+    }
 };
 
 }  // namespace millrace

@@ -18,7 +18,7 @@ export function changeScaling(stream: Stream): void {
   const content = [
     field("Scaling", type),
     field("Target rate", target, "A segment splits when its load exceeds this rate."),
-    field("Minimum of segments", segments, "The server splits segments to reach this number."),
+    field("Minimum of segments", segments, "A change here or to Manual can split or merge segments to this number."),
   ];
   type.onchange = () => showField(target, type.value !== "fixed");
   showField(target, type.value !== "fixed");
@@ -27,9 +27,14 @@ export function changeScaling(stream: Stream): void {
     content,
     verb: "Save scaling",
     async apply() {
-      const rate = { target_rate: target.valueAsNumber, scale_factor: stream.scaling.scale_factor ?? 2 };
-      const scaling = { type: type.value, ...(!target.disabled && rate) };
-      await api.updatePolicies(stream, { min_segments: segments.valueAsNumber, scaling });
+      // Somebody else may have changed the other values since this dialog opened.
+      const scaling = { type: type.value, ...(!target.disabled && { target_rate: target.valueAsNumber }) };
+      const isSame =
+        type.value === stream.scaling.type && (target.disabled || target.valueAsNumber === stream.scaling.target_rate);
+      await api.updatePolicies(stream, {
+        ...(segments.valueAsNumber !== stream.min_segments && { min_segments: segments.valueAsNumber }),
+        ...(!isSame && { scaling }),
+      });
       return `Changed the scaling of ${fullName(stream)}.`;
     },
   });

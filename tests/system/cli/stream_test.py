@@ -4,6 +4,7 @@
 import json
 import re
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from lib.harness import SystemTest, run
 
@@ -82,6 +83,20 @@ class StreamTest(SystemTest):
         )
         self.done(self.cli("stream", "seal", "s/t"))
         self.refused(self.cli("stream", "update", "s/t", "--min-segments", "2"), 1, "sealed")
+
+    def test_an_update_changes_only_what_it_names(self):
+        self.done(self.cli("stream", "scale", "s/t", "--split", "0.0"))
+        by_hand = self.described()["segments"]
+        self.done(self.cli("stream", "update", "s/t", "--retention", "7d"))
+        changes = (("--keep-at-least", "8d"), ("--keep-at-most", "9d"), ("--writer-timeout", "5s"))
+        with ThreadPoolExecutor() as pool:
+            for result in pool.map(lambda change: self.cli("stream", "update", "s/t", *change), changes):
+                self.done(result)
+        now = self.described()
+        kept = {"type": "time", "keep_at_least_ms": 8 * 86_400_000, "keep_at_most_ms": 9 * 86_400_000}
+        self.assertEqual((now["segments"], now["retention"], now["writer_timeout_ms"]), (by_hand, kept, 5000))
+        self.done(self.cli("stream", "update", "s/t", "--min-segments", "4"))
+        self.assertEqual(len(self.described()["segments"]), 4)
 
     def test_a_unit_chooses_the_policy(self):
         self.done(self.cli("stream", "create", "s/u", "--retention", "7d", "--target-rate", "100events/s"))

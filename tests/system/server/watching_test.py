@@ -105,7 +105,8 @@ class StandaloneTest(ShellTest):
         retention = {"type": "time", "keep_at_least_ms": 1500, "keep_at_most_ms": 90_001}
         scaling = {"type": "kib", "target_rate": 5, "scale_factor": 3}
         rest("updatePolicies", {"retention": retention}, **names)
-        rest("updatePolicies", {"scaling": scaling, "min_segments": 3}, **names)
+        rest("updatePolicies", {"scaling": scaling | {"target_rate": 4}, "min_segments": 3}, **names)
+        rest("updatePolicies", {"scaling": {"type": "kib", "target_rate": 5}}, **names)
         for body in (
             {"retention": {"type": "time", "keep_at_least_bytes": 5}},
             {"retention": {"type": "size"}},

@@ -165,6 +165,17 @@ final class Cases {
         config = StreamConfig.of(3).with(StreamConfig.Retention.bySize(1L << 40));
         streams.update(stream, config);
         equal(config, streams.config(stream));
+        streams.change(stream, present -> {
+            // The first time, another update comes between the read and the write.
+            if (present.scaling().targetRate() == 0) {
+                streams.update(stream, present.with(StreamConfig.Scaling.byEvents(500)));
+            }
+            return present.with(StreamConfig.Retention.bySize(1L << 41));
+        });
+        equal(
+                config.with(StreamConfig.Scaling.byEvents(500)).with(StreamConfig.Retention.bySize(1L << 41)),
+                streams.config(stream));
+        streams.update(stream, config);
         equal(3, segments.current(stream).size());
         equal(List.of("t"), streams.list(scope));
         refused(Code.FAILED_PRECONDITION, () -> rescale(1));

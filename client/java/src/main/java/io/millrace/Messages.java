@@ -15,6 +15,7 @@ import java.util.UUID;
 /** Converts between the client's types and the controller's messages. Any thread. */
 final class Messages {
     private static final int CREATE_ID_FIELD = 1004;
+    private static final int EXPECTED_CONFIG_FIELD = 1005;
 
     private Messages() {}
 
@@ -111,6 +112,17 @@ final class Messages {
         byte[] field = new byte[CodedOutputStream.computeFixed64Size(CREATE_ID_FIELD, id)];
         try {
             CodedOutputStream.newInstance(field).writeFixed64(CREATE_ID_FIELD, id);
+            return request.toBuilder().mergeFrom(field).build();
+        } catch (IOException impossible) {
+            throw new UncheckedIOException(impossible);
+        }
+    }
+
+    /** Makes the controller refuse an update unless this configuration is still in force. Pravega skips the field. */
+    static MessageLite withExpected(Pb.StreamConfig request, Pb.StreamConfig expected) {
+        byte[] field = new byte[CodedOutputStream.computeMessageSize(EXPECTED_CONFIG_FIELD, expected)];
+        try {
+            CodedOutputStream.newInstance(field).writeMessage(EXPECTED_CONFIG_FIELD, expected);
             return request.toBuilder().mergeFrom(field).build();
         } catch (IOException impossible) {
             throw new UncheckedIOException(impossible);

@@ -17,10 +17,13 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.function.Function;
+import java.util.function.UnaryOperator;
 import java.util.stream.IntStream;
 
 /** Manages scopes and streams, and finds positions. Each call waits for its answer. */
 public final class Streams {
+    private static final int UPDATE_ATTEMPTS = 64;
+
     private static final int NAMES_MAX = 10_000_000;
     private static final Duration SCALE_TIME = Duration.ofMinutes(2);
     private static final Instant FAR_FUTURE = Instant.parse("2200-01-01T00:00:00Z");
@@ -141,15 +144,37 @@ public final class Streams {
                         reply.getKafkaHash()));
     }
 
-    /** Replaces the stream's policies, which may scale it. Its tags and other settings stay. */
+    /**
+     * Replaces the stream's policies. Its tags and other settings stay. The segments change only with the minimum or
+     * the kind of scaling: to at least the minimum, and with manual scaling to exactly that number.
+     */
     public void update(StreamName stream, StreamConfig config) {
-        MessageLite request = Messages.config(core.loop.await(() -> core.calls.config(stream)), stream, config);
-        change(
-                "updateStream",
-                request,
-                Pb.UpdateStreamStatus.parser(),
-                reply -> Messages.succeeded(
-                        reply.getStatus(), "update stream " + stream, "another update is in progress"));
+        change(stream, present -> config);
+    }
+
+    /**
+     * Like {@link #update}, but keeps whatever {@code edit} leaves alone, even if others update it at the same time.
+     * It calls {@code edit} again whenever another update has come first.
+     */
+    public void change(StreamName stream, UnaryOperator<StreamConfig> edit) {
+        Pb.StreamConfig present = core.loop.await(() -> core.calls.config(stream));
+        for (int attempt = 1; ; attempt++) {
+            Pb.StreamConfig expected = present;
+            Pb.StreamConfig wanted = Messages.config(expected, stream, edit.apply(Messages.config(expected)));
+            try {
+                change(
+                        "updateStream",
+                        Messages.withExpected(wanted, expected),
+                        Pb.UpdateStreamStatus.parser(),
+                        reply -> Messages.succeeded(
+                                reply.getStatus(), "update stream " + stream, "another update is in progress"));
+                return;
+            } catch (MillraceException refusal) {
+                if (refusal.code() != Code.FAILED_PRECONDITION || attempt == UPDATE_ATTEMPTS) throw refusal;
+                present = core.loop.await(() -> core.calls.config(stream));
+                if (present.equals(expected)) throw refusal;
+            }
+        }
     }
 
     /** Replaces current segments with new ones that cover exactly the same keys, and waits until that is done. */
