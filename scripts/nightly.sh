@@ -388,6 +388,7 @@ night_upgrade() {
         prepare "$older/scripts/build.sh" release millrace
     fi
     check python3 -B tests/system/cluster/moves_test.py RollingUpgradeTest
+    check python3 -B tests/system/packaging/released_test.py ClusterRollTest
     check python3 -B tests/system/cluster/idle_test.py RollTest
     check /usr/bin/python3 -B tests/system/mirror/streams_test.py OlderSourceTest
     check build/schemas/bin/python -B tests/system/kafka/upgrade_test.py

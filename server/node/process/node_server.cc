@@ -29,6 +29,7 @@
 #include "server/node/kafka/kafka_map.h"
 #include "server/node/node_metrics.h"
 #include "server/node/process/node_disk.h"
+#include "server/node/raise_level.h"
 #include "server/node/retry.h"
 #include "server/os/files.h"
 #include "server/os/storage_lock.h"
@@ -171,6 +172,7 @@ Task<Result<void>> NodeServer::start() {
     cluster_ = to_hex(joined.id());
     const auto known_id = identity ? identity->node : static_cast<std::uint32_t>(*settings_.chosen_id());
     MR_CO_TRY_VOID(co_await agreement_.check(known_id, *settings_.session));
+    MR_CO_TRY_VOID(co_await raise_level(runtime_, sessions_, *settings_.session));
     MR_CO_TRY(const std::uint32_t id, co_await identify(joined, identity));
     co_await agreement_.start(id);
     MR_LOG_INFO("joined the cluster", {"zookeeper", *settings_.zookeeper}, {"node", id});

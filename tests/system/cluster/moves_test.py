@@ -200,8 +200,6 @@ class RollingUpgradeTest(MovesCase):
         # An older controller knows no higher level, so it has nothing to raise.
         if new_level > old_level:
             self.refused(ask(2, "finish-upgrade"), 1, "a node runs an older version")
-        if old_level < 3:
-            self.refused(run("storage", "erase", controller=nodes[1].controller), 1, "needs feature level 3")
         self.assertEqual(nodes.status()["level"], old_level)
         self.assertIn(b"3 ", subprocess.check_output([OLDER, "cluster", "status", "--controller", nodes[1].controller]))
         # Until the upgrade is finished, a node can go back.

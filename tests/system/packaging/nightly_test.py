@@ -164,6 +164,7 @@ class NightlyTest(SystemTest):
             link.symlink_to(shutil.which(target))
         tests = (
             "cluster/moves",
+            "packaging/released",
             "cluster/idle",
             "cluster/copies",
             "mirror/streams",

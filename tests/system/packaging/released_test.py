@@ -2,13 +2,16 @@
 """The data of released versions still opens, and the released REST routes serve it. See tests/released/README.md."""
 
 import contextlib
+import glob
 import hashlib
 import json
 import os
 import re
+import shlex
 import struct
 import subprocess
 import unittest
+from pathlib import Path
 
 from lib import ROOT, tiers
 from lib.bookies import HAS_ZOOKEEPER
@@ -32,8 +35,15 @@ from lib.releases import (
 )
 
 CLUSTER_ARCHIVE = "cluster.tar.xz"
-# The feature level of each release's cluster.
-LEVELS = {"a318d55": 2, "74d68e0": 3, "65bf9c0": 4, "0627034d": 5}
+LEVEL_4_CLUSTER = os.path.join(ROOT, "tests", "released", "65bf9c0", CLUSTER_ARCHIVE)
+# A node raises a lower feature level to this one.
+OLDEST_LEVEL = 5
+OLDER = os.environ.get("OLDER_MILLRACE")
+# Runs the program, and kills a node as soon as its log says that it has written the level.
+KILLS_WHILE_RAISING = """#!/bin/bash
+exec {} "$@" 2> >(tee -a /dev/stderr | grep -q 'raised the feature level' && kill -9 $$)
+"""
+COMPACTED = "kafka/latest"
 NEW_EVENTS = [b"written by today's version %d" % number for number in range(100)]
 
 
@@ -118,7 +128,9 @@ class DataCase(SystemTest):
         for stream, content in expected["streams"].items():
             events = before_retention(stream, self.events_of(stream))
             if stream in active:
-                self.assertEqual([event for event in events if event in NEW_EVENTS], NEW_EVENTS, stream)
+                new = [event for event in events if event in NEW_EVENTS]
+                # The new events have one key, so the cleaner may have dropped all but the last.
+                self.assertEqual(new, NEW_EVENTS[-len(new) :] if stream == COMPACTED else NEW_EVENTS, stream)
                 events = [event for event in events if event not in NEW_EVENTS]
             self.assert_holds(content, events, stream)
         for command, output in expected["commands"].items():
@@ -165,6 +177,32 @@ class DataTest(DataCase):
                 self.check_opens_whole_and_goes_on(archive, self.crash_and_restart)
                 self.assertEqual(self.server_.terminate(), 0)
                 self.assert_clean(data)
+
+    def recover(self, archive, with_disks):
+        """Serves what `admin recover` makes of the archive's long-term storage."""
+        old = self.unpack(archive)
+        disks = (glob.glob(f"{old}/node*") or [old]) if with_disks else []
+        storage = ("--storage", f"file:{old}/storage")
+        self.done(
+            run("admin", "recover", *storage, "--data-dir", f"{old}-new", *(f"--node-dir={one}" for one in disks))
+        )
+        self.serve(f"{old}-new", *storage)
+
+    @tiers.second
+    def test_backups_are_recovered(self):
+        for archive in files_of_releases("standalone.tar.xz") + files_of_releases(CLUSTER_ARCHIVE):
+            with self.subTest(archive=archive):
+                self.recover(archive, with_disks=True)
+                whole = self.events_of("old/keyed")
+                self.check_opens_whole_and_goes_on(archive, self.crash_and_restart)
+                self.assertEqual(self.server_.terminate(), 0)
+                if archive.endswith(CLUSTER_ARCHIVE):
+                    # The newest events are only in the logs.
+                    self.recover(archive, with_disks=False)
+                    stored = self.events_of("old/keyed")
+                    self.assertLessEqual(set(stored), set(whole))
+                    self.assertGreater(len(stored), len(whole) / 2)
+                    self.assertEqual(self.server_.terminate(), 0)
 
     def test_rest_routes_keep_their_descriptions_and_answer(self):
         # The other tests of this file must run without YAML.
@@ -318,42 +356,28 @@ class DataTest(DataCase):
 
 @unittest.skipUnless(HAS_ZOOKEEPER, "needs Debian's package zookeeper")
 class ClusterCase(DataCase):
-    def script(self, command, directory):
+    def try_script(self, *arguments, executable=MILLRACE):
         done = subprocess.run(
-            [os.path.join(ROOT, "scripts", "cluster.sh"), command, directory],
+            [os.path.join(ROOT, "scripts", "cluster.sh"), *arguments],
             env={
                 **os.environ,
-                "MILLRACE": os.path.abspath(MILLRACE),
+                "MILLRACE": os.path.abspath(executable),
                 "MILLRACE_KAFKA_GROUP_DELAY_SECONDS": "0",
                 "MILLRACE_KAFKA_OFFSET_RETENTION_SECONDS": TEN_YEARS,
             },
             capture_output=True,
             text=True,
         )
-        return self.done(Result(done.returncode, done.stdout, done.stderr)).out
+        return Result(done.returncode, done.stdout, done.stderr)
 
-    def start(self, directory):
+    def script(self, *arguments, executable=MILLRACE):
+        return self.done(self.try_script(*arguments, executable=executable)).out
+
+    def start(self, directory, executable=MILLRACE):
         """The cluster keeps the ports and the options that its cluster.json names."""
-        ready = dict(re.findall(r"(\w+)=(\S+)", self.script("start", directory)))
+        ready = dict(re.findall(r"(\w+)=(\S+)", self.script("start", directory, executable=executable)))
         self.controller, self.brokers = ready["controllers"], ready.get("kafka")
         self.cli("cluster", "wait-healthy", "--timeout-seconds", "100")
-
-
-class ClusterDataTest(ClusterCase):
-    def check_schemas_wait_for_the_upgrade(self):
-        self.cli("scope", "create", "with-schemas")
-        refused = run("schema", "register", "with-schemas/t", "-", controller=self.controller, stdin=b'"int"')
-        self.refused(refused, 1, "feature level 3", "finish-upgrade")
-        self.cli("scope", "delete", "with-schemas")
-
-    def check_wider_schemas_wait_for_the_upgrade(self):
-        """A released controller could not serve these."""
-        self.cli("scope", "create", "wide")
-        for subject, padding, code in (("plain", 0, 0), ("two words", 0, 1), ("large", 140_000, 1)):
-            text = json.dumps({"type": "int", "doc": "x" * padding}, indent=150_000 - padding).encode()
-            done = run("schema", "register", "wide", "--subject", subject, "-", controller=self.controller, stdin=text)
-            self.assertEqual((done.code, "feature level 4" in done.err), (code, bool(code)), done.err)
-        self.cli("scope", "delete", "wide", "--recursive")
 
     def levels(self):
         """Returns the cluster's feature level, and the one that its nodes know."""
@@ -371,28 +395,59 @@ class ClusterDataTest(ClusterCase):
             if command.startswith("kcat -C"):
                 self.assert_has_released_records(output, command)
 
+    def check_upgrade(self, archive, directory):
+        def restart():
+            self.script("stop", directory)
+            self.start(directory)
+
+        self.assertEqual(self.levels()[0], OLDEST_LEVEL)
+        self.check_opens_whole_and_goes_on(archive, restart)
+        self.assertEqual(self.levels()[0], OLDEST_LEVEL, "only an operator raises the level further")
+        self.check_reaches_the_newest_level(archive)
+
+    @contextlib.contextmanager
+    def unpacked(self, archive):
+        directory = self.unpack(archive)
+        try:
+            yield directory
+        finally:
+            self.script("stop", directory)
+
+
+class ClusterDataTest(ClusterCase):
     @tiers.both
     def test_cluster_directories_open_whole_and_go_on(self):
         for archive in of_this_tier(files_of_releases(CLUSTER_ARCHIVE)):
-            with self.subTest(archive=archive):
-                directory = self.unpack(archive)
+            with self.subTest(archive=archive), self.unpacked(archive) as directory:
+                self.start(directory)
+                self.check_upgrade(archive, directory)
 
-                def restart():
-                    self.script("stop", directory)
-                    self.start(directory)
+    @tiers.second
+    def test_a_node_is_killed_while_it_raises_the_level(self):
+        killing = Path(self.path("millrace"))
+        killing.write_text(KILLS_WHILE_RAISING.format(shlex.quote(os.path.abspath(MILLRACE))))
+        killing.chmod(0o755)
+        with self.unpacked(LEVEL_4_CLUSTER) as directory:
+            self.assertEqual(self.try_script("start", directory, executable=killing).code, 1)
+            logs = [log.read_text() for log in Path(directory).rglob("node*.log")]
+            self.assertEqual(sum("raised the feature level" in log for log in logs), 1, logs)
+            self.start(directory)
+            self.check_upgrade(LEVEL_4_CLUSTER, directory)
 
-                try:
-                    self.start(directory)
-                    level = LEVELS[os.path.basename(os.path.dirname(archive))]
-                    if level < 3:
-                        self.check_schemas_wait_for_the_upgrade()
-                    if level == 3:
-                        self.check_wider_schemas_wait_for_the_upgrade()
-                    self.check_opens_whole_and_goes_on(archive, restart)
-                    self.assertEqual(self.levels()[0], level, "only an operator raises the level")
-                    self.check_reaches_the_newest_level(archive)
-                finally:
-                    self.script("stop", directory)
+
+@unittest.skipUnless(OLDER, "needs OLDER_MILLRACE")
+class ClusterRollTest(ClusterCase):
+    """scripts/nightly.sh runs this."""
+
+    def test_the_last_release_rolls_from_a_lower_level(self):
+        with self.unpacked(LEVEL_4_CLUSTER) as directory:
+            self.start(directory, executable=OLDER)
+            self.assertEqual(self.levels(), (4, OLDEST_LEVEL))
+            for number in "123":
+                self.script("restart", directory, number)
+                self.cli("cluster", "wait-healthy", "--timeout-seconds", "100")
+                self.assertEqual(json.loads(self.cli("cluster", "status", "--output", "json"))["level"], OLDEST_LEVEL)
+            self.check_upgrade(LEVEL_4_CLUSTER, directory)
 
 
 class ClusterSheddingTest(ClusterCase):
@@ -419,7 +474,6 @@ class ClusterSheddingTest(ClusterCase):
                     if f"{scope}/{stream}" != "old/auto":
                         self.cli("stream", "delete", f"{scope}/{stream}", "--seal")
 
-            self.cli("cluster", "finish-upgrade")
             wait_for(lambda: bytes_below(storage) <= bound, "the dead bytes to leave", pause_s=0.5)
             self.cli("storage", "erase")
             self.script("stop", directory)
