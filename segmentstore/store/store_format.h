@@ -18,7 +18,8 @@
 
 namespace millrace::segmentstore {
 
-inline constexpr std::uint32_t kStoreFormat = 7;
+// Rises with kNewestLevel, which a standalone server uses at once.
+inline constexpr std::uint32_t kStoreFormat = 8;
 
 struct StoreFormat {
     std::uint32_t containers = 0;
